@@ -56,6 +56,10 @@ export interface ScanRequest {
   readonly bytesMax: number;
   /** Null or absent: of ignored files only those that settings name are sent. */
   readonly ignored?: IgnoredBudget | null;
+  /** Those patterns of `ship.include` that the user typed as `--include`. Only they are consent to send a secret. */
+  readonly typedInclude?: readonly string[];
+  /** Those patterns of `ship.exclude` that the user typed as `--exclude`. */
+  readonly typedExclude?: readonly string[];
 }
 
 export type { ShownFolder } from '../core/workspace/own-path.ts';
@@ -95,6 +99,9 @@ export interface Scan {
   /** Notices about what git shows differently at the executor. They are the same for every job. */
   readonly standing: readonly string[];
 }
+
+/** What a look at a project tells beside its files. */
+export type ProjectFacts = Omit<Scan, 'manifest' | 'rules' | 'ignored'>;
 
 export interface ScanRefusal {
   /** `too_large` names the largest folders, the others a file or folder. `bad_pack`: nothing was applied. */

@@ -45,6 +45,11 @@ export function parseChangedPath(bytes: string): Result<TreePath, string> {
   return wrong === null ? ok(trusted(bytes)) : err(`${shownPath(bytes)} ${wrong}`);
 }
 
+/** What is wrong with a path that a round exchanges, or null. Nothing of `.git` travels as a file. */
+export function wrongWithFilePath(bytes: string): string | null {
+  return wrongWithParts(bytes) ?? (insideGit(bytes) === null ? null : 'lies in .git');
+}
+
 export function wrongWithPath(bytes: string): string | null {
   const plain = wrongWithParts(bytes);
   if (plain !== null) return plain;

@@ -1,0 +1,100 @@
+import { appendFileSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { ifThere } from '../../../host/if-there.ts';
+import { replaceFile } from '../../../host/replace-file.ts';
+
+/** The file is written anew once it holds this many outdated pairs more than the map has entries. */
+const OUTDATED_MIN = 1024;
+const PAIRS_PER_LINE_MAX = 4096;
+const NEWLINE = 0x0a;
+
+type Pair<V> = readonly [key: string, value: V | null];
+
+/**
+ * A map in memory with a file behind it. Each `flush` appends the changes as lines of JSON, so it costs little however
+ * large the map is. A line that a crash has cut off is dropped, with all that follows it.
+ */
+export class StoredMap<V> {
+  readonly #path: string;
+  readonly #values = new Map<string, V>();
+  #unwritten: Pair<V>[] = [];
+  #pairsInFile = 0;
+  /** The file ends with half a line, so nothing can be appended to it. */
+  #isTorn = false;
+
+  /** Reads the file if there is one. Values are not checked: only this node writes them. */
+  constructor(path: string) {
+    this.#path = path;
+    const bytes = ifThere(() => readFileSync(path)) ?? Buffer.alloc(0);
+    for (let start = 0; start < bytes.length && !this.#isTorn;) {
+      const end = bytes.indexOf(NEWLINE, start);
+      const pairs = end === -1 ? null : pairsOf<V>(bytes.toString('utf8', start, end));
+      this.#isTorn = pairs === null;
+      for (const [key, value] of pairs ?? []) this.#change(key, value);
+      this.#pairsInFile += pairs?.length ?? 0;
+      start = end + 1;
+    }
+  }
+
+  /** The map itself, which later calls of `set` change. */
+  get all(): ReadonlyMap<string, V> {
+    return this.#values;
+  }
+
+  get(key: string): V | undefined {
+    return this.#values.get(key);
+  }
+
+  /** Null deletes the key. The change is in the file after the next `flush`. */
+  set(key: string, value: V | null): void {
+    if (value === (this.#values.get(key) ?? null)) return;
+    this.#change(key, value);
+    this.#unwritten.push([key, value]);
+  }
+
+  /** @throws the system's error, such as for a full disk. The changes are then written by the next call */
+  flush(): void {
+    if (this.#unwritten.length === 0) return;
+    if (this.#pairsInFile === 0) mkdirSync(dirname(this.#path), { recursive: true, mode: 0o700 });
+    const pairs = this.#pairsInFile + this.#unwritten.length;
+    const isWhole = this.#isTorn || pairs > 2 * this.#values.size + OUTDATED_MIN;
+    this.#isTorn = true;
+    if (isWhole) replaceFile(this.#path, linesOf([...this.#values]));
+    else appendFileSync(this.#path, linesOf(this.#unwritten), { mode: 0o600 });
+    this.#isTorn = false;
+    this.#pairsInFile = isWhole ? this.#values.size : pairs;
+    this.#unwritten = [];
+  }
+
+  /** Empties the map and deletes its file. */
+  clear(): void {
+    rmSync(this.#path, { force: true });
+    this.#values.clear();
+    this.#unwritten = [];
+    this.#pairsInFile = 0;
+    this.#isTorn = false;
+  }
+
+  #change(key: string, value: V | null): void {
+    if (value === null) this.#values.delete(key);
+    else this.#values.set(key, value);
+  }
+}
+
+function linesOf<V>(pairs: readonly Pair<V>[]): string {
+  let text = '';
+  for (let at = 0; at < pairs.length; at += PAIRS_PER_LINE_MAX) {
+    text += `${JSON.stringify(pairs.slice(at, at + PAIRS_PER_LINE_MAX))}\n`;
+  }
+  return text;
+}
+
+function pairsOf<V>(line: string): Pair<V>[] | null {
+  try {
+    const pairs: unknown = JSON.parse(line);
+    return Array.isArray(pairs) && pairs.every(Array.isArray) ? (pairs as unknown as Pair<V>[]) : null;
+  } catch (error) {
+    if (error instanceof SyntaxError) return null;
+    throw error;
+  }
+}

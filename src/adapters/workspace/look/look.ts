@@ -1,0 +1,56 @@
+import type { Stats } from 'node:fs';
+import type { Result } from '../../../base/result.ts';
+import type { ProjectFacts, ScanRefusal } from '../../../ports/workspace.ts';
+import type { Entries, Entry, OutReason } from '../../../wire/entry.ts';
+import type { TreeRules } from '../../../wire/tree-rules.ts';
+
+/**
+ * How much a look may take on trust. `thorough` asks the disk about every file. `watched` asks only about what the
+ * system reported as changed since the last look, where such reports are known to be complete by now; else it is
+ * thorough. `hinted` may also rely on reports that come late, as those of macOS do.
+ */
+export type LookDepth = 'thorough' | 'watched' | 'hinted';
+
+/**
+ * What a project's folder or a tree holds at one moment. No content is read for it. A look never changes; if nothing
+ * changed on the disk and nothing was noted, the next look has the very same `entries` and `out`.
+ */
+export interface Look {
+  /** Differs if another folder has taken the root's place. It stays the same when the machine is started again. */
+  readonly identity: string;
+  readonly entries: Entries;
+  /** Everything else that exists below the root, by its topmost path, except `.git` and meshwork's temporary files. */
+  readonly out: ReadonlyMap<string, OutReason>;
+  /** Folders with a `.git` that are not ignored or left out; '' is the root. None with `[ship] git = false`. */
+  readonly repositories: readonly string[];
+  /** The disk takes names that differ only in case or in their Unicode form for one. */
+  readonly foldsNames: boolean;
+}
+
+/** A look at the user's own folder, whose rules decide what is ignored. */
+export interface LookHere extends Look {
+  readonly facts: ProjectFacts;
+  /** What a node needs to look at its tree by the same rules. It is the same object as long as they don't change. */
+  readonly treeRules: TreeRules;
+  /** `Entry.top` for a path that need not exist here; null for a source. */
+  topOf(path: string, isFolder: boolean): string | null;
+  /** Whether a look here would leave such a path out by its name alone. Names of secrets don't count. */
+  leavesOut(path: string, isFolder: boolean): boolean;
+}
+
+/** Looks at one folder again and again, and remembers the hashes of its files, also when the daemon is restarted. */
+export interface Looker<Rules, Seen extends Look> {
+  /** One look at a time; others wait. @returns `no_project` if the root is missing or can't be read */
+  look(rules: Rules, depth: LookDepth): Promise<Result<Seen, ScanRefusal>>;
+  /** The entry of the last look or note if the file has not changed since, judged by `stat`; else null. */
+  known(path: string, stat: Stats): Entry | null;
+  /**
+   * Notes the content of a file that a round has just read or placed. Later looks give this hash and this time as long
+   * as `stat` stays the same, even if the disk stores a coarser time.
+   */
+  note(path: string, file: { readonly hash: string; readonly timeUs: number }, stat: Stats): void;
+  /** Writes what was noted to the disk. */
+  flush(): void;
+  /** Ends the watching. The next look is thorough. */
+  rest(): void;
+}

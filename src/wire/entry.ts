@@ -1,0 +1,87 @@
+import { z } from 'zod';
+import { TREE_PATH_BYTES_MAX } from './manifest.ts';
+import { wrongWithFilePath } from './tree-path.ts';
+
+/** What lies at a path of a project. Paths and targets of links are bytes, one character each (see TreePath). */
+
+export interface FileEntry {
+  readonly kind: 'file';
+  readonly size: number;
+  /** Permission bits, at most 0o777. */
+  readonly mode: number;
+  /** The time of the last modification, in microseconds since 1970, rounded down. */
+  readonly timeUs: number;
+  /** SHA-256 of the content in hexadecimal; null until a round has needed to read the file. */
+  readonly hash: string | null;
+  /** For a hard link: the first path of the project, in the order of bytes, that names the same file. Absent there. */
+  readonly twin?: string | undefined;
+  /** For an ignored path: the topmost ignored folder above it, or the path itself. Absent for sources. */
+  readonly top?: string | undefined;
+  /** The file is ignored, and is machine code or the state of a build tool. One such file of a `top` suffices. */
+  readonly isBuilt?: true | undefined;
+}
+
+export interface LinkEntry {
+  readonly kind: 'link';
+  readonly target: string;
+  readonly top?: string | undefined;
+}
+
+export interface FolderEntry {
+  readonly kind: 'folder';
+  /** The folder holds something, but nothing that is in the look, such as one secret or dependencies alone. */
+  readonly isHollow?: true | undefined;
+  readonly top?: string | undefined;
+}
+
+export type Entry = FileEntry | LinkEntry | FolderEntry;
+
+/** Entries by path. Every folder above an entry has an entry, except the root. */
+export type Entries = ReadonlyMap<string, Entry>;
+
+/** Why something that exists is not in a look. That is never a deletion. */
+export const OUT_REASONS = [
+  /** `.meshworkignore`, `[ship] exclude`, or the defaults of a project without git. */
+  'ignore_file',
+  /** `--exclude`. */
+  'option',
+  'secret',
+  'dependency',
+  'cache',
+  /** A link that leads out of the project. */
+  'outward',
+  'unreadable',
+  'too_many',
+  /** A FIFO, socket or device, or a name that can't travel. */
+  'special',
+] as const;
+export type OutReason = (typeof OUT_REASONS)[number];
+
+/** A path below a project's root that leads nowhere else, and not into `.git`. */
+export const filePathSchema = z.string().refine((path) => wrongWithFilePath(path) === null, {
+  message: 'is no path of a file in a project',
+});
+export const contentHashSchema = z.string().regex(/^[0-9a-f]{64}$/);
+const top = z.string().max(TREE_PATH_BYTES_MAX).optional();
+
+export const entrySchema: z.ZodType<Entry> = z.discriminatedUnion('kind', [
+  z.object({
+    kind: z.literal('file'),
+    size: z.int().nonnegative(),
+    mode: z.int().min(0).max(0o777),
+    timeUs: z.int().nonnegative(),
+    hash: contentHashSchema.nullable(),
+    twin: filePathSchema.optional(),
+    top,
+    isBuilt: z.literal(true).optional(),
+  }),
+  z.object({
+    kind: z.literal('link'),
+    target: z
+      .string()
+      .max(TREE_PATH_BYTES_MAX)
+      .regex(/^[^\0\u0100-\uffff]+$/),
+    top,
+  }),
+  z.object({ kind: z.literal('folder'), isHollow: z.literal(true).optional(), top }),
+]);
