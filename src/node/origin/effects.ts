@@ -165,7 +165,8 @@ export class OriginEffects {
   /** Finishes a job. If it ended where its files had been sent, its changes are brought back before it is finished. */
   finish(job: JobId, result: JobResult): void {
     const kept = this.#options.jobs.get(job);
-    if (kept === undefined || kept.stage.at === 'returning') return;
+    // Work that fails because this daemon stops is not the job's end: the next daemon finds the job in the journal.
+    if (kept === undefined || kept.stage.at === 'returning' || this.#options.isReleased()) return;
     const returns = this.#options.projects?.returns;
     const record = this.#recordOf(kept, result);
     const shipped = result.kind === 'ended' ? (returns?.shippedAs(job, result.ended.attempt) ?? null) : null;

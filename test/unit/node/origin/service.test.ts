@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { MeshError } from '../../../../src/base/errors.ts';
 import type { JobId } from '../../../../src/base/ids.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { numbered } from '../../wire/joined-muxes.ts';
@@ -370,6 +371,25 @@ describe('a job that is cancelled while its project is looked through', () => {
     expect(rig.finished).toEqual([job]);
     expect(rig.service.record(job)).toMatchObject({ state: 'finished', reason: 'cancelled' });
     expect(rig.faults).toEqual([]);
+  });
+});
+
+describe('a job whose project is looked through when its daemon is restarted', () => {
+  test('is left to the next daemon, although the look fails', async () => {
+    let stop = (): void => undefined;
+    const preparing = (): Promise<void> =>
+      new Promise((_resolve, reject) => {
+        stop = () => reject(new MeshError('internal', 'the daemon stops'));
+      });
+    const file = new MemoryJournalFile();
+    const rig = new OriginRig(file, { preparing });
+    const { job, result } = submitTo(rig);
+    const released = rig.service.release();
+    stop();
+    await released;
+    await rig.settle();
+    expect(await peek(result)).toBeNull();
+    expect(successor(file, rig).book.open.has(job)).toBe(true);
   });
 });
 
