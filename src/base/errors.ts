@@ -52,6 +52,7 @@ export type ErrorCode =
   | 'incomplete'
   // this machine
   | 'daemon_not_running'
+  | 'daemon_restarting'
   | 'daemon_start_failed'
   | 'already_running'
   | 'port_in_use'

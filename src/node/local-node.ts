@@ -25,6 +25,7 @@ import type { DetectedFacts, LoginEnvironment } from '../ports/system.ts';
 import type { ApiResults } from '../wire/api.ts';
 import { type ClientEnvironment, NESTING_MAX, type JobSpec } from '../wire/job-spec.ts';
 import type { JobMessage } from '../wire/jobs.ts';
+import { daemonRestarting } from './api/connection.ts';
 import { ExplainService } from './control/explain.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { unknownEnds } from './directory/lists.ts';
@@ -278,6 +279,7 @@ export class LocalNode {
       reach: ({ node, peers }) => control.reach(node, peers),
       down: ({ drain }) => this.#goDown(drain),
       submit: ({ spec }, streams, onEvent, parent, environment) => {
+        if (this.#restarting) throw daemonRestarting();
         if (this.#goingDown) throw new MeshError('refused', 'this node is going down; nothing was run');
         const { jobs_max: jobsMax } = this.#options.config.queue;
         if (this.#origin.jobsQueued >= jobsMax) {

@@ -153,8 +153,11 @@ export type ApiDaemonMessage =
   | { readonly t: 'event'; readonly id: number; readonly event: JobEvent }
   | { readonly t: 'response'; readonly id: number; readonly ok: true; readonly result: unknown }
   | { readonly t: 'response'; readonly id: number; readonly ok: false; readonly error: ApiErrorBody }
-  /** The last message of a daemon that ends in order. `comes_back`: another daemon takes over its jobs at once. */
-  | { readonly t: 'bye'; readonly comes_back: boolean };
+  /**
+   * The last message of a daemon that ends in order. `comes_back`: another daemon takes over its jobs at once.
+   * `last_request`: it has acted on no request with a higher id, and will not. Earlier releases leave this out.
+   */
+  | { readonly t: 'bye'; readonly comes_back: boolean; readonly last_request?: number };
 
 export type JobEvent =
   | { readonly kind: 'accepted'; readonly job: string }

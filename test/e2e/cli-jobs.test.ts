@@ -1,7 +1,10 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { connectDaemon } from '../../src/node/api/client.ts';
+import { isRunning, resolveHome } from '../../src/node/api/daemon.ts';
 import { processesNamed, sleepWords, startProgram, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
+import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 import { soak } from '../fixtures/soak.ts';
 
 /** Jobs that outlive their client, from three nodes; `map` with its log. */
@@ -225,12 +228,41 @@ describe('restart', () => {
 
   it('has new commands wait for the next daemon', async () => {
     const restart = mesh.node('third').start(['restart'], { cwd: folder });
-    const codes: number[] = [];
+    const ends = new Set<string>();
     const state = { isOver: false };
     void restart.done.finally(() => (state.isOver = true));
-    while (!state.isOver) codes.push((await cli('third', ['run', '--local', '--', 'exit 7'])).code ?? -1);
+    while (!state.isOver) {
+      const { code, stderr } = await cli('third', ['run', '--local', '--', 'exit 7']);
+      ends.add(code === 7 ? 'ran' : `${code}: ${stderr.toString()}`);
+    }
     expect((await restart.done).code).toBe(0);
-    expect(new Set(codes)).toEqual(new Set([7]));
+    expect([...ends]).toEqual(['ran']);
+  });
+
+  it('runs each command once that reaches the daemon right before, right after or long after it', async () => {
+    const node = mesh.node('third');
+    const api = await connectDaemon(resolveHome(node.home, {}).controlSocket);
+    const ignore = (): void => undefined;
+    const submit = (name: string) => {
+      const spec = lineSpec(`echo ${name} >> once; exit 7`, { cwd: folder, target: { kind: 'local' }, sync: SHIPPED });
+      return api.submit(spec, { stdin: null, onStdout: ignore, onStderr: ignore }).result;
+    };
+    const before = submit('before');
+    const released = api.call('restart', {});
+    const after = submit('after');
+    const late = api.whenClosed.then(() => submit('late'));
+    const results = Promise.allSettled([before, after, late]);
+    const { pid } = api.daemon;
+    await released;
+    await until('the daemon has ended', () => !isRunning(pid));
+    await node.up();
+    expect(await results).toMatchObject([before, after, late].map(() => ({ value: { return_code: 7 } })));
+    api.close();
+    expect(readFileSync(join(folder, 'once'), 'utf8').trim().split('\n').toSorted()).toEqual([
+      'after',
+      'before',
+      'late',
+    ]);
   });
 
   it('with settings that the next daemon would refuse leaves the one that runs', async () => {

@@ -190,8 +190,8 @@ export class Batch<T, O extends JobOutput> {
       this.stop(halt.when === 'now');
       for (const waiting of this.#running) if (waiting.runningSinceMs === null) waiting.cancel();
     }
-    // The daemon has gone for good, so every further job would be lost.
-    if (run.reason === 'lost' && this.#api.closed) this.stop(false);
+    // The daemon has gone for good, so no further job could run.
+    if ((run.reason === 'lost' || run.reason === 'refused') && this.#api.closed) this.stop(false);
     this.#startMore();
     this.#wakeWaiting();
   }

@@ -16,6 +16,8 @@ export type { LogsIo, LogsRequest } from './logs.ts';
 /** How long clients wait for a daemon that went away: as long as a start or `restart` may take. */
 export const COME_BACK_MS = DEFAULT_TIMINGS.restoreMs;
 const COME_BACK_POLL_MS = 50;
+/** What reading and writing fail with if the other side has closed the socket. */
+const CUT_OFF: readonly string[] = ['ECONNRESET', 'EPIPE'];
 /** How a daemon refuses a method, or an option of one, that its release does not have: zod's words for wire/api.ts. */
 const UNKNOWN = /^(method: Invalid discriminator value|Unrecognized keys?: )/;
 
@@ -121,18 +123,21 @@ function olderDaemon(error: unknown, { daemon }: ApiConnection): MeshError | nul
 
 /** As `connectDaemon`, but while a daemon is restarted, waits for the next one. */
 export async function connectNextDaemon(home: Pick<Home, 'controlSocket' | 'restarting'>): Promise<ApiClient> {
-  for (;;) {
+  for (let isLastTry = false; ;) {
     try {
       return await connectDaemon(home.controlSocket, 'cli');
     } catch (error) {
-      const since = statSync(home.restarting, { throwIfNoEntry: false })?.mtimeMs ?? 0;
       // The daemon that goes down may still have taken the connection.
       const isGone =
         error instanceof MeshError &&
-        (['daemon_not_running', 'lost'].includes(error.code) || systemCodeOf(error.cause) === 'ECONNRESET');
-      if (!isGone || Math.abs(Date.now() - since) >= COME_BACK_MS) throw error;
+        (['daemon_not_running', 'lost'].includes(error.code) || CUT_OFF.includes(systemCodeOf(error.cause)));
+      const since = statSync(home.restarting, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+      const isComing = Math.abs(Date.now() - since) < COME_BACK_MS;
+      if (!isGone || (isLastTry && !isComing)) throw error;
+      // The next daemon removes the file once it listens, which may have been after this try.
+      isLastTry = !isComing;
     }
-    await pause(COME_BACK_POLL_MS);
+    if (!isLastTry) await pause(COME_BACK_POLL_MS);
   }
 }
 

@@ -16,6 +16,7 @@ const ENVIRONMENT_BYTES_MAX = 768 * KIB;
 const NEEDS_ENVIRONMENT: ReadonlySet<ApiMethod> = new Set(['submit', 'attach', 'explain', 'secrets']);
 
 interface Pending {
+  readonly method: ApiMethod;
   readonly resolve: (result: unknown) => void;
   readonly reject: (error: MeshError) => void;
   readonly onEvent: (event: JobEvent) => void;
@@ -52,6 +53,11 @@ export class ApiConnection {
     return this.#wire.mayComeBack;
   }
 
+  /** True if the daemon has said that another one follows it. */
+  get isHandedOver(): boolean {
+    return this.#wire.isHandedOver;
+  }
+
   /** Rejects with the daemon's refusal, or `lost`. Sends this process's environment before the first use of it. */
   request(method: ApiMethod, params: unknown, onEvent: (event: JobEvent) => void): Promise<unknown> {
     if (!this.#isEnvironmentTold && NEEDS_ENVIRONMENT.has(method)) {
@@ -68,7 +74,7 @@ export class ApiConnection {
         reject(connectionLost('the connection is closed'));
         return;
       }
-      this.#wire.pending.set(id, { resolve, reject, onEvent });
+      this.#wire.pending.set(id, { method, resolve, reject, onEvent });
       if (this.#channel.sendControl({ t: 'request', id, method, params })) return;
       this.#wire.pending.delete(id);
       reject(new MeshError('bad_argument', 'the request is larger than 1 MiB; nothing was run'));
@@ -102,6 +108,10 @@ export const connectionLost = (reason: string): MeshError =>
     `the connection to this machine's daemon was lost (${reason}); the jobs of this connection are ended`,
   );
 
+/** The answer to a submission that a daemon has certainly not taken, since it makes way for the next one. */
+export const daemonRestarting = (): MeshError =>
+  new MeshError('daemon_restarting', "this machine's daemon is being restarted; nothing was run");
+
 /** This process's environment for jobs, without `MESHWORK_*` variables. @returns null if it is too large to be sent */
 function ownEnvironment(): ClientEnvironment | null {
   const variables: Record<string, string> = {};
@@ -121,6 +131,9 @@ class Wire {
   readonly pending = new Map<number, Pending>();
   readonly closed: Promise<string>;
   mayComeBack = true;
+  isHandedOver = false;
+  /** Requests with a higher id came too late for a daemon that was restarted. */
+  #lastTaken = Infinity;
   #settleClosed: (reason: string) => void = () => undefined;
 
   constructor() {
@@ -132,6 +145,8 @@ class Wire {
   receive(message: Exclude<ApiDaemonMessage, { t: 'hello' }>): void {
     if (message.t === 'bye') {
       this.mayComeBack = message.comes_back;
+      this.isHandedOver = message.comes_back;
+      if (message.comes_back) this.#lastTaken = message.last_request ?? Infinity;
       return;
     }
     const waiting = this.pending.get(message.id);
@@ -145,7 +160,9 @@ class Wire {
   /** Rejects all open requests. @returns the error that they got */
   rejectAll(reason: string): MeshError {
     const error = connectionLost(reason);
-    for (const waiting of this.pending.values()) waiting.reject(error);
+    for (const [id, { method, reject }] of this.pending) {
+      reject(method === 'submit' && id > this.#lastTaken ? daemonRestarting() : error);
+    }
     this.pending.clear();
     this.#settleClosed(reason);
     return error;

@@ -6,8 +6,11 @@ import type { JobId } from '../../base/ids.ts';
 import { ownCommand } from '../../base/own-command.ts';
 import type { StopSignal } from '../../wire/jobs.ts';
 import { STREAM_WINDOW_BYTES, type StreamMux } from '../../wire/stream-mux.ts';
-import { connectionLost, type ApiConnection, type DaemonLink } from './connection.ts';
+import { connectionLost, daemonRestarting, type ApiConnection, type DaemonLink } from './connection.ts';
 import { InputFeed, OutputReader, type OutputHandler } from './streams.ts';
+
+/** How many daemons in a row may turn a job away because they are being restarted. */
+const RESTARTS_MAX = 8;
 
 /** Each byte is delivered once, even if the daemon restarts. */
 export interface JobIo {
@@ -104,15 +107,20 @@ export class JobSession implements JobHandle {
     }
   }
 
-  /** Submits the job and waits for its result. If the daemon restarts meanwhile, attaches to the job again. */
+  /** Submits the job and waits for its result. If the daemon restarts meanwhile, goes on with the next one. */
   async #submitAndWait(): Promise<RunObject> {
     const link = this.#link.connection();
     let connection = link instanceof Promise ? await link : link;
     let answer = this.#submit(connection);
-    for (;;) {
+    for (let restarts = 0; ; restarts++) {
       try {
         return await answer;
       } catch (error) {
+        if (error instanceof MeshError && error.code === 'daemon_restarting' && restarts < RESTARTS_MAX) {
+          connection = await this.#waitToSubmit(connection);
+          answer = this.#submit(connection);
+          continue;
+        }
         if (!connection.closed || this.#id === null) throw error;
         connection = await this.#waitForDaemon(this.#id, error);
         answer = this.#attach(connection, this.#id);
@@ -122,12 +130,15 @@ export class JobSession implements JobHandle {
 
   #submit(connection: ApiConnection): Promise<RunObject> {
     // A closed connection would end the streams while they are being opened.
-    if (connection.closed) return Promise.reject(connectionLost('the connection is closed'));
+    if (connection.closed) {
+      return Promise.reject(connection.isHandedOver ? daemonRestarting() : connectionLost('the connection is closed'));
+    }
     const { mux } = connection;
     const { stdin } = this.#io;
     const stdinId = stdin === null ? null : mux.nextId();
     const streams = { stdin: stdinId, stdout: this.#stdout.open(mux), stderr: this.#stderr.open(mux) };
-    if (stdin !== null && stdinId !== null) {
+    if (this.#stdin !== null && stdinId !== null) this.#stdin.moveTo(mux, stdinId);
+    else if (stdin !== null && stdinId !== null) {
       // A terminal that is gone is told by a signal, so a read error matters only for other input.
       this.#stdin = new InputFeed(mux, stdinId, stdin, this.#spec.terminal === null ? () => this.cancel() : null);
     }
@@ -183,6 +194,22 @@ export class JobSession implements JobHandle {
     if (!first) return;
     this.#accepted(job);
     this.#io.onEvent?.({ kind: 'accepted', job });
+  }
+
+  /** Waits for the daemon after one that has not taken the job. Throws if none comes, or if the job is cancelled. */
+  async #waitToSubmit(last: ApiConnection): Promise<ApiConnection> {
+    const { signal } = this.#cancelled;
+    try {
+      return await Promise.race([last.whenClosed.then(() => this.#link.comeBack()), rejectOnAbort(signal)]);
+    } catch (error) {
+      if (error instanceof MeshError && error.code !== 'lost') throw error;
+      if (signal.aborted) {
+        const text = "its end was asked for while this machine's daemon was being restarted; nothing was run";
+        throw new MeshError('cancelled', text, error);
+      }
+      const text = `this machine's daemon went away and did not come back: start it with \`${ownCommand('up')}\`; nothing was run`;
+      throw new MeshError('refused', text, error);
+    }
   }
 
   /** Waits for the next daemon. Throws if none comes, or at once if the job has got only a part of a piped stdin. */

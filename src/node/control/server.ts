@@ -139,6 +139,8 @@ class ControlSession {
   readonly #gone = new AbortController();
   readonly #helloTimer: NodeJS.Timeout;
   #requestsOpen = 0;
+  #lastRequest = 0;
+  #hasSaidBye = false;
   #hello: ApiHello | null = null;
   /** The client's variables, shared by all its jobs. Null if it sent none: its release is older than that request. */
   #environment: ClientEnvironment | null = null;
@@ -164,7 +166,8 @@ class ControlSession {
 
   /** Says goodbye, and closes the connection half a second later at the latest. */
   end(reason: string, comesBack = false): void {
-    this.#send({ t: 'bye', comes_back: comesBack });
+    this.#hasSaidBye = true;
+    this.#send({ t: 'bye', comes_back: comesBack, last_request: this.#lastRequest });
     this.#channel.end();
     // A client that never closes its side must not keep the daemon from ending.
     setTimeout(() => this.#channel.close(reason), 500).unref();
@@ -194,6 +197,9 @@ class ControlSession {
       return;
     }
     if (this.#hello === null) return this.#channel.close('a request before hello');
+    // The client was told that this request has no effect here, and may bring it to the next daemon.
+    if (this.#hasSaidBye) return;
+    this.#lastRequest = Math.max(this.#lastRequest, message.id);
     const refusal = this.#refusal(message);
     if (refusal !== null) return this.#answerError(message.id, refusal);
     this.#requestsOpen += 1;

@@ -1,9 +1,17 @@
+import { rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { MeshError } from '../../../../src/base/errors.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { connectDaemon, type ApiClient, type JobIo, type LogsRequest } from '../../../../src/node/api/client.ts';
+import {
+  connectDaemon,
+  connectNextDaemon,
+  type ApiClient,
+  type JobIo,
+  type LogsRequest,
+} from '../../../../src/node/api/client.ts';
 import { serveControl, type ControlServer } from '../../../../src/node/control/server.ts';
 import type { JobEvent, RunObject } from '../../../../src/wire/api.ts';
 import { FakeDaemon, JOB } from '../../../fixtures/fake-daemon.ts';
@@ -194,6 +202,108 @@ describe('a job under way when its daemon is restarted', () => {
     expect(api.closed).toBe(true);
     await up();
   });
+});
+
+describe('a job that is submitted while its daemon is restarted', () => {
+  /** Ends the job that the present daemon is given next. @returns its stdin */
+  async function served(): Promise<string> {
+    const { submit } = daemon.handlers;
+    let input = '';
+    await new Promise<void>((resolve) => {
+      const onData = (bytes: Uint8Array): void => void (input += Buffer.from(bytes).toString());
+      daemon.handlers.submit = (params, streams, ...rest) => {
+        if (streams.stdin === null) resolve();
+        else streams.mux.openIncoming(streams.stdin, 0, { onData, onEnd: resolve, onAbort: resolve }).grant(100);
+        return submit(params, streams, ...rest);
+      };
+    });
+    for (const output of Object.values(daemon.outputs(0))) output.end();
+    daemon.jobs[0]?.resolve(RESULT);
+    return input;
+  }
+
+  /** Resolves once the daemon has turned a job away, as one does that was asked to restart. */
+  async function turnedAway(): Promise<void> {
+    await new Promise<void>((resolve) => {
+      daemon.handlers.submit = () => {
+        resolve();
+        throw new MeshError('daemon_restarting', 'nothing was run');
+      };
+    });
+    // Its answer is there before this one.
+    await api.call('status', {});
+  }
+
+  test.each(['', 'hello'])('goes to the next daemon with its stdin %j if this one turns it away', async (input) => {
+    const refused = turnedAway();
+    const job = api.submit({ ...SPEC, stdin: true }, { ...collect().io, stdin: new PassThrough().end(input) });
+    await refused;
+    await restart();
+    expect(await Promise.all([job.result, served()])).toEqual([RESULT, input]);
+  });
+
+  test('goes to the next daemon alone if this one had said goodbye before it read the request', async () => {
+    const job = api.submit(SPEC, collect().io);
+    const before = daemon;
+    const [result] = await Promise.all([job.result, restart().then(served)]);
+    expect([result, before.jobs]).toEqual([RESULT, []]);
+  });
+
+  test('goes to the next daemon if the connection had ended already', async () => {
+    await restart();
+    await api.whenClosed;
+    expect(await Promise.all([api.submit(SPEC, collect().io).result, served()])).toEqual([RESULT, '']);
+  });
+
+  test('is not submitted again if this daemon may have taken it without saying so yet', async () => {
+    const taken = new Promise<void>((resolve) => {
+      daemon.handlers.submit = () => {
+        resolve();
+        return { job: JOB, result: new Promise(() => undefined) };
+      };
+    });
+    const settled = expect(api.submit(SPEC, collect().io).result).rejects.toMatchObject({ code: 'lost' });
+    await taken;
+    await restart();
+    await settled;
+    expect(daemon.jobs).toEqual([]);
+  });
+
+  test('is not submitted again if its end is asked for meanwhile', async () => {
+    const refused = turnedAway();
+    const job = api.submit(SPEC, collect().io);
+    await refused;
+    job.cancel();
+    await expect(job.result).rejects.toMatchObject({ code: 'cancelled' });
+  });
+
+  test('is refused if no daemon follows after all', async () => {
+    const refused = turnedAway();
+    const settled = expect(api.submit(SPEC, collect().io).result).rejects.toMatchObject({
+      code: 'refused',
+      message: expect.stringMatching(/nothing was run/) as string,
+    });
+    await refused;
+    await control.close(false);
+    await settled;
+  });
+});
+
+test('a new client finds the next daemon also if that is ready by the time the try at the last one has failed', async () => {
+  const home = { controlSocket: path, restarting: `${path}.restarting` };
+  await control.close(true);
+  writeFileSync(home.restarting, '');
+  const last = createServer((socket) => {
+    last.close();
+    void up().then(() => {
+      rmSync(home.restarting);
+      return socket.destroy();
+    });
+  });
+  await new Promise<void>((resolve) => last.listen(path, resolve));
+  const next = await connectNextDaemon(home);
+  expect(await next.call('status', {})).toEqual({ mesh_id: 'm' });
+  next.close();
 });
 
 describe('a job that runs', () => {

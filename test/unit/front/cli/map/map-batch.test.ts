@@ -400,13 +400,16 @@ describe('a second copy of a straggler', () => {
 });
 
 describe('a daemon that goes', () => {
-  test('starts nothing more; what was under way counts as failed', async () => {
-    const batch = batchOf(numbers(20));
-    const done = batch.run();
-    await until('some are under way', () => api.jobs.length === 4);
-    api.closed = true;
-    for (const job of api.jobs) job.fail(new MeshError('lost', 'the daemon went away'));
-    expect(await done).toBe(4);
-    expect(api.jobs).toHaveLength(4);
-  });
+  test.each(['lost', 'refused'] as const)(
+    'starts nothing more; what was under way counts as failed (%s)',
+    async (code) => {
+      const batch = batchOf(numbers(20));
+      const done = batch.run();
+      await until('some are under way', () => api.jobs.length === 4);
+      api.closed = true;
+      for (const job of api.jobs) job.fail(new MeshError(code, 'the daemon went away'));
+      expect(await done).toBe(4);
+      expect(api.jobs).toHaveLength(4);
+    },
+  );
 });
