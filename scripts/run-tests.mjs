@@ -1,6 +1,6 @@
 // Runs the checks and the test suites, and closes with "N passed, N failed". Called by scripts/test.
-import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { execFileSync, spawn } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suitesTouchedBy } from './touched-suites.mjs';
@@ -10,19 +10,16 @@ const NODE_NEWEST = '24.21.0';
 const WORKERS = 6;
 /** Suites that also run on the newest Node.js, because it could break them. With --soak, all do. */
 const ON_NEWEST = ['test/unit/runner/fidelity', 'test/unit/runner/terminal', 'test/unit/host/', 'test/e2e/mcp-stdio'];
-/** Suites that start real daemons. Each commit has one of their tests' files in three, by its hash; `--all` runs all. */
-const DAEMON_SUITES = ['contract', 'e2e', 'mesh', 'netns'];
-const TURNS = 3;
 const CLAUDE_CODE = '2.1.356';
 const CODEX = '0.177.3';
 const USAGE = 'it takes --all, --soak, --quick, --changed[=COMMIT] or --agents';
 
 const options = process.argv.slice(2);
 const soak = options.includes('--soak');
-const all = soak || options.includes('--all');
 const quick = options.includes('--quick');
 const agents = options.includes('--agents');
 const changed = options.find((word) => /^--changed(=.+)?$/.test(word));
+// `--all` asks for what is done without any option.
 const unknown = options.filter((word) => !['--all', '--soak', '--quick', '--agents', changed].includes(word));
 if (unknown.length > 0) {
   console.error(`scripts/test: unknown option ${unknown.join(' ')}; ${USAGE}`);
@@ -117,22 +114,6 @@ async function testAgents(node) {
   await test('tests with coding agents', node, ['--project=agents']);
 }
 
-/** The suites without daemons, and the files of the others whose turn it is; for vitest, which takes nothing as all. */
-function suitesOfCommit() {
-  const { status, stdout: commit } = spawnSync('git', ['rev-parse', '--short=8', 'HEAD'], { encoding: 'utf8' });
-  // An archive of the source has no commit.
-  if (all || status !== 0) return [];
-  const turn = Number.parseInt(commit, 16) % TURNS;
-  const files = DAEMON_SUITES.flatMap((suite) =>
-    readdirSync(join('test', suite)).map((name) => `test/${suite}/${name}`),
-  ).filter((file) => file.endsWith('.test.ts'));
-  const drawn = files.filter((_, at) => at % TURNS === turn);
-  console.log(
-    `\nOf ${files.length} files with tests of real daemons, ${drawn.length} have their turn at ${commit.trim()}; --all runs all.`,
-  );
-  return ['test/architecture/', 'test/simulation/', 'test/unit/', ...drawn];
-}
-
 /** The files that changed since COMMIT; without it, those that are not committed, or else those of the last commit. */
 function changedFiles() {
   const git = (...args) => execFileSync('git', args, { encoding: 'utf8' }).split('\n').filter(Boolean);
@@ -154,7 +135,7 @@ async function testAll(node) {
     check('package', 'npx', ['publint', '--strict']),
   ]);
   if (changed === undefined) {
-    await test(`tests on Node.js ${process.versions.node}`, node, suitesOfCommit());
+    await test(`tests on Node.js ${process.versions.node}`, node, []);
     const newest = quick ? null : await newestNode();
     if (newest !== null) await test(`tests on Node.js ${NODE_NEWEST}`, newest, soak ? [] : ON_NEWEST);
   } else {
