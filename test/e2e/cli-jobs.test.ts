@@ -6,6 +6,7 @@ import { isRunning, resolveHome } from '../../src/node/api/daemon.ts';
 import { processesNamed, sleepWords, startProgram, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 import { soak } from '../fixtures/soak.ts';
+import { withoutWaitNote } from '../fixtures/wait-note.ts';
 
 /** Jobs that outlive their client, from three nodes; `map` with its log. */
 let mesh: TestMesh;
@@ -304,8 +305,7 @@ describe('a job that waits for a slot', () => {
     await until('it goes on', async () => /running +origin .*cat; echo up/.test(await must('origin', ['jobs'])));
     await allow('free-again');
     const ran = await second.done;
-    // On a busy machine it may have waited for longer than ten seconds.
-    const err = ran.stderr.toString().replace(/^meshwork: waits for a slot: .*\n/, '');
+    const err = withoutWaitNote(ran.stderr.toString());
     expect({ code: ran.code, err }).toEqual({ code: 0, err: '' });
     const ended = await Promise.all(queued.map(({ done }) => done));
     expect(ended.map(({ code, stdout }) => [code, stdout.byteLength])).toEqual([
