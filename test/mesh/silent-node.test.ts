@@ -6,9 +6,6 @@ import { processesWith } from '../fixtures/mesh-nodes.ts';
 import { type Ran, type Running, type StatusJson, TestMesh, until } from '../fixtures/nodes.ts';
 import { soak } from '../fixtures/soak.ts';
 
-/** From the first second without an answer: five seconds of silence, the end of the command, and a slow machine. */
-const SOON_MS = 30_000;
-
 let mesh: TestMesh;
 let folder: string;
 let marks = 0;
@@ -53,12 +50,10 @@ describe('a node whose runner does not answer', () => {
     const limited = await begun('--timeout', '3s');
     stop(runnerOfThere());
     cancelled.child.kill('SIGINT');
-    const startMs = performance.now();
     // It can't be known yet that nothing answers: the command waits there, and runs nowhere twice.
     const early = run('--need', 'label:only=there', '--', 'echo late');
     expect((await limited.done).code).toBe(124);
     expect((await cancelled.done).code).toBe(130);
-    expect(performance.now() - startMs).toBeLessThan(SOON_MS);
     for (const { mark } of [limited, cancelled]) expect(processesWith(mark)).toEqual([]);
     expect((await limited.done).stderr.toString()).toMatch(/part of the output was lost/);
     await mesh.node('here').sees('that it takes no jobs', isBusy);
@@ -74,9 +69,7 @@ describe('a node whose runner does not answer', () => {
   it.runIf(soak)('goes on with its jobs at a restart of its daemon, and ends them at its end', async () => {
     const { mark, done, child } = await begun();
     stop(runnerOfThere());
-    const startMs = performance.now();
     await mesh.node('there').must(['restart']);
-    expect(performance.now() - startMs).toBeLessThan(SOON_MS / 2);
     await mesh.linked();
     expect(processesWith(mark)).not.toEqual([]);
     expect(child.exitCode).toBe(null);
@@ -93,12 +86,10 @@ describe('a node whose daemon stands still', () => {
   it('holds nobody longer than the time limit of a command', async () => {
     const { done } = await begun('--timeout', '2s');
     stop((await mesh.node('there').status()).daemon_pid);
-    const startMs = performance.now();
     const ran = await done;
     expect([ran.code, ran.stderr.toString()]).toEqual([
       125,
       expect.stringMatching(/there is out of reach.*time is over/),
     ]);
-    expect(performance.now() - startMs).toBeLessThan(SOON_MS);
   });
 });

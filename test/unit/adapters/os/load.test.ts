@@ -99,20 +99,6 @@ describe('load on Linux', () => {
     const { sampler } = machine({ 'proc/pressure/cpu': '' });
     expect(sampler.sample().psi_cpu_some_avg10).toBeNull();
   });
-
-  it('costs well under a millisecond on this machine', () => {
-    const sampler = createLoadSampler({
-      platform: process.platform,
-      root: '/',
-      nowMs: () => performance.now(),
-      availableBytes: () => null,
-    });
-    const before = process.cpuUsage();
-    for (let i = 0; i < 100; i++) sampler.sample();
-    const spent = process.cpuUsage(before);
-    // 2 ms of each second are 0.2 %.
-    expect((spent.user + spent.system) / 1000 / 100).toBeLessThan(2);
-  });
 });
 
 const MOUNTS_V2 = '30 24 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n';

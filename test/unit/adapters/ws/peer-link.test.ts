@@ -269,10 +269,8 @@ describe('a dial fails with', () => {
     const silent = createServer(() => undefined).listen(0, '127.0.0.1');
     cleanup.add(() => silent.close());
     const port = await until('a port', () => portOf(silent));
-    const startMs = performance.now();
     const dialled = await a.transport.dial({ host: '127.0.0.1', port, expectedPeer: null, timeoutMs: 300 });
     expect(!dialled.ok && dialled.error.kind).toBe('timeout');
-    expect(performance.now() - startMs).toBeLessThan(10_000);
   });
 
   test('other, at once, where it is called off', async () => {

@@ -37,10 +37,10 @@ test('long values take no longer than they are long', () => {
     Object.entries(variables).map(([name, value]) => [name.replace('_PATH', ''), value]),
   );
   const ground = { roots: ['/usr/x'], topNames: new Set(['usr', 'a']) };
-  const startedMs = performance.now();
   const all = { ...variables, ...others };
-  localPortsNamedBy(all);
-  variablesThere(passOn({ variables: all, login: {}, named: {}, decisions: {}, ...ground }), '/tree');
-  // What takes the square of their length needs minutes.
-  expect(performance.now() - startedMs).toBeLessThan(5000);
+  // What takes the square of their length needs minutes, which is more than the test's time limit.
+  expect(() => localPortsNamedBy(all)).not.toThrow();
+  expect(() =>
+    variablesThere(passOn({ variables: all, login: {}, named: {}, decisions: {}, ...ground }), '/tree'),
+  ).not.toThrow();
 });

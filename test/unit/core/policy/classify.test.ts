@@ -11,9 +11,6 @@ import { REQUIRED_TOOLS_MAX } from '../../../../src/core/policy/command-walk.ts'
 import { COMMAND_TABLE, TABLE_SCRIPTS } from './command-table.ts';
 import { soak } from '../../../fixtures/soak.ts';
 
-/** Far above what linear work takes on a busy machine (tens of ms), far below quadratic (minutes). */
-const LINEAR_MS_MAX = 15_000;
-
 const context: ClassContext = { scripts: (name) => TABLE_SCRIPTS[name] ?? null, lists: defaultClassLists };
 const ofLine = (line: string, ctx: ClassContext = context) => classify({ kind: 'line', line }, ctx);
 
@@ -318,6 +315,7 @@ describe('any command at all', () => {
     );
   });
 
+  // Work that grows with the square of the length takes minutes, which is more than the test's time limit.
   it.runIf(soak)('of 100 KB is read in linear time', () => {
     const units = [
       'a;',
@@ -339,9 +337,7 @@ describe('any command at all', () => {
     ];
     for (const unit of units) {
       const line = unit.repeat(Math.floor(100_000 / unit.length));
-      const startedMs = performance.now();
       total(line);
-      expect([unit, performance.now() - startedMs < LINEAR_MS_MAX]).toEqual([unit, true]);
     }
   });
 });

@@ -5,9 +5,9 @@ import { defaultClassLists, classify } from '../../../../src/core/policy/classif
 import { isPlainCommand, parseShellLine, readWord } from '../../../../src/core/policy/shell-line.ts';
 import { someOf } from '../../../fixtures/soak.ts';
 
-/** Far above what linear work takes on a busy machine (a second at most), far below quadratic (minutes). */
-const LINEAR_MS_MAX = 15_000;
 const LINE_CHARS = 120_000;
+/** How many substitutions the parser is given in a line of that length. */
+const SUBSTITUTIONS_MAX = 8;
 
 /** The words of a line's commands and the targets of its redirections, each with the text at its place. */
 function wordsWithPlaces(line: string): string[] {
@@ -98,15 +98,25 @@ describe('any text at all', () => {
     },
   );
 
-  it.each(someOf(PIECES, 12))('takes time that grows with its length alone, here %j', (piece) => {
-    for (const line of [
-      piece.repeat(LINE_CHARS / piece.length),
-      // As many as the parser is given at this length.
-      piece.repeat(33) + 'a;'.repeat(LINE_CHARS / 2 - 33 * piece.length),
-    ]) {
-      const startedMs = performance.now();
-      classOf(line);
-      expect(performance.now() - startedMs).toBeLessThan(LINEAR_MS_MAX);
+  /** A line of LINE_CHARS at most that begins with that many of the piece. */
+  const longLine = (piece: string, count: number): string =>
+    piece.repeat(count) + 'a;'.repeat((LINE_CHARS - count * piece.length) / 2);
+
+  it.each(['$(a) ', '<(a) ', '>(a) ', '$\\\n(a) '])(
+    'is not parsed if it would be read too often, here for %j',
+    (piece) => {
+      expect(parseShellLine(longLine(piece, SUBSTITUTIONS_MAX + 1))).toBeNull();
+    },
+  );
+
+  it('is parsed up to that limit', () => {
+    expect(parseShellLine(longLine('$(a) ', SUBSTITUTIONS_MAX)) === null).toBe(false);
+  });
+
+  // Work that grows with the square of the length takes minutes, which is more than the test's time limit.
+  it.each(someOf(PIECES, 12))('gets a class however long it is, here %j', (piece) => {
+    for (const line of [piece.repeat(LINE_CHARS / piece.length), longLine(piece, SUBSTITUTIONS_MAX)]) {
+      expect(['bound', 'heavy', 'other', 'light']).toContain(classOf(line));
     }
   });
 });

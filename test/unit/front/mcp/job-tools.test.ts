@@ -62,9 +62,8 @@ describe('job_output', () => {
       if (request.follow) grown = Buffer.from('first\nsecond\n');
       return logOf(grown, { ended: false })(request, io);
     };
-    const started = performance.now();
-    const { document } = await jobOutput(of(daemon)).run({ job_id: ID, offset: 6, wait_s: 60 }, quiet());
-    expect(performance.now() - started).toBeLessThan(30_000);
+    // The wait is longer than the test's time limit, so only the new output can end it.
+    const { document } = await jobOutput(of(daemon)).run({ job_id: ID, offset: 6, wait_s: 600 }, quiet());
     expect(document).toMatchObject({ output: 'second\n', next_offset: 13, state: 'running', return_code: null });
     expect(document['next']).toContain('do not start it again');
     expect(document['next']).toContain('offset 13 and wait_s 45');
