@@ -304,6 +304,8 @@ export class LocalNode {
       estimate: async ({ cwd, commands }) => ({ seconds: await this.#options.history.estimates(cwd, commands) }),
       restart: () => this.#goDownForAnother(),
       apply: (params, signal) => projects.apply(params, signal),
+      undo: (params) => projects.undo(params),
+      diff: (params) => projects.diff(params),
       workspaces: () => projects.workspaces(),
       workspaces_rm: (params) => projects.remove(params),
       secrets: (params, _signal, environment) => projects.secrets(params, environment),

@@ -51,6 +51,14 @@ export class ProjectRequests {
     }
   }
 
+  undo(_params: ApiParams<'undo'>): Promise<ApiResults['undo']> {
+    throw new MeshError('refused', 'this daemon keeps no earlier versions of files; nothing was changed');
+  }
+
+  diff(_params: ApiParams<'diff'>): Promise<ApiResults['diff']> {
+    throw new MeshError('refused', 'this daemon keeps no earlier versions of files, so it cannot show changes');
+  }
+
   /** Lists the trees of other nodes' projects that are kept here. */
   async workspaces(): Promise<ApiResults['workspaces']> {
     const { workspaces, storeBytes } = await this.#options.files.list();

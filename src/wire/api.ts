@@ -5,12 +5,13 @@ import type { DoctorReport } from './doctor.ts';
 import { LOG_STREAMS, type LogRead } from './job-query.ts';
 import type { JobRecord } from './job-record.ts';
 import { jobIdSchema, type Reason, streamIdSchema, stopSignalSchema } from './jobs.ts';
-import { clientEnvironmentSchema, jobSpecSchema, terminalSizeSchema } from './job-spec.ts';
+import { clientEnvironmentSchema, jobSpecSchema, PATH_CHARS_MAX, terminalSizeSchema } from './job-spec.ts';
 import type { ToldLoadName } from './load-fields.ts';
 import { nodeIdSchema } from './trust.ts';
 
 /** Messages of `MESHWORK_HOME/control.sock`, framed by framing.ts. Stream frames there carry jobs' output and input. */
 export const PEERS_MAX = 64;
+export const SHELF_PATHS_MAX = 10_000;
 export const ESTIMATES_MAX = 20_000;
 export const INVITE_TTL_MS_MAX = 24 * 3_600_000;
 /** How long a membership that ends may last. Receivers tolerate a day, so that less would mean little. */
@@ -30,6 +31,12 @@ export const submitParamsSchema = z.object({
 
 /** A job's id, or the beginning of one, as people type it. */
 const jobName = z.string().min(1).max(64);
+
+const absolutePath = z.string().max(PATH_CHARS_MAX).startsWith('/');
+/** Files or folders to which `apply` or `undo` keeps. Without them: all that the job changed. */
+const shelfPaths = z.array(absolutePath).min(1).max(SHELF_PATHS_MAX).optional();
+/** Without `job`: the last job that changed sources in the project around `cwd`. */
+const jobInProject = { job: jobName.optional(), cwd: absolutePath };
 
 const request = <M extends string, P extends z.ZodType>(method: M, params: P) =>
   z.object({ t: z.literal('request'), id: z.int().positive(), method: z.literal(method), params });
@@ -86,7 +93,10 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   ),
   /** The daemon ends. Its runner and jobs go on for the daemon that starts next. */
   request('restart', z.object({})),
-  request('apply', z.object({ job: jobName })),
+  request('apply', z.object({ job: jobName, paths: shelfPaths })),
+  request('undo', z.object({ ...jobInProject, paths: shelfPaths })),
+  /** `offset` is the index of the first file. The answer holds as many files as fit into a frame. */
+  request('diff', z.object({ ...jobInProject, offset: z.int().nonnegative().optional() })),
   /** Lists trees that this node keeps for others, and what it remembers of its own projects. */
   request('workspaces', z.object({})),
   /** `names` are those that `workspaces` shows. An empty list removes all trees that no job uses. */
@@ -379,6 +389,24 @@ export interface ApplyReport {
   readonly notices: readonly string[];
 }
 
+export interface DiffFile {
+  readonly path: string;
+  /** `conflict`: the job's version lost, and the patch leads from the winner to it. */
+  readonly state: 'applied' | 'held' | 'conflict' | 'undone';
+  /** In git's format. */
+  readonly patch: string;
+}
+
+export interface DiffReport {
+  readonly job: string;
+  readonly notices: readonly string[];
+  /** Lines for people about branches and stashes. */
+  readonly git: readonly string[];
+  readonly files: readonly DiffFile[];
+  /** How many later files were left out for their size. `files` is not empty then. */
+  readonly more: number;
+}
+
 export interface ApiResults {
   readonly status: StatusReport;
   readonly settings: SettingsReport;
@@ -408,6 +436,9 @@ export interface ApiResults {
     readonly detached: boolean;
   };
   readonly apply: ApplyReport;
+  /** `returned` was put back, `deleted` was removed, and `conflicts` could not be taken back. */
+  readonly undo: ApplyReport;
+  readonly diff: DiffReport;
   readonly workspaces: WorkspacesReport;
   readonly workspaces_rm: {
     readonly removed: readonly string[];

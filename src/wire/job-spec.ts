@@ -103,6 +103,8 @@ export const syncSpecSchema = z.object({
   returns: z.boolean(),
   /** Removes ignored products that earlier jobs left at the executor. */
   clean: z.boolean(),
+  /** `--live`: files move both ways while the job runs. Earlier releases leave it out, and drop it when they read it. */
+  live: z.boolean().optional(),
 });
 export type SyncSpec = z.infer<typeof syncSpecSchema>;
 

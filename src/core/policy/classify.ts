@@ -12,9 +12,10 @@ import {
 import { defaultClassTexts } from './default-class-patterns.ts';
 import { goalsOf } from './goals.ts';
 import type { Command } from '../../wire/job-spec.ts';
-import { asksForHelpOrVersion, type Verdict } from './command-insight.ts';
+import { asksForHelpOrVersion, RUNNERS, type Verdict } from './command-insight.ts';
 import { walkCommand, type Invocation, type Walk, type WalkContext, toolsOf } from './command-walk.ts';
 import { type NamedFile, namedFiles } from './named-files.ts';
+import { scriptCallOf, servesByName } from './package-runner.ts';
 
 /** `bound` acts on this machine's state, `heavy` is worth sending away, `light` is not, `other` is unknown. */
 export type CommandClass = 'bound' | 'heavy' | 'other' | 'light';
@@ -151,6 +152,8 @@ export interface Classification {
   /** Canonical names of all programs that the command runs, wherever they are found. */
   readonly programs: ReadonlySet<string>;
   readonly files: readonly NamedFile[];
+  /** A part of the command is a known server or watcher, whatever class the settings give it. */
+  readonly servesOrWatches: boolean;
 }
 
 /**
@@ -166,6 +169,7 @@ export function classify(command: Command, context: ClassContext): Classificatio
     tools: toolsOf(walk.invocations),
     programs: new Set(walk.invocations.map(({ name }) => canonicalName(name))),
     files: namedFiles(walk),
+    servesOrWatches: walk.invocations.some((invocation) => servesOrWatches(invocation, context)),
   };
 }
 
@@ -216,6 +220,18 @@ function judgeInvocation(invocation: Invocation, lists: ClassLists, isAttended: 
   const found = match?.class ?? 'other';
   const what = match === null ? `\`${name}\` is in no list: other` : `\`${match.pattern}\` is ${found}`;
   return { class: found, reason: via === null ? what : `\`${via}\` runs it: ${what}` };
+}
+
+function servesOrWatches({ name, args }: Invocation, { lists, isAttended = false }: ClassContext): boolean {
+  if (asksForHelpOrVersion(args)) return false;
+  const canonical = canonicalName(name);
+  const script = scriptCallOf(canonical, args);
+  if (script !== null) return servesByName(script.name);
+  if (RUNNERS.has(canonical) && operandsOf(canonical, args).operands.some(servesByName)) return true;
+  const match = matchClass(lists.builtIn, name, args);
+  if (match === null) return false;
+  if (match.class === 'bound') return defaultClassTexts.live.includes(`\n${match.pattern}\n`);
+  return (match.class === 'heavy' && watches(name, args)) || (isAttended && watchesAtTerminal(name, args));
 }
 
 /** At a terminal, vitest waits for changes to files here, unless it is told to run once. */

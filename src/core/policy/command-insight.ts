@@ -37,7 +37,7 @@ export interface Input {
   readonly hereDoc: string | null;
 }
 
-const SHELLS = new Set(['sh', 'bash', 'zsh', 'dash', 'ksh', 'ash', 'fish', 'mksh', 'rbash']);
+export const SHELLS = new Set(['sh', 'bash', 'zsh', 'dash', 'ksh', 'ash', 'fish', 'mksh', 'rbash']);
 const INTERPRETERS = new Set(['python', 'node', 'ruby', 'perl', 'php', 'deno', 'bun']);
 const FETCHERS = new Set(['curl', 'wget', 'http', 'https', 'xh', 'httpie']);
 const FINDERS: ReadonlyMap<string, ReadonlySet<string>> = lookup({

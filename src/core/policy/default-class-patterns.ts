@@ -12,6 +12,41 @@ const list = (text: string): string[] => text.split(/[,\n]/).flatMap((part) => p
 
 const of = (tool: string, text: string): string[] => list(text).map((word) => `${tool} ${word}`);
 
+/** Servers and watchers. They are bound, and their jobs are live: they run until somebody ends them. */
+const live = [
+  ...list(`vite, vite dev, vite serve, vite preview, vite build --watch, vite build -w, vitepress dev
+    vitepress serve, next, next dev, next start, nuxt dev, nuxt start, nuxt preview, nuxi dev, astro dev
+    astro preview, remix dev, remix vite:dev, remix-serve, react-router dev, react-router-serve, gatsby develop
+    gatsby serve, ng serve, ng s, ng build --watch, ng test, svelte-kit dev, solid-start dev, qwik dev
+    docusaurus start, docusaurus serve, vue-cli-service serve, react-scripts start, react-scripts test, craco start
+    eleventy --serve, eleventy --watch, webpack serve, webpack --watch, webpack -w, webpack watch, webpack-dev-server
+    rspack serve, rspack dev, rsbuild dev, rollup -w, rollup --watch, esbuild --watch, esbuild --serve
+    esbuild --servedir, swc --watch, swc -w, babel --watch, babel -w, parcel, parcel serve, parcel watch
+    snowpack dev, tsup --watch, tsdown --watch, nodemon, ts-node-dev, tsnd, pm2, forever, supervisor
+    concurrently --restart-tries, tsx watch, tsx --watch, node --watch, node --inspect-brk, bun --watch, bun --hot
+    deno --watch, deno run --watch, tsc -w, tsc --watch, tsc -watch, vue-tsc --watch, svelte-check --watch
+    jest --watch, jest --watchAll, vitest --watch, vitest -w, vitest watch, vitest dev, vitest --ui, mocha --watch
+    mocha -w, ava --watch, ava -w, karma start, cypress open, playwright show-report, playwright codegen, storybook
+    storybook dev, start-storybook, sb dev, stylelint --watch, sass --watch, tailwindcss --watch, tailwindcss -w
+    postcss --watch, postcss -w, http-server, serve, live-server, browser-sync, json-server, mockoon-cli, prism mock
+    wrangler dev, netlify dev, vercel dev, partykit, turbo dev, turbo watch, nx serve, nx watch, nx dev
+    nx run-many --target=serve, flask, flask run, uvicorn, gunicorn, hypercorn, daphne, waitress-serve, fastapi
+    celery, http.server, jupyter, jupyter-lab, jupyter-notebook, ipython, streamlit, gradio, panel serve, bokeh serve
+    mlflow ui, tensorboard, dagster dev, prefect server, mkdocs serve, sphinx-autobuild, ptw, pytest-watch, pytest -f
+    pytest --looponfail, watchmedo, django-admin runserver, hugo server, hugo serve, jekyll serve, jekyll s, puma
+    unicorn, thin, rackup, guard, foreman, overmind, hivemind, honcho, goreman, sidekiq, php -S, php artisan serve
+    mix phx.server, mix test.watch, iex, air, reflex, gin, watchexec, entr, fswatch, watchman, watch, chokidar, bacon
+    trunk serve, dx serve, leptos watch, caddy, nginx, httpd, apache2, haproxy, traefik, redis-server, postgres
+    mysqld, mongod, memcached, minio, localstack, prisma studio, drizzle-kit studio, tail -f, tail -F, tail --follow
+    tail -fn, less +F, electron, tauri dev, flutter run, flutter attach, just dev, just serve, just watch, just start
+    task dev, task serve, task watch, llama-server, vllm, expo start, react-native start, cargo watch, dotnet watch
+    deno serve, deno task dev, mill -w, python manage.py runserver, manage.py runserver, rails server, rails s`),
+  ...of('make', 'dev, serve, server, start, watch'),
+  ...of('mvn', 'spring-boot:run, quarkus:dev'),
+  ...of('gradle', 'bootRun, quarkusDev, jsBrowserDevelopmentRun, wasmJsBrowserDevelopmentRun, --continuous, -t'),
+  'sbt ~*',
+];
+
 const bound = [
   // version control: everything that is not known to read only
   ...list('git, hg, svn, jj, gh, glab, hub, git-lfs, lazygit, tig, pre-commit install, pre-commit uninstall'),
@@ -69,81 +104,53 @@ const bound = [
   ...of('pnpm', 'rebuild, rb, prune, dedupe, fetch, deploy, env, store, setup, login, init, create, patch, config set'),
   ...list('ni, nci, nup, nun'),
   ...of('bun', 'install, i, ci, add, a, remove, rm, update, upgrade, link, unlink, publish, init, create, pm, patch'),
-  ...of('deno', 'install, i, add, remove, uninstall, publish, deploy, upgrade, serve, task dev, jupyter'),
-  ...of(
-    'cargo',
-    'install, fetch, uninstall, binstall, publish, yank, owner, login, logout, release, watch, install-update',
-  ),
+  ...of('deno', 'install, i, add, remove, uninstall, publish, deploy, upgrade, jupyter'),
+  ...of('cargo', 'install, fetch, uninstall, binstall, publish, yank, owner, login, logout, release, install-update'),
   ...list('go install, go mod download, go mod vendor, go work vendor, go env -w, go telemetry'),
   ...list('flutter pub, dart pub, stack install, stack setup, stack upgrade, cabal install, cabal update'),
   ...list('conan install, vcpkg install, nimble install, shards install, elm install, spago install, rush install'),
   ...of('mix', 'deps.get, deps.update, deps.clean, local.hex, local.rebar, archive.install, escript.install'),
   ...of(
     'dotnet',
-    'restore, ef, watch, publish -p:PublishProfile, nuget push, nuget delete, tool, workload, dev-certs, user-secrets',
+    'restore, ef, publish -p:PublishProfile, nuget push, nuget delete, tool, workload, dev-certs, user-secrets',
   ),
   ...of('make', 'install*, uninstall*, deploy*, undeploy*, publish*, release*, upload*, push*, docker*, flash'),
-  ...of('make', 'dev, serve, server, start, stop, watch, up, down'),
+  ...of('make', 'stop, up, down'),
   ...list('ninja install*, ninja uninstall, cmake --install, meson install, setup.py, stow, update-initramfs'),
   ...of('python setup.py', 'install, develop, upload'),
   ...of('mvn', 'install, install:*, deploy, deploy:*, site-deploy, release:*, scm:*, nexus-staging:*'),
   ...of('mvn', 'central-publishing:*, dependency:go-offline, dependency:get, dependency:purge-local-repository'),
-  ...of('mvn', 'spring-boot:run, spring-boot:start, spring-boot:stop, spring-boot:build-image*, jetty:*, tomcat*'),
-  ...of('mvn', 'quarkus:dev, quarkus:run, quarkus:test, liberty:*, wildfly:*, payara-micro:*, cargo:*, mn:run'),
+  ...of('mvn', 'spring-boot:start, spring-boot:stop, spring-boot:build-image*, jetty:*, tomcat*'),
+  ...of('mvn', 'quarkus:run, quarkus:test, liberty:*, wildfly:*, payara-micro:*, cargo:*, mn:run'),
   ...of('mvn', 'jib:*, docker:*, k8s:*, oc:*, appengine:*, azure-*, heroku:*, flyway:*, liquibase:*'),
   ...of(
     'gradle',
     'publish*, install*, uninstall*, release, releaseSonatype*, closeAndRelease*, closeSonatype*, upload*',
   ),
   ...of('gradle', 'deploy*, connected*, jib*, docker*, bootBuildImage, composeUp, composeDown, flyway*, liquibase*'),
-  ...of('gradle', 'run, runIde, runServer, runClient, bootRun, bootTestRun, appRun, appStart, jettyRun, tomcatRun'),
-  ...of('gradle', 'quarkusDev, quarkusRun, jsBrowserRun, jsBrowserDevelopmentRun, wasmJsBrowserRun'),
-  ...of('gradle', 'wasmJsBrowserDevelopmentRun, --continuous, -t, --stop'),
-  ...of('sbt', 'publish*, release*, sonatype*, ci-release, deploy*, docker*, run, runMain, bgRun*, reStart, ~*'),
-  ...list(
-    'mill publish*, mill run*, mill -w, lein install, lein deploy, lein repl, ant install, ant deploy, ant publish',
-  ),
+  ...of('gradle', 'run, runIde, runServer, runClient, bootTestRun, appRun, appStart, jettyRun, tomcatRun'),
+  ...of('gradle', 'quarkusRun, jsBrowserRun, wasmJsBrowserRun'),
+  ...of('gradle', '--stop'),
+  ...of('sbt', 'publish*, release*, sonatype*, ci-release, deploy*, docker*, run, runMain, bgRun*, reStart'),
+  ...list('mill publish*, mill run*, lein install, lein deploy, lein repl, ant install, ant deploy, ant publish'),
   // publish and deploy
   ...list(`twine upload, poetry publish, flit publish, gem push, goreleaser, vsce publish, ovsx publish, changeset publish
     changeset version, semantic-release, release-it, np, lerna publish, lerna version, nx release, standard-version
     mix hex.publish, cap, capistrano, mina, deploy.sh, publish.sh, release.sh, install.sh, deploy, jreleaser
     hugo deploy, mkdocs gh-deploy, ng deploy, truffle migrate, forge create, anchor deploy, ko, dagger`),
-  // servers and watchers
-  ...list(`vite, vite dev, vite serve, vite preview, vite optimize, vite build --watch, vite build -w, vitepress dev
-    vitepress serve, next, next dev, next start, nuxt dev, nuxt start, nuxt preview, nuxi dev, astro dev, astro preview
-    remix dev, remix vite:dev, remix-serve, react-router dev, react-router-serve, gatsby develop, gatsby serve, ng serve
-    ng s, ng build --watch, ng test, svelte-kit dev, solid-start dev, qwik dev, expo, react-native, docusaurus start
-    docusaurus serve, vue-cli-service serve, react-scripts start, react-scripts test, craco start, eleventy --serve
-    eleventy --watch, webpack serve, webpack --watch, webpack -w, webpack watch, webpack-dev-server, rspack serve
-    rspack dev, rsbuild dev, rollup -w, rollup --watch, esbuild --watch, esbuild --serve, esbuild --servedir, swc --watch
-    swc -w, babel --watch, babel -w, parcel, parcel serve, parcel watch, snowpack dev, tsup --watch, tsdown --watch
-    nodemon, ts-node-dev, tsnd, pm2, forever, supervisor, concurrently --restart-tries, tsx watch, tsx --watch
-    node --watch, node --inspect-brk, bun --watch, bun --hot, deno --watch, deno run --watch, tsc -w, tsc --watch
-    tsc -watch, vue-tsc --watch, svelte-check --watch, jest --watch, jest --watchAll, vitest --watch, vitest -w
-    vitest watch, vitest dev, vitest --ui, mocha --watch, mocha -w, ava --watch, ava -w, karma start, cypress open
-    cypress install, puppeteer, playwright show-report, playwright codegen, playwright install, storybook, storybook dev
-    start-storybook, sb dev, eslint_d, prettierd, stylelint --watch, sass --watch, tailwindcss --watch, tailwindcss -w
-    postcss --watch, postcss -w, http-server, serve, live-server, browser-sync, json-server, msw, mockoon-cli, prism mock
-    wrangler dev, netlify dev, vercel dev, partykit, turbo dev, turbo watch, turbo login, nx serve, nx watch, nx dev
-    nx run-many --target=serve, flask, flask run, uvicorn, gunicorn, hypercorn, daphne, waitress-serve, fastapi, celery
-    http.server, jupyter, jupyter-lab, jupyter-notebook, ipython, streamlit, gradio, panel serve, bokeh serve, mlflow ui
-    tensorboard, dagster dev, airflow, prefect server, mkdocs serve, sphinx-autobuild, ptw, pytest-watch, pytest -f
-    pytest --looponfail, watchmedo, django-admin runserver, hugo server, hugo serve, jekyll serve, jekyll s, rails, puma
-    unicorn, thin, rackup, guard, foreman, overmind, hivemind, honcho, goreman, sidekiq, spring, php -S, php artisan serve
-    symfony, mix phx.server, mix test.watch, iex, air, reflex, gin, watchexec, entr, fswatch, inotifywait, watchman, watch
-    chokidar, bacon, trunk serve, dx serve, leptos watch, caddy, nginx, httpd, apache2, apachectl, haproxy, traefik
-    redis-server, redis-cli, postgres, pg_ctl, initdb, createdb, dropdb, pg_dump, pg_restore, psql, mysqld, mysql
-    mysqldump, mysqladmin, mongod, mongosh, mongo, mongodump, cqlsh, clickhouse, rabbitmqctl, kafka-topics, etcdctl
-    memcached, minio, mc, localstack, prisma migrate, prisma db, prisma studio, drizzle-kit push, drizzle-kit studio
-    knex migrate:latest, sequelize db:migrate, typeorm migration:run, alembic upgrade, alembic downgrade, flyway
-    liquibase, dbmate, goose, sqlx database, sqlx migrate, diesel, rake db:migrate, rake db:create, rake db:drop
-    rake db:seed, rake db:setup, rake db:reset, tail -f, tail -F, tail --follow, tail -fn, less +F, wasm-pack publish
-    electron, tauri dev, flutter run, flutter attach, swift package-registry publish, just dev, just serve, just deploy
-    just watch, just publish, just release, just install, just start, task dev, task serve, task deploy, task watch
-    rake install, rake release, rake deploy, ollama, llama-server, vllm`),
-  ...of('python manage.py', 'runserver, migrate, createsuperuser, shell, dbshell, flush, loaddata, collectstatic'),
-  ...of('manage.py', 'runserver, migrate, createsuperuser, shell, dbshell, flush, loaddata, collectstatic'),
-  ...of('rails', 'server, s, console, c, db:migrate, dbconsole'),
+  ...live,
+  // databases, and tools that steer servers or act on them
+  ...list(`vite optimize, expo, react-native, cypress install, puppeteer, playwright install, eslint_d, prettierd
+    msw, turbo login, airflow, rails, spring, symfony, inotifywait, apachectl, redis-cli, pg_ctl, initdb, createdb
+    dropdb, pg_dump, pg_restore, psql, mysql, mysqldump, mysqladmin, mongosh, mongo, mongodump, cqlsh, clickhouse
+    rabbitmqctl, kafka-topics, etcdctl, mc, prisma migrate, prisma db, drizzle-kit push, knex migrate:latest
+    sequelize db:migrate, typeorm migration:run, alembic upgrade, alembic downgrade, flyway, liquibase, dbmate, goose
+    sqlx database, sqlx migrate, diesel, rake db:migrate, rake db:create, rake db:drop, rake db:seed, rake db:setup
+    rake db:reset, wasm-pack publish, swift package-registry publish, just deploy, just publish, just release
+    just install, task deploy, rake install, rake release, rake deploy, ollama`),
+  ...of('python manage.py', 'migrate, createsuperuser, shell, dbshell, flush, loaddata, collectstatic'),
+  ...of('manage.py', 'migrate, createsuperuser, shell, dbshell, flush, loaddata, collectstatic'),
+  ...of('rails', 'console, c, db:migrate, dbconsole'),
   ...of('php artisan', 'migrate, tinker, queue:work, db:seed'),
 ];
 
@@ -311,7 +318,8 @@ export const defaultClassPatterns: Readonly<Record<'bound' | 'heavy' | 'other' |
 const asText = (patterns: readonly string[]): string => `\n${patterns.join('\n')}\n`;
 
 /** The same as text: each pattern stands between two line ends, so that those of a tool are found at once. */
-export const defaultClassTexts: Readonly<Record<keyof typeof defaultClassPatterns, string>> = {
+export const defaultClassTexts: Readonly<Record<keyof typeof defaultClassPatterns | 'live', string>> = {
+  live: asText(live),
   bound: asText(bound),
   heavy: asText(heavy),
   other: asText(other),

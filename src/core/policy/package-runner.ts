@@ -101,13 +101,16 @@ function withoutDashes(rest: readonly CommandArg[]): readonly CommandArg[] {
   return dashes < 0 ? rest : [...rest.slice(0, dashes), ...rest.slice(dashes + 1)];
 }
 
+const LIVE_NAMES: ReadonlySet<string> = new Set('dev develop start serve server watch preview storybook'.split(' '));
+
 const NAMES: readonly (readonly [CommandClass, ReadonlySet<string>])[] = [
   [
     'bound',
-    new Set(
-      `dev develop start serve server watch preview storybook deploy publish release up down stop restart install migrate
-      seed prepare postinstall preinstall test-storybook open studio ios android electron docker`.split(/\s+/),
-    ),
+    new Set([
+      ...LIVE_NAMES,
+      ...`deploy publish release up down stop restart install migrate seed prepare postinstall preinstall test-storybook
+      open studio ios android electron docker`.split(/\s+/),
+    ]),
   ],
   [
     'heavy',
@@ -123,9 +126,21 @@ export const scriptRunners = (): readonly string[] => ['npm', 'run-s', 'run-p', 
 /** The part of a name that decides: `deploy-prod` deploys, `docs-serve` serves, `build-server` builds. */
 const DECISIVE_PART = /^[a-z]+(?=[-_])|(?<=[-_])(?:serve|watch)$/g;
 
+const partsOf = (name: string): string[] =>
+  name.split(/[:.]/).flatMap((part) => [part, ...(part.match(DECISIVE_PART) ?? [])]);
+
+/** Whether a script's name says that it serves or watches: `dev` and `test:watch` do, `build:dev` does not. */
+export function servesByName(name: string): boolean {
+  const parts = partsOf(name);
+  if (parts.includes('watch') || parts.includes('serve')) return true;
+  return parts.some((part) => LIVE_NAMES.has(part)) && parts.every(isNoOtherGoal);
+}
+
+const isNoOtherGoal = (part: string): boolean => LIVE_NAMES.has(part) || NAMES.every(([, names]) => !names.has(part));
+
 /** Guesses the class of a script from its name: `dev` and `test:watch` are bound, `build` and `test` heavy. */
 export function classOfScriptName(name: string): CommandClass {
-  const parts = name.split(/[:.]/).flatMap((part) => [part, ...(part.match(DECISIVE_PART) ?? [])]);
+  const parts = partsOf(name);
   for (const [known, names] of NAMES) {
     if (parts.some((part) => names.has(part))) return known;
   }

@@ -3,6 +3,8 @@ export type { Changes, LeftThere } from '../../wire/changes.ts';
 export type {
   ApiResults,
   ApplyReport,
+  DiffFile,
+  DiffReport,
   ExplainReport,
   InviteReport,
   JobEvent,

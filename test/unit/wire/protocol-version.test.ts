@@ -33,13 +33,25 @@ const LATER_HERE: readonly string[] = [
   'request:params.term_ms',
   'request:params.name',
   'request:params.passing_peers',
+  'request:params.paths',
+  'request:params.spec.sync.live',
   'runner.ended:lost',
   'runner.cancel:signal',
 ];
 /** Later fields of the hello, which is made for the version of the other side. */
 const LATER_IN_HELLO: readonly string[] = ['own_paths'];
 /** Later requests of fronts. */
-const LATER_METHODS = new Set<unknown>(['classify', 'environment', 'doctor', 'signal', 'revoke', 'drain', 'reach']);
+const LATER_METHODS = new Set<unknown>([
+  'classify',
+  'environment',
+  'doctor',
+  'signal',
+  'revoke',
+  'drain',
+  'reach',
+  'undo',
+  'diff',
+]);
 /** Later questions between nodes, and their answers: nodes of the first release are not asked them. */
 const LATER_QUESTIONS = new Set<unknown>(['forget', 'drain', 'stranded']);
 /** Later messages between nodes, which only links of version 2 carry. */

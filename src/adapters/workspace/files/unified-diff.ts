@@ -1,0 +1,114 @@
+import { isUtf8 } from 'node:buffer';
+import { structuredPatch } from 'diff';
+import { KIB } from '../../../base/units.ts';
+
+/** One side of a change. `content` is null if the file is binary or too large; `target` is a byte string. */
+export type Version =
+  | { readonly kind: 'file'; readonly mode: number; readonly content: Uint8Array | null }
+  | { readonly kind: 'link'; readonly target: string };
+
+/** The size of one file's hunks as JSON. A change of kind has two parts, and both fit into one frame of 1 MiB. */
+export const HUNKS_BYTES_MAX = 448 * KIB;
+/** The search for the shortest patch takes the square of its changed lines. Beyond these, all between is replaced. */
+const EDIT_LINES_MAX = 2000;
+const SEARCH_MS_MAX = 500;
+const CONTEXT_LINES = 3;
+const NO_NEWLINE = '\n\\ No newline at end of file\n';
+const ESCAPES: Readonly<Record<string, string>> = { '\t': '\\t', '\n': '\\n', '"': '\\"', '\\': '\\\\' };
+
+/**
+ * The change of one path in git's format, for `git apply` and `patch -p1`; '' if the versions are known to be equal.
+ * Where the hunks would be too large, a line says that the files differ, as for binary ones.
+ * @param path a byte string
+ */
+export function unifiedDiff(path: string, before: Version | null, after: Version | null): string {
+  if (before !== null && after !== null && before.kind !== after.kind) {
+    return unifiedDiff(path, before, null) + unifiedDiff(path, null, after);
+  }
+  const [from, to] = [quoted(`a/${path}`), quoted(`b/${path}`)];
+  const modes = modeLines(before, after);
+  const body = bodyOf(before === null ? '/dev/null' : from, after === null ? '/dev/null' : to, before, after);
+  if (modes === '' && body === '') return '';
+  return `diff --git ${from} ${to}\n${modes}${indexLine(before, after, body)}${body}`;
+}
+
+/** Only patch(1) needs this line: to tell a link from a file, and by git's hash for no content to delete an empty file. */
+function indexLine(before: Version | null, after: Version | null, body: string): string {
+  if (before?.kind === 'link' && after?.kind === 'link') return `index 1111111..2222222 ${modeOf(after)}\n`;
+  return after === null && body === '' ? 'index e69de29..0000000\n' : '';
+}
+
+function modeLines(before: Version | null, after: Version | null): string {
+  if (before === null) return after === null ? '' : `new file mode ${modeOf(after)}\n`;
+  if (after === null) return `deleted file mode ${modeOf(before)}\n`;
+  return modeOf(before) === modeOf(after) ? '' : `old mode ${modeOf(before)}\nnew mode ${modeOf(after)}\n`;
+}
+
+function modeOf(version: Version): string {
+  if (version.kind === 'link') return '120000';
+  return (version.mode & 0o100) === 0 ? '100644' : '100755';
+}
+
+function bodyOf(from: string, to: string, before: Version | null, after: Version | null): string {
+  const [old, now] = [bytesOf(before), bytesOf(after)];
+  if (old !== null && now !== null && old.equals(now)) return '';
+  const differ = `Binary files ${from} and ${to} differ\n`;
+  if (!isText(old) || !isText(now)) return differ;
+  const hunks = hunksOf(old.toString(), now.toString());
+  if (Buffer.byteLength(JSON.stringify(hunks)) > HUNKS_BYTES_MAX) return differ;
+  return `--- ${from}\n+++ ${to}\n${hunks}`;
+}
+
+function bytesOf(version: Version | null): Buffer | null {
+  if (version === null) return Buffer.alloc(0);
+  if (version.kind === 'link') return Buffer.from(version.target, 'latin1');
+  return version.content === null ? null : Buffer.from(version.content);
+}
+
+const isText = (bytes: Buffer | null): bytes is Buffer => bytes !== null && !bytes.includes(0) && isUtf8(bytes);
+
+function hunksOf(old: string, now: string): string {
+  const limits = { context: CONTEXT_LINES, maxEditLength: EDIT_LINES_MAX, timeout: SEARCH_MS_MAX };
+  const patch = structuredPatch('', '', old, now, '', '', limits);
+  if (patch === undefined) return oneHunk(linesOf(old), linesOf(now));
+  return patch.hunks
+    .map((hunk) => `${hunkHead(hunk.oldStart, hunk.oldLines, hunk.newStart, hunk.newLines)}${hunk.lines.join('\n')}\n`)
+    .join('');
+}
+
+const linesOf = (text: string): string[] => text.match(/[^\n]*\n|[^\n]+/g) ?? [];
+
+/** Replaces all from the first line that differs to the last one. */
+function oneHunk(old: readonly string[], now: readonly string[]): string {
+  const shorter = Math.min(old.length, now.length);
+  let [head, tail] = [0, 0];
+  while (head < shorter && old[head] === now[head]) head += 1;
+  while (head + tail < shorter && old.at(-1 - tail) === now.at(-1 - tail)) tail += 1;
+  const marked = (mark: string, lines: readonly string[]): string =>
+    lines.map((line) => `${mark}${line}${line.endsWith('\n') ? '' : NO_NEWLINE}`).join('');
+  const first = Math.max(0, head - CONTEXT_LINES);
+  const unshown = first + Math.max(0, tail - CONTEXT_LINES);
+  return [
+    hunkHead(first + 1, old.length - unshown, first + 1, now.length - unshown),
+    marked(' ', old.slice(first, head)),
+    marked('-', old.slice(head, old.length - tail)),
+    marked('+', now.slice(head, now.length - tail)),
+    marked(' ', old.slice(old.length - tail, old.length - tail + CONTEXT_LINES)),
+  ].join('');
+}
+
+function hunkHead(oldStart: number, oldLines: number, newStart: number, newLines: number): string {
+  // An empty range is named by the line before it.
+  const range = (start: number, lines: number): string =>
+    lines === 1 ? `${start}` : `${lines === 0 ? start - 1 : start},${lines}`;
+  return `@@ -${range(oldStart, oldLines)} +${range(newStart, newLines)} @@\n`;
+}
+
+/** Quotes a name with more than printable ASCII as git does, and also one with spaces, which patch(1) would split. */
+function quoted(name: string): string {
+  const escaped = name.replaceAll(
+    /[^ -~]|["\\]/g,
+    (byte) => ESCAPES[byte] ?? `\\${byte.charCodeAt(0).toString(8).padStart(3, '0')}`,
+  );
+  return escaped === name && !name.includes(' ') ? name : `"${escaped}"`;
+}

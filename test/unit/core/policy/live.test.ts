@@ -1,0 +1,68 @@
+import { describe, expect, it } from 'vitest';
+import { classify, defaultClassLists } from '../../../../src/core/policy/classify.ts';
+import { isLive } from '../../../../src/core/policy/live.ts';
+import type { Command, SyncSpec } from '../../../../src/wire/job-spec.ts';
+
+const SYNC: SyncSpec = { root: null, include: [], exclude: [], outputs: [], returns: true, clean: false };
+const SCRIPTS: Readonly<Record<string, string>> = {
+  dev: 'node server.js',
+  ui: 'vite',
+  build: 'vite build',
+  'build:dev': 'vite build',
+};
+
+function live(line: string, hasTerminal = false, sync: SyncSpec | null = SYNC): boolean {
+  const command: Command = { kind: 'line', line };
+  const scripts = (name: string): string | null => SCRIPTS[name] ?? null;
+  const classified = classify(command, { lists: defaultClassLists, isAttended: hasTerminal, scripts });
+  return isLive({ command, terminal: hasTerminal ? { columns: 80, rows: 24 } : null, sync }, classified);
+}
+
+describe('live jobs', () => {
+  it.each([
+    'vite',
+    'npx vite --port 3000',
+    'npm run dev',
+    'npm run ui',
+    'pnpm test:watch',
+    'npm ci && next dev',
+    'tsc --watch',
+    'cargo watch -x test',
+    'python manage.py runserver',
+    'python3 -m http.server',
+    'make serve',
+    'just dev',
+    'bash -i',
+  ])('`%s` is one', (line) => expect(live(line)).toBe(true));
+
+  it.each([
+    'make',
+    'vite build',
+    'vite --version',
+    'npm run build',
+    'npm run build:dev',
+    'npm ci',
+    'git commit -a',
+    'psql',
+    'prisma migrate dev',
+    'just deploy',
+    'vitest',
+    'bash',
+  ])('`%s` is none', (line) => expect(live(line)).toBe(false));
+
+  it.each(['bash', 'zsh -l', 'cd src && exec /bin/sh', 'bash -c "make; bash"', 'vitest'])(
+    '`%s` is one at a terminal',
+    (line) => expect(live(line, true)).toBe(true),
+  );
+
+  it.each(['bash build.sh', 'sh -c make', 'sh -c "$X"', 'echo make | sh', 'bash --version', 'vitest run'])(
+    '`%s` is none at a terminal',
+    (line) => expect(live(line, true)).toBe(false),
+  );
+
+  it('follows --live, and needs files that go there and come back', () => {
+    expect(live('make', false, { ...SYNC, live: true })).toBe(true);
+    expect(live('vite', false, null)).toBe(false);
+    expect(live('vite', false, { ...SYNC, returns: false })).toBe(false);
+  });
+});
