@@ -1,6 +1,7 @@
-import { statSync } from 'node:fs';
+import { statfsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { MeshError, systemCodeOf } from '../base/errors.ts';
+import { MIB } from '../base/units.ts';
 import { ifThere, UNSEEN } from './if-there.ts';
 
 const REMEDIES: Readonly<Record<string, string>> = {
@@ -24,6 +25,19 @@ export function fileFault(error: unknown, place: string): MeshError | null {
   const closed = code === 'EACCES' ? closedToOwner(path) : null;
   const own = `a file mode keeps this account out of what it owns: \`chmod u+rwX '${closed}'\` lets it in`;
   return new MeshError('io', `${path}: ${closed === null ? remedy : own} (${code})`, error);
+}
+
+const FULL_DISK_FREE_BYTES_MAX = MIB;
+
+/**
+ * As `fileFault`, for work that writes both to `folder` in MESHWORK_HOME and to a project; null unless a disk is full.
+ * The error of a write names no file, so the free room tells which of the two it was.
+ */
+export function fullDiskFault(error: unknown, folder: string): MeshError | null {
+  if (!['ENOSPC', 'EDQUOT'].includes(systemCodeOf(error))) return null;
+  const disk = ifThere(() => statfsSync(folder), UNSEEN);
+  const isFull = disk !== null && disk.bavail * disk.bsize <= FULL_DISK_FREE_BYTES_MAX;
+  return fileFault(error, isFull ? folder : `${folder}, or the project's folder`);
 }
 
 const FOLDER_RIGHTS = 0o700;

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { TestMesh, type Ran } from '../fixtures/nodes.ts';
+import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
 
 /** Puts a small disk there, makes room, and starts the rest of the words. */
 const small = (folder: string, size: string): string =>
@@ -72,5 +72,33 @@ describe('a node whose disk is full', () => {
     const next = await there('cat big.bin | wc -c');
     expect([next.code, next.stdout.toString()]).toEqual([0, `${BIG_BYTES}\n`]);
     expect(statSync(join(project, 'big.bin')).size).toBe(BIG_BYTES);
+  });
+});
+
+describe('a submitter whose MESHWORK_HOME is on a full disk', () => {
+  let mesh: TestMesh;
+  beforeAll(async () => {
+    mesh = await TestMesh.start(['there']);
+  });
+  afterAll(async () => mesh.stop());
+
+  it('is told the folder and what to do', async () => {
+    const [home, project] = [mesh.folder('home'), mesh.folder('project')];
+    writeFileSync(join(project, '.meshworkignore'), '');
+    // The control socket lies on that disk, so the daemon and its clients share one mount namespace.
+    const script = `set -e; ${small(home, '4m,mode=700')}
+      mw() { '${process.execPath}' '${CLI}' --home ${home} "$@"; }
+      mw up --name here --listen 127.0.0.1:0 --no-mdns >&2
+      trap 'rm -f ${home}/large; mw down >&2' EXIT
+      mw join >&2
+      until mw run --on there -- true; do sleep 0.1; done
+      cat /dev/zero > ${home}/large || echo new > file
+      mw run --on there -- true 2>&1`;
+    const words = ['--mount', '--propagation', 'private', 'sh', '-c', script];
+    const ran = await startProgram('unshare', words, { cwd: project, input: await mesh.node('there').token() }).done;
+    expect([ran.code, ran.stdout.toString()], ran.stderr.toString()).toEqual([
+      125,
+      expect.stringMatching(new RegExp(`^meshwork: ${home}\\S*: its disk is full: make room there`)),
+    ]);
   });
 });

@@ -11,6 +11,7 @@ import {
   type ThreadSettings,
 } from './thread-messages.ts';
 import { createOriginOperations } from './origin-operations.ts';
+import { fullDiskFault } from '../../host/file-fault.ts';
 import { YoungGarbage } from '../../host/young-garbage.ts';
 
 /** Entry point of the thread that works on projects' files: a bundle of its own, started by `workspace-thread.ts`. */
@@ -38,7 +39,7 @@ async function call(message: Extract<ToWorkspaceThread, { t: 'call' }>): Promise
     post({ t: 'done', id, value }, transfer);
     garbage.passed(bytes);
   } catch (error) {
-    post({ t: 'failed', id, ...failureOf(error) });
+    post({ t: 'failed', id, ...failureOf(fullDiskFault(error, settings.folder) ?? error) });
     // An unexpected error is printed with its stack: the daemon logs the thread's stderr.
     if (failureOf(error).code === 'internal') process.stderr.write(`${op}: ${describe(error)}\n`);
   }
