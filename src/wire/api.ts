@@ -159,7 +159,14 @@ export interface ApiErrorBody {
 }
 
 export type ApiDaemonMessage =
-  | { readonly t: 'hello'; readonly protocol: number; readonly pid: number; readonly version: string }
+  /** `rounds`: it obeys `paths` of `apply` and `sync.live` of a job. Earlier releases drop both without a word. */
+  | {
+      readonly t: 'hello';
+      readonly protocol: number;
+      readonly pid: number;
+      readonly version: string;
+      readonly rounds?: true;
+    }
   | { readonly t: 'event'; readonly id: number; readonly event: JobEvent }
   | { readonly t: 'response'; readonly id: number; readonly ok: true; readonly result: unknown }
   | { readonly t: 'response'; readonly id: number; readonly ok: false; readonly error: ApiErrorBody }

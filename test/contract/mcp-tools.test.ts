@@ -16,9 +16,11 @@ const ARGUMENTS: Record<string, { readonly all: readonly string[]; readonly requ
   job_output: { all: ['job_id', 'max_bytes', 'offset', 'stream', 'wait_s'], required: ['job_id'] },
   job_cancel: { all: ['job_id'], required: ['job_id'] },
   job_list: { all: ['all'], required: [] },
+  job_diff: { all: ['cwd', 'job_id', 'offset'], required: [] },
+  job_undo: { all: ['cwd', 'job_id'], required: [] },
   explain_route: { all: ['auto_route', 'command', ...PLACEMENT, ...WAIT], required: ['command'] },
 };
-const READ_ONLY = ['cluster_status', 'explain_route', 'job_list', 'job_output'];
+const READ_ONLY = ['cluster_status', 'explain_route', 'job_diff', 'job_list', 'job_output'];
 
 let home: string;
 let session: McpSession;

@@ -44,6 +44,7 @@ const LINES: readonly [line: string, found: readonly string[], not: string][] = 
   ['meshwork run --on la', ['laptop'], 'desk'],
   ['meshwork revoke ', ['desk', 'laptop'], 'ground'],
   ['meshwork secrets s', ['send', 'skip'], 'ls'],
+  ['meshwork undo 01J de', ['deep.txt'], 'desk'],
   ['meshwork run --timeo', ['--timeout'], '--tty'],
   ['meshwork run --cwd d', ['down'], 'deep.txt'],
   ['meshwork run -- cat de', ['deep.txt'], 'desk'],

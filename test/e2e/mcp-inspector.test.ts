@@ -69,7 +69,9 @@ describe('MCP Inspector', () => {
     if (missing !== null) return context.skip(missing);
     const { tools } = await inspect('--method', 'tools/list');
     expect(tools?.map(({ name }) => name).sort()).toEqual(
-      'cluster_bash cluster_status explain_route job_cancel job_list job_output offload_to parallel_execute'.split(' '),
+      'cluster_bash cluster_status explain_route job_cancel job_diff job_list job_output job_undo offload_to parallel_execute'.split(
+        ' ',
+      ),
     );
     const status = await call('cluster_status');
     const [node] = (status.structuredContent?.['nodes'] ?? []) as { name: string }[];

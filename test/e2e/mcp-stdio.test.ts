@@ -74,7 +74,7 @@ describe('stdio', () => {
     raw.running.child.stdin?.end();
     const { code } = await raw.running.done;
     expect(code).toBe(0);
-    expect((await raw.answer(list)).result?.['tools']).toHaveLength(8);
+    expect((await raw.answer(list)).result?.['tools']).toHaveLength(10);
     expect((await raw.answer(status)).result).toMatchObject({ isError: false });
   });
 });

@@ -73,6 +73,7 @@ export function addJobOptions(program: Program, kind: 'run' | 'map'): Program {
         '--auto',
         'let heavy commands, such as builds, wait for a slot here or on the best node; others run here at once',
       )
+      .option('--live', 'bring its changes back while it runs, as is done for shells, dev servers and watchers')
       .option('--merge', 'write stdout and stderr to stdout, in the order written')
       .option('--tty', 'give it a terminal, or say why not; default: if you type the command at one')
       .option('--no-tty', 'give it pipes and an empty stdin, even if you type the command at a terminal')
@@ -230,6 +231,8 @@ export interface SyncOptions {
   readonly exclude?: readonly string[];
   readonly return?: boolean;
   readonly clean?: boolean;
+  /** `map` does not have it. */
+  readonly live?: boolean;
 }
 
 const GLOBS_MAX = 64;
@@ -261,6 +264,14 @@ export function addSyncOptions(program: Program): void {
 /** How a project's files travel with a job, or null with `--no-sync`. `--sync` is relative to `cwd`. */
 export function syncSpecOf(options: SyncOptions, cwd: string, local: boolean): SyncSpec | null {
   const given = givenOptions(options);
+  if (options.live === true && options.sync === false)
+    throw badArgument(
+      '--live and --no-sync exclude each other: --live moves files both ways, and --no-sync sends none',
+    );
+  if (options.live === true && options.return === false)
+    throw badArgument(
+      '--live and --no-return exclude each other: --live brings changes back, and --no-return brings none',
+    );
   if (options.sync === false) {
     const [other] = given;
     if (other !== undefined) throw badArgument(`--no-sync and ${other} exclude each other`);
@@ -279,6 +290,7 @@ export function syncSpecOf(options: SyncOptions, cwd: string, local: boolean): S
     outputs: checkedGlobs('--out', options.out),
     returns: options.return !== false,
     clean: options.clean === true,
+    ...(options.live === true ? { live: true } : {}),
   };
 }
 

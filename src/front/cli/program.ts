@@ -33,13 +33,14 @@ import {
   upCommand,
 } from './mesh-commands.ts';
 import { printError, printText } from './output.ts';
-import { applyCommand, removeWorkspacesCommand, secretsCommand, workspacesCommand } from './project-commands.ts';
+import { removeWorkspacesCommand, secretsCommand, workspacesCommand } from './project-commands.ts';
 import { ringing } from './run/notify.ts';
 import { runCommand } from './run/run-command.ts';
 import { reportFailure, reportOutputFault, reportRefusal } from './run/run-report.ts';
 import { restartCommand } from './restart-command.ts';
 import { addServiceCommand } from './service-command.ts';
 import { addSetupCommand } from './setup-command.ts';
+import { addShelfCommands } from './shelf-commands.ts';
 import { shortStatusCommand } from './short-status.ts';
 import { statusCommand } from './status-command.ts';
 import type { UpOptions } from './up-flags.ts';
@@ -90,6 +91,7 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
   addJobCommands(program, wiring);
   addKeptJobCommands(program, wiring);
   addProjectCommands(program, wiring);
+  addShelfCommands(program, wiring);
   addServiceCommand(program, wiring);
   addAuditCommand(program, wiring);
   addDoctorCommand(program, wiring, parts.examine);
@@ -268,13 +270,6 @@ function addKeptJobCommands(program: Command, { context, act, open }: Wiring): v
 }
 
 function addProjectCommands(program: Command, { context, act, open }: Wiring): void {
-  example(
-    program
-      .command('apply')
-      .argument('<job>', 'its id, or the beginning of it')
-      .description('bring back files of a job that were held back; if one changed here as well, both versions stay'),
-    'meshwork apply 01JD8Z3K',
-  ).action(act((job: string) => applyCommand(open, job, context().json)));
   const workspaces = example(
     program.command('workspaces').description('list or remove files that this node keeps of projects of other nodes'),
     'meshwork workspaces rm',
@@ -327,6 +322,7 @@ function addJobCommands(program: Command, { context, act, open, words }: Wiring)
       ),
     "meshwork run -- 'npm test'",
     'meshwork run --on desk --timeout 10m -- cargo build --release',
+    'meshwork run --on desk --live -- ./render-frames.sh',
     'job=$(meshwork run --background -- ./train.sh) && meshwork logs -f $job',
   );
   addJobOptions(run, 'run').action(

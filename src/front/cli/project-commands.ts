@@ -3,29 +3,15 @@ import { escapeControls } from '../../base/escape.ts';
 import { ownCommand } from '../../base/own-command.ts';
 import { formatDuration, formatSize } from '../../base/units.ts';
 import { currentFolder } from '../../host/current-folder.ts';
-import type { ApplyReport, SecretsReport, WorkspacesReport } from '../../node/api/types.ts';
-import { leftText } from './run/changes-view.ts';
+import type { SecretsReport, WorkspacesReport } from '../../node/api/types.ts';
 import { type Connect, withApi } from './connect.ts';
 import { colourWanted, printJson, printLine, terminalColumns } from './output.ts';
 import { type Cell, fitted, headerOf, painter, textTable } from './text-table.ts';
 
-/** Not all changes could be applied. patch(1) and git merge use 1, too. */
-const EXIT_CONFLICTS = 1;
 /** One of the named workspaces was not removed. rm(1) uses 1, too. */
 const EXIT_KEPT = 1;
 
 const NAMES_MAX = 64;
-
-/** `apply`: brings back a job's files that were held back. Of one that changed here, too, both versions stay. */
-export async function applyCommand(connect: Connect, job: string, json: boolean): Promise<number> {
-  return withApi(connect, async (api) => {
-    const report = await api.call('apply', { job });
-    const { job: id, ...facts } = report;
-    if (json) printJson({ job_id: id, ...facts });
-    else printLine(applyView(report));
-    return report.changes.conflicts.length > 0 ? EXIT_CONFLICTS : 0;
-  });
-}
 
 /** `workspaces [ls]`: what this node keeps of the projects of others. */
 export async function workspacesCommand(connect: Connect, json: boolean): Promise<number> {
@@ -131,25 +117,5 @@ export function secretsView(report: SecretsReport): string {
     ...(open ? [`decide with \`${ownCommand('secrets send FILE…')}\` or \`${ownCommand('secrets skip FILE…')}\``] : []),
     ...(isHeld ? [`variables like these are not sent before \`${ownCommand('secrets send NAME…')}\``] : []),
     ...report.notices.map((notice) => `! ${escapeControls(notice)}`),
-  ].join('\n');
-}
-
-/** One line for each file, as git and rsync print them. */
-export function applyView({ job, changes, notices }: ApplyReport): string {
-  const { returned, deleted, conflicts, held_back: held, left_there: left, more } = changes;
-  const list = (word: string, names: readonly string[], beyond = 0): string[] => [
-    ...names.map((name) => `${word}  ${escapeControls(name)}`),
-    ...(beyond > 0 ? [`${word}  and ${beyond} more`] : []),
-  ];
-  const lines = [
-    ...list('applied   ', returned, more?.returned),
-    ...list('deleted   ', deleted, more?.deleted),
-    ...list('conflict  ', conflicts, more?.conflicts),
-    ...list('held back ', held, more?.held_back),
-    ...list('left there', left.map(leftText), more?.left_there),
-  ];
-  return [
-    ...(lines.length === 0 ? [`nothing was left to apply of ${job}`] : lines),
-    ...notices.map((notice) => `! ${escapeControls(notice)}`),
   ].join('\n');
 }

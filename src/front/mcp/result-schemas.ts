@@ -12,7 +12,9 @@ const changes = z
   .looseObject({
     returned: z.array(text),
     deleted: z.array(text),
-    conflicts: z.array(text).describe("Changed here meanwhile: yours stayed, the job's version is kept aside."),
+    conflicts: z
+      .array(text)
+      .describe("Changed here meanwhile: yours stayed. `meshwork apply JOB PATH` brings the job's."),
     held_back: z.array(text).describe('Not applied here: that takes `meshwork apply JOB`.'),
     left_there: z
       .array(z.looseObject({ path: text, files: count, bytes: count }))
@@ -104,6 +106,30 @@ export const jobOutputSchema = jsonSchemaOf(
     at_end: z.boolean().optional().describe('True when all output has been read and the job has ended.'),
     output: text,
     next: text.optional().describe('What to call for the rest.'),
+  }),
+  'output',
+);
+
+const shelfShape = { notices: runShape.notices, job_id: text.nullable(), error: errorShape.optional() };
+
+export const jobDiffSchema = jsonSchemaOf(
+  z.looseObject({
+    ...shelfShape,
+    git: z.array(text).describe('What the job did to branches and stashes.'),
+    files: z.array(
+      z.looseObject({ path: text, state: z.enum(['applied', 'held', 'conflict', 'undone']), patch: text }),
+    ),
+    files_left_out: count.optional(),
+    next_offset: count.optional(),
+    next: text.optional().describe('What to call for the rest.'),
+  }),
+  'output',
+);
+
+export const jobUndoSchema = jsonSchemaOf(
+  z.looseObject({
+    ...shelfShape,
+    changes: changes.optional().describe('returned: put back. deleted: removed. conflicts: not taken back.'),
   }),
   'output',
 );

@@ -13,6 +13,7 @@ import { clusterStatus, explainRoute } from './mesh-tools.ts';
 import { OutputFiles } from './output-files.ts';
 import { clusterBash, offloadTo, parallelExecute } from './run-tools.ts';
 import { serveTools } from './sdk-server.ts';
+import { jobDiff, jobUndo } from './shelf-tools.ts';
 import type { ToolParts } from './tool.ts';
 import { WorkingDirectory } from './working-directory.ts';
 
@@ -61,6 +62,8 @@ export async function runMcpServer(options: McpServerOptions): Promise<number> {
       jobOutput(parts),
       jobCancel(parts),
       jobList(parts),
+      jobDiff(parts),
+      jobUndo(parts),
       explainRoute(parts),
     ],
     {

@@ -166,6 +166,13 @@ export const jobOutputArguments = z.strictObject({
     .describe(`Bytes of output at most; a result holds about 40,000 characters. Default ${DEFAULT_READ_BYTES}.`),
 });
 export const jobCancelArguments = z.strictObject({ job_id: jobId });
+export const jobUndoArguments = z.strictObject({
+  job_id: jobId.optional().describe(`${jobId.description} Default: the last job that changed sources of the project.`),
+  cwd: placementShape.cwd.describe('Absolute directory inside the project. Default: the project directory.'),
+});
+export const jobDiffArguments = jobUndoArguments.extend({
+  offset: z.int().min(0).default(0).describe('File to begin with: the next_offset of the answer before. Default 0.'),
+});
 export const jobListArguments = z.strictObject({
   all: z.boolean().default(false).describe('True: also jobs that ended a while ago.'),
 });

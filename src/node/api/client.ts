@@ -1,12 +1,18 @@
 import { statSync } from 'node:fs';
 import { MeshError, systemCodeOf } from '../../base/errors.ts';
-import { ownCommand } from '../../base/own-command.ts';
 import { DEFAULT_TIMINGS } from '../../core/timings.ts';
 import { pause } from '../../host/pause.ts';
 import type { ApiHello, ApiParams, ApiResults } from '../../wire/api.ts';
 import type { JobSpec } from '../../wire/job-spec.ts';
 import type { Home } from '../runtime/home.ts';
-import { connectionLost, openConnection, type ApiConnection, type DaemonLink, type PlainMethod } from './connection.ts';
+import {
+  connectionLost,
+  olderDaemonError,
+  openConnection,
+  type ApiConnection,
+  type DaemonLink,
+  type PlainMethod,
+} from './connection.ts';
 import { JobSession, type JobHandle, type JobIo } from './job.ts';
 import { readLogs, type LogsIo, type LogsRequest } from './logs.ts';
 
@@ -117,8 +123,7 @@ export class ApiClient {
 /** The error to report if the daemon's release does not know the method or an option; null for any other error. */
 function olderDaemon(error: unknown, { daemon }: ApiConnection): MeshError | null {
   if (!(error instanceof MeshError) || !UNKNOWN.test(error.message)) return null;
-  const text = `the running daemon (version ${daemon.version}, pid ${daemon.pid}) is older than this program and does not know this command or one of its options; nothing was changed. Run \`${ownCommand('restart')}\`: jobs run on meanwhile`;
-  return new MeshError('protocol_mismatch', text, error);
+  return olderDaemonError(daemon, error);
 }
 
 /** As `connectDaemon`, but while a daemon is restarted, waits for the next one. */

@@ -60,6 +60,7 @@ export class ApiConnection {
 
   /** Rejects with the daemon's refusal, or `lost`. Sends this process's environment before the first use of it. */
   request(method: ApiMethod, params: unknown, onEvent: (event: JobEvent) => void): Promise<unknown> {
+    if (!this.#wire.knowsRounds && needsRounds(method, params)) return Promise.reject(olderDaemonError(this.daemon));
     if (!this.#isEnvironmentTold && NEEDS_ENVIRONMENT.has(method)) {
       const variables = ownEnvironment();
       if (variables === null) return Promise.reject(environmentTooLarge());
@@ -112,6 +113,17 @@ export const connectionLost = (reason: string): MeshError =>
 export const daemonRestarting = (): MeshError =>
   new MeshError('daemon_restarting', "this machine's daemon is being restarted; nothing was run");
 
+/** Whether a daemon of an earlier release would drop an option, and so do something else than was asked. */
+function needsRounds(method: ApiMethod, params: unknown): boolean {
+  if (method === 'apply') return (params as ApiParams<'apply'>).paths !== undefined;
+  return (method === 'submit' || method === 'explain') && (params as ApiParams<'explain'>).spec.sync?.live === true;
+}
+
+export function olderDaemonError({ version, pid }: ApiConnection['daemon'], cause?: unknown): MeshError {
+  const text = `the running daemon (version ${version}, pid ${pid}) is older than this program and does not know this command or one of its options; nothing was changed. Run \`${ownCommand('restart')}\`: jobs run on meanwhile`;
+  return new MeshError('protocol_mismatch', text, cause);
+}
+
 /** This process's environment for jobs, without `MESHWORK_*` variables. @returns null if it is too large to be sent */
 function ownEnvironment(): ClientEnvironment | null {
   const variables: Record<string, string> = {};
@@ -131,6 +143,7 @@ class Wire {
   readonly pending = new Map<number, Pending>();
   readonly closed: Promise<string>;
   mayComeBack = true;
+  knowsRounds = false;
   isHandedOver = false;
   /** Requests with a higher id came too late for a daemon that was restarted. */
   #lastTaken = Infinity;
@@ -210,6 +223,7 @@ export function openConnection(controlSocket: string, client: ApiHello['client']
         channel.close('protocol mismatch');
         return;
       }
+      wire.knowsRounds = hello.rounds === true;
       resolve(new ApiConnection(channel, wire, { pid: hello.pid, version: hello.version }));
     };
     const parentJob = process.env['MESHWORK_JOB_ID'] ?? null;

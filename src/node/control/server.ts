@@ -161,7 +161,7 @@ class ControlSession {
       },
     });
     this.#helloTimer = setTimeout(() => this.#channel.close('no hello'), HELLO_TIMEOUT_MS);
-    this.#send({ t: 'hello', protocol: PROTOCOL_VERSION, pid: process.pid, version: node.version });
+    this.#send({ t: 'hello', protocol: PROTOCOL_VERSION, pid: process.pid, version: node.version, rounds: true });
   }
 
   /** Says goodbye, and closes the connection half a second later at the latest. */

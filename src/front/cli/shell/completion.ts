@@ -43,6 +43,7 @@ const SOURCES: Readonly<Record<string, Source>> = {
   capability: capabilities,
   dir: { kind: 'folders' },
   file: { kind: 'files' },
+  path: { kind: 'files' },
   glob: { kind: 'files' },
   os: { kind: 'words', words: wordsOf('linux', 'darwin', 'any') },
   arch: { kind: 'words', words: wordsOf('x64', 'arm64', 'any') },
@@ -71,7 +72,9 @@ export async function completionOf(program: Command, words: readonly string[], c
   if (named.length > 0) {
     return { kind: 'words', words: named.map((one) => ({ word: one.name(), about: one.description() })) };
   }
-  const [argument] = command.registeredArguments;
+  const [first, second] = command.registeredArguments;
+  const hasFirst = split.own.slice(split.own.indexOf(command.name()) + 1).some((word) => !word.startsWith('-'));
+  const argument = hasFirst ? (second ?? first) : first;
   return argument === undefined ? { kind: 'words', words: [] } : valuesOf(`<${argument.name()}>`, connect);
 }
 

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
   'Daily use:': ['run', 'map', 'explain', 'status', 'jobs', 'logs', 'wait', 'cancel'],
   'Machines:': 'up down restart service add invite join leave revoke drain undrain doctor audit link'.split(' '),
-  'Files:': ['secrets', 'apply', 'workspaces'],
+  'Files:': ['diff', 'undo', 'apply', 'secrets', 'workspaces'],
   'Agents:': ['setup', 'mcp', 'hook'],
 };
 const REST = 'Other:';

@@ -1,28 +1,34 @@
+import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { MeshError } from '../../../../src/base/errors.ts';
 import {
-  applyCommand,
   removeWorkspacesCommand,
   secretsCommand,
   workspacesCommand,
 } from '../../../../src/front/cli/project-commands.ts';
+import { applyCommand, diffCommand, undoCommand } from '../../../../src/front/cli/shelf-commands.ts';
+import { diffView } from '../../../../src/front/cli/shelf-view.ts';
 import type { ApiClient } from '../../../../src/node/api/client.ts';
 
 vi.mock('node:fs', async (original) => ({ ...(await original<typeof fs>()), writeSync: vi.fn<typeof fs.writeSync>() }));
 
 const NONE = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
 let printed: string;
+let errors: string;
 let asked: [string, unknown][];
 let closed: number;
 
 beforeEach(() => {
   printed = '';
+  errors = '';
   asked = [];
   closed = 0;
   vi.mocked(fs.writeSync).mockImplementation((fd: number, bytes: unknown) => {
-    expect(fd).toBe(1);
-    printed += Buffer.from(bytes as Uint8Array).toString();
+    const text = Buffer.from(bytes as Uint8Array).toString();
+    if (fd === 1) printed += text;
+    else errors += text;
     return (bytes as Uint8Array).byteLength;
   });
 });
@@ -31,39 +37,123 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-/** A daemon that gives that answer, whatever is asked. */
-const daemon = (answer: unknown) => (): Promise<ApiClient> =>
-  Promise.resolve({
-    call: (method: string, params: unknown) => {
-      asked.push([method, params]);
-      return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer);
-    },
-    close: () => (closed += 1),
-  } as unknown as ApiClient);
+/** A daemon that gives these answers in turn, whatever is asked, and then the last one again. */
+const daemon =
+  (...answers: unknown[]) =>
+  (): Promise<ApiClient> =>
+    Promise.resolve({
+      call: (method: string, params: unknown) => {
+        asked.push([method, params]);
+        const answer = answers.length > 1 ? answers.shift() : answers[0];
+        return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer);
+      },
+      close: () => (closed += 1),
+    } as unknown as ApiClient);
 
 describe('apply', () => {
   test('tells what was applied, and ends with 1 where a file changed here too', async () => {
     const report = { job: '01JWHOLE', changes: { ...NONE, returned: ['.mcp.json'] }, notices: [] };
-    expect(await applyCommand(daemon(report), '01J', false)).toBe(0);
+    expect(await applyCommand(daemon(report), '01J', [], false)).toBe(0);
     expect(printed).toBe('applied     .mcp.json\n');
     expect(asked).toEqual([['apply', { job: '01J' }]]);
     const conflict = { ...report, changes: { ...NONE, conflicts: ['a'] } };
-    expect(await applyCommand(daemon(conflict), '01J', false)).toBe(1);
+    expect(await applyCommand(daemon(conflict), '01J', [], false)).toBe(1);
     expect(closed).toBe(2);
   });
 
   test('as JSON is the report, control characters escaped', async () => {
     const report = { job: '01J', changes: { ...NONE, returned: ['\u009B2J'] }, notices: [] };
-    expect(await applyCommand(daemon(report), '01J', true)).toBe(0);
+    expect(await applyCommand(daemon(report), '01J', [], true)).toBe(0);
     const { job, ...facts } = report;
     expect(JSON.parse(printed)).toEqual({ job_id: job, ...facts });
     expect(printed).toContain(String.raw`\u009b2J`);
   });
 
-  test('of a job that holds nothing back is refused', async () => {
-    const nothing = new MeshError('nothing_to_apply', 'nothing is held back of 01J');
-    await expect(applyCommand(daemon(nothing), '01J', false)).rejects.toThrow(nothing);
+  test('ends with 0 if the changes are here already, and names paths absolutely', async () => {
+    const report = { job: '01J', changes: NONE, notices: ['its changes are here already'] };
+    expect(await applyCommand(daemon(report), '01J', ['a', '/p/b'], false)).toBe(0);
+    expect(printed).toBe('! its changes are here already\n');
+    expect(asked).toEqual([['apply', { job: '01J', paths: [`${process.cwd()}/a`, '/p/b'] }]]);
+  });
+
+  test('passes a refusal on', async () => {
+    const nothing = new MeshError('nothing_to_apply', 'job 01J has not finished');
+    await expect(applyCommand(daemon(nothing), '01J', [], false)).rejects.toThrow(nothing);
     expect(closed).toBe(1);
+  });
+});
+
+describe('undo', () => {
+  const cwd = process.cwd();
+  const report = { job: '01JWHOLE', changes: { ...NONE, returned: ['a\n'], deleted: ['b'] }, notices: [] };
+
+  test('names each file, and says what makes the changes again', async () => {
+    expect(await undoCommand(daemon(report), [], false)).toBe(0);
+    expect(printed).toBe('put back    a\\u000a\nremoved     b\n`meshwork apply 01JWHOLE` makes these changes again\n');
+  });
+
+  test('ends with 1 if something could not be taken back', async () => {
+    expect(await undoCommand(daemon({ ...report, changes: { ...NONE, conflicts: ['a'] } }), [], false)).toBe(1);
+    expect(printed).toBe('conflict    a\n');
+  });
+
+  test.each<[string[], object]>([
+    [[], {}],
+    [['01j'], { job: '01j' }],
+    [['01J', '02'], { job: '01J', paths: [`${cwd}/02`] }],
+    [['src', 'b'], { paths: [`${cwd}/src`, `${cwd}/b`] }],
+    [['./01'], { paths: [`${cwd}/01`] }],
+  ])('tells a job from a path in %j', async (words, params) => {
+    await undoCommand(daemon(report), words, true);
+    expect(asked).toEqual([['undo', { ...params, cwd }]]);
+    expect(JSON.parse(printed)).toEqual({ job_id: '01JWHOLE', changes: report.changes, notices: [] });
+  });
+
+  test('refuses an empty word, which would mean all files', async () => {
+    await expect(undoCommand(daemon(report), [''], false)).rejects.toThrow(/a path is empty/);
+    expect(asked).toEqual([]);
+  });
+});
+
+describe('diff', () => {
+  const fileOf = <S extends string>(state: S) => ({
+    path: state,
+    state,
+    patch: `diff --git a/${state} b/${state}\n--- a/${state}\n+++ b/${state}\n@@ -1 +1 @@\n--- old\n+\u001B[2J\r\n`,
+  });
+  const files = ['applied', 'held', 'conflict', 'undone'].map(fileOf);
+  const facts = { job: '01JWHOLE', notices: ['look'], git: ['main moved'] };
+  const parts = [0, 1, 3].map((from, i, all) => {
+    const to = all[i + 1] ?? files.length;
+    return { ...facts, files: files.slice(from, to), more: files.length - to };
+  });
+
+  test('prints all parts as one patch that git reads, and the rest on stderr', async () => {
+    expect(await diffCommand(daemon(...parts), undefined, false)).toBe(0);
+    const cwd = process.cwd();
+    const later = [1, 3].map((offset) => ({ job: '01JWHOLE', cwd, offset }));
+    expect(asked.map(([, params]) => params)).toEqual([{ cwd }, ...later]);
+    expect(printed.replaceAll(/^#.*\n/gm, '')).toBe(files.map(({ patch }) => patch).join(''));
+    expect(printed.match(/^# [^:]*/gm)).toEqual(['# held back', '# lost a conflict', '# undone']);
+    const read = execFileSync('git', ['apply', '--numstat'], { input: printed, cwd: tmpdir(), encoding: 'utf8' });
+    expect(read).toBe(files.map(({ path }) => `1\t1\t${path}\n`).join(''));
+    expect(errors).toBe('meshwork: main moved\nmeshwork: look\n');
+  });
+
+  test('as JSON is one document', async () => {
+    await diffCommand(daemon(...parts), '01J', true);
+    expect(JSON.parse(printed)).toEqual({ job_id: '01JWHOLE', notices: ['look'], git: ['main moved'], files });
+  });
+
+  test('says so if the job changed nothing', async () => {
+    await diffCommand(daemon({ job: '01J', notices: [], git: [], files: [], more: 0 }), '01J', false);
+    expect([printed, errors]).toEqual(['', 'meshwork: job 01J changed no sources\n']);
+  });
+
+  test('at a terminal has colours, and no control characters', () => {
+    const lines = diffView('01J', fileOf('held'), (colour, text) => `${colour} ${text}`).split('\n');
+    expect(lines.map((line) => line.split(' ')[0]).join(' ')).toBe('yellow bold bold bold dim red green');
+    expect(lines.at(-1)).toBe('green +\\u001b[2J\\u000d');
   });
 });
 

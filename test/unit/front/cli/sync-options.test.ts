@@ -32,6 +32,7 @@ describe("how a project's files travel", () => {
     [['--no-return', '--clean'], { ...SHIPPED, returns: false, clean: true }],
     [['--local', '--out', 'x', '--sync', '/x'], { ...SHIPPED, root: '/x', outputs: ['x'] }],
     [['--local', '--no-sync'], null],
+    [['--live'], { ...SHIPPED, live: true }],
   ])('%j', async (words, sync) => {
     expect(await given(...words)).toMatchObject({ sync });
   });
@@ -44,6 +45,8 @@ describe("how a project's files travel", () => {
     [['--no-sync', '--clean'], '--no-sync and --clean exclude each other'],
     [['--no-sync', '--sync', 'x'], '--sync and --no-sync exclude each other'],
     [['--sync', 'x', '--no-sync'], '--sync and --no-sync exclude each other'],
+    [['--live', '--no-sync'], '--live and --no-sync exclude each other: '],
+    [['--live', '--no-return'], '--live and --no-return exclude each other: '],
     [['--no-return', '--out', 'x'], '--no-return and --out exclude each other'],
     [['--local', '--no-return'], '--local and --no-return exclude each other'],
     [['--local', '--clean'], '--local and --clean exclude each other'],

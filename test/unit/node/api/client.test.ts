@@ -3,6 +3,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { FrameSocket } from '../../../../src/adapters/process/frame-socket.ts';
 import { MeshError } from '../../../../src/base/errors.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import {
@@ -14,9 +15,10 @@ import {
 } from '../../../../src/node/api/client.ts';
 import { serveControl, type ControlServer } from '../../../../src/node/control/server.ts';
 import type { JobEvent, RunObject } from '../../../../src/wire/api.ts';
+import { PROTOCOL_VERSION } from '../../../../src/wire/version.ts';
 import { FakeDaemon, JOB } from '../../../fixtures/fake-daemon.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
-import { lineSpec } from '../../../fixtures/plain-spec.ts';
+import { lineSpec, SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -87,6 +89,27 @@ test('a daemon that does not know a command yet is called older, with the remedy
     code: 'protocol_mismatch',
     message: expect.stringMatching(/version 1\.0\.0.* is older than this program.*`meshwork restart`/) as string,
   });
+});
+
+test('a daemon that would drop the paths of `apply`, or --live, is not asked', async () => {
+  const asked: string[] = [];
+  const earlier = createServer((socket) => {
+    const onControl = (json: string): null => (asked.push(json), null);
+    const channel = new FrameSocket(socket, 'second', { onControl, onClose: () => undefined });
+    channel.sendControl({ t: 'hello', protocol: PROTOCOL_VERSION, pid: 1, version: '0.1.0' });
+  });
+  await new Promise<void>((resolve) => earlier.listen(`${path}.0`, resolve));
+  const client = await connectDaemon(`${path}.0`);
+  const spec = { ...SPEC, sync: { ...SHIPPED, live: true } };
+  const older = { code: 'protocol_mismatch', message: expect.stringContaining('`meshwork restart`') as string };
+  await expect(client.call('apply', { job: JOB, paths: ['/p/a'] })).rejects.toMatchObject(older);
+  await expect(client.call('explain', { spec })).rejects.toMatchObject(older);
+  await expect(client.submit(spec, collect().io).result).rejects.toMatchObject(older);
+  client.close();
+  await new Promise((resolve) => earlier.close(resolve));
+  expect(asked.join()).not.toContain('request');
+  // The daemon of this release is asked, and the fake one has no projects.
+  await expect(api.call('apply', { job: JOB, paths: ['/p/a'] })).rejects.toMatchObject({ code: 'later_stage' });
 });
 
 describe('a job under way when its daemon is restarted', () => {

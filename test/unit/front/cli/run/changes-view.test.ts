@@ -9,7 +9,8 @@ import {
   returnedLine,
 } from '../../../../../src/front/cli/run/changes-view.ts';
 import { WaitLine, waitText } from '../../../../../src/front/cli/progress-bar.ts';
-import { applyView, secretsView, workspacesView } from '../../../../../src/front/cli/project-commands.ts';
+import { secretsView, workspacesView } from '../../../../../src/front/cli/project-commands.ts';
+import { applyView } from '../../../../../src/front/cli/shelf-view.ts';
 import type { Changes } from '../../../../../src/node/api/types.ts';
 import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
 

@@ -1,0 +1,119 @@
+import { resolve } from 'node:path';
+import type { Command } from 'commander';
+import { MeshError } from '../../base/errors.ts';
+import { currentFolder } from '../../host/current-folder.ts';
+import type { ApiClient } from '../../node/api/client.ts';
+import type { ApplyReport, DiffFile, DiffReport } from '../../node/api/types.ts';
+import { type Connect, withApi } from './connect.ts';
+import { colourWanted, printError, printJson, printLine } from './output.ts';
+import { applyView, diffView, undoView } from './shelf-view.ts';
+import { painter } from './text-table.ts';
+import { example, type Wiring } from './wiring.ts';
+
+/** Not all changes could be applied or taken back. patch(1) and git merge use 1, too. */
+const EXIT_CONFLICTS = 1;
+/** Ids of jobs begin with a digit. A file with such a name is given as `./NAME`. */
+const JOB_NAME = /^\d[0-9A-Za-z]*$/;
+
+/** Adds the commands for what jobs changed in a project: `diff`, `undo` and `apply`. */
+export function addShelfCommands(program: Command, { context, act, open }: Wiring): void {
+  const jobId = 'its id, or the beginning of it';
+  const lastJob = `${jobId}; default: the last job that changed sources of this project`;
+  example(
+    program
+      .command('diff')
+      .argument('[job]', lastJob)
+      .description('show what a job on another node did to the project, as a unified diff'),
+    'meshwork diff',
+    'meshwork diff 01JD8Z3K | git apply --stat',
+  ).action(act((job: string | undefined) => diffCommand(open, job, context().json)));
+  example(
+    program
+      .command('undo')
+      .argument('[job]', lastJob)
+      .argument('[path...]', 'take back only these files or folders')
+      .description('take back what a job on another node did to the project; what was changed since stays'),
+    'meshwork undo',
+    'meshwork undo 01JD8Z3K src/main.c',
+  ).action(
+    act((first: string | undefined, rest: string[]) =>
+      undoCommand(open, first === undefined ? [] : [first, ...rest], context().json),
+    ),
+  );
+  example(
+    program
+      .command('apply')
+      .argument('<job>', jobId)
+      .argument('[path...]', "bring only these files or folders, even where the job's version lost a conflict")
+      .description('bring changes of a job that were held back or undone; what was changed since stays'),
+    'meshwork apply 01JD8Z3K',
+    'meshwork apply 01JD8Z3K src/main.c',
+  ).action(act((job: string, paths: string[]) => applyCommand(open, job, paths, context().json)));
+}
+
+/** `apply`: brings a job's changes that were held back or undone, and losers of conflicts that `paths` name. */
+export async function applyCommand(
+  connect: Connect,
+  job: string,
+  paths: readonly string[],
+  json: boolean,
+): Promise<number> {
+  const params = { job, ...pathsOf(paths) };
+  return printReport(await withApi(connect, (api) => api.call('apply', params)), applyView, json);
+}
+
+/** `undo`: takes a job's changes back. @param words paths, of which the first may name the job instead */
+export async function undoCommand(connect: Connect, words: readonly string[], json: boolean): Promise<number> {
+  const [first = '', ...rest] = words;
+  const named = JOB_NAME.test(first) ? { job: first, ...pathsOf(rest) } : pathsOf(words);
+  const report = await withApi(connect, (api) => api.call('undo', { ...named, cwd: currentFolder() }));
+  return printReport(report, undoView, json);
+}
+
+function pathsOf(words: readonly string[]): { readonly paths?: string[] } {
+  // An empty word would mean the whole folder, and mostly comes from a variable that is not set.
+  if (words.includes('')) throw new MeshError('bad_argument', 'a path is empty: name a file; nothing was changed');
+  return words.length === 0 ? {} : { paths: words.map((word) => resolve(currentFolder(), word)) };
+}
+
+/** @returns the exit code */
+function printReport(report: ApplyReport, view: (report: ApplyReport) => string, json: boolean): number {
+  const { job, ...facts } = report;
+  if (json) printJson({ job_id: job, ...facts });
+  else printLine(view(report));
+  return report.changes.conflicts.length > 0 ? EXIT_CONFLICTS : 0;
+}
+
+/** `diff`: prints the patches alone on stdout, so that other tools can read them. */
+export async function diffCommand(connect: Connect, name: string | undefined, json: boolean): Promise<number> {
+  return withApi(connect, async (api) => {
+    const first = await api.call('diff', { ...(name === undefined ? {} : { job: name }), cwd: currentFolder() });
+    const { job, notices, git } = first;
+    if (json) {
+      const files: DiffFile[] = [];
+      for await (const file of filesOf(api, first)) files.push(file);
+      printJson({ job_id: job, notices, git, files });
+      return 0;
+    }
+    const paint = process.stdout.isTTY ? painter(colourWanted()) : null;
+    for await (const file of filesOf(api, first)) if (!printLine(diffView(job, file, paint))) return 0;
+    const isEmpty = first.files.length + git.length + notices.length === 0;
+    for (const line of isEmpty ? [`job ${job} changed no sources`] : [...git, ...notices]) printError(line);
+    return 0;
+  });
+}
+
+/** Asks for the later files by the whole id, because another job may become the project's last one meanwhile. */
+async function* filesOf(api: ApiClient, first: DiffReport): AsyncGenerator<DiffFile> {
+  let part = first;
+  let offset = 0;
+  for (;;) {
+    yield* part.files;
+    if (part.more === 0) return;
+    if (part.files.length === 0) {
+      throw new MeshError('limit', `the daemon gave none of the last ${part.more} files, so the diff is not whole`);
+    }
+    offset += part.files.length;
+    part = await api.call('diff', { job: first.job, cwd: currentFolder(), offset });
+  }
+}

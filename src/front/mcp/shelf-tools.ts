@@ -1,0 +1,82 @@
+import { ownCommand } from '../../base/own-command.ts';
+import type { DiffFile, DiffReport } from '../../node/api/types.ts';
+import type { Daemon } from './daemon-connection.ts';
+import { jobNameOf } from './job-facts.ts';
+import { jobDiffSchema, jobUndoSchema } from './result-schemas.ts';
+import { asManyAsFit, brief, briefChanges, briefNotices } from './run-report.ts';
+import { fitText } from './shown-text.ts';
+import { jobDiffArguments, jobUndoArguments, toolOf } from './tool-arguments.ts';
+import type { JsonDocument, Tool, ToolParts } from './tool.ts';
+import type { WorkingDirectory } from './working-directory.ts';
+
+/** One file fits into a result beside the longest notices and lines about git, so that every call gets further. */
+const PATCH_CHARS_MAX = 20_000;
+const PATH_CHARS_MAX = 1000;
+
+export function jobDiff({ connection, directory }: ToolParts): Tool {
+  return toolOf({
+    name: 'job_diff',
+    title: 'What a job changed in the project',
+    description: `Shows what a job on another machine did to the project's sources, as a unified diff for each file, and to its branches and stashes. Use it to check what a formatter, a generator or a fixer changed, and before job_undo. Without job_id it shows the last job that changed sources of the project.
+
+A file's state is "applied" (the change is here), "held" (it waits for \`meshwork apply JOB\`), "conflict" (it lost against another change; \`meshwork apply JOB PATH\` brings it) or "undone". If not all files fit, \`next\` says what to call. It changes nothing.`,
+    arguments: jobDiffArguments,
+    outputSchema: jobDiffSchema,
+    readOnly: true,
+    alwaysLoad: false,
+    none: { notices: [], job_id: null, git: [], files: [] },
+    answer: ({ offset, ...args }) =>
+      connection.ask(async (daemon) => {
+        const report = await daemon.api.call('diff', { ...(await jobInProject(args, daemon, directory)), offset });
+        return { document: diffDocument(report, offset), isError: false };
+      }),
+  });
+}
+
+function diffDocument({ job, notices, git, files, more }: DiffReport, offset: number): JsonDocument {
+  const mark = `\n[... cut here: \`${ownCommand(`diff ${job}`)}\` in a shell prints all of it ...]\n`;
+  const shownFiles = files.map(({ path, state, patch }): DiffFile => ({
+    path: brief(path, PATH_CHARS_MAX),
+    state,
+    patch: fitText(patch, null, mark, PATCH_CHARS_MAX).text,
+  }));
+  return asManyAsFit(shownFiles, (some) => {
+    const leftOut = more + files.length - some.length;
+    const nextOffset = offset + some.length;
+    const next = `Call job_diff with job_id "${job}" and offset ${nextOffset} for the other files.`;
+    const rest = leftOut === 0 ? {} : { files_left_out: leftOut, next_offset: nextOffset, next };
+    return { notices: briefNotices(notices), job_id: job, git: briefNotices(git), files: some, ...rest };
+  });
+}
+
+export function jobUndo({ connection, directory }: ToolParts): Tool {
+  return toolOf({
+    name: 'job_undo',
+    title: "Take back a job's changes",
+    description: `Takes back what a job on another machine did to the project's sources and branches: changed and deleted files are put back, new ones are removed. What was changed here since then stays, and \`changes.conflicts\` names the files that could not be taken back for that. Without job_id it takes back the last job that changed sources of the project, which may be another session's: look at job_diff first, and pass its job_id. Git-ignored products stay as they are. \`meshwork apply JOB\` makes the changes again.`,
+    arguments: jobUndoArguments,
+    outputSchema: jobUndoSchema,
+    readOnly: false,
+    alwaysLoad: false,
+    none: { notices: [], job_id: null },
+    answer: async (args) => {
+      // A lost request is not repeated: without job_id, the second one could take back another job.
+      const daemon = await connection.daemon();
+      const { job, changes, notices } = await daemon.api.call('undo', await jobInProject(args, daemon, directory));
+      const failed = changes.conflicts.length === 0 ? [] : ['not all could be taken back: see changes.conflicts'];
+      const document = { notices: briefNotices([...failed, ...notices]), job_id: job, changes: briefChanges(changes) };
+      return { document, isError: false };
+    },
+  });
+}
+
+/** @throws MeshError if no command could run in that directory either */
+async function jobInProject(
+  args: { readonly job_id?: string | undefined; readonly cwd?: string | undefined },
+  { settings }: Daemon,
+  directory: WorkingDirectory,
+): Promise<{ readonly job?: string; readonly cwd: string }> {
+  const cwd = await directory.resolve(args.cwd, settings.roots);
+  if (!cwd.ok) throw cwd.error;
+  return { ...(args.job_id === undefined ? {} : { job: jobNameOf(args.job_id) }), cwd: cwd.value };
+}

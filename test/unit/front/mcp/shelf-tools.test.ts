@@ -1,0 +1,74 @@
+import { describe, expect, it } from 'vitest';
+import { RESULT_CHARS_MAX } from '../../../../src/front/mcp/run-report.ts';
+import { jobDiff, jobUndo } from '../../../../src/front/mcp/shelf-tools.ts';
+import type { DiffFile } from '../../../../src/node/api/types.ts';
+import { FakeDaemon, of, quiet } from './fake-daemon.ts';
+import { OUTSIDE_GIT } from './fixtures.ts';
+
+const NONE = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
+const FILES_PER_ANSWER = 30;
+
+function daemonWith(files: readonly DiffFile[], lines: readonly string[] = []): FakeDaemon {
+  return new FakeDaemon(undefined, {
+    diff: ({ offset }: { offset: number }) => ({
+      job: '01JWHOLE',
+      notices: lines,
+      git: lines,
+      files: files.slice(offset, offset + FILES_PER_ANSWER),
+      more: Math.max(0, files.length - offset - FILES_PER_ANSWER),
+    }),
+  });
+}
+
+describe('job_diff', () => {
+  it('gives every file once by next_offset', async () => {
+    const files = Array.from({ length: 100 }, (_, at): DiffFile => ({
+      path: `f${at}`,
+      state: 'applied',
+      patch: '+x\n'.repeat(at * 10),
+    }));
+    const tool = jobDiff(of(daemonWith(files)));
+    const got: DiffFile[] = [];
+    for (let offset: unknown = 0; offset !== undefined;) {
+      const { document } = await tool.run({ offset }, quiet());
+      expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
+      got.push(...(document['files'] as DiffFile[]));
+      offset = document['next_offset'];
+      expect(document['files_left_out'] ?? 0).toBe(files.length - got.length);
+    }
+    expect(got).toEqual(files);
+  });
+
+  it('cuts a patch that is too long, beside the longest notices, and says where the rest is', async () => {
+    const long = '\u001B'.repeat(50_000);
+    const daemon = daemonWith([{ path: long, state: 'held', patch: long }], Array<string>(20).fill(long));
+    const { document } = await jobDiff(of(daemon)).run({ job_id: 'meshwork://jobs/01J' }, quiet());
+    expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
+    expect(document['files']).toMatchObject([{ patch: expect.stringContaining('`meshwork diff 01JWHOLE`') as string }]);
+    expect((document['files'] as DiffFile[])[0]?.patch).not.toContain('\u001B');
+    expect(daemon.calls.at(-1)).toEqual({ method: 'diff', params: { job: '01J', cwd: OUTSIDE_GIT, offset: 0 } });
+  });
+});
+
+describe('job_undo', () => {
+  it('says first that something could not be taken back', async () => {
+    const changes = { ...NONE, returned: ['a'], conflicts: ['b'] };
+    const daemon = new FakeDaemon(undefined, { undo: () => ({ job: '01JWHOLE', changes, notices: [] }) });
+    expect(await jobUndo(of(daemon)).run({}, quiet())).toEqual({
+      isError: false,
+      document: { notices: [expect.stringContaining('not all could be taken back')], job_id: '01JWHOLE', changes },
+    });
+    expect(daemon.calls.at(-1)).toEqual({ method: 'undo', params: { cwd: OUTSIDE_GIT } });
+  });
+
+  it('does not ask again after a lost connection', async () => {
+    const daemon = new FakeDaemon();
+    expect(await jobUndo(of(daemon)).run({}, quiet())).toMatchObject({ document: { error: { code: 'lost' } } });
+    expect(daemon.calls.filter(({ method }) => method === 'undo')).toHaveLength(1);
+  });
+});
+
+it.each([jobDiff, jobUndo])('a cwd outside the project is refused', async (toolOf) => {
+  const refused = await toolOf(of(new FakeDaemon())).run({ cwd: '/' }, quiet());
+  expect(refused).toMatchObject({ isError: true, document: { error: { code: 'cwd_not_allowed' } } });
+});
