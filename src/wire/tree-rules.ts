@@ -1,5 +1,40 @@
 import { z } from 'zod';
+import { TREE_PATH_BYTES_MAX } from './manifest.ts';
+import { RULES_CHARS_MAX } from './workspace.ts';
 
-/** What an executor needs to look at its tree by the rules of the project at its origin. */
-export const treeRulesSchema = z.object({});
+const PARTS_MAX = 16;
+export const RULED_REPOSITORIES_MAX = 1024;
+/** For each list of paths. A path counts one more than its length. */
+export const RULED_PATHS_CHARS_MAX = 1024 * 1024;
+
+export const charsOf = (texts: readonly string[]): number => texts.reduce((sum, text) => sum + text.length + 1, 0);
+
+const path = z.string().max(TREE_PATH_BYTES_MAX + 1);
+const paths = z.array(path).refine((all) => charsOf(all) <= RULED_PATHS_CHARS_MAX, { message: 'has too many paths' });
+const patterns = z.array(z.string()).refine((all) => charsOf(all) <= RULES_CHARS_MAX, { message: 'is too long' });
+
+/**
+ * What an executor needs, besides the ignore files in its tree, to look at that tree by the rules of the project at its
+ * origin. Paths and patterns are bytes.
+ */
+export const treeRulesSchema = z.object({
+  /** The folders that belong to the project. Mostly that is '', the root. */
+  parts: z.array(z.object({ folder: path, kind: z.enum(['git', 'plain']) })).max(PARTS_MAX),
+  /** `[ship] git`. */
+  git: z.boolean(),
+  /** `--include`, `[ship] include` and `[ship] ignored`. */
+  include: patterns,
+  asIs: patterns,
+  exclude: patterns,
+  typedExclude: patterns,
+  /** Where the rules of git begin anew. `excludes` holds besides the .gitignore files; `foldsCase` is core.ignoreCase. */
+  repositories: z
+    .array(z.object({ folder: path, excludes: z.string(), foldsCase: z.boolean() }))
+    .max(RULED_REPOSITORIES_MAX)
+    .refine((all) => charsOf(all.map(({ excludes }) => excludes)) <= RULES_CHARS_MAX, { message: 'is too long' }),
+  /** Those tracked files that would not be sources otherwise. A submodule ends with a slash. */
+  tracked: paths,
+  /** What the user decided to send. A folder ends with a slash. */
+  sent: paths,
+});
 export type TreeRules = z.infer<typeof treeRulesSchema>;

@@ -30,7 +30,7 @@ import { SentManifests } from './scan/manifest-store.ts';
 import { compressManifest, OneLargeTree } from './objects/manifest-transport.ts';
 import { handOver, type ThreadSettings } from './thread-messages.ts';
 import { PackSource, type Places, type WantedObject } from './objects/pack-source.ts';
-import { findProject, homeFolders } from './select/project-root.ts';
+import { findProject, homeFolders } from './look/project-root.ts';
 import { ProjectScanner, type Select } from './scan/project-scanner.ts';
 import { fitEntries } from './scan/fit-entries.ts';
 import { selectFiles } from './select/select-files.ts';

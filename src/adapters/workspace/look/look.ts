@@ -32,6 +32,8 @@ export interface LookHere extends Look {
   readonly facts: ProjectFacts;
   /** What a node needs to look at its tree by the same rules. It is the same object as long as they don't change. */
   readonly treeRules: TreeRules;
+  /** The secrets among the entries, which are sent because the user said so. Paths are bytes. */
+  readonly secrets: ReadonlySet<string>;
   /** `Entry.top` for a path that need not exist here; null for a source. */
   topOf(path: string, isFolder: boolean): string | null;
   /** Whether a look here would leave such a path out by its name alone. Names of secrets don't count. */

@@ -9,7 +9,7 @@ import { isSettled } from '../files/disk-clock.ts';
 import type { Git, GitOutput } from '../git/command.ts';
 import { gitPlacesOf, type GitPlaces } from '../git/places.ts';
 import { isInsideAny } from './empty-folders.ts';
-import { tellingDevice } from './telling-folders.ts';
+import { tellingDevice } from '../look/telling-folders.ts';
 
 const FOLDERS_MAX = 20_000;
 const ANSWER_BYTES_MAX = 4 * 1024 * 1024;

@@ -10,7 +10,7 @@ import type { KnownFolder, KnownNames } from './known-names.ts';
 import { shownPath, below } from '../../../wire/tree-path.ts';
 import type { SelectionDraft } from './selection-draft.ts';
 import { IGNORE_FILE, type ShipFilter } from './ship-filter.ts';
-import { tellingDevice } from './telling-folders.ts';
+import { tellingDevice } from '../look/telling-folders.ts';
 import { Turn } from '../files/turn.ts';
 
 /** The walk goes on to this multiple of the limit, so that the refusal can name the largest folders. */

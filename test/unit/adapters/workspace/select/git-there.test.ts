@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, lstatSync, mkdirSync, readFileSync, readlinkSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { findProject } from '../../../../../src/adapters/workspace/select/project-root.ts';
+import { findProject } from '../../../../../src/adapters/workspace/look/project-root.ts';
 import { selectFiles } from '../../../../../src/adapters/workspace/select/select-files.ts';
 import { diskClockMovedOn } from '../../../../fixtures/disk-clock.ts';
 import { gitEnvironment, gitRunner } from '../../../../fixtures/git-repositories.ts';

@@ -14,7 +14,7 @@ import {
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { IgnoreMatcher } from '../../../../../src/adapters/workspace/patterns/ignore-matcher.ts';
-import { findProject } from '../../../../../src/adapters/workspace/select/project-root.ts';
+import { findProject } from '../../../../../src/adapters/workspace/look/project-root.ts';
 import { selectFiles } from '../../../../../src/adapters/workspace/select/select-files.ts';
 import type { Selection } from '../../../../../src/adapters/workspace/select/selection-draft.ts';
 import type { ScanRequest } from '../../../../../src/ports/workspace.ts';

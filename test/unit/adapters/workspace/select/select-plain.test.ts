@@ -3,7 +3,7 @@ import { mkdirSync, renameSync, rmSync, symlinkSync, truncateSync, writeFileSync
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { KnownNames } from '../../../../../src/adapters/workspace/select/known-names.ts';
-import { findProject } from '../../../../../src/adapters/workspace/select/project-root.ts';
+import { findProject } from '../../../../../src/adapters/workspace/look/project-root.ts';
 import { selectFiles } from '../../../../../src/adapters/workspace/select/select-files.ts';
 import type { Selection } from '../../../../../src/adapters/workspace/select/selection-draft.ts';
 import type { ScanRefusal, ScanRequest, ShipSettings } from '../../../../../src/ports/workspace.ts';

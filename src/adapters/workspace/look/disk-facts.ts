@@ -1,0 +1,65 @@
+import { lstatSync, rmSync, type Stats, writeFileSync } from 'node:fs';
+import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
+import { listNames, lookAt, nativePath, temporaryName } from '../files/byte-files.ts';
+
+/** The bits of a double after its first one. */
+const MANTISSA_BITS = 52;
+
+/** What tells one state of a file or folder from the next. */
+export type Stamp = Pick<Stats, 'ino' | 'size' | 'mtimeMs' | 'ctimeMs'>;
+
+export const stampOf = ({ ino, size, mtimeMs, ctimeMs }: Stamp): Stamp => ({ ino, size, mtimeMs, ctimeMs });
+
+export const isSameStamp = (one: Stamp | null | undefined, other: Stamp): boolean =>
+  one?.ctimeMs === other.ctimeMs && one.mtimeMs === other.mtimeMs && one.size === other.size && one.ino === other.ino;
+
+const exactStat = (path: string | Buffer) =>
+  ifThere(() => lstatSync(typeof path === 'string' ? nativePath(path) : path, { bigint: true }), UNREADABLE);
+
+/** A file's time in microseconds, rounded down; 0 before 1970. @param path absolute, as bytes */
+export function timeUsOf(path: string | Buffer, { mtimeMs }: Pick<Stats, 'mtimeMs'>): number {
+  if (mtimeMs <= 0) return 0;
+  const wholeMs = Math.floor(mtimeMs);
+  const restUs = (mtimeMs - wholeMs) * 1000;
+  const timeUs = Math.min(wholeMs * 1000 + Math.floor(restUs), Number.MAX_SAFE_INTEGER);
+  // `mtimeMs` was rounded to a double, perhaps across a whole microsecond.
+  const errorUs = 501 * 2 ** (Math.floor(Math.log2(mtimeMs)) - MANTISSA_BITS);
+  if (restUs === 0 || Math.abs(restUs - Math.round(restUs)) > errorUs) return timeUs;
+  const exactUs = Number((exactStat(path)?.mtimeNs ?? 0n) / 1000n);
+  // If it differs by more, the file has changed since `stat`.
+  return Math.abs(exactUs - timeUs) <= 1 ? Math.min(exactUs, Number.MAX_SAFE_INTEGER) : timeUs;
+}
+
+/** The same for all hard links to a file. Some file systems have numbers of inodes that a double can't hold. */
+export const inodeOf = (path: string, stat: Stats): string =>
+  `${stat.dev}:${Number.isSafeInteger(stat.ino) ? stat.ino : (exactStat(path)?.ino ?? path)}`;
+
+/** The number of the device is no part of it, since that may change when the machine starts. */
+export function identityOf(stat: Stats): string {
+  // Where Linux refuses statx(2), Node.js gives the time of the last change for that of birth, even for /proc.
+  const proc = process.platform === 'linux' ? lookAt('/proc') : null;
+  const hasBirth = stat.birthtimeMs > 0 && (proc === null || proc.birthtimeMs !== proc.ctimeMs);
+  return hasBirth ? `${stat.ino}:${stat.birthtimeMs}` : `${stat.ino}`;
+}
+
+const otherSpelling = (name: string): string =>
+  name.replaceAll(/[a-z]/gi, (letter) => (letter < 'a' ? letter.toLowerCase() : letter.toUpperCase()));
+
+/** Asks for a name in the folder by another spelling. Only if no name has a letter is a file made for that. */
+export function foldsNamesIn(folder: string): boolean {
+  const names = listNames(folder);
+  const has = (name: string): boolean => lookAt(`${folder}/${name}`) !== null;
+  for (const name of names) {
+    const other = otherSpelling(name);
+    if (other === name) continue;
+    const isFound = has(other);
+    if (has(name)) return isFound && !names.includes(other);
+  }
+  const probe = temporaryName('spelling', folder);
+  const file = nativePath(`${folder}/${probe}`);
+  const made = ifThere(() => writeFileSync(file, '', { flag: 'wx' }), [...UNREADABLE, 'EROFS', 'ENOSPC', 'EDQUOT']);
+  if (made === null) return process.platform === 'darwin';
+  const isFound = has(otherSpelling(probe));
+  rmSync(file, { force: true });
+  return isFound;
+}

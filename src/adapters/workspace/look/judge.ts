@@ -1,0 +1,298 @@
+import { isUtf8, unifiedText } from '../../../base/byte-text.ts';
+import {
+  excludesBeside,
+  isBuildFolder,
+  isDependencyFolder,
+  isMadeFile,
+  MADE_FOLDER_MARKS,
+  PLAIN_EXCLUDES,
+  RECIPES,
+  tellingLocks,
+} from '../../../core/workspace/dependency-recipes.ts';
+import { isCacheName } from '../../../core/workspace/tool-caches.ts';
+import type { OutReason } from '../../../wire/entry.ts';
+import { below, folderOf, shownPath } from '../../../wire/tree-path.ts';
+import type { TreeRules } from '../../../wire/tree-rules.ts';
+import { lookAt, lookThroughLinks } from '../files/byte-files.ts';
+import { OutputGlobs } from '../patterns/output-globs.ts';
+import { isAlike } from './ledger.ts';
+import { isTracked, PathSet, Patterns, type Repository, type Scope, tracksBelow } from './scope.ts';
+
+export const IGNORE_FILE = '.meshworkignore';
+/** What macOS leaves in folders that it shows, and beside files on disks of other systems. */
+const FINDER_FILE = /(?:^|\/)(?:\.DS_Store|\._[^/]*)$/;
+const LOCKS_WITH_EXCLUDES = [...new Set(RECIPES.flatMap(({ locks }) => locks))].filter(excludesBeside);
+const NO_RULES: OwnRules = { names: new Set(), gitignore: '', meshworkignore: '', repository: null, fault: null };
+
+/** What the rules say about a path. */
+export interface Verdict {
+  readonly out: OutReason | null;
+  /** `Entry.top`. */
+  readonly top: string | null;
+  /** The same, but also for what travels as a source although git ignores it. */
+  readonly ignored: string | null;
+  /** Preparation has to make it on another node. */
+  readonly isDependency: boolean;
+}
+
+export interface FolderVerdict extends Verdict {
+  /** Something in the folder may be in the look, even if the folder is `out`. */
+  readonly isEntered: boolean;
+  readonly mayInclude: boolean;
+  readonly isSent: boolean;
+  /** A decision to send the folder overrules the ignore file that leaves it out. */
+  readonly overrules: boolean;
+}
+
+/** What a folder itself holds that bears on the rules in it. */
+export interface OwnRules {
+  readonly names: ReadonlySet<string>;
+  readonly gitignore: string;
+  readonly meshworkignore: string;
+  readonly repository: Repository | null;
+  /** The folder is an ignored one that can't be listed as a whole. */
+  readonly fault: OutReason | null;
+}
+
+export type JudgedRules = Omit<TreeRules, 'repositories' | 'tracked'>;
+
+const SOURCE: Verdict = { out: null, top: null, ignored: null, isDependency: false };
+const OPEN: FolderVerdict = { ...SOURCE, isEntered: true, mayInclude: true, isSent: false, overrules: false };
+const NO_PART: FolderVerdict = { ...OPEN, out: 'ignore_file', isEntered: false };
+
+export const patternsOf = (lines: readonly string[]): Patterns | null =>
+  lines.length === 0 ? null : new Patterns(null, '', [lines.join('\n')]);
+
+/**
+ * Classes paths, alike on both sides. Excluding options win over all, then come the user's decisions, including
+ * options, `.meshworkignore`, git's index, and git's ignore files.
+ */
+export class Judge {
+  /** The scope in which the root lies. */
+  readonly outermost: Scope = {
+    isAboveParts: true,
+    repository: null,
+    outer: null,
+    gitignore: null,
+    meshworkignore: null,
+    unclear: null,
+    ignored: null,
+    out: null,
+    mayInclude: true,
+    isSent: false,
+    isInDependency: false,
+  };
+  readonly rules: JudgedRules;
+  readonly #root: string;
+  readonly #exclude: Patterns | null;
+  readonly #typedExclude: Patterns | null;
+  readonly #includes: readonly Patterns[];
+  readonly #wanted: readonly string[];
+  readonly #sent: PathSet;
+  readonly #outputs: OutputGlobs;
+  readonly #prepared: ReadonlySet<string>;
+
+  constructor(root: string, rules: JudgedRules, outputs: readonly string[] = [], prepared: readonly string[] = []) {
+    this.rules = rules;
+    this.#root = root;
+    this.#exclude = patternsOf(rules.exclude);
+    this.#typedExclude = patternsOf(rules.typedExclude);
+    this.#includes = [patternsOf(rules.include), patternsOf(rules.asIs)].filter((patterns) => patterns !== null);
+    this.#wanted = [...rules.include, ...rules.asIs];
+    this.#sent = new PathSet(rules.sent);
+    this.#outputs = new OutputGlobs(outputs);
+    this.#prepared = new Set(prepared);
+  }
+
+  kindOfPart(folder: string): 'git' | 'plain' | undefined {
+    return this.rules.parts.find((part) => part.folder === folder)?.kind;
+  }
+
+  /** Git's own ignore files don't apply to `.git`. */
+  leavesOutGit(scope: Scope, dotGit: string): boolean {
+    if (this.#whyExcluded(dotGit, true) !== null) return true;
+    return scope.meshworkignore?.match(dotGit, true) === true && !this.#isIncluded(scope, dotGit, true);
+  }
+
+  /** Judges anything but a folder. */
+  file(scope: Scope, path: string, isLink: boolean): Verdict {
+    if (scope.isAboveParts) return NO_PART;
+    const tracked = isTracked(scope, path, false);
+    const ignored = tracked ? null : ignoredTop(scope, path, false);
+    const excluded = this.#whyExcluded(path, false);
+    const isIncluded = this.#isIncluded(scope, path, false);
+    const isLeft = !isIncluded && scope.meshworkignore?.match(path, false) === true;
+    if (tracked && excluded === null && !isLeft) return SOURCE;
+    const isMade = (ignored !== null || isLeft) && isMadeFile(path);
+    const isMadeThere = !tracked && !isIncluded && (isMade || (isLink && this.#leadsToDependencies(path)));
+    const isDependency = isMadeThere && scope.ignored === null && scope.out === null;
+    const verdict = (out: OutReason | null, top = ignored): Verdict => ({ out, top, ignored, isDependency });
+    if (excluded !== null) return verdict(excluded);
+    if (!tracked && this.#sent.has(path, false)) return { ...SOURCE, ignored };
+    if (!tracked && FINDER_FILE.test(path)) return verdict('cache');
+    if (isIncluded || (scope.isSent && !isLeft)) return verdict(null, null);
+    const out = scope.out ?? this.#whyOut(path, isDependency, ignored !== null, isLeft);
+    if (!isMadeAgain(out)) return verdict(out);
+    return verdict(!this.#outputs.isEmpty && this.#outputs.matches(path) ? null : out, ignored ?? path);
+  }
+
+  /** @param shown what the folder's own content shows: git ignores all of it, or a tool has marked it as its own */
+  folder(scope: Scope, path: string, shown: 'ignored' | OutReason | null = null): FolderVerdict {
+    if (scope.isAboveParts) {
+      return path === '' || this.rules.parts.some(({ folder }) => `${folder}/`.startsWith(`${path}/`)) ? OPEN : NO_PART;
+    }
+    const isSubmodule = isTracked(scope, path, true);
+    const byGit = isSubmodule ? null : (ignoredTop(scope, path, true) ?? (shown === 'ignored' ? path : null));
+    const marked = shown === 'ignored' ? null : shown;
+    const excluded = this.#whyExcluded(path, true);
+    const isIncluded = excluded === null && this.#isIncluded(scope, path, true);
+    const isLeft = !isIncluded && (marked !== null || scope.meshworkignore?.match(path, true) === true);
+    const isApart = byGit !== null || (scope.repository === null && (isLeft || excluded !== null));
+    const isTopmost = scope.ignored === null && scope.out === null;
+    const isDependency = isApart && isTopmost && !isIncluded && (isDependencyFolder(path) || this.#hasLockBeside(path));
+    const isDecided = isApart && !scope.isInDependency && this.#sent.has(path, true);
+    const isSent = (isDecided || (scope.isSent && !isLeft)) && !isDependencyFolder(path);
+    const isSource = isIncluded || isSent || (isSubmodule && !isLeft);
+    const isMadeThere = isDependency && (isLeft || !isBuildFolder(path));
+    const why = isSource ? null : (scope.out ?? marked ?? this.#whyOut(path, isMadeThere, byGit !== null, isLeft));
+    const out = excluded ?? why;
+    const ignored = byGit ?? (isMadeAgain(out) ? path : null);
+    const mayInclude =
+      out === null || (scope.mayInclude && this.#mayIncludeBelow(path, scope.repository !== null && ignored === null));
+    const hasExceptions = (): boolean =>
+      this.#sent.hasBelow(path) ||
+      (!isLeft && tracksBelow(scope, path)) ||
+      (isMadeAgain(out) && this.#outputs.mayMatchBelow(path));
+    const isEntered = excluded === null && (mayInclude || hasExceptions());
+    const top = isSource ? null : ignored;
+    return { out, top, ignored, isDependency, isEntered, mayInclude, isSent, overrules: isSent && isLeft };
+  }
+
+  /** The last word on a folder, and the scope within it. @param before that scope at the last look */
+  enter(
+    scope: Scope,
+    path: string,
+    first: FolderVerdict,
+    own = NO_RULES,
+    before: Scope | null = null,
+  ): { readonly verdict: FolderVerdict; readonly inner: Scope } {
+    const part = scope.isAboveParts ? this.kindOfPart(path) : undefined;
+    if (scope.isAboveParts && part === undefined) return { verdict: first, inner: scope };
+    const ruled = withRules(scope, path, { ...own, isPlainTop: part === 'plain' }, before);
+    const shown = part === undefined && first.ignored === null ? this.#shownBy(ruled, path, own) : null;
+    const judged = shown === null ? first : this.folder(scope, path, shown);
+    const verdict = own.fault === null ? judged : { ...judged, out: own.fault };
+    const inner: Scope = {
+      ...ruled,
+      meshworkignore: verdict.overrules ? null : ruled.meshworkignore,
+      ignored: own.repository === null ? verdict.ignored : null,
+      out: verdict.out,
+      mayInclude: verdict.mayInclude,
+      isSent: verdict.isSent,
+      isInDependency: scope.isInDependency || (verdict.ignored !== null && isDependencyFolder(path)),
+    };
+    return { verdict, inner: [scope, before].find((one) => isAlike(one, inner)) ?? inner };
+  }
+
+  /** Finds the scope in any folder, even a missing one. @param known those of the folders that have their own rules */
+  scopeFinder(known: ReadonlyMap<string, Scope>): (folder: string) => Scope {
+    const found = new Map<string, Scope>();
+    const find = (folder: string): Scope => {
+      let scope = known.get(folder) ?? found.get(folder);
+      if (scope !== undefined) return scope;
+      const above = folder === '' ? this.outermost : find(folderOf(folder));
+      scope = this.enter(above, folder, this.folder(above, folder)).inner;
+      found.set(folder, scope);
+      return scope;
+    };
+    return find;
+  }
+
+  #shownBy(inner: Scope, path: string, { names, gitignore, repository }: OwnRules): 'ignored' | OutReason | null {
+    if (inner.repository === null) {
+      const mark = MADE_FOLDER_MARKS.find((name) => names.has(name));
+      return mark === undefined ? null : mark === 'CACHEDIR.TAG' && !isDependencyFolder(path) ? 'cache' : 'dependency';
+    }
+    if (repository !== null || names.size === 0 || (gitignore === '' && !isDependencyFolder(path))) return null;
+    for (const name of names) {
+      const child = below(path, name);
+      if (isTracked(inner, child, false) || ignoredTop(inner, child, true) === null) return null;
+      if (ignoredTop(inner, child, false) === null && lookAt(`${this.#root}/${child}`)?.isDirectory() !== true)
+        return null;
+    }
+    return tracksBelow(inner, path) ? null : 'ignored';
+  }
+
+  #whyExcluded(path: string, isFolder: boolean): OutReason | null {
+    if (this.#exclude?.match(path, isFolder) !== true) return null;
+    return this.#typedExclude?.match(path, isFolder) === true ? 'option' : 'ignore_file';
+  }
+
+  #whyOut(path: string, isDependency: boolean, isIgnored: boolean, isLeft: boolean): OutReason | null {
+    if (isDependency || this.#prepared.has(path)) return 'dependency';
+    if ((isIgnored || isLeft) && isCacheName(path)) return 'cache';
+    return isLeft ? 'ignore_file' : null;
+  }
+
+  #isIncluded(scope: Scope, path: string, isFolder: boolean): boolean {
+    return scope.mayInclude && this.#includes.some((patterns) => patterns.match(path, isFolder));
+  }
+
+  /** Dependencies are searched only for patterns that begin with their path, and only sources for bare names. */
+  #mayIncludeBelow(folder: string, holdsSources: boolean): boolean {
+    return this.#wanted.some((pattern) => {
+      const plain = pattern.replace(/^\//, '');
+      if (holdsSources && !pattern.slice(0, -1).includes('/')) return true;
+      if (!plain.includes('/')) return false;
+      const literal = plain.slice(0, plain.search(/[*?[\\]|$/));
+      return literal.startsWith(`${folder}/`) || (!isDependencyFolder(folder) && `${folder}/`.startsWith(literal));
+    });
+  }
+
+  /** A link to the dependencies of another work tree. They are made anew on another node. */
+  #leadsToDependencies(link: string): boolean {
+    return isDependencyFolder(link) && lookThroughLinks(`${this.#root}/${link}`)?.isDirectory() === true;
+  }
+
+  #hasLockBeside(folder: string): boolean {
+    return tellingLocks(folder).some((lock) => lookAt(`${this.#root}/${below(folderOf(folder), lock)}`) !== null);
+  }
+}
+
+const isMadeAgain = (out: OutReason | null): boolean => out === 'dependency' || out === 'cache';
+
+const ignoredTop = (scope: Scope, path: string, isFolder: boolean): string | null =>
+  scope.ignored ?? (scope.gitignore?.match(path, isFolder) === true ? path : null);
+
+/** Whether the other side would not take a tracked path for a source unless it is told. */
+export const needsIndex = (scope: Scope, path: string, isFolder: boolean): boolean =>
+  ignoredTop(scope, path, isFolder) !== null || FINDER_FILE.test(path) || isDependencyFolder(path);
+
+/** Adds a folder's ignore files to the scope around it. */
+function withRules(scope: Scope, folder: string, own: OwnRules & { isPlainTop: boolean }, before: Scope | null): Scope {
+  const repository = own.repository ?? scope.repository;
+  const ofGit = repository === null ? [] : [own.repository?.excludes ?? '', own.gitignore];
+  const beside = repository === null ? LOCKS_WITH_EXCLUDES.filter((name) => own.names.has(name)) : [];
+  const text = unifiedText(own.meshworkignore);
+  const ofProject = [own.isPlainTop ? PLAIN_EXCLUDES : '', ...beside.map((name) => excludesBeside(name) ?? ''), text];
+  const isUnclear = (line: string): boolean => !line.startsWith('#') && (line.includes('\0') || !isUtf8(line));
+  const line = text.split('\n').findIndex(isUnclear) + 1;
+  return {
+    ...scope,
+    isAboveParts: false,
+    repository,
+    outer: own.repository === null ? scope.outer : scope,
+    gitignore: Patterns.below(
+      own.repository === null ? scope.gitignore : null,
+      { folder, texts: ofGit, foldsCase: repository?.foldsCase === true },
+      before?.gitignore ?? null,
+    ),
+    meshworkignore: Patterns.below(
+      scope.meshworkignore,
+      { folder, texts: ofProject, foldsCase: false },
+      before?.meshworkignore ?? null,
+    ),
+    unclear:
+      line === 0 ? scope.unclear : `${shownPath(below(folder, IGNORE_FILE))}, line ${line}, is not saved as UTF-8`,
+  };
+}

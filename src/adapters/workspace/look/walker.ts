@@ -1,0 +1,427 @@
+import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
+import { systemCodeOf } from '../../../base/errors.ts';
+import { isDependencyFolder, tellingLocks } from '../../../core/workspace/dependency-recipes.ts';
+import { judgeSecret } from '../../../core/workspace/secret-files.ts';
+import type { ScanRefusal } from '../../../ports/workspace.ts';
+import type { Entries, Entry, OutReason } from '../../../wire/entry.ts';
+import { TREE_PATH_BYTES_MAX } from '../../../wire/manifest.ts';
+import { below, folderOf, nameOf, shownPath, wrongWithFilePath } from '../../../wire/tree-path.ts';
+import { nativePath } from '../files/byte-files.ts';
+import { mayBeSince } from '../files/disk-clock.ts';
+import { Turn } from '../files/turn.ts';
+import { isSameStamp, type Stamp, stampOf } from './disk-facts.ts';
+import type { FileEntries } from './file-entries.ts';
+import type { FolderWatch } from './folder-watch.ts';
+import { type FolderVerdict, IGNORE_FILE, type Judge, type OwnRules, type Verdict } from './judge.ts';
+import { Ledger } from './ledger.ts';
+import { Listing, orCode } from './listing.ts';
+import { type Repository, type Scope, tracksBelow } from './scope.ts';
+import { tellingDevice } from './telling-folders.ts';
+
+/** An ignored folder with more files is out as a whole. */
+export const IGNORED_FILES_MAX = 200_000;
+/** Such a folder is counted again after this time. */
+const RECOUNT_MS = 30_000;
+/** The walk goes on to this multiple of the limit for sources, so that the refusal can name the largest folders. */
+const BEYOND_LIMIT = 4;
+/** Writes through mmap(2) are not reported, so a file is asked about for this long after each change. */
+const RESTLESS_MS = 5000;
+/** Asking whether the turn is over costs as much as an `lstat`, so it is done once for this many names. */
+const NAMES_PER_TURN_CHECK = 64;
+const GONE: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP']);
+const IF_THERE = { throwIfNoEntry: false } as const;
+
+/** What the user may have to be told about a path. `decided`: it is tracked, so a decision about it has no effect. */
+export type Remark =
+  | ('dependency' | 'sent' | 'withheld' | 'undecided' | 'withheld_inside' | 'decided')
+  | { readonly notice: string; readonly isOutward?: true };
+
+export interface Outcome extends Pick<Verdict, 'out' | 'top'> {
+  readonly remark?: Remark;
+}
+
+/** What differs between the user's folder and a tree on an executor. */
+export interface Side {
+  readonly judge: Judge;
+  /** Set for the user's folder, which has the last word on files and links, and refuses sources that can't be read. */
+  readonly gate: ((scope: Scope, path: string, verdict: Verdict, target: string | null) => Outcome) | null;
+  readonly mayUnlock: boolean;
+  /** Asked about folders that are not ignored. */
+  repositoryAt(folder: string, hasDotGit: boolean): Promise<Repository | null> | Repository | null;
+}
+
+export interface Walked {
+  readonly entries: Entries;
+  readonly out: ReadonlyMap<string, OutReason>;
+  readonly remarks: ReadonlyMap<string, Remark>;
+  /** Of the folders in which other rules hold than around them. */
+  readonly scopes: ReadonlyMap<string, Scope>;
+}
+
+export interface WalkRequest {
+  readonly side: Side;
+  readonly root: Stats;
+  readonly filesMax: number;
+  readonly watch: FolderWatch | null;
+  readonly reported: ReadonlySet<string>;
+  /** What was not reported is taken for unchanged. */
+  readonly trusts: boolean;
+}
+
+/** Why an ignored folder is out as a whole. */
+interface Fault {
+  readonly reason: 'unreadable' | 'too_many';
+  readonly holds: () => boolean;
+}
+
+/** What the last look found at a path. */
+class Item {
+  readonly path: string;
+  readonly native: string | Buffer;
+  /** The scope by which it was judged; null if it has to be judged again. */
+  scope: Scope | null = null;
+  stamp: Stamp | null = null;
+  /** Null if it has no entry. A folder with a source in it is a source. */
+  holds: 'source' | 'ignored' | null = null;
+  ignoredFiles = 0;
+  out: OutReason | null = null;
+  /** What `Look.out` says: nothing if the folder above is out as a whole. */
+  shownOut: OutReason | null = null;
+  folder: Folder | null = null;
+
+  constructor(root: string, path: string) {
+    this.path = path;
+    this.native = nativePath(path === '' ? root : `${root}/${path}`);
+  }
+}
+
+interface Folder {
+  readonly listing: Listing;
+  readonly children: Map<string, Item>;
+  /** The names for which there are children. */
+  names: ReadonlySet<string> | null;
+  inner: Scope | null;
+  fault: (Fault & { readonly ino: number }) | null;
+}
+
+/** What holds from a folder downwards during one walk. */
+interface Way {
+  readonly trusts: boolean;
+  /** This folder or one above it was reported, so its watch may belong to another folder. */
+  readonly isReported: boolean;
+  /** Counts for the topmost ignored folder; null outside of one. */
+  readonly tally: { files: number; fault: Fault | null } | null;
+}
+
+interface Walk extends WalkRequest {
+  readonly lookMs: number;
+  readonly turn: Turn;
+  readonly noted: ReadonlySet<string>;
+  /** Paths to ask the disk about in any case, with the folders above them. */
+  readonly suspects: ReadonlySet<string>;
+  names: number;
+  sources: number;
+  refusal: ScanRefusal | null;
+}
+
+/** Walks one folder again and again, and does only the work that changes on the disk or of the rules call for. */
+export class Walker {
+  readonly #root: string;
+  readonly #files: FileEntries;
+  readonly #top: Item;
+  readonly #entries = new Ledger<Entry>();
+  readonly #out = new Ledger<OutReason>();
+  readonly #remarks = new Ledger<Remark>();
+  readonly #scopes = new Ledger<Scope>();
+  /** Paths that may change without a report, and until when. */
+  readonly #restless = new Map<string, number>();
+  readonly #timesTell = new Map<number, boolean>();
+  /** The last walk did not get through. */
+  #isBroken = false;
+
+  constructor(root: string, files: FileEntries) {
+    this.#root = root;
+    this.#files = files;
+    this.#top = new Item(root, '');
+  }
+
+  /** A walk that meets far too many sources ends early, and returns those. */
+  async walk(request: WalkRequest): Promise<Walked | ScanRefusal> {
+    const lookMs = Date.now();
+    if (this.#isBroken) this.#clear(this.#top, request.watch);
+    this.#isBroken = true;
+    const noted = this.#files.begin(lookMs);
+    const suspects = new Set<string>();
+    for (const paths of [noted, request.reported, this.#restless.keys()])
+      for (const path of paths) for (let at = path; !suspects.has(at); at = folderOf(at)) suspects.add(at);
+    for (const [path, untilMs] of this.#restless) if (untilMs < lookMs) this.#restless.delete(path);
+    const walk: Walk = { ...request, lookMs, turn: new Turn(), noted, suspects, names: 0, sources: 0, refusal: null };
+    const visit = (trusts: boolean): Promise<void> =>
+      this.#seeFolder(walk, this.#top, walk.root, walk.side.judge.outermost, {
+        trusts,
+        isReported: false,
+        tally: null,
+      });
+    this.#files.hasNewLink = false;
+    await visit(request.trusts);
+    if (request.trusts && this.#files.hasNewLink && !isOver(walk)) await visit(false);
+    if (walk.refusal !== null) return walk.refusal;
+    await this.#files.finish(this.#entries, walk.turn);
+    this.#isBroken = isOver(walk);
+    return {
+      entries: this.#entries.snapshot(),
+      out: this.#out.snapshot(),
+      remarks: this.#remarks.snapshot(),
+      scopes: this.#scopes.snapshot(),
+    };
+  }
+
+  /** The entry of the last look if the disk has the same there now. */
+  known(path: string, stat: Stats): Entry | null {
+    const entry = this.#entries.last.get(path);
+    if (entry === undefined || this.#isBroken) return null;
+    if (entry.kind === 'folder') return stat.isDirectory() ? entry : null;
+    let item: Item | undefined = this.#top;
+    for (const name of path.split('/')) item = item?.folder?.children.get(name);
+    return isSameStamp(item?.stamp, stat) ? entry : null;
+  }
+
+  async #seeFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, way: Way): Promise<void> {
+    const { path } = item;
+    const { judge } = walk.side;
+    const first = judge.folder(scope, path);
+    if (item.folder === null || !first.isEntered) this.#clear(item, walk.watch);
+    item.scope = scope;
+    // Whether such a folder holds dependencies depends on the files beside it.
+    if (first.ignored === path && tellingLocks(path).length > 0) this.#restless.set(path, 0);
+    if (!first.isEntered) return this.#settle(item, first);
+    if (this.#refuseName(item)) return;
+    const listing = item.folder?.listing ?? new Listing(path === '' ? this.#root : `${this.#root}/${path}`);
+    const folder = (item.folder ??= { listing, children: new Map(), names: null, inner: null, fault: null });
+    const isReported = way.isReported || walk.reported.has(path);
+    if (walk.side.mayUnlock) listing.unlock(stat);
+    const timesTell = this.#tells(path, stat);
+    if (!timesTell) walk.watch?.end();
+    const isWatchNew = walk.watch?.add(path, isReported) === true;
+    const code = listing.read(stat, walk.lookMs, timesTell && !isWatchNew);
+    if (code !== null) return this.#fail(walk, item, { code, verdict: first, scope, isListing: true }, way);
+    if (folder.fault !== null && (folder.fault.ino !== stat.ino || !folder.fault.holds())) folder.fault = null;
+    const own = await this.#ownRules(walk, item, folder, scope, first);
+    const trusts = way.trusts && !isReported && !isWatchNew;
+    // The second turn is for an ignored folder that the first one found to be out as a whole.
+    for (let fault = folder.fault?.reason ?? null; ; fault = folder.fault.reason) {
+      const { verdict, inner } = judge.enter(scope, path, first, { ...own, fault }, folder.inner);
+      folder.inner = inner;
+      this.#scopes.set(path, inner === scope ? null : inner);
+      const tally = verdict.ignored === path && fault === null ? { files: 0, fault: null as Fault | null } : null;
+      this.#matchChildren(walk, item, folder, verdict.isEntered ? listing.names : null);
+      await this.#seeChildren(walk, folder, inner, { trusts, isReported, tally: tally ?? way.tally });
+      if (fault !== null) this.#restless.set(path, 0);
+      if (tally === null || tally.fault === null) return this.#closeFolder(item, folder, verdict);
+      folder.fault = { ...tally.fault, ino: stat.ino };
+    }
+  }
+
+  async #ownRules(walk: Walk, { path }: Item, { listing }: Folder, scope: Scope, verdict: Verdict): Promise<OwnRules> {
+    const { names } = listing;
+    const isRuled = !scope.isAboveParts || walk.side.judge.kindOfPart(path) !== undefined;
+    const isOpen = isRuled && verdict.ignored === null;
+    const repository = isOpen ? await walk.side.repositoryAt(path, names.has('.git')) : null;
+    // Nothing in `.git` is watched.
+    if (repository !== null || (isOpen && names.has('.git'))) this.#restless.set(path, 0);
+    const gitignore = isOpen ? listing.textOf('.gitignore', walk.lookMs) : '';
+    const meshworkignore = isRuled ? listing.textOf(IGNORE_FILE, walk.lookMs) : '';
+    return { names, gitignore, meshworkignore, repository, fault: null };
+  }
+
+  #matchChildren(walk: Walk, { path }: Item, folder: Folder, names: ReadonlySet<string> | null): void {
+    if (folder.names === names) return;
+    folder.names = names;
+    for (const [name, child] of folder.children) {
+      if (names?.has(name) === true) continue;
+      this.#remove(child, walk.watch);
+      folder.children.delete(name);
+    }
+    for (const name of names ?? []) {
+      if (name !== '.git' && !folder.children.has(name))
+        folder.children.set(name, new Item(this.#root, below(path, name)));
+    }
+  }
+
+  async #seeChildren(walk: Walk, folder: Folder, scope: Scope, way: Way): Promise<void> {
+    const { tally } = way;
+    for (const item of folder.children.values()) {
+      const filesBefore = tally?.files ?? 0;
+      if (!way.trusts || item.scope !== scope || walk.suspects.has(item.path)) {
+        if (++walk.names % NAMES_PER_TURN_CHECK === 0 && walk.turn.isOver()) await walk.turn.pass();
+        const stat = this.#seeUnlessFolder(walk, item, scope, way);
+        if (stat !== null) await this.#seeFolder(walk, item, stat, scope, way);
+      }
+      if (isOver(walk)) return;
+      if (tally === null) continue;
+      tally.files = filesBefore + item.ignoredFiles;
+      if (tally.files > IGNORED_FILES_MAX) tally.fault ??= tooMany(walk.lookMs + RECOUNT_MS);
+      // Once the fault is known, the folder is walked again under another scope, for what must travel all the same.
+      if (tally.fault !== null && scope.out !== 'unreadable' && scope.out !== 'too_many') return;
+    }
+  }
+
+  /** @returns the stat of a folder, which is left to the caller */
+  #seeUnlessFolder(walk: Walk, item: Item, scope: Scope, way: Way): Stats | null {
+    try {
+      const stat = lstatSync(item.native, IF_THERE);
+      if (stat?.isDirectory() === true) return stat;
+      if (stat === undefined) this.#clear(item, walk.watch);
+      else if (item.scope !== scope || !isSameStamp(item.stamp, stat) || walk.noted.has(item.path)) {
+        this.#seeFile(walk, item, stat, scope);
+      }
+      if (item.holds === 'source') walk.sources += 1;
+    } catch (error) {
+      const code = systemCodeOf(error);
+      if (code === '') throw error;
+      const verdict = walk.side.judge.file(scope, item.path, false);
+      this.#fail(walk, item, { code, verdict, scope, isListing: false }, way);
+    }
+    return null;
+  }
+
+  /** @throws the system's error */
+  #seeFile(walk: Walk, item: Item, stat: Stats, scope: Scope): void {
+    const { path } = item;
+    const target = stat.isSymbolicLink() ? readlinkSync(item.native, { encoding: 'latin1' }) : null;
+    const isSpecial = target === null ? !stat.isFile() : target.length > TREE_PATH_BYTES_MAX;
+    const verdict = walk.side.judge.file(scope, path, target !== null);
+    const outcome = isSpecial
+      ? special(path, scope, verdict)
+      : (walk.side.gate?.(scope, path, verdict, target) ?? verdict);
+    const isFile = target === null && outcome.out === null;
+    if (item.folder !== null || (item.stamp !== null && !isFile)) this.#clear(item, walk.watch);
+    if (outcome.out !== null || !this.#refuseName(item)) this.#settle(item, { ...verdict, ...outcome });
+    item.ignoredFiles = item.holds === 'ignored' ? 1 : 0;
+    const { top } = outcome;
+    if (item.holds !== null && target === null) this.#files.see(path, stat, top);
+    else if (item.holds !== null && target !== null)
+      this.#entries.set(path, { kind: 'link', target, ...(top !== null && { top }) });
+    item.stamp = stampOf(stat);
+    // What a link leads to may decide about it, and a change in the same tick would leave the stamp as it is.
+    const isOpen = (target !== null && dependsOnTarget(path)) || mayBeSince(stat.ctimeMs, walk.lookMs);
+    item.scope = isOpen ? null : scope;
+    const untilMs = stat.nlink > 1 ? Infinity : Math.min(stat.mtimeMs, stat.ctimeMs) + RESTLESS_MS;
+    if (isOpen || untilMs > walk.lookMs) this.#restless.set(path, untilMs);
+    else this.#restless.delete(path);
+  }
+
+  #closeFolder(item: Item, folder: Folder, verdict: FolderVerdict): void {
+    let holds: Item['holds'] = null;
+    let ignoredFiles = 0;
+    for (const child of folder.children.values()) {
+      if (holds !== 'source') holds = child.holds ?? holds;
+      ignoredFiles += child.ignoredFiles;
+    }
+    const out = holds === null ? verdict.out : null;
+    const top = holds === 'source' ? null : verdict.top;
+    for (const child of folder.children.values()) this.#showOut(child, out === null ? child.out : null);
+    this.#settle(item, { ...verdict, out, top });
+    item.ignoredFiles = ignoredFiles;
+    if (item.path === '') return;
+    const isHollow = holds === null && folder.listing.names.size > 0;
+    const entry: Entry = { kind: 'folder', ...(isHollow && { isHollow }), ...(top !== null && { top }) };
+    this.#entries.set(item.path, out === null ? entry : null);
+  }
+
+  #settle(item: Item, { out, top, remark, isDependency }: Outcome & Partial<Verdict>): void {
+    item.out = out;
+    item.holds = out !== null ? null : top === null ? 'source' : 'ignored';
+    this.#remarks.set(item.path, isDependency === true ? 'dependency' : (remark ?? null));
+  }
+
+  /** Leaves out a path that can't travel. */
+  #refuseName(item: Item): boolean {
+    const wrong = item.path === '' ? null : wrongWithFilePath(item.path);
+    if (wrong === null) return false;
+    this.#settle(item, { out: 'special', top: null, remark: { notice: `left out: ${shownPath(item.path)} ${wrong}` } });
+    return true;
+  }
+
+  /** Deals with a path whose `lstat` or listing failed. */
+  #fail(walk: Walk, item: Item, failure: Failure, { tally }: Way): void {
+    const { path, native } = item;
+    const { code, verdict, scope, isListing } = failure;
+    this.#clear(item, walk.watch);
+    this.#restless.set(path, 0);
+    const notice = `${shownPath(path)} can't be read: what it holds is left out`;
+    const isNeeded =
+      code !== 'ENAMETOOLONG' && (isListing ? tracksBelow(scope, path) : verdict.out === null && verdict.top === null);
+    if (path === '' || (isListing && scope.isAboveParts)) {
+      walk.refusal = {
+        code: 'no_project',
+        message: `${shownPath(below(this.#root, path))} cannot be read (${code}); nothing was sent.`,
+      };
+    } else if (GONE.has(code)) return;
+    else if (isNeeded && walk.side.gate !== null) walk.refusal = unreadable(path, code);
+    else if (verdict.out !== null) this.#settle(item, verdict);
+    else if (verdict.top === null) this.#settle(item, { out: 'unreadable', top: null, remark: { notice } });
+    else {
+      this.#settle(item, { ...verdict, out: 'unreadable' });
+      const holds = (): boolean => orCode(() => (isListing ? readdirSync(native) : lstatSync(native))) === code;
+      if (tally !== null) tally.fault ??= { reason: 'unreadable', holds };
+    }
+  }
+
+  #tells(path: string, { dev }: Stats): boolean {
+    const tells = this.#timesTell.get(dev) ?? orCode(() => [tellingDevice(`${this.#root}/${path}`)])[0] === dev;
+    this.#timesTell.set(dev, tells);
+    return tells;
+  }
+
+  #showOut(item: Item, out: OutReason | null): void {
+    if (item.shownOut !== out) this.#out.set(item.path, out);
+    item.shownOut = out;
+  }
+
+  #remove(item: Item, watch: FolderWatch | null): void {
+    this.#clear(item, watch);
+    this.#showOut(item, null);
+  }
+
+  /** Forgets what was found at and below the path. */
+  #clear(item: Item, watch: FolderWatch | null): void {
+    const { path, folder } = item;
+    if (folder !== null) {
+      for (const child of folder.children.values()) this.#remove(child, watch);
+      this.#scopes.set(path, null);
+      watch?.remove(path);
+    }
+    this.#files.drop(path);
+    this.#entries.set(path, null);
+    this.#remarks.set(path, null);
+    this.#restless.delete(path);
+    Object.assign(item, { scope: null, stamp: null, holds: null, ignoredFiles: 0, out: null, folder: null });
+  }
+}
+
+interface Failure {
+  readonly code: string;
+  readonly verdict: Verdict;
+  readonly scope: Scope;
+  readonly isListing: boolean;
+}
+
+const isOver = (walk: Walk): boolean => walk.refusal !== null || walk.sources > walk.filesMax * BEYOND_LIMIT;
+
+const tooMany = (untilMs: number): Fault => ({ reason: 'too_many', holds: () => Date.now() < untilMs });
+
+const dependsOnTarget = (link: string): boolean => isDependencyFolder(link) || judgeSecret(link, true) === 'content';
+
+function special(path: string, scope: Scope, verdict: Verdict): Outcome {
+  if (verdict.out !== null) return verdict;
+  if (nameOf(path) !== '.gitignore' || scope.repository === null) return { out: 'special', top: null };
+  const repository = scope.repository.folder === '' ? 'the repository' : shownPath(scope.repository.folder);
+  const notice = `${repository}: ${shownPath(path)} is no regular file, and git would wait for it: remove it`;
+  return { out: 'special', top: null, remark: { notice } };
+}
+
+const unreadable = (path: string, code: string): ScanRefusal => ({
+  code: 'unreadable_file',
+  message: `${shownPath(path)} cannot be read here (${code}); nothing was sent. Make it readable, or leave it out (.meshworkignore, --exclude).`,
+});

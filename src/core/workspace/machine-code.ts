@@ -1,0 +1,39 @@
+/** Recognises files that work only on the platform, or at the path, where they were made. */
+
+/** So many of a file's first bytes are enough for `isMachineCode`. */
+export const HEAD_BYTES = 1024;
+
+const SIGNATURES: readonly string[] = [
+  '\x7fELF',
+  // Mach-O with 32 and 64 bits, in both orders of bytes.
+  '\xfe\xed\xfa\xce',
+  '\xfe\xed\xfa\xcf',
+  '\xce\xfa\xed\xfe',
+  '\xcf\xfa\xed\xfe',
+  '!<arch>\n',
+  '!<thin>\n',
+  // LLVM bitcode, bare and in Apple's wrapper.
+  'BC\xc0\xde',
+  '\xde\xc0\x17\x0b',
+];
+/** Precompiled headers of GCC (with language and version) and of Clang (binary from the fifth byte on). */
+const PRECOMPILED = /^(?:gpch[CoO+]\d{3}|CPCH[^\t\n\r -~])/;
+const FAT_MACH_O = /^\xca\xfe\xba[\xbe\xbf]\0\0\0/;
+/** A Java class begins like a fat Mach-O file, but has its version, from 45 up, in place of the number of platforms. */
+const JAVA_VERSION_MIN = 45;
+/** Where a DOS header says at which byte the PE header begins. */
+const PE_POINTER_AT = 0x3c;
+
+/** @param head the file's first bytes, one character each. WebAssembly and Java classes run anywhere */
+export function isMachineCode(head: string): boolean {
+  if (SIGNATURES.some((signature) => head.startsWith(signature)) || PRECOMPILED.test(head)) return true;
+  if (FAT_MACH_O.test(head)) return head.charCodeAt(7) < JAVA_VERSION_MIN;
+  const at = head.charCodeAt(PE_POINTER_AT) + 256 * head.charCodeAt(PE_POINTER_AT + 1);
+  return head.startsWith('MZ') && head.startsWith('PE\0\0', at);
+}
+
+const BUILD_STATE =
+  /(?:^|\/)(?:CMakeCache\.txt|\.ninja_(?:log|deps)|config\.(?:status|cache)|\.rustc_info\.json|meson-private\/coredata\.dat|\.sconsign\.dblite|c4che\/_cache\.py|XCBuildData\/build\.db|project\.assets\.json)$/;
+
+/** Whether a build tool notes absolute paths or its platform in a file of this name. */
+export const isBuildState = (path: string): boolean => BUILD_STATE.test(path);

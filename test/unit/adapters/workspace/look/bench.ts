@@ -1,0 +1,96 @@
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Look, LookDepth, Looker, LookHere } from '../../../../../src/adapters/workspace/look/look.ts';
+import { lookerHere, lookerThere, type RulesThere } from '../../../../../src/adapters/workspace/look/lookers.ts';
+import { findProject } from '../../../../../src/adapters/workspace/look/project-root.ts';
+import type { Result } from '../../../../../src/base/result.ts';
+import type { ScanRefusal, ScanRequest, ShipSettings } from '../../../../../src/ports/workspace.ts';
+import { treeRulesSchema } from '../../../../../src/wire/tree-rules.ts';
+import { gitEnvironment, gitRunner } from '../../../../fixtures/git-repositories.ts';
+import { writeTree } from '../../../../fixtures/temporary-folder.ts';
+
+export interface Asked extends Partial<Omit<ScanRequest, 'ship'>> {
+  readonly ship?: Partial<ShipSettings>;
+}
+
+export function valueOf<T>(result: Result<T, ScanRefusal>): T {
+  if (!result.ok) throw new Error(result.error.message);
+  return result.value;
+}
+
+/** A project in a home directory of its own, with a looker that stays. */
+export class Bench {
+  readonly home: string;
+  readonly root: string;
+  readonly env: Record<string, string>;
+  readonly looker: Looker<ScanRequest, LookHere>;
+
+  /** @param tracked null for a project without git */
+  constructor(base: string, files: Readonly<Record<string, string>>, tracked: readonly string[] | null = null) {
+    this.home = join(base, 'home');
+    this.root = join(this.home, 'project');
+    this.env = gitEnvironment(this.home);
+    mkdirSync(this.root, { recursive: true });
+    this.write(files);
+    if (tracked !== null) this.git('init', '-q', '-b', 'main');
+    if (tracked !== null && tracked.length > 0) this.git('add', '-f', ...tracked);
+    this.looker = this.newLooker();
+  }
+
+  git(...args: string[]): string {
+    return gitRunner(this.env)(this.root, ...args);
+  }
+
+  write(files: Readonly<Record<string, string>>): void {
+    writeTree(this.root, files);
+  }
+
+  at(path: string): string {
+    return join(this.root, path);
+  }
+
+  newLooker(root = this.root, env = this.env): Looker<ScanRequest, LookHere> {
+    return lookerHere({ root, memory: join(this.home, 'memory'), env });
+  }
+
+  request(asked: Asked = {}, root = this.root): ScanRequest {
+    const project = asked.project ?? valueOf(findProject(root, root, new Set(['/', this.home])));
+    if (project === null) throw new Error(`${root} is no project`);
+    const ship = { include: [], exclude: [], ignored: [], git: true, ...asked.ship };
+    return { project, secrets: {}, filesMax: 10_000, bytesMax: 1e9, ...asked, ship };
+  }
+
+  async look(asked: Asked = {}, depth: LookDepth = 'thorough'): Promise<LookHere> {
+    return valueOf(await this.looker.look(this.request(asked), depth));
+  }
+
+  /** The first look of a new looker, at the project or a folder of it. */
+  async fresh(asked: Asked = {}, root = this.root, env = this.env): Promise<LookHere> {
+    return valueOf(await this.newLooker(root, env).look(this.request(asked, root), 'thorough'));
+  }
+
+  /** Looks at the same folder as an executor would. */
+  async asThere(here: LookHere, more: Partial<RulesThere> = {}, root = this.root): Promise<Look> {
+    const rules = {
+      rules: treeRulesSchema.parse(here.treeRules),
+      outputs: [],
+      prepared: [],
+      filesMax: 10_000,
+      ...more,
+    };
+    return valueOf(await lookerThere({ root, memory: join(this.home, 'there') }).look(rules, 'thorough'));
+  }
+}
+
+const notFolders = ({ entries }: Look) => [...entries].filter(([, entry]) => entry.kind !== 'folder');
+
+export const sourcesOf = (look: Look): string[] =>
+  notFolders(look)
+    .flatMap(([path, { top }]) => (top === undefined ? [path] : []))
+    .toSorted();
+
+/** The ignored files and links with their tops. */
+export const topsOf = (look: Look): Record<string, string> =>
+  Object.fromEntries(notFolders(look).flatMap(([path, { top }]) => (top === undefined ? [] : [[path, top]])));
+
+export const outOf = ({ out }: Look): Record<string, string> => Object.fromEntries(out);

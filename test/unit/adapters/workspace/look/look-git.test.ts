@@ -1,0 +1,288 @@
+import * as fc from 'fast-check';
+import { execFileSync } from 'node:child_process';
+import { chmodSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { findProject } from '../../../../../src/adapters/workspace/look/project-root.ts';
+import { diskClockMovedOn } from '../../../../fixtures/disk-clock.ts';
+import { sized } from '../../../../fixtures/soak.ts';
+import { temporaryFolders, writeTree } from '../../../../fixtures/temporary-folder.ts';
+import { Bench, outOf, sourcesOf, topsOf, valueOf } from './bench.ts';
+
+const temporary = temporaryFolders();
+const FILES = { 'a.c': 'a', 'src/b.c': 'b', '.gitignore': '*.o\nout/\nnode_modules/\n.env\n' };
+const SOURCES = ['.gitignore', 'a.c', 'src/b.c'];
+
+function committed(more: Readonly<Record<string, string>> = {}): Bench {
+  const made = new Bench(temporary(), { ...FILES, ...more }, ['.']);
+  made.git('commit', '-qm', 'first');
+  return made;
+}
+
+test('sources, ignored files with their tops, and what is out', async () => {
+  const made = committed();
+  made.write({ 'new/c.c': '', 'src/b.o': '', 'out/deep/x': '', 'out/.cache/y': '', 'out/node_modules/z': '' });
+  made.write({
+    'node_modules/x/i.js': '',
+    '.DS_Store': '',
+    'src/._b.c': '',
+    '.meshwork-tmp-1': '',
+    'out/.git/HEAD': '',
+  });
+  mkdirSync(made.at('empty'));
+  symlinkSync('a.c', made.at('link'));
+  execFileSync('mkfifo', [made.at('pipe')]);
+  const look = await made.look();
+  expect(sourcesOf(look)).toEqual(['.gitignore', 'a.c', 'link', 'new/c.c', 'src/b.c']);
+  expect(topsOf(look)).toEqual({ 'src/b.o': 'src/b.o', 'out/deep/x': 'out', 'out/node_modules/z': 'out' });
+  expect(outOf(look)).toEqual({
+    node_modules: 'dependency',
+    'out/.cache': 'cache',
+    '.DS_Store': 'cache',
+    'src/._b.c': 'cache',
+    pipe: 'special',
+  });
+  expect(look.entries.get('empty')).toEqual({ kind: 'folder' });
+  expect(look.entries.get('out/deep')).toEqual({ kind: 'folder', top: 'out' });
+  expect(look).toMatchObject({
+    repositories: [''],
+    facts: { files: 4, notices: [], dependencies: [{ folder: 'node_modules' }] },
+  });
+  expect([look.topOf('out/new/x', false), look.topOf('gone/x.o', false), look.topOf('gone/x.c', false)]).toEqual([
+    'out',
+    'gone/x.o',
+    null,
+  ]);
+  expect(['node_modules/a/b', 'out/x.pyc', 'out/x', 'id_rsa'].map((path) => look.leavesOut(path, false))).toEqual([
+    true,
+    true,
+    false,
+    false,
+  ]);
+  const there = await made.asThere(look);
+  expect([there.entries, there.out, there.repositories]).toEqual([look.entries, look.out, ['']]);
+  expect((await made.look({ ship: { git: false } })).repositories).toEqual([]);
+  expect((await made.look({ ship: { exclude: ['.git'] } })).repositories).toEqual([]);
+});
+
+test('tracked files are sources on both sides whatever ignores them, also those that are missing here', async () => {
+  const tracked = {
+    'kept.o': '',
+    'out/in/kept': '',
+    'node_modules/x/kept.js': '',
+    '.DS_Store': '',
+    '.env': '',
+    'gone.o': '',
+  };
+  const made = committed(tracked);
+  made.write({ 'out/in/made': '', 'node_modules/x/i.js': '', 'node_modules/y/i.js': '' });
+  rmSync(made.at('gone.o'));
+  const look = await made.look();
+  expect(sourcesOf(look)).toEqual([...SOURCES, ...Object.keys(tracked).slice(0, -1)].toSorted());
+  expect(topsOf(look)).toEqual({ 'out/in/made': 'out' });
+  expect(look.entries.get('out')).toEqual({ kind: 'folder' });
+  expect(outOf(look)).toEqual({ 'node_modules/x/i.js': 'dependency', 'node_modules/y': 'dependency' });
+  expect(look.treeRules.tracked).toEqual(Object.keys(tracked).toSorted());
+  const there = await made.asThere(look);
+  expect([there.entries, there.out]).toEqual([look.entries, look.out]);
+});
+
+test('a folder that ignores itself is a top, or dependencies, or a cache', async () => {
+  const made = new Bench(temporary(), { '.gitignore': 'vendor/*\n', 'vendor/a/x.key': '' }, []);
+  for (const folder of ['.venv', '.ruff_cache', 'build'])
+    made.write({ [`${folder}/.gitignore`]: '*\n', [`${folder}/in/x`]: '' });
+  const look = await made.look();
+  expect(topsOf(look)).toEqual({ 'build/.gitignore': 'build', 'build/in/x': 'build' });
+  expect(outOf(look)).toEqual({ '.venv': 'dependency', '.ruff_cache': 'cache', vendor: 'dependency' });
+  expect(look.facts).toMatchObject({ undecided: [], dependencies: [{ folder: '.venv' }, { folder: 'vendor' }] });
+  expect(look.topOf('build/new', false)).toBe('build');
+});
+
+test('a tracked file behind a link is gone, and one that became a folder is that folder', async () => {
+  const made = committed();
+  renameSync(made.at('src'), made.at('moved'));
+  symlinkSync('moved', made.at('src'));
+  rmSync(made.at('a.c'));
+  made.write({ 'a.c/inner': '' });
+  expect(sourcesOf(await made.look())).toEqual(['.gitignore', 'a.c/inner', 'moved/b.c', 'src']);
+});
+
+test('submodules and other repositories within have their own rules, also in a tree without their .git', async () => {
+  const made = committed();
+  writeTree(made.home, { 'lib/lib.o': '' });
+  for (const args of [
+    ['init', '-q'],
+    ['add', '.'],
+    ['commit', '-qm', 'lib'],
+  ])
+    made.git('-C', '../lib', ...args);
+  for (const path of ['out/lib', 'absent']) made.git('submodule', 'add', '-q', '-f', join(made.home, 'lib'), path);
+  made.git('submodule', 'deinit', '-q', '-f', 'absent');
+  made.write({ 'own/x.o': '', 'own/y.tmp': '', 'out/lib/new.o': '', 'out/clone/z': '' });
+  for (const path of ['own', 'out/clone']) made.git('init', '-q', path);
+  made.write({ 'own/.git/info/exclude': '*.tmp\n' });
+  const look = await made.look();
+  expect(look.repositories).toEqual(['', 'out/lib', 'own']);
+  expect(sourcesOf(look)).toEqual([...SOURCES, '.gitmodules', 'out/lib/lib.o', 'out/lib/new.o', 'own/x.o'].toSorted());
+  expect(topsOf(look)).toEqual({ 'own/y.tmp': 'own/y.tmp', 'out/clone/z': 'out' });
+  expect(look.entries.get('absent')).toEqual({ kind: 'folder' });
+  for (const path of ['.git', 'own/.git', 'out/lib/.git']) rmSync(made.at(path), { recursive: true });
+  const there = await made.asThere(look);
+  expect([there.entries, there.repositories]).toEqual([look.entries, []]);
+});
+
+test('indexes of every form, and that of a linked work tree', async () => {
+  const made = committed({ 'kept.o': '' });
+  for (const args of [['--index-version', '4'], ['--split-index']]) {
+    made.git('update-index', ...args);
+    expect(sourcesOf(await made.look())).toContain('kept.o');
+  }
+  made.git('worktree', 'add', '-q', '../linked');
+  expect(sourcesOf(await made.fresh({}, join(made.home, 'linked')))).toContain('kept.o');
+  made.write({ '.git/index': 'damaged' });
+  expect(await made.look()).toMatchObject({
+    repositories: [],
+    facts: { notices: ['the repository: its index is damaged; .git stays here'] },
+  });
+});
+
+test("the user's own excludes and core.ignoreCase hold on both sides, and their changes are seen", async () => {
+  const made = committed();
+  made.write({ 'a.swp': '', 'b.bak': '', 'c.mine': '', 'D.O': '' });
+  const ignored = async (): Promise<string[]> => {
+    const look = await made.look({}, 'watched');
+    expect(topsOf(await made.asThere(look))).toEqual(topsOf(look));
+    return Object.keys(topsOf(look)).toSorted();
+  };
+  expect(await ignored()).toEqual([]);
+  writeTree(made.home, { '.config/git/ignore': '*.swp\n', mine: '*.mine\n' });
+  made.write({ '.git/info/exclude': '*.bak\n' });
+  expect(await ignored()).toEqual(['a.swp', 'b.bak']);
+  made.git('config', 'include.path', '~/included');
+  await diskClockMovedOn(made.home);
+  expect(await ignored()).toEqual(['a.swp', 'b.bak']);
+  writeTree(made.home, { included: '[core]\nexcludesFile = ~/mine\nignoreCase = true\n' });
+  made.git('add', '-f', 'b.bak');
+  expect(await ignored()).toEqual(['D.O', 'c.mine']);
+  made.looker.rest();
+});
+
+test('git is not started again while its settings stay the same', async () => {
+  const made = committed();
+  const real = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
+  writeTree(made.home, { 'bin/git': `#!/bin/sh\necho >> ${made.home}/starts\nexec ${real} "$@"\n` });
+  chmodSync(join(made.home, 'bin/git'), 0o755);
+  const looker = made.newLooker(made.root, { ...made.env, PATH: join(made.home, 'bin') });
+  await diskClockMovedOn(made.home);
+  const first = valueOf(await looker.look(made.request(), 'thorough'));
+  made.write({ 'new.c': '' });
+  made.git('add', 'new.c');
+  expect(valueOf(await looker.look(made.request(), 'thorough')).treeRules).toBe(first.treeRules);
+  expect(readFileSync(join(made.home, 'starts'), 'utf8')).toBe('\n');
+});
+
+test('without git the files are the same, with a notice', async () => {
+  const made = committed({ 'kept.o': '' });
+  made.write({ 'a.o': '', 'node_modules/x': '' });
+  const without = await made.fresh({}, made.root, { PATH: '/nonexistent', HOME: made.home });
+  expect(without.entries).toEqual((await made.look()).entries);
+  expect(without.facts.notices).toEqual(['the repository: git is not on PATH; its files were listed without git']);
+});
+
+test.each(['.gitignore', 'src/.gitignore'])('a FIFO as %s is named, and not waited for', async (name) => {
+  const made = committed();
+  rmSync(made.at(name), { force: true });
+  execFileSync('mkfifo', [made.at(name)]);
+  expect((await made.look()).facts.notices).toEqual([
+    expect.stringContaining(`the repository: ${name} is no regular file`),
+  ]);
+});
+
+test('filters and tracked files that are left out give standing notices', async () => {
+  const made = committed({ 'docs/.gitattributes': '*.bin filter=swap\n' });
+  made.git('config', 'filter.swap.clean', 'tr a b');
+  expect((await made.look()).facts.standing).toEqual([expect.stringContaining('by a filter (swap)')]);
+  const { facts } = await made.look({ ship: { git: false, exclude: ['src', 'a.c'] } });
+  expect(facts.standing).toEqual(['git there misses 2 tracked files that .meshworkignore or --exclude leaves out']);
+});
+
+test('a folder of a work tree follows the rules from above', async () => {
+  const made = committed({ 'apps/web/kept.o': '', 'apps/.gitignore': '/*/cache\n' });
+  made.write({ '.git/info/exclude': '/apps/*/mine\n', 'out/a.o': '', 'out/.gitignore': '*.tmp\n', 'out/x.tmp': '' });
+  for (const path of ['a.o', 'cache/x', 'in/cache', 'mine']) made.write({ [`apps/web/${path}`]: '' });
+  const look = await made.fresh({}, made.at('apps/web'));
+  expect([sourcesOf(look), look.repositories]).toEqual([['in/cache', 'kept.o'], []]);
+  expect(look.facts.standing).toEqual([expect.stringContaining(`is a folder of the repository ${made.root}, so`)]);
+  expect((await made.asThere(look, {}, made.at('apps/web'))).entries).toEqual(look.entries);
+  const ignored = await made.fresh({}, made.at('out'));
+  expect(sourcesOf(ignored)).toEqual(['.gitignore', 'a.o']);
+  expect(ignored.facts.notices).toEqual([expect.stringContaining('ignored by the repository around it')]);
+});
+
+test('a folder whose repository is about another one goes without .git', async () => {
+  const made = committed();
+  made.git('config', 'core.worktree', '../..');
+  const look = await made.look();
+  expect([sourcesOf(look), look.repositories]).toEqual([SOURCES, []]);
+  expect(look.facts.notices.join()).toMatch(/another folder \(core\.worktree\).*\.git stays here/);
+});
+
+test('of joined folders only the parts are looked at, and a missing part is no deletion', async () => {
+  const made = new Bench(temporary(), { 'a/app/.gitignore': '*.o\n', 'a/app/x.o': '', 'a/other': '', 'dep/y.o': '' });
+  made.write({ 'dep/node_modules/z': '', 'third/z': '', '.meshworkignore': 'y.o\n' });
+  made.git('init', '-q', 'a/app');
+  const project = valueOf(findProject(made.at('a/app'), made.at('dep'), new Set(['/', made.home])));
+  if (project === null) throw new Error('no project');
+  const look = await made.look({ project });
+  expect([...look.entries.keys()].toSorted()).toEqual([
+    'a',
+    'a/app',
+    'a/app/.gitignore',
+    'a/app/x.o',
+    'dep',
+    'dep/y.o',
+  ]);
+  expect([...look.out.keys()].toSorted()).toEqual(['.meshworkignore', 'a/other', 'dep/node_modules', 'third']);
+  expect([look.repositories, look.leavesOut('third/new', false)]).toEqual([['a/app'], true]);
+  expect((await made.asThere(look)).entries).toEqual(look.entries);
+  rmSync(made.at('dep'), { recursive: true });
+  expect(await made.looker.look(made.request({ project }), 'thorough')).toMatchObject({
+    error: { code: 'no_project' },
+  });
+});
+
+test('random work trees: the sources are exactly what git lists, on both sides', async () => {
+  const name = fc.constantFrom('a', 'b', 'c.o', 'd.log', 'out', 'x y');
+  const path = fc.array(name, { minLength: 1, maxLength: 4 }).map((parts) => parts.join('/'));
+  const rule = fc.constantFrom(
+    '*.o',
+    'out/',
+    '!c.o',
+    '/a',
+    'b/',
+    'a/b',
+    '*.log',
+    'x y',
+    '!d.log',
+    '**/b/*',
+    '*',
+    '!*/',
+  );
+  const files = fc.uniqueArray(fc.tuple(path, fc.boolean()), { minLength: 1, maxLength: 15, selector: ([at]) => at });
+  const rules = fc.array(
+    fc.tuple(fc.constantFrom('', 'a', 'out', 'a/b'), fc.array(rule, { minLength: 1, maxLength: 3 })),
+    { maxLength: 3 },
+  );
+  const property = fc.asyncProperty(files, rules, async (wanted, ignores) => {
+    const texts = Object.fromEntries(ignores.map(([folder, lines]) => [join(folder, '.gitignore'), lines.join('\n')]));
+    const all = [...wanted.map(([at]) => at), ...Object.keys(texts)];
+    const kept = wanted.filter(([at]) => !all.some((other) => other.startsWith(`${at}/`)));
+    const tracked = kept.filter(([, isTracked]) => isTracked).map(([at]) => at);
+    const made = new Bench(temporary(), { ...Object.fromEntries(kept.map(([at]) => [at, ''])), ...texts }, tracked);
+    const listed = made.git('ls-files', '-co', '--exclude-standard', '-z').split('\0').filter(Boolean);
+    const look = await made.look();
+    expect(sourcesOf(look)).toEqual(listed.toSorted());
+    expect((await made.asThere(look)).entries).toEqual(look.entries);
+  });
+  await fc.assert(property, { numRuns: sized(300, 15) });
+});
