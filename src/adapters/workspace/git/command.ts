@@ -25,10 +25,24 @@ export interface GitOutput {
   readonly words: string;
 }
 
+export interface GitStreams {
+  /** Bytes, or an open file. Git may run as another account, which could not open that file by its name. */
+  readonly input?: Uint8Array | number;
+  /** An open file that gets the output in the place of `stdout`. */
+  readonly output?: number;
+  readonly timeoutMs?: number;
+}
+
+export const GIT_IS_MISSING = 'git is not on PATH';
+
 /** Runs git in one work tree. Failures are returned as texts for people, never thrown. */
 export interface Git {
   readonly env: Readonly<Record<string, string>>;
-  run(args: readonly string[], more?: Readonly<Record<string, string>>): Promise<Result<GitOutput, string>>;
+  run(
+    args: readonly string[],
+    more?: Readonly<Record<string, string>>,
+    streams?: GitStreams,
+  ): Promise<Result<GitOutput, string>>;
 }
 
 /**
@@ -54,12 +68,15 @@ export function createGit(
   const user = owner === null ? {} : { uid: owner.uid, gid: owner.gid };
   return {
     env: own,
-    run: (args, more = {}) => runGit(['-C', top, ...QUIET, ...args], { env: { ...own, ...more }, ...user }, whyItWaits),
+    run: (args, more = {}, streams = {}) =>
+      runGit(['-C', top, ...QUIET, ...args], { env: { ...own, ...more }, ...user }, streams, whyItWaits),
   };
 }
 
 /** The owner of the work tree, as whom root runs git. Null if this process is not root, or root owns the tree. */
-function foreignOwner(top: string): { readonly uid: number; readonly gid: number; readonly home: string } | null {
+export function foreignOwner(
+  top: string,
+): { readonly uid: number; readonly gid: number; readonly home: string } | null {
   const stats = statSync(top);
   if (process.getuid?.() !== 0 || stats.uid === 0) return null;
   const line = readFileSync('/etc/passwd', 'utf8')
@@ -75,10 +92,12 @@ const NO_HOME = '/dev/null';
 function runGit(
   args: readonly string[],
   options: SpawnOptions,
+  { input, output, timeoutMs = GIT_TIMEOUT_MS }: GitStreams,
   whyItWaits: () => string | null,
 ): Promise<Result<GitOutput, string>> {
   return new Promise((resolve) => {
-    const child = spawn('git', args, { ...options, detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
+    const stdin = input instanceof Uint8Array ? 'pipe' : (input ?? 'ignore');
+    const child = spawn('git', args, { ...options, detached: true, stdio: [stdin, output ?? 'pipe', 'pipe'] });
     const parts: Buffer[] = [];
     let bytes = 0;
     let words = '';
@@ -95,7 +114,10 @@ function runGit(
       const why = whyItWaits();
       if (why !== null) stop(why);
     }, GIT_SLOW_MS);
-    const late = setTimeout(stop, GIT_TIMEOUT_MS, `git did not end within ${GIT_TIMEOUT_MS / 1000} s`);
+    const late = setTimeout(stop, timeoutMs, `git did not end within ${timeoutMs / 1000} s`);
+    // If git ends before it has read everything, its exit code and its words tell why.
+    child.stdin?.on('error', (error) => (words += `\n${messageOf(error)}`));
+    if (input instanceof Uint8Array) child.stdin?.end(input);
     child.stdout?.on('data', (part: Buffer) => {
       bytes += part.length;
       if (bytes <= GIT_OUTPUT_BYTES_MAX) parts.push(part);
@@ -105,9 +127,7 @@ function runGit(
       if (words.length < GIT_WORDS_BYTES_MAX) words += part.toString('utf8');
     });
     child.on('error', (error) =>
-      settle(
-        err(systemCodeOf(error) === 'ENOENT' ? 'git is not on PATH' : `git can't be started: ${messageOf(error)}`),
-      ),
+      settle(err(systemCodeOf(error) === 'ENOENT' ? GIT_IS_MISSING : `git can't be started: ${messageOf(error)}`)),
     );
     child.on('close', (code, signal) => {
       if (code === 0) return settle(ok({ stdout: Buffer.concat(parts), words }));

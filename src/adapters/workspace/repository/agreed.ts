@@ -1,0 +1,63 @@
+import { deltaOf, type GitState, NO_STATE } from '../../../core/workspace/git-state.ts';
+import type { ObjectFormat } from '../../../wire/git-calls.ts';
+import type { StoredMap } from '../files/stored-map.ts';
+
+export interface Agreement {
+  /** The mark here when the sides were last alike; null while something is left to do. */
+  readonly here: string | null;
+  /** The mark that the node has in the agreed state; null if none is known. */
+  readonly there: string | null;
+  readonly identity: string;
+  readonly format: ObjectFormat;
+}
+
+/** Only this file knows the keys. Each key of a state is stored by itself, so that `git add` writes one short line. */
+export type GitAgreed = string | readonly (readonly [repository: string, agreement: Agreement])[];
+
+const AGREEMENTS = '/';
+
+/** The state of each repository that a folder and one node last had in common. */
+export class AgreedStates {
+  readonly #stored: StoredMap<GitAgreed>;
+  readonly #agreements: Map<string, Agreement>;
+  readonly #states = new Map<string, GitState>();
+
+  constructor(stored: StoredMap<GitAgreed>) {
+    const agreements = stored.get(AGREEMENTS);
+    this.#stored = stored;
+    this.#agreements = new Map(typeof agreements === 'object' ? agreements : []);
+  }
+
+  get all(): ReadonlyMap<string, Agreement> {
+    return this.#agreements;
+  }
+
+  stateOf(repository: string): GitState {
+    const known = this.#states.get(repository);
+    if (known !== undefined) return known;
+    const [state, start] = [new Map<string, string>(), `${repository}\0`];
+    for (const [key, value] of this.#stored.all) {
+      if (key.startsWith(start) && typeof value === 'string') state.set(key.slice(start.length), value);
+    }
+    this.#states.set(repository, state);
+    return state;
+  }
+
+  /** A null agreement forgets the repository. */
+  set(repository: string, agreement: Agreement | null, state: GitState = NO_STATE): void {
+    const delta = deltaOf(this.stateOf(repository), state);
+    const old = this.#agreements.get(repository);
+    // Many keys take several lines, and a crash may cut them off. No mark may stand for such a mixture.
+    if (delta.length > 0 && old !== undefined) this.#note(repository, { ...old, here: null, there: null });
+    for (const [key, value] of delta) this.#stored.set(`${repository}\0${key}`, value);
+    this.#note(repository, agreement);
+    this.#states.set(repository, state);
+    this.#stored.flush();
+  }
+
+  #note(repository: string, agreement: Agreement | null): void {
+    if (agreement === null) this.#agreements.delete(repository);
+    else this.#agreements.set(repository, agreement);
+    this.#stored.set(AGREEMENTS, this.#agreements.size === 0 ? null : [...this.#agreements]);
+  }
+}

@@ -1,0 +1,127 @@
+import type { GitMarks } from '../../../wire/git-calls.ts';
+import { shownPath } from '../../../wire/tree-path.ts';
+import type { StoredMap } from '../files/stored-map.ts';
+import { GIT_IS_MISSING } from '../git/command.ts';
+import { AgreedStates, type GitAgreed } from './agreed.ts';
+import { type CommittedFile, Exchange, type ExchangeContext } from './exchange.ts';
+import { wordsOfFailure } from './failure.ts';
+import { shownGit } from './git-shelf.ts';
+import type { GitSide } from './git-side.ts';
+import { type GitCall, GitLink, LinkLost } from './link.ts';
+import { NodeRepository } from './node-repository.ts';
+
+export type { GitAgreed } from './agreed.ts';
+export type { GitCall } from './link.ts';
+
+/** After two failures in a row with the same marks, a repository rests this long: each try may send a large pack. */
+const REST_MS = 60_000;
+/** A notice that stays true is told again after this time. */
+const REPEAT_MS = 60 * 60_000;
+
+export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mode' | 'bytesMax' | 'tell' | 'shelve'> {
+  readonly here: GitSide;
+  readonly there: GitCall;
+  /** Both sides must have been asked about the same folders. */
+  readonly marks: { readonly here: GitMarks; readonly there: GitMarks };
+  /** Empty if there is no agreed state. Its keys are not the repositories: `agreedRepositories` lists those. */
+  readonly agreed: StoredMap<GitAgreed>;
+}
+
+export const agreedRepositories = (agreed: StoredMap<GitAgreed>): string[] => [...new AgreedStates(agreed).all.keys()];
+
+/**
+ * Git's part of one round, for all repositories of a project. If git fails for one, that one rests with a notice.
+ * Methods throw only if the link is lost.
+ */
+export class GitRound {
+  readonly #options: GitRoundOptions;
+  readonly #exchanges: Exchange[] = [];
+  /** Those that go on, each with the name under which its failures are remembered. */
+  readonly #running = new Map<Exchange, string>();
+
+  /** Makes no call and starts no process if all marks are as agreed. */
+  static async open(options: GitRoundOptions): Promise<GitRound> {
+    const round = new GitRound(options);
+    await round.#each((exchange) => exchange.open());
+    return round;
+  }
+
+  private constructor(options: GitRoundOptions) {
+    this.#options = options;
+    const { repositories, lastMs } = options.here;
+    const agreed = new AgreedStates(options.agreed);
+    const context = { ...options, repositories, agreed, tellOnce: (notice: string) => this.#tellOnce(notice) };
+    const link = new GitLink(options.there, options.nodeName);
+    const [marksHere, marksThere] = [
+      new Map(Object.entries(options.marks.here)),
+      new Map(Object.entries(options.marks.there)),
+    ];
+    for (const folder of [...new Set([...marksHere.keys(), ...marksThere.keys(), ...agreed.all.keys()])]
+      .toSorted()
+      .toReversed()) {
+      const [here, there, old] = [marksHere.get(folder), marksThere.get(folder), agreed.all.get(folder)];
+      const endsRebase = options.mode === 'overwrite' && there?.busy === 'rebase';
+      if (old !== undefined && here?.mark === old.here && there?.mark === old.there && !endsRebase) continue;
+      const exchange = new Exchange(context, folder, new NodeRepository(link, folder, repositories), { here, there });
+      this.#exchanges.push(exchange);
+      const name = [options.nodeName, options.mode, folder, here?.mark, there?.mark].join('\0');
+      if (Date.now() - (lastMs.get(`${name}\0again`) ?? -Infinity) >= REST_MS) this.#running.set(exchange, name);
+    }
+  }
+
+  /** Whether the sides are on different branches of the root's repository, so that the node's edits must wait. */
+  isSplit(sourcesChangedThere: boolean): boolean {
+    return this.#exchanges.find(({ folder }) => folder === '')?.isSplit(sourcesChangedThere) ?? false;
+  }
+
+  /** If split: those of the paths that the node's commits changed, as in its last commit. Null for a deleted one. */
+  async committed(paths: readonly string[]): Promise<Map<string, CommittedFile | null>> {
+    let files = new Map<string, CommittedFile | null>();
+    await this.#each(async (exchange) => {
+      if (exchange.folder === '') files = await exchange.committed(paths);
+    });
+    return files;
+  }
+
+  /**
+   * Before files are placed: objects and new stashes come here, and repositories that were deleted here go there, too.
+   * With `isHeld`, git's changes there go on the shelf, and the tree is made like here.
+   */
+  before({ isHeld, isSplit }: { readonly isHeld: boolean; readonly isSplit: boolean }): Promise<void> {
+    return this.#each((exchange) => exchange.before(isHeld, isSplit && exchange.folder === ''));
+  }
+
+  /** After files are placed: makes missing repositories and moves git on both sides. */
+  async after(): Promise<{ isSettled: boolean; movedHere: readonly string[] }> {
+    await this.#each((exchange) => exchange.after());
+    return {
+      isSettled: this.#exchanges.every(({ isSettled }) => isSettled),
+      movedHere: this.#exchanges.flatMap(({ folder, moved }) =>
+        [...moved].map((name) => (folder === '' ? name : `${name} in ${shownPath(folder)}`)),
+      ),
+    };
+  }
+
+  async #each(step: (exchange: Exchange) => Promise<void>): Promise<void> {
+    const { lastMs } = this.#options.here;
+    for (const [exchange, name] of this.#running) {
+      try {
+        await step(exchange);
+      } catch (error) {
+        if (error instanceof LinkLost) throw error.cause;
+        const why = wordsOfFailure(error);
+        this.#running.delete(exchange);
+        lastMs.set(lastMs.has(name) ? `${name}\0again` : name, Date.now());
+        const what = why.endsWith(GIT_IS_MISSING) ? '.git' : shownGit(exchange.folder);
+        this.#tellOnce(`${what} is not kept alike with ${this.#options.nodeName}, only the files are: ${why}`);
+      }
+    }
+  }
+
+  #tellOnce(notice: string): void {
+    const { here, tell } = this.#options;
+    if (Date.now() - (here.lastMs.get(notice) ?? -Infinity) < REPEAT_MS) return;
+    here.lastMs.set(notice, Date.now());
+    tell(notice);
+  }
+}

@@ -1,0 +1,164 @@
+import { textOfBytes } from '../../../base/byte-text.ts';
+import { escapeControls } from '../../../base/escape.ts';
+import { err, ok, type Result } from '../../../base/result.ts';
+import {
+  BRANCHES,
+  CONFIG,
+  deltaOf,
+  firstWord,
+  type GitDelta,
+  type GitState,
+  isIncidental,
+  isIndex,
+  isRef,
+  linesOf,
+  namesOfKeys,
+  objectsOf,
+  onlyGoesThere,
+  SHALLOW,
+  shortName,
+  SYMBOLIC,
+  withDelta,
+} from '../../../core/workspace/git-state.ts';
+import { below, shownPath } from '../../../wire/tree-path.ts';
+import { GitFailure, wordsOfFailure } from './failure.ts';
+import type { GitSide } from './git-side.ts';
+import { reconcile } from './merging.ts';
+import { move } from './moving.ts';
+import { pin } from './packs.ts';
+import type { Repository } from './repository.ts';
+
+const NAMES_MAX = 6;
+const LINES_MAX = 20;
+const SHORT_ID_CHARS = 7;
+
+/** What changed in one repository, as plain JSON. Keys and values are those of core/workspace/git-state.ts. */
+export interface GitChange {
+  readonly repository: string;
+  readonly head: readonly [before: string, after: string];
+  readonly keys: readonly (readonly [key: string, before: string | null, after: string | null])[];
+}
+
+export function changeOf(repository: string, before: GitState, after: GitState): GitChange {
+  const delta = deltaOf(before, after).filter(([key]) => key !== SHALLOW && !onlyGoesThere(key));
+  const keys = delta.map(([key, value]) => [key, before.get(key) ?? null, value] as const);
+  return { repository, head: [before.get('HEAD') ?? '', after.get('HEAD') ?? ''], keys };
+}
+
+export const isWorthKeeping = ({ keys }: GitChange): boolean => keys.some(([key]) => !isIncidental(key));
+
+const valuesOf = ({ keys }: GitChange, when: 1 | 2): GitDelta => keys.map((values) => [values[0], values[when]]);
+
+/** Keeps the objects of both ends from `git gc`. */
+export const pinChange = (repository: Repository, change: GitChange): Promise<void> =>
+  pin(repository, [...valuesOf(change, 1), ...valuesOf(change, 2)]);
+
+export const shownGit = (repository: string): string => shownPath(below(repository, '.git'));
+
+export function namesOfGitChange({ repository, keys }: GitChange): string[] {
+  const names = namesOfKeys(keys.map(([key]) => key));
+  const shown =
+    names.length > NAMES_MAX ? [...names.slice(0, NAMES_MAX - 1), `${names.length - NAMES_MAX + 1} more`] : names;
+  return shown.map((name) => `${shownGit(repository)} (${name})`);
+}
+
+export interface PreparedGitChange {
+  /** Returns what was really done, from the state that was here to the new one. Null if git was busy or failed. */
+  carryOut(): Promise<GitChange | null>;
+}
+
+/** Decides how a change from the shelf fits what is here now, or says why it is refused. Nothing is moved yet. */
+export async function prepareGitChange(
+  here: GitSide,
+  change: GitChange,
+  direction: 'apply' | 'undo',
+  tell: (notice: string) => void,
+): Promise<Result<PreparedGitChange, string>> {
+  const name = shownGit(change.repository);
+  try {
+    const repository = here.repositories.get(change.repository);
+    if (repository.look().busy !== null)
+      return err(`git is at work in ${name}, or a rebase or bisect is under way: try again when it has ended`);
+    const now = await repository.read();
+    const head = now.state.get('HEAD') ?? '';
+    const [from, to] = direction === 'apply' ? ([1, 2] as const) : ([2, 1] as const);
+    if (change.keys.some(([key]) => key === 'HEAD' || key.startsWith(BRANCHES)) && !change.head.includes(head)) {
+      return err(
+        `these changes were made on ${shortName(change.head[1])}, but ${name} is on ${shortName(head)}: check out that one first`,
+      );
+    }
+    await checkObjects(repository, valuesOf(change, to));
+    const states = {
+      agreed: withDelta(now.state, valuesOf(change, from)),
+      here: now.state,
+      there: withDelta(now.state, valuesOf(change, to)),
+    };
+    const notices: string[] = [];
+    const delta = await reconcile(repository, states, 'shelf', false, (notice) => notices.push(notice));
+    const carryOut = async (): Promise<GitChange | null> => {
+      await pinChange(repository, changeOf(change.repository, now.state, withDelta(now.state, delta)));
+      const moved = await move(repository, now, delta, direction);
+      if (moved === null) return null;
+      for (const notice of notices) tell(notice);
+      return changeOf(change.repository, now.state, moved.state);
+    };
+    const failed = (error: unknown): null => {
+      tell(`${name} was not changed: ${wordsOfFailure(error)}`);
+      return null;
+    };
+    return ok({ carryOut: () => carryOut().catch(failed) });
+  } catch (error) {
+    return err(`${name} can't take these changes: ${wordsOfFailure(error)}`);
+  }
+}
+
+async function checkObjects(repository: Repository, values: GitDelta): Promise<void> {
+  const ids = values
+    .filter(([key]) => !isIncidental(key) && !(repository.isPartial && isIndex(key)))
+    .flatMap(([key, value]) => objectsOf(key, value));
+  const types = await repository.typesOf(ids);
+  if (ids.some((id) => !types.has(id))) throw new GitFailure('git no longer has their objects');
+}
+
+/** A few lines for people: refs with the subjects of their commits, stashes, settings, and the names of the rest. */
+export async function describeGitChange(here: GitSide, change: GitChange): Promise<string> {
+  const refs = change.keys.filter(([key]) => isRef(key) || key === 'HEAD');
+  const ids = refs
+    .slice(0, LINES_MAX)
+    .flatMap(([key, before, after]) => [...objectsOf(key, before), ...objectsOf(key, after)]);
+  const contents = await here.repositories.find(change.repository)?.contentsOf(ids).catch(wordsOfFailure);
+  const shown = (text: string): string => escapeControls(textOfBytes(text));
+  const valueOf = (value: string | null): string => {
+    if (value === null || value.startsWith(SYMBOLIC)) return value === null ? 'none' : shortName(value);
+    const subject = typeof contents === 'object' ? /\n\n([^\n]*)/.exec(contents.get(value) ?? '')?.[1] : undefined;
+    return value.slice(0, SHORT_ID_CHARS) + (subject === undefined ? '' : ` (${shownPath(subject)})`);
+  };
+  const lines = refs.map(
+    ([key, before, after]) =>
+      `${/^refs\/(?:heads|tags)\//.test(key) ? namesOfKeys([key]).join('') : shown(key)}: ${valueOf(before)} -> ${valueOf(after)}`,
+  );
+  const others: string[] = [];
+  for (const [key, before, after] of change.keys) {
+    if (key === 'stash') lines.push(...stashLines('new', after, before), ...stashLines('dropped', before, after));
+    else if (key.startsWith(CONFIG))
+      lines.push(`setting ${shown(key.slice(CONFIG.length))}: ${shown(before ?? 'none')} -> ${shown(after ?? 'none')}`);
+    else if (!isRef(key) && key !== 'HEAD') others.push(key);
+  }
+  const entries = others.filter(isIndex).length;
+  const rest = namesOfKeys(others).map((name) =>
+    name === 'index' ? `index: ${entries} ${entries === 1 ? 'entry' : 'entries'}` : `${name}: changed`,
+  );
+  const all = [
+    ...lines.slice(0, LINES_MAX),
+    ...(lines.length > LINES_MAX ? [`${lines.length - LINES_MAX} more`] : []),
+    ...rest,
+  ];
+  return all.map((line) => `${shownGit(change.repository)}: ${line}\n`).join('');
+}
+
+function stashLines(word: string, some: string | null, others: string | null): string[] {
+  const known = new Set(linesOf(others).map(firstWord));
+  return linesOf(some)
+    .filter((line) => !known.has(firstWord(line)))
+    .map((line) => `${word} stash: ${shownPath(line.slice(line.indexOf('\t') + 1))}`);
+}

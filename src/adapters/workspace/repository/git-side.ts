@@ -1,0 +1,68 @@
+import { RecentMap } from '../../../base/recent-map.ts';
+import type { GitMarks } from '../../../wire/git-calls.ts';
+import { wrongWithFilePath } from '../../../wire/tree-path.ts';
+import { lookAt } from '../files/byte-files.ts';
+import { wordsOfFailure } from './failure.ts';
+import { refreshIndex } from './moving.ts';
+import { type GitSideOptions, Repositories } from './repositories.ts';
+import type { Repository } from './repository.ts';
+import { GitServer } from './serving.ts';
+
+export type { GitMarks } from '../../../wire/git-calls.ts';
+
+const REMEMBERED_MAX = 1024;
+
+/** The repositories of the user's folder, or of a tree on an executor. They are named by their folders, in bytes. */
+export class GitSide {
+  readonly repositories: Repositories;
+  /** When rounds told a notice or met a failure, so that they don't repeat it every second. */
+  readonly lastMs = new RecentMap<string, number>(REMEMBERED_MAX);
+  readonly #server: GitServer;
+
+  constructor(options: GitSideOptions) {
+    this.repositories = new Repositories(options);
+    this.#server = new GitServer(this.repositories, options.root);
+  }
+
+  /** Equal marks of one side mean an equal state. Folders without a repository are left out. Starts no process. */
+  marks(folders: readonly string[]): GitMarks {
+    return Object.fromEntries(
+      folders.flatMap((folder) => {
+        const look = this.repositories.find(folder)?.look();
+        return look === undefined ? [] : [[folder, { mark: look.mark, busy: look.busy }]];
+      }),
+    );
+  }
+
+  /** Only for a tree in which no job runs: a lock there was left by a git that was killed. */
+  removeDeadLocks(folders: readonly string[]): void {
+    for (const repository of this.#found(folders)) {
+      for (const lock of repository.look().locks()) if (lookAt(lock) !== null) repository.files.remove(lock);
+    }
+  }
+
+  /** Answers a GitCall. A failure of git is an answer, too. @throws if the call has no known form */
+  serve(args: unknown, body: Uint8Array): Promise<{ value: unknown; body: Uint8Array }> {
+    return this.#server.serve(args, body);
+  }
+
+  /** Files and folders of the project that git runs or takes settings from, also if they are missing yet. */
+  pathsThatRun(folders: readonly string[]): Promise<readonly string[]> {
+    const root = `${this.repositories.root}/`;
+    const inside = this.#found(folders)
+      .flatMap((repository) => repository.settingsFiles.pathsThatRun())
+      .filter((path) => path.startsWith(root));
+    const paths = new Set(inside.map((path) => path.slice(root.length)));
+    return Promise.resolve([...paths].filter((path) => wrongWithFilePath(path) === null));
+  }
+
+  /** After files were placed: lets commands that only read the index, like `git diff-index`, find them unchanged. */
+  async refresh(folders: readonly string[]): Promise<void> {
+    // The next `git status` does the same, and the round tells why git fails.
+    for (const repository of this.#found(folders)) await refreshIndex(repository).catch(wordsOfFailure);
+  }
+
+  #found(folders: readonly string[]): Repository[] {
+    return folders.flatMap((folder) => this.repositories.find(folder) ?? []);
+  }
+}

@@ -1,0 +1,233 @@
+import { closeSync, openSync, readSync } from 'node:fs';
+import { posix } from 'node:path';
+import {
+  deltaOf,
+  type GitDelta,
+  type GitState,
+  isIncidental,
+  isIndex,
+  linesOf,
+  NO_STATE,
+  objectsOf,
+  SHALLOW,
+  stagesOf,
+  tipsOf,
+} from '../../../core/workspace/git-state.ts';
+import type { PackOrder } from '../../../wire/git-calls.ts';
+import { shownPath } from '../../../wire/tree-path.ts';
+import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
+import { GitFailure } from './failure.ts';
+import type { Repository } from './repository.ts';
+
+/** Moves objects between repositories, as packs. Files named by text lie in a side's private folder. */
+
+const PACK_TIMEOUT_MS = 30 * 60_000;
+/** Fewer are stored one by one, as `git fetch` does: many small packs would soon make git collect garbage. */
+const PACKED_OBJECTS_MIN = 100;
+const PACK_HEADER_BYTES = 12;
+const ALTERNATES_MAX = 32;
+/** Deltas that exist are reused, and no new ones are searched. */
+const PACK = ['pack-objects', '--stdout', '-q', '--window=0', '--delta-base-offset'];
+/** Flaws that do no harm, and that old commits of well-known projects have. */
+const HARMLESS = `zeroPaddedFilemode zeroPaddedDate badDate badTimezone badEmail badName missingEmail missingTaggerEntry
+  missingNameBeforeEmail missingSpaceBeforeDate missingSpaceBeforeEmail`.split(/\s+/);
+const STRICT = `--strict=${HARMLESS.map((flaw) => `${flaw}=ignore`).join(',')}`;
+const SHELF_REF = 'refs/meshwork/shelf';
+const SHELF_LOG_BYTES_MAX = 64 * 1024 * 1024;
+
+export interface Needs {
+  /** The keys whose objects the receiver may lack. */
+  readonly delta: GitDelta;
+  readonly blobs: readonly string[];
+  readonly tips: readonly string[];
+  readonly known: readonly string[];
+}
+
+/** What a repository in the state `has` needs for the values of `delta`. */
+export function needsOf(has: GitState, gets: GitState, delta: GitDelta): Needs {
+  const stillShallow = new Set(linesOf(gets.get(SHALLOW)));
+  // A history that grows at its old end lies below commits that the receiver has.
+  const isDeepened =
+    delta.some(([key]) => key === SHALLOW) && linesOf(has.get(SHALLOW)).some((id) => !stillShallow.has(id));
+  const all = isDeepened ? deltaOf(NO_STATE, gets) : delta.filter(([key, value]) => has.get(key) !== value);
+  const known = new Set(isDeepened ? [] : tipsOf(has));
+  const [blobs, tips] = [new Set<string>(), new Set<string>()];
+  for (const [key, value] of all) {
+    const old = isIndex(key) ? objectsOf(key, has.get(key) ?? null) : [];
+    for (const id of objectsOf(key, value))
+      if (!known.has(id) && !old.includes(id)) (isIndex(key) ? blobs : tips).add(id);
+  }
+  return { delta: all, blobs: [...blobs], tips: [...tips], known: [...known] };
+}
+
+export async function withFile<T>(file: string | Buffer, flags: string, use: (fd: number) => Promise<T>): Promise<T> {
+  const fd = openSync(file, flags, 0o600);
+  try {
+    return await use(fd);
+  } finally {
+    closeSync(fd);
+  }
+}
+
+const lines = (ids: readonly string[]): string => ids.map((id) => `${id}\n`).join('');
+
+/** Objects that this repository lacks are left out, as in a partial clone. */
+export async function writePack(repository: Repository, { wanted, known }: PackOrder, file: string): Promise<void> {
+  const types = await repository.typesOf([...wanted, ...known]);
+  const input = lines([
+    ...wanted.filter((id) => types.has(id)),
+    ...known.filter((id) => types.has(id)).map((id) => `^${id}`),
+  ]);
+  const args = [...PACK, '--revs', ...(repository.isPartial ? ['--missing=allow-any'] : [])];
+  await withFile(file, 'w', (output) => repository.run(args, { input, output, timeoutMs: PACK_TIMEOUT_MS }));
+}
+
+/** The repository's own folder of objects and those that it borrows from (`git clone --shared` or `--reference`). */
+function objectFolders(repository: Repository): string[] {
+  const folders = new Set([`${repository.places.shared}/objects`]);
+  for (const folder of folders) {
+    for (const line of linesOf(readByteText(`${folder}/info/alternates`))) {
+      const other = line.startsWith('#') ? null : resolveLinks(posix.resolve(folder, line));
+      if (other !== null && folders.size < ALTERNATES_MAX) folders.add(other);
+    }
+  }
+  return [...folders];
+}
+
+/** Packs all objects that are in no pack yet. False if there are none. */
+export async function packLooseObjects(repository: Repository, file: string): Promise<boolean> {
+  const ids = objectFolders(repository).flatMap((objects) =>
+    listNames(objects)
+      .filter((name) => /^[0-9a-f]{2}$/.test(name))
+      .flatMap((start) =>
+        listNames(`${objects}/${start}`)
+          .filter((name) => /^[0-9a-f]{38,62}$/.test(name))
+          .map((name) => start + name),
+      ),
+  );
+  if (ids.length > 0)
+    await withFile(file, 'w', (output) =>
+      repository.run(PACK, { input: lines(ids), output, timeoutMs: PACK_TIMEOUT_MS }),
+    );
+  return ids.length > 0;
+}
+
+/** The files of all packs by their names there. The index of a pack comes last, since it makes git use the pack. */
+export function packFiles(repository: Repository): Map<string, string> {
+  const files = new Map<string, string>();
+  for (const objects of objectFolders(repository)) {
+    const names = new Set(listNames(`${objects}/pack`));
+    for (const name of names) {
+      const [, start, id] = /^([a-z]+-)([0-9a-f]+)\.idx$/.exec(name) ?? [];
+      if (id === undefined || !names.has(`${start}${id}.pack`)) continue;
+      for (const end of [`${id}.promisor`, `${id}.pack`, `${id}.idx`]) {
+        if (names.has(start + end)) files.set(`pack-${end}`, `${objects}/pack/${start}${end}`);
+      }
+    }
+  }
+  return files;
+}
+
+/** Here git checks each object. There it does not, since an executor trusts its origin. */
+export async function readPack(repository: Repository, file: string, env: Record<string, string> = {}): Promise<void> {
+  await withFile(file, 'r', async (input) => {
+    const header = Buffer.alloc(PACK_HEADER_BYTES);
+    readSync(input, header, 0, PACK_HEADER_BYTES, 0);
+    const objects = header.readUInt32BE(PACK_HEADER_BYTES - 4);
+    if (objects === 0) return;
+    const { isHere, isPartial } = repository;
+    const check = isHere ? [isPartial ? '--fsck-objects' : STRICT] : isPartial ? ['--promisor'] : [];
+    const args = objects < PACKED_OBJECTS_MIN && !isPartial ? ['unpack-objects', '-q'] : ['index-pack', '--stdin'];
+    await repository.run([...args, ...check], { input, env, timeoutMs: PACK_TIMEOUT_MS });
+  });
+}
+
+/**
+ * Stores a node's pack here, and checks that all which its state names is there, whole and of the right type.
+ * @param file null if no object was lacking
+ * @returns the commits at which the history here ends now
+ */
+export async function receive(
+  repository: Repository,
+  file: string | null,
+  needs: Needs,
+  here: GitState,
+  there: GitState,
+): Promise<string[]> {
+  const { files, places } = repository;
+  const [mine, theirs] = [new Set(linesOf(here.get(SHALLOW))), new Set(linesOf(there.get(SHALLOW)))];
+  const either = [...new Set([...mine, ...theirs])].toSorted();
+  return files.withTemporary(places.own, async (shallowFile) => {
+    const endingAt = (ids: readonly string[]): Record<string, string> => {
+      if (either.length === 0) return {};
+      files.write(shallowFile, lines(ids));
+      return { GIT_SHALLOW_FILE: shallowFile };
+    };
+    if (file !== null) await readPack(repository, file, endingAt(either));
+    const isKept = (id: string): boolean => mine.has(id) && (theirs.has(id) || needs.known.length > 0);
+    const cut = await lackParents(
+      repository,
+      either.filter((id) => !isKept(id)),
+    );
+    const shallow = either.filter((id) => isKept(id) || cut.has(id));
+    const freed = [...mine].filter((id) => !shallow.includes(id));
+    const types = await repository.typesOf([...needs.blobs, ...needs.tips, ...needs.known, ...freed]);
+    checkTypes(needs, types, repository.isPartial);
+    const tips = [...needs.tips, ...freed].filter((id) => types.has(id));
+    const input = lines([...tips, ...needs.known.filter((id) => types.has(id)).map((id) => `^${id}`)]);
+    const args = [
+      'rev-list',
+      '--objects',
+      '--quiet',
+      ...(repository.isPartial ? ['--missing=allow-promisor'] : []),
+      '--stdin',
+    ];
+    if (tips.length > 0) await repository.run(args, { input, env: endingAt(shallow), timeoutMs: PACK_TIMEOUT_MS });
+    return shallow;
+  });
+}
+
+/** A history may end only where it really does: else a node could hide commits here, and `git gc` would delete them. */
+async function lackParents(repository: Repository, commits: readonly string[]): Promise<Set<string>> {
+  const parentsOf = (text: string): string[] =>
+    (text.split('\n\n', 1)[0] ?? '').match(/(?<=^parent )[0-9a-f]+$/gm) ?? [];
+  const contents = [...(await repository.contentsOf(commits))];
+  const types = await repository.typesOf(contents.flatMap(([, text]) => parentsOf(text)));
+  return new Set(contents.filter(([, text]) => parentsOf(text).some((id) => !types.has(id))).map(([id]) => id));
+}
+
+function checkTypes({ delta, blobs, tips }: Needs, types: ReadonlyMap<string, string>, isPartial: boolean): void {
+  const asked = new Set([...blobs, ...tips]);
+  for (const [key, value] of delta) {
+    if (isIncidental(key) || (isPartial && isIndex(key) && stagesOf(value)[0]?.flags.includes('s') === true)) continue;
+    const type = isIndex(key)
+      ? 'blob'
+      : /^(?:refs\/(?:tags|remotes|notes)\/|file:MERGE_HEAD)/.test(key)
+        ? null
+        : 'commit';
+    const wrong = objectsOf(key, value).find((id) =>
+      types.has(id) ? type !== null && types.get(id) !== type : asked.has(id),
+    );
+    if (wrong !== undefined)
+      throw new GitFailure(`${shownPath(key)} names ${wrong}, which is missing or of another type`);
+  }
+}
+
+/**
+ * Keeps the objects of these values from `git gc`, in the log of a ref that itself names a tree: so `git log --all`
+ * shows none of them. Git forgets such lines after 30 days.
+ */
+export async function pin(repository: Repository, values: GitDelta): Promise<void> {
+  const types = [...(await repository.typesOf(values.flatMap(([key, value]) => objectsOf(key, value))))];
+  if (types.length === 0) return;
+  const blobs = types.filter(([, type]) => type === 'blob').map(([id]) => `100644 blob ${id}\t${id}`);
+  const tree = (await repository.run(['mktree'], { input: lines(blobs) })).trim();
+  const { files, places } = repository;
+  const [log, zero] = [`${places.shared}/logs/${SHELF_REF}`, '0'.repeat(tree.length)];
+  const ids = [...types.filter(([, type]) => type !== 'blob').map(([id]) => id), tree];
+  const added = ids.map(
+    (id) => `${zero} ${id} meshwork <meshwork@localhost> ${Math.floor(Date.now() / 1000)} +0000\tshelf`,
+  );
+  files.write(log, (files.read(log, SHELF_LOG_BYTES_MAX)?.toString('latin1') ?? '') + lines(added));
+  files.write(`${places.shared}/${SHELF_REF}`, `${tree}\n`);
+}

@@ -1,0 +1,105 @@
+import { randomUUID } from 'node:crypto';
+import { mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { bytesOfText, isUtf8, textOfBytes } from '../../../base/byte-text.ts';
+import { isRepositoryFolder, type ObjectFormat } from '../../../wire/git-calls.ts';
+import { lookAt, pathOf, resolveLinks } from '../files/byte-files.ts';
+import { createGit } from '../git/command.ts';
+import { gitPlacesOf } from '../git/places.ts';
+import { GitFailure } from './failure.ts';
+import { Repository } from './repository.ts';
+
+export interface GitSideOptions {
+  readonly root: string;
+  /** A private folder in MESHWORK_HOME, which is made when needed. */
+  readonly scratch: string;
+  readonly env: Readonly<Record<string, string>>;
+  readonly side: 'here' | 'there';
+}
+
+/** Finds, makes and removes the repositories of one side by their folders. None is reached through a link. */
+export class Repositories {
+  readonly #options: GitSideOptions;
+  readonly #known = new Map<string, Repository>();
+
+  constructor(options: GitSideOptions) {
+    this.#options = options;
+  }
+
+  /** The root without links, one character per byte; null if it is missing. */
+  get root(): string | null {
+    return resolveLinks(bytesOfText(this.#options.root));
+  }
+
+  /** Null unless it is a real folder of the project. */
+  topOf(folder: string): string | null {
+    const root = isRepositoryFolder(folder) ? this.root : null;
+    if (root === null || folder === '') return root;
+    const top = `${root}/${folder}`;
+    return resolveLinks(top) === top && lookAt(top)?.isDirectory() === true ? top : null;
+  }
+
+  /** There, a `.git` that leads out of the tree counts as none. */
+  find(folder: string): Repository | null {
+    const top = this.topOf(folder);
+    const places = top === null ? null : gitPlacesOf(top);
+    const known = this.#known.get(folder);
+    if (known?.top === top && known.places.own === places?.own && known.places.shared === places.shared) return known;
+    this.#known.delete(folder);
+    if (top === null || places === null) return null;
+    const isHere = this.#options.side === 'here';
+    if (!isHere && ![places.own, places.shared].every((place) => place.startsWith(`${this.root}/`))) return null;
+    const repository = new Repository(top, places, this.#options.env, isHere);
+    this.#known.set(folder, repository);
+    return repository;
+  }
+
+  get(folder: string): Repository {
+    const repository = this.find(folder);
+    if (repository === null) throw new GitFailure('the repository is gone');
+    return repository;
+  }
+
+  /** Whether the folder has a `.git` of any kind, usable or not. */
+  hasDotGit(folder: string): boolean {
+    const top = this.topOf(folder);
+    return top !== null && lookAt(`${top}/.git`) !== null;
+  }
+
+  /** Null if the folder is missing. */
+  async make(folder: string, format: ObjectFormat): Promise<Repository | null> {
+    const top = this.topOf(folder);
+    if (top === null) return null;
+    if (!isUtf8(top)) throw new GitFailure('the name of its folder is not UTF-8');
+    if (this.hasDotGit(folder)) throw new GitFailure('a .git that is no usable repository is in the way');
+    const args = ['init', '-q', ...(this.#options.side === 'there' ? ['--template='] : [])];
+    const made = await createGit(textOfBytes(top), this.#options.env).run(args, {
+      GIT_DEFAULT_HASH: format,
+      GIT_DEFAULT_REF_FORMAT: 'files',
+    });
+    if (!made.ok) throw new GitFailure(made.error);
+    this.#known.delete(folder);
+    return this.get(folder);
+  }
+
+  remove(folder: string): void {
+    const top = this.topOf(folder);
+    if (top !== null) rmSync(pathOf(`${top}/.git`), { recursive: true, force: true });
+    this.#known.delete(folder);
+  }
+
+  /** A file of that name in the private folder. */
+  scratchFile(name: string): string {
+    mkdirSync(this.#options.scratch, { recursive: true, mode: 0o700 });
+    return join(this.#options.scratch, name);
+  }
+
+  async withScratchFile<T>(use: (file: string) => Promise<T>): Promise<T> {
+    const file = this.scratchFile(`git-${randomUUID()}`);
+    try {
+      return await use(file);
+    } finally {
+      rmSync(file, { force: true });
+    }
+  }
+}

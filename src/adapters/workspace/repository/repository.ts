@@ -1,0 +1,235 @@
+import { posix } from 'node:path';
+import { isUtf8, textOfBytes } from '../../../base/byte-text.ts';
+import type { Result } from '../../../base/result.ts';
+import { allowedValues, type GitSetting, parseGitConfigList } from '../../../core/workspace/git-config.ts';
+import { CONFIG, EXCLUDE, type GitState, linesOf, SYMBOLIC } from '../../../core/workspace/git-state.ts';
+import type { ObjectFormat } from '../../../wire/git-calls.ts';
+import { shownPath } from '../../../wire/tree-path.ts';
+import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
+import { createGit, foreignOwner, type Git, type GitOutput, type GitStreams } from '../git/command.ts';
+import { readGitIndex } from '../git/index-file.ts';
+import type { GitPlaces } from '../git/places.ts';
+import { GitFailure } from './failure.ts';
+import { GitFiles, type Seen } from './git-files.ts';
+import { SettingsFiles } from './settings-files.ts';
+import { addIndex, type Look, StateReader, toolsOf } from './state-reader.ts';
+
+/** These make the repository's form, which is fixed when it is made. */
+const FORM: ReadonlySet<string> = new Set(['core.bare', 'core.repositoryformatversion', 'extensions.objectformat']);
+
+export interface Snapshot {
+  readonly mark: string;
+  readonly state: GitState;
+  readonly format: ObjectFormat;
+}
+
+interface RunOptions extends Omit<GitStreams, 'input'> {
+  /** Bytes, one character each, or an open file. */
+  readonly input?: string | number;
+  readonly env?: Readonly<Record<string, string>>;
+}
+
+/** One work tree with its repository, on either side. Methods throw a GitFailure if git does not do as asked. */
+export class Repository {
+  /** Absolute and without links, one character per byte. */
+  readonly top: string;
+  readonly places: GitPlaces;
+  readonly isHere: boolean;
+  readonly files: GitFiles;
+  readonly settingsFiles: SettingsFiles;
+  readonly #git: Git;
+  readonly #reader: StateReader;
+  #listed: Seen<readonly GitSetting[]> | null = null;
+  #last: Snapshot | null = null;
+
+  constructor(top: string, places: GitPlaces, env: Readonly<Record<string, string>>, isHere: boolean) {
+    this.top = top;
+    this.places = places;
+    this.isHere = isHere;
+    // Git can't be started in a folder whose name is not UTF-8; `read` says so.
+    const folder = isUtf8(top) ? textOfBytes(top) : '/';
+    this.#git = createGit(folder, env);
+    this.files = new GitFiles(foreignOwner(folder), isHere);
+    this.settingsFiles = new SettingsFiles(top, places, this.files, this.#git.env);
+    this.#reader = new StateReader(places, this.files, this.settingsFiles, isHere);
+  }
+
+  look(): Look {
+    return this.#reader.look();
+  }
+
+  /** Starts git only if the settings here have changed, or for an index of a rare form. */
+  async read(): Promise<Snapshot> {
+    const look = this.look();
+    if (this.#last?.mark === look.mark) return this.#last;
+    this.#checkForm(look.ownSettings);
+    const state = look.rest();
+    const settings = this.isHere ? await this.#listSettings(look, state.get('HEAD') ?? '') : look.ownSettings;
+    for (const [key, values] of allowedValues(settings)) if (!FORM.has(key)) state.set(CONFIG + key, values.join('\0'));
+    const excludes = this.isHere ? this.#reader.text(this.settingsFiles.excludesFiles(settings).at(-1) ?? '') : null;
+    if (excludes !== null && excludes.value !== '') state.set('excludes', excludes.value);
+    if (state.get(EXCLUDE) === '') state.delete(EXCLUDE);
+    if (look.index !== null)
+      addIndex(state, look.index.value ?? (await this.#convertIndex(look)), toolsOf(look.format).hashBytes);
+    const snapshot = { mark: look.mark, state, format: look.format };
+    // What git said may be newer than the mark. Then no mark may stand for this state.
+    if ((look.index?.value === null || this.isHere) && this.look().mark !== look.mark) return { ...snapshot, mark: '' };
+    this.#last = snapshot;
+    return snapshot;
+  }
+
+  /** Arguments and the output are bytes, one character each. */
+  async run(args: readonly string[], options: RunOptions = {}): Promise<string> {
+    const ran = await this.attempt(args, options);
+    if (!ran.ok) throw new GitFailure(ran.error);
+    return ran.value.stdout.toString('latin1');
+  }
+
+  attempt(
+    args: readonly string[],
+    { input, env = {}, ...streams }: RunOptions = {},
+  ): Promise<Result<GitOutput, string>> {
+    const odd = [this.top, ...args].find((arg) => !isUtf8(arg));
+    if (odd !== undefined) throw new GitFailure(`${shownPath(odd)} is not UTF-8, so git can't be told about it`);
+    const bytes = typeof input === 'string' ? Buffer.from(input, 'latin1') : input;
+    const more = Object.fromEntries(
+      Object.entries({ ...this.#guards(), ...env }).map(([name, value]) => [name, textOfBytes(value)]),
+    );
+    return this.#git.run(args.map(textOfBytes), more, bytes === undefined ? streams : { ...streams, input: bytes });
+  }
+
+  /** The types of those objects that the repository has. */
+  async typesOf(ids: readonly string[]): Promise<Map<string, string>> {
+    if (ids.length === 0) return new Map();
+    const input = `${[...new Set(ids)].join('\n')}\n`;
+    // In a partial clone, `cat-file` ends at the first object that it may not fetch.
+    const present = this.isPartial ? await this.#presentOf(input) : input;
+    const said = await this.run(['cat-file', '--buffer', '--batch-check=%(objectname) %(objecttype)'], {
+      input: present,
+    });
+    const pairs = linesOf(said).map((line) => line.split(' '));
+    return new Map(pairs.flatMap(([id = '', type = '']) => (type === 'missing' ? [] : [[id, type] as const])));
+  }
+
+  /** The contents of those objects that the repository has. */
+  async contentsOf(ids: readonly string[]): Promise<Map<string, string>> {
+    const contents = new Map<string, string>();
+    const said =
+      ids.length === 0 ? '' : await this.run(['cat-file', '--buffer', '--batch'], { input: `${ids.join('\n')}\n` });
+    for (let at = 0; at < said.length;) {
+      const start = said.indexOf('\n', at) + 1;
+      const [id = '', , size] = said.slice(at, start - 1).split(' ');
+      if (size !== undefined) contents.set(id, said.slice(start, start + Number(size)));
+      at = size === undefined ? start : start + Number(size) + 1;
+    }
+    return contents;
+  }
+
+  get isPartial(): boolean {
+    return this.settingsFiles
+      .own()
+      .settings.some(({ key }) => /^(?:extensions\.partialclone|remote\..*\.promisor)$/s.test(key));
+  }
+
+  /** The branches that the other work trees of this repository have checked out. */
+  branchesOfOthers(): string[] {
+    const { own, shared } = this.places;
+    const isBare = this.settingsFiles
+      .of(`${shared}/config`)
+      ?.value.some(({ key, value }) => key === 'core.bare' && value === 'true');
+    const linked = listNames(`${shared}/worktrees`).map((name) => `${shared}/worktrees/${name}`);
+    return [...(isBare === true ? [] : [shared]), ...linked]
+      .filter((folder) => folder !== own)
+      .flatMap((folder) =>
+        ['HEAD', 'rebase-merge/head-name', 'rebase-apply/head-name'].flatMap((name) =>
+          linesOf(readByteText(`${folder}/${name}`)),
+        ),
+      )
+      .map((line) => line.replace(SYMBOLIC, ''));
+  }
+
+  async #presentOf(input: string): Promise<string> {
+    const args = [
+      'rev-list',
+      '--objects',
+      '--no-walk',
+      '--filter=tree:0',
+      '--missing=allow-any',
+      '--ignore-missing',
+      '--no-object-names',
+    ];
+    return this.run([...args, '--stdin'], { input });
+  }
+
+  /**
+   * Keeps git from starting programs. Here that includes filters: a node can choose one by `.gitattributes`, or change
+   * the script that it runs. No replaced object hides a real one, and no repository further up takes this one's place.
+   */
+  #guards(): Record<string, string> {
+    const settings = [...this.settingsFiles.own().settings, ...(this.#listed?.value ?? [])];
+    const off = new Map([
+      ['gc.auto', '0'],
+      ['maintenance.auto', 'false'],
+      ['user.name', 'meshwork'],
+      ['user.email', 'meshwork@localhost'],
+    ]);
+    for (const { key } of settings) {
+      const name = key.slice(0, key.lastIndexOf('.'));
+      if (name.startsWith('hook.')) off.set(`${name}.enabled`, 'false');
+      if (name.startsWith('filter.') && this.isHere) {
+        off
+          .set(`${name}.clean`, '')
+          .set(`${name}.smudge`, '')
+          .set(`${name}.process`, '')
+          .set(`${name}.required`, 'false');
+      }
+    }
+    const pairs = [...off].flatMap(
+      ([key, value], at) =>
+        [
+          [`GIT_CONFIG_KEY_${at}`, key],
+          [`GIT_CONFIG_VALUE_${at}`, value],
+        ] as const,
+    );
+    return {
+      ...Object.fromEntries(pairs),
+      GIT_CONFIG_COUNT: String(off.size),
+      GIT_ALLOW_PROTOCOL: 'none',
+      GIT_NO_REPLACE_OBJECTS: '1',
+      GIT_LITERAL_PATHSPECS: '1',
+      GIT_CEILING_DIRECTORIES: posix.dirname(this.top),
+    };
+  }
+
+  /** The settings that hold here, also the user's own. Which files are included can depend on the branch. */
+  async #listSettings(look: Look, head: string): Promise<readonly GitSetting[]> {
+    const digest =
+      look.settings.digest +
+      (look.settings.settings.some(({ key }) => key.startsWith('includeif.onbranch:')) ? head : '');
+    if (this.#listed?.digest !== digest) {
+      const listed = await this.run(['config', '--list', '-z', '--includes'], { env: { GIT_CONFIG_COUNT: '0' } });
+      this.#listed = { digest, value: parseGitConfigList(listed) };
+    }
+    return this.#listed.value;
+  }
+
+  async #convertIndex(look: Look): Promise<Uint8Array> {
+    if (this.files.read(`${this.places.own}/index`, Infinity) === null) throw new GitFailure("its index can't be read");
+    const git: Git = { env: this.#git.env, run: (args, env = {}) => this.attempt(args, { env }) };
+    const read = await readGitIndex(this.places.own, git, toolsOf(look.format));
+    if (!read.ok) throw new GitFailure(read.error);
+    return read.value.bytes;
+  }
+
+  #checkForm(settings: readonly GitSetting[]): void {
+    const valueOf = (name: string): string | undefined => settings.findLast(({ key }) => key === name)?.value;
+    const { own, shared } = this.places;
+    const [storage = 'files', workTree] = [valueOf('extensions.refstorage'), valueOf('core.worktree')];
+    if (!isUtf8(this.top + own + shared)) throw new GitFailure('the name of its folder is not UTF-8');
+    if (storage !== 'files') throw new GitFailure(`its refs are kept as ${shownPath(storage)}`);
+    // git-config(1): core.worktree is about the main work tree only.
+    if (workTree !== undefined && own === shared && resolveLinks(posix.resolve(own, workTree)) !== this.top) {
+      throw new GitFailure('its work tree is another folder (core.worktree)');
+    }
+  }
+}

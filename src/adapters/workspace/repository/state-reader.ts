@@ -1,0 +1,205 @@
+import { type GitSetting } from '../../../core/workspace/git-config.ts';
+import { normaliseGitIndex, type IndexTools } from '../../../core/workspace/git-index.ts';
+import {
+  EXCLUDE,
+  FILE,
+  GIT_FILE_BYTES_MAX,
+  INDEX,
+  isRefName,
+  linesOf,
+  OWN_FILES,
+  SHARED_FILES,
+  SYMBOLIC,
+} from '../../../core/workspace/git-state.ts';
+import type { GitMarks, ObjectFormat } from '../../../wire/git-calls.ts';
+import { listFolder, listNames, lookAt, resolveLinks } from '../files/byte-files.ts';
+import { GIT_INDEX_BYTES_MAX, SHA1_TOOLS, SHA256_TOOLS } from '../git/index-file.ts';
+import type { GitPlaces } from '../git/places.ts';
+import { digestOf, type GitFiles, Remembered, type Seen } from './git-files.ts';
+import type { SettingsFiles, SettingsSeen } from './settings-files.ts';
+
+export const UNDER_WAY = ['rebase-merge', 'rebase-apply', 'sequencer', 'BISECT_START'];
+export const IDENTITY_FILE = 'meshwork-identity';
+export const STASH_LOG = 'logs/refs/stash';
+/** In `info/exclude` there, this line ends the patterns that the user ignores in all repositories. */
+export const END_OF_EXCLUDES = '\n# meshwork: the patterns above are from core.excludesFile\n';
+/** These belong to one work tree, to one machine or to the shelf. */
+const REFS_THAT_STAY = /^refs\/(?:meshwork|bisect|worktree|rewritten|prefetch)(?:\/|$)/;
+const REF_VALUE = /^(?:[0-9a-f]{40}|[0-9a-f]{64}|ref: refs\/\S+)$/;
+
+type Pairs = readonly (readonly [key: string, value: string])[];
+
+interface RefFolder {
+  readonly refs: Pairs;
+  readonly folders: readonly string[];
+  readonly locks: readonly string[];
+  readonly digest: string;
+}
+
+/** What the files of a repository said at one moment. The mark is made of their contents, not of their times. */
+export interface Look {
+  readonly mark: string;
+  readonly busy: GitMarks[string]['busy'];
+  readonly format: ObjectFormat;
+  readonly identity: string | null;
+  readonly ownSettings: readonly GitSetting[];
+  readonly settings: SettingsSeen;
+  /** Null if there is no index. Its value is null if git has to convert it first. */
+  readonly index: Seen<Uint8Array | null> | null;
+  /** The state without index and settings. */
+  rest(): Map<string, string>;
+  locks(): string[];
+}
+
+export const toolsOf = (format: ObjectFormat): IndexTools => (format === 'sha256' ? SHA256_TOOLS : SHA1_TOOLS);
+
+/** Reads a repository's state from its files (gitrepository-layout(5)), and again only those that changed. */
+export class StateReader {
+  readonly #places: GitPlaces;
+  readonly #files: GitFiles;
+  readonly #settings: SettingsFiles;
+  readonly #isHere: boolean;
+  readonly #names = new Remembered<ReadonlySet<string>>();
+  readonly #texts = new Remembered<Seen<string> | null>();
+  readonly #indexes = new Remembered<Seen<Uint8Array | null>>();
+  readonly #refFolders = new Remembered<RefFolder>();
+
+  constructor(places: GitPlaces, files: GitFiles, settings: SettingsFiles, isHere: boolean) {
+    this.#places = places;
+    this.#files = files;
+    this.#settings = settings;
+    this.#isHere = isHere;
+  }
+
+  look(): Look {
+    const { own, shared } = this.#places;
+    const names = this.#names.of(own, () => new Set(listNames(own))) ?? new Set();
+    const ownSettings = this.#settings.own();
+    const settings = this.#isHere ? this.#settings.all() : ownSettings;
+    const isSha256 = ownSettings.settings.some(
+      ({ key, value }) => key === 'extensions.objectformat' && value === 'sha256',
+    );
+    const format = isSha256 ? 'sha256' : 'sha1';
+    const texts = new Map<string, Seen<string> | null>();
+    for (const name of OWN_FILES)
+      if (names.has(name.split('/')[0] ?? '')) texts.set(FILE + name, this.text(`${own}/${name}`));
+    for (const name of SHARED_FILES) texts.set(FILE + name, this.text(`${shared}/${name}`));
+    const head = this.#head();
+    const identity = names.has(IDENTITY_FILE) ? (this.text(`${own}/${IDENTITY_FILE}`)?.digest ?? null) : null;
+    const stash = this.text(`${shared}/${STASH_LOG}`, GIT_INDEX_BYTES_MAX);
+    // Loose refs are read first, since `git pack-refs` writes the packed ones before it deletes them.
+    const loose = this.#refsBelow('refs');
+    const packed = this.text(`${shared}/packed-refs`, GIT_INDEX_BYTES_MAX);
+    const index = this.#indexes.of(`${own}/index`, () => this.#index(toolsOf(format)));
+    const excludes = this.#isHere ? this.#settings.excludesFiles(settings.settings).map((file) => this.text(file)) : [];
+    const digests = [settings, stash, packed, index, ...loose, ...excludes].map((seen) => seen?.digest);
+    const named = [...texts].flatMap(([key, seen]) => (seen === null ? [] : key + seen.digest));
+    return {
+      mark: digestOf([head, identity, ...digests, ...named].join(' ')),
+      busy: UNDER_WAY.some((name) => names.has(name)) ? 'rebase' : names.has('index.lock') ? 'locked' : null,
+      format,
+      identity,
+      ownSettings: ownSettings.settings,
+      settings,
+      index,
+      rest: () => {
+        const state = refsOf(packed?.value ?? '', loose, stash?.value ?? '').set('HEAD', head);
+        for (const [key, seen] of texts) if (seen !== null) state.set(key, seen.value);
+        return this.#isHere ? state : withExcludesApart(state);
+      },
+      locks: () => [
+        ...['index', 'HEAD', ...OWN_FILES].map((name) => `${own}/${name}.lock`),
+        ...['config', 'packed-refs', STASH_LOG, ...SHARED_FILES].map((name) => `${shared}/${name}.lock`),
+        ...loose.flatMap(({ locks }) => locks),
+      ],
+    };
+  }
+
+  text(file: string, bytesMax = GIT_FILE_BYTES_MAX): Seen<string> | null {
+    return this.#texts.of(file, () => {
+      const bytes = this.#files.read(file, bytesMax);
+      return bytes === null ? null : { value: bytes.toString('latin1'), digest: digestOf(bytes) };
+    });
+  }
+
+  /** In very old repositories, HEAD is a symbolic link to a ref. */
+  #head(): string {
+    const { own, shared } = this.#places;
+    const target = lookAt(`${own}/HEAD`)?.isSymbolicLink() === true ? resolveLinks(`${own}/HEAD`) : null;
+    if (target?.startsWith(`${shared}/refs/`) === true) return SYMBOLIC + target.slice(shared.length + 1);
+    return this.text(`${own}/HEAD`)?.value.replace(/\r?\n$/, '') ?? '';
+  }
+
+  /** The digest leaves out inodes and times, which `git status` rewrites. */
+  #index(tools: IndexTools): Seen<Uint8Array | null> {
+    const source = this.#files.read(`${this.#places.own}/index`, GIT_INDEX_BYTES_MAX) ?? Buffer.alloc(0);
+    const read = normaliseGitIndex(source, tools);
+    if (!read.ok) return { value: null, digest: digestOf(source) };
+    return { value: read.value.bytes, digest: digestOf(read.value.bytes.subarray(-tools.hashBytes)) };
+  }
+
+  /** Git renames refs into place, which changes their folder. Only branches are also written by hand. */
+  #refsBelow(folder: string): RefFolder[] {
+    const read = (): RefFolder => this.#refFolder(folder);
+    const found = /^refs\/heads(?:\/|$)/.test(folder)
+      ? read()
+      : this.#refFolders.of(`${this.#places.shared}/${folder}`, read);
+    return found === null ? [] : [found, ...found.folders.flatMap((inner) => this.#refsBelow(inner))];
+  }
+
+  #refFolder(folder: string): RefFolder {
+    const found = { refs: [] as [string, string][], folders: [] as string[], locks: [] as string[] };
+    const entries = listFolder(`${this.#places.shared}/${folder}`) ?? [];
+    for (const { name, kind } of entries.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
+      const ref = `${folder}/${name}`;
+      const path = `${this.#places.shared}/${ref}`;
+      if (name.endsWith('.lock')) found.locks.push(path);
+      else if (REFS_THAT_STAY.test(ref) || !isRefName(ref)) continue;
+      else if (kind === 'folder') found.folders.push(ref);
+      else found.refs.push([ref, this.text(path)?.value.replace(/\r?\n$/, '') ?? '']);
+    }
+    return { ...found, digest: digestOf(found.refs.join(' ')) };
+  }
+}
+
+function refsOf(packed: string, loose: readonly RefFolder[], stashLog: string): Map<string, string> {
+  const state = new Map<string, string>();
+  for (const [, id = '', ref = ''] of packed.matchAll(/^([0-9a-f]+) (refs\/[^\n]+)$/gm)) {
+    if (!REFS_THAT_STAY.test(ref) && isRefName(ref)) state.set(ref, id);
+  }
+  for (const [ref, value] of loose.flatMap(({ refs }) => refs)) {
+    if (REF_VALUE.test(value.replaceAll('\xa0', '_'))) state.set(ref, value);
+  }
+  const stashes = linesOf(stashLog).map((line) => line.slice(line.indexOf(' ') + 1));
+  if (state.delete('refs/stash') && stashes.length > 0) state.set('stash', stashes.join('\n'));
+  return state;
+}
+
+function withExcludesApart(state: Map<string, string>): Map<string, string> {
+  const text = state.get(EXCLUDE) ?? '';
+  const end = text.indexOf(END_OF_EXCLUDES);
+  if (end !== -1) state.set('excludes', text.slice(0, end)).set(EXCLUDE, text.slice(end + END_OF_EXCLUDES.length));
+  return state;
+}
+
+/** Offsets and bits of an entry, see gitformat-index(5). */
+const ENTRY = { first: 12, mode: 24, id: 40, assumed: 0x8000, extended: 0x4000, skipped: 0x4000, intended: 0x2000 };
+
+/** @param index as `normaliseGitIndex` returns it, which has checked its form */
+export function addIndex(state: Map<string, string>, index: Uint8Array, hashBytes: number): void {
+  const bytes = Buffer.from(index.buffer, index.byteOffset, index.length);
+  for (let at = ENTRY.first; at < bytes.length - hashBytes;) {
+    const flagsAt = at + ENTRY.id + hashBytes;
+    const bits = bytes.readUInt16BE(flagsAt);
+    const more = bits & ENTRY.extended ? bytes.readUInt16BE(flagsAt + 2) : 0;
+    const pathAt = flagsAt + (bits & ENTRY.extended ? 4 : 2);
+    const pathEnd = bytes.indexOf(0, pathAt);
+    const key = INDEX + bytes.toString('latin1', pathAt, pathEnd);
+    const flags =
+      (bits & ENTRY.assumed ? 'a' : '') + (more & ENTRY.skipped ? 's' : '') + (more & ENTRY.intended ? 'i' : '');
+    const mode = bytes.readUInt32BE(at + ENTRY.mode).toString(8);
+    const entry = [mode, bytes.toString('hex', at + ENTRY.id, flagsAt), (bits >> 12) & 3, flags].join(' ');
+    state.set(key, state.has(key) ? `${state.get(key)},${entry}` : entry);
+    at += (pathEnd - at + 8) & ~7;
+  }
+}

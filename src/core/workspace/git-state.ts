@@ -1,0 +1,319 @@
+import { folderOf, shownPath, wrongWithFilePath } from '../../wire/tree-path.ts';
+import { allowedValues, hasSameValues } from './git-config.ts';
+
+/**
+ * All of a repository but its objects, in byte strings. Keys and their values:
+ * - `HEAD` and `refs/…`: an object, or `ref: refs/…`
+ * - `index:PATH`: `MODE OBJECT STAGE FLAGS` for each stage, joined by commas. The flags are `a` (assume-unchanged),
+ *   `s` (skip-worktree) and `i` (intent-to-add)
+ * - `stash`: the lines of its log without their first word, oldest first
+ * - `file:NAME`: the content of one of GIT_FILES
+ * - `config:KEY`: the values of a setting that may travel, joined by NULs
+ * - `excludes`: the patterns that the user ignores in all repositories
+ */
+export type GitState = ReadonlyMap<string, string>;
+export type GitDelta = readonly (readonly [key: string, value: string | null])[];
+
+export const INDEX = 'index:';
+export const FILE = 'file:';
+export const CONFIG = 'config:';
+export const SYMBOLIC = 'ref: ';
+export const BRANCHES = 'refs/heads/';
+export const SHALLOW = 'file:shallow';
+export const EXCLUDE = 'file:info/exclude';
+export const NO_STATE: GitState = new Map();
+
+const MERGE_FILES = [
+  'MERGE_HEAD',
+  'MERGE_MSG',
+  'MERGE_MODE',
+  'MERGE_AUTOSTASH',
+  'CHERRY_PICK_HEAD',
+  'REVERT_HEAD',
+  'SQUASH_MSG',
+];
+export const OWN_FILES = [...MERGE_FILES, 'ORIG_HEAD', 'FETCH_HEAD', 'info/sparse-checkout'];
+/** Linked work trees share these. */
+export const SHARED_FILES = ['shallow', 'info/exclude', 'info/attributes'];
+const GIT_FILES: ReadonlySet<string> = new Set([...OWN_FILES, ...SHARED_FILES].map((name) => FILE + name));
+export const GIT_FILE_BYTES_MAX = 4 * 1024 * 1024;
+const REF_BYTES_MAX = 1024;
+
+const NAMES_OBJECTS = /^(?:stash|file:(?:[A-Z_]+_HEAD|MERGE_AUTOSTASH))$/;
+const REF_THAT_COMES_HOME = /^refs\/(?:heads|tags|remotes|notes)\//;
+/** See git-check-ref-format(1). */
+// oxlint-disable-next-line no-control-regex -- that is what must not be there
+const WRONG_IN_REF = /[\0-\x20\x7f~^:?*[\\]|\.\.|@\{|\/[./]|\.lock(?:\/|$)|[./]$/;
+/** These describe a disk, or let git go without objects. */
+const SETTING_OF_HERE =
+  /^config:(?:core\.(?:filemode|symlinks|ignorecase|precomposeunicode|bare|repositoryformatversion)|extensions\..*|remote\..*\.(?:promisor|partialclonefilter))$/s;
+
+export const isRef = (key: string): boolean => key.startsWith('refs/');
+export const isIndex = (key: string): boolean => key.startsWith(INDEX);
+export const isRefName = (name: string): boolean => name.length <= REF_BYTES_MAX && !WRONG_IN_REF.test(name);
+const isOfMerge = (key: string): boolean => key.startsWith(FILE) && MERGE_FILES.includes(key.slice(FILE.length));
+/** Git writes these on the side, and nobody would call that a change. */
+export const isIncidental = (key: string): boolean =>
+  key === 'file:ORIG_HEAD' || key === 'file:FETCH_HEAD' || key === SHALLOW;
+export const linesOf = (text: string | null | undefined): string[] =>
+  (text ?? '').split('\n').filter((line) => line !== '');
+export const firstWord = (line: string): string => /^\S*/.exec(line)?.[0] ?? '';
+
+export function deltaOf(from: GitState, to: GitState): GitDelta {
+  const delta: [string, string | null][] = [];
+  if (from === to) return delta;
+  for (const key of from.keys()) if (!to.has(key)) delta.push([key, null]);
+  for (const [key, value] of to) if (from.get(key) !== value) delta.push([key, value]);
+  return delta;
+}
+
+export function withDelta(state: GitState, delta: GitDelta): GitState {
+  if (delta.length === 0) return state;
+  const changed = new Map(state);
+  for (const [key, value] of delta) {
+    if (value === null) changed.delete(key);
+    else changed.set(key, value);
+  }
+  return changed;
+}
+
+/** Such keys go there when they change here. What a job makes of them stays in its tree. */
+export const onlyGoesThere = (key: string): boolean =>
+  isRef(key) ? !REF_THAT_COMES_HOME.test(key) : key === 'excludes' || SETTING_OF_HERE.test(key);
+
+/** Whether a node may give a key this value. @param digits of an object's name in this repository */
+export function isAcceptable(key: string, value: string | null, digits: number): boolean {
+  if (/[^\0-\xff]/.test(key) || /[^\0-\xff]/.test(value ?? '') || (value?.length ?? 0) > GIT_FILE_BYTES_MAX)
+    return false;
+  const isObject = (word: string): boolean => word.length === digits && /^0*[1-9a-f][0-9a-f]*$/.test(word);
+  const names = (text: string, folder: string): boolean =>
+    text.startsWith(SYMBOLIC + folder) && isRefName(text.slice(SYMBOLIC.length));
+  if (key === 'HEAD') return value !== null && (isObject(value) || names(value, BRANCHES));
+  if (isRef(key)) {
+    const folder = REF_THAT_COMES_HOME.exec(key)?.[0];
+    return folder !== undefined && isRefName(key) && (value === null || isObject(value) || names(value, folder));
+  }
+  if (isIndex(key)) {
+    if (wrongWithFilePath(key.slice(INDEX.length)) !== null) return false;
+    if (value === null) return true;
+    const stages = stagesOf(value);
+    const isWellMade = value.split(',').every((text) => /^1(?:00644|00755|20000|60000) \S+ [0-3] a?s?i?$/.test(text));
+    return (
+      isWellMade &&
+      /^(?:0|1?2?3?)$/.test(stages.map(({ stage }) => stage).join('')) &&
+      stages.every(({ id }) => isObject(id))
+    );
+  }
+  if (key.startsWith(CONFIG)) {
+    const [name, values] = [key.slice(CONFIG.length), (value ?? 'x').split('\0')];
+    return hasSameValues(allowedValues(values.map((one) => ({ key: name, value: one }))).get(name) ?? [], values);
+  }
+  if (key === SHALLOW) return linesOf(value).every(isObject);
+  if (key !== 'stash' && !GIT_FILES.has(key)) return false;
+  if (
+    key === 'stash' &&
+    !linesOf(value).every((line) => /^\S+ [^<>\0]*<[^<>\0]*> \d+ [+-]\d{4}(?:\t[^\0]*)?$/.test(line))
+  )
+    return false;
+  return !NAMES_OBJECTS.test(key) || linesOf(value).map(firstWord).every(isObject);
+}
+
+export interface Stage {
+  readonly mode: string;
+  readonly id: string;
+  readonly stage: string;
+  readonly flags: string;
+}
+
+export function stagesOf(value: string | null | undefined): Stage[] {
+  return (value?.split(',') ?? []).map((text) => {
+    const [mode = '', id = '', stage = '', flags = ''] = text.split(' ');
+    return { mode, id, stage, flags };
+  });
+}
+
+export const SUBMODULE_MODE = '160000';
+export const plainEntry = (mode: string, id: string): string => `${mode} ${id} 0 `;
+
+/** The objects that a key names: blobs for the index, else mostly commits. */
+export function objectsOf(key: string, value: string | null): string[] {
+  if (value === null) return [];
+  if (isIndex(key)) {
+    return stagesOf(value).flatMap(({ mode, id, flags }) => (mode === SUBMODULE_MODE || flags.includes('i') ? [] : id));
+  }
+  if (key === 'HEAD' || isRef(key)) return value.startsWith(SYMBOLIC) ? [] : [value];
+  return NAMES_OBJECTS.test(key)
+    ? linesOf(value)
+        .map(firstWord)
+        .filter((word) => /^(?:[0-9a-f]{40}|[0-9a-f]{64})$/.test(word))
+    : [];
+}
+
+/** The objects of which a repository in this state has the whole history. */
+export function tipsOf(state: GitState): string[] {
+  const tips = new Set<string>();
+  for (const [key, value] of state) {
+    if (isRef(key) || key === 'HEAD' || key === 'stash') for (const id of objectsOf(key, value)) tips.add(id);
+  }
+  return [...tips];
+}
+
+export function isEmpty(state: GitState): boolean {
+  for (const key of state.keys()) if (isRef(key) || isIndex(key)) return false;
+  return tipsOf(state).length === 0;
+}
+
+/** Null if HEAD is detached. */
+export function branchOf(state: GitState): string | null {
+  const head = state.get('HEAD') ?? '';
+  return head.startsWith(SYMBOLIC) ? head.slice(SYMBOLIC.length) : null;
+}
+
+/** The commit of HEAD; null on a branch that has none yet. */
+export function commitOf(state: GitState): string | null {
+  const value = state.get(branchOf(state) ?? 'HEAD');
+  return value === undefined || value.startsWith(SYMBOLIC) ? null : value;
+}
+
+export const shortName = (ref: string): string => shownPath(ref.replace(/^(?:ref: )?refs\/[^/]+\//, ''));
+
+/** Names what these keys are about, for people. */
+export function namesOfKeys(keys: readonly string[]): string[] {
+  const nameOf = (key: string): string => {
+    if (key.startsWith(BRANCHES)) return `branch ${shortName(key)}`;
+    if (key.startsWith('refs/tags/')) return `tag ${shortName(key)}`;
+    if (isRef(key)) return key.startsWith('refs/notes/') ? 'notes' : 'remote branches';
+    if (isOfMerge(key)) return 'merge';
+    if (key.startsWith(FILE)) return key.slice(FILE.length);
+    return isIndex(key) ? 'index' : key.startsWith(CONFIG) ? 'settings' : key;
+  };
+  return [...new Set(keys.filter((key) => !isIncidental(key)).map(nameOf))].toSorted();
+}
+
+export interface GitStates {
+  readonly agreed: GitState;
+  readonly here: GitState;
+  readonly there: GitState;
+}
+
+/** Whether the sides work on different branches, so that the node's files don't belong into the folder here. */
+export function areSplit({ agreed, here, there }: GitStates, sourcesChangedThere: boolean): boolean {
+  if (agreed.size === 0 || here.get('HEAD') === there.get('HEAD')) return false;
+  const isWork = (key: string): boolean =>
+    key === 'HEAD' || key === 'stash' || key.startsWith(BRANCHES) || isIndex(key);
+  const hasMoved = (state: GitState): boolean => deltaOf(agreed, state).some(([key]) => isWork(key));
+  return hasMoved(here) && (hasMoved(there) || (sourcesChangedThere && commitOf(here) !== commitOf(agreed)));
+}
+
+/** What the node had staged beyond its last commit, and its merge under way, as the delta that takes them back. */
+export function withoutUncommitted({ agreed, there }: GitStates, lastCommit: GitState): GitDelta {
+  return deltaOf(agreed, there).flatMap(([key]) =>
+    isIndex(key) || isOfMerge(key) ? [[key, lastCommit.get(key) ?? null] as const] : [],
+  );
+}
+
+export interface Reconciling extends GitStates {
+  readonly nodeName: string;
+  /** HEAD, the index and a merge under way stay as they are here. */
+  readonly isSplit: boolean;
+  /** Branches that must not move, since a work tree here has them checked out. */
+  readonly taken: ReadonlySet<string>;
+  /** Puts the commits of `theirs` on top of `ours`. Null if they don't fit. */
+  replay(ours: string, theirs: string): Promise<string | null>;
+  /** Merges the entries of a path in the index. Null if they conflict. */
+  merge(agreed: string, here: string, there: string): Promise<string | null>;
+  tell(notice: string): void;
+}
+
+/** Decides what changes here, so that both sides can have the same state. */
+export async function reconcileGit(given: Reconciling): Promise<GitDelta> {
+  const { agreed, here, there, isSplit } = given;
+  const decided = new Map<string, string | null>();
+  const aside: [ref: string, value: string][] = [];
+  for (const [key, value] of deltaOf(agreed, there)) {
+    const mine = here.get(key) ?? null;
+    if (mine === value || key === SHALLOW || (agreed.size === 0 && isIndex(key))) continue;
+    if (isSplit && (key === 'HEAD' || isIndex(key) || isOfMerge(key))) continue;
+    const winner = await decide(given, key, value, aside);
+    if (winner !== mine) decided.set(key, winner);
+  }
+  const head = there.get('HEAD') ?? '';
+  const isLeft = head !== agreed.get('HEAD') && head !== (decided.get('HEAD') ?? here.get('HEAD'));
+  if (isLeft && branchOf(there) === null && ![...there].some(([key, value]) => isRef(key) && value === head)) {
+    aside.push([`${BRANCHES}detached`, head]);
+  }
+  keepApart(given, decided, aside);
+  if (agreed.size > 0) return [...decided];
+  // Without an agreed state nobody knows who staged what: the index goes with the commit of HEAD.
+  const commit = commitOf(withDelta(here, [...decided]));
+  const followsThere = isEmpty(here) || (commit !== commitOf(here) && commit === commitOf(there));
+  return [...decided, ...(followsThere ? deltaOf(here, there).filter(([key]) => isIndex(key)) : [])];
+}
+
+async function decide(
+  given: Reconciling,
+  key: string,
+  theirs: string | null,
+  aside: [string, string][],
+): Promise<string | null> {
+  const [old, mine] = [given.agreed.get(key) ?? null, given.here.get(key) ?? null];
+  if (given.taken.has(key)) {
+    if (theirs !== null) aside.push([key, theirs]);
+    return mine;
+  }
+  if (key === 'HEAD' && given.taken.has(branchOf(given.there) ?? '')) {
+    given.tell(`${shortName(theirs ?? '')} is checked out in another work tree, so HEAD here stays as it is`);
+    return mine;
+  }
+  if (mine === old) return theirs;
+  if (key === 'stash') return mergedStashes(old, mine, theirs);
+  if (mine === null || theirs === null) return mine ?? theirs;
+  if (isIndex(key)) return (old === null ? null : await given.merge(old, mine, theirs)) ?? mine;
+  if (!isRef(key) || key.startsWith('refs/remotes/') || theirs.startsWith(SYMBOLIC)) return mine;
+  const joined = key.startsWith(BRANCHES) && !mine.startsWith(SYMBOLIC) ? await given.replay(mine, theirs) : null;
+  if (joined === null) aside.push([key, theirs]);
+  return joined ?? mine;
+}
+
+/** A stash that one side dropped is gone. New ones of both sides stay, the node's on top. */
+export function mergedStashes(agreed: string | null, here: string | null, there: string | null): string | null {
+  const [old, mine, theirs] = [agreed, here, there].map((text) => new Set(linesOf(text).map(firstWord)));
+  const kept = linesOf(here).filter((line) => theirs?.has(firstWord(line)) || !old?.has(firstWord(line)));
+  const added = linesOf(there).filter((line) => !mine?.has(firstWord(line)) && !old?.has(firstWord(line)));
+  return kept.length + added.length === 0 ? null : [...kept, ...added].join('\n');
+}
+
+function foldersAbove(path: string): string[] {
+  const folder = folderOf(path);
+  return folder === '' ? [] : [folder, ...foldersAbove(folder)];
+}
+
+/** Returns a test for paths that can't exist beside these, because one would be a folder of the other. */
+export function clashesWith(paths: readonly string[]): (path: string) => boolean {
+  const [files, folders] = [new Set(paths), new Set(paths.flatMap(foldersAbove))];
+  return (path) => folders.has(path) || foldersAbove(path).some((folder) => files.has(folder));
+}
+
+/** Gives the node's name to its refs that can't have their own here. */
+function keepApart(given: Reconciling, decided: Map<string, string | null>, aside: [string, string][]): void {
+  const { here, there, nodeName } = given;
+  if (aside.length === 0 && ![...decided.keys()].some(isRef)) return;
+  const clashes = clashesWith([...here.keys()].filter((key) => isRef(key) && decided.get(key) !== null));
+  for (const [key, value] of decided) {
+    if (!isRef(key) || value === null || !clashes(key)) continue;
+    decided.delete(key);
+    if (decided.get('HEAD') === SYMBOLIC + key) decided.delete('HEAD');
+    if (!key.startsWith('refs/remotes/')) aside.push([key, value]);
+  }
+  const suffix = nodeName.replaceAll(/[^\w-]|^lock$/g, '_');
+  for (const [ref, value] of aside) {
+    const folder = REF_THAT_COMES_HOME.exec(ref)?.[0] ?? '';
+    const first = `${clashes(`${ref}.${suffix}`) ? folder + ref.slice(folder.length).replaceAll('/', '-') : ref}.${suffix}`;
+    const isFree = (name: string): boolean =>
+      !clashes(name) && [here, there, decided].every((state) => (state.get(name) ?? value) === value);
+    let name = first;
+    for (let number = 2; !isFree(name); number++) name = `${first}.${number}`;
+    if (here.get(name) !== value) decided.set(name, value);
+    given.tell(`the commits of ${nodeName} are in ${shortName(name)}, since ${shortName(ref)} here can't take them`);
+  }
+}

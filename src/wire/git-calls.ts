@@ -1,0 +1,82 @@
+import { z } from 'zod';
+import { TREE_PATH_BYTES_MAX } from './manifest.ts';
+import { wrongWithFilePath } from './tree-path.ts';
+
+/** The calls by which an origin reads and moves the repositories of a tree on an executor, and their answers. */
+
+const REPOSITORIES_MAX = 4096;
+const WORDS_CHARS_MAX = 1000;
+export const REFUSED_SETTINGS_MAX = 10;
+/** Larger bodies go in pieces. */
+export const GIT_PIECE_BYTES = 2 * 1024 * 1024;
+
+/** The folder of a repository below the project's root, in bytes; '' is the root. */
+export const isRepositoryFolder = (folder: string): boolean => folder === '' || wrongWithFilePath(folder) === null;
+
+const repository = z.string().max(TREE_PATH_BYTES_MAX).refine(isRepositoryFolder, 'is no folder of a project');
+const mark = z.string().max(64);
+const count = z.int().nonnegative();
+const format = z.enum(['sha1', 'sha256']);
+export type ObjectFormat = z.infer<typeof format>;
+
+export const gitMarksSchema = z
+  .record(repository, z.object({ mark, busy: z.enum(['locked', 'rebase']).nullable() }))
+  .refine((marks) => Object.keys(marks).length <= REPOSITORIES_MAX, `has more than ${REPOSITORIES_MAX} repositories`);
+export type GitMarks = z.infer<typeof gitMarksSchema>;
+
+/** Keys of a state with their new values, see core/workspace/git-state.ts. Null removes a key. */
+export const gitDeltaSchema = z.array(z.tuple([z.string(), z.string().nullable()]));
+export const objectIdsSchema = z.array(z.string().regex(/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/));
+export const packOrderSchema = z.object({ wanted: objectIdsSchema, known: objectIdsSchema });
+export type PackOrder = z.infer<typeof packOrderSchema>;
+
+const requestSchema = z.discriminatedUnion('kind', [
+  /** Brings a piece of the next request's body. */
+  z.object({ kind: z.literal('put') }),
+  /** Asks for a piece of the last answer's body. */
+  z.object({ kind: z.literal('get'), from: count }),
+  /** The answer's body is a delta. `known` is the mark of a state that the origin has. */
+  z.object({ kind: z.literal('read'), repository, known: mark.nullable() }),
+  /** The body is a delta with the settings. The answer says whether the folder exists. */
+  z.object({ kind: z.literal('make'), repository, format }),
+  z.object({ kind: z.literal('remove'), repository }),
+  /** The body is a list of objects, and the answer's body those that the repository has. */
+  z.object({ kind: z.literal('has'), repository }),
+  /** The body is a PackOrder, and the answer's body the pack. */
+  z.object({ kind: z.literal('pack'), repository }),
+  /** The body is a pack. */
+  z.object({ kind: z.literal('unpack'), repository }),
+  /** The body is a file for `objects/pack`, which is stored as it is. */
+  z.object({ kind: z.literal('store'), repository, name: z.string().regex(/^pack-[0-9a-f]+\.(?:pack|idx|promisor)$/) }),
+  /** The body is a delta, and the answer's body has the values that git made of it, where they differ. */
+  z.object({ kind: z.literal('move'), repository, from: mark, endsRebase: z.boolean() }),
+]);
+export type GitRequest = z.infer<typeof requestSchema>;
+
+/** `at` is the place of this call's body within the whole body of the request. */
+export const gitCallSchema = z.object({ request: requestSchema, at: count });
+
+/** `bytes` is the size of the answer's whole body, of which the first piece comes at once. */
+export const gitAnswerSchema = z.union([
+  z.object({ failed: z.string().max(WORDS_CHARS_MAX) }),
+  z.object({ value: z.unknown(), bytes: count }),
+]);
+export type GitAnswer = z.infer<typeof gitAnswerSchema>;
+
+export const readAnswerSchema = z.object({
+  mark,
+  /** Another one means that the repository was replaced. */
+  identity: mark,
+  format,
+  isLinked: z.boolean(),
+  /** False if the body is the difference from the known state. */
+  isWhole: z.boolean(),
+  /** Settings that were made there and may not travel. */
+  refused: z.array(z.string().max(WORDS_CHARS_MAX)).max(REFUSED_SETTINGS_MAX),
+});
+export type ReadAnswer = z.infer<typeof readAnswerSchema>;
+
+/** Null if git was busy or had another state. The mark is null if something else changed meanwhile. */
+export const moveAnswerSchema = z.object({ mark: mark.nullable() }).nullable();
+export const makeAnswerSchema = z.boolean();
+export const emptyAnswerSchema = z.null();
