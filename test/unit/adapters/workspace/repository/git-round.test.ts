@@ -1,0 +1,368 @@
+import { describe, expect, it } from 'vitest';
+import type { GitRound } from '../../../../../src/adapters/workspace/repository/git-round.ts';
+import { describeGitChange, namesOfGitChange } from '../../../../../src/adapters/workspace/repository/git-shelf.ts';
+import { START, TwoFolders } from './two-folders.ts';
+
+const UPSTREAM = `git init -q -b main ../up; cd ../up; mkdir d; for i in 1 2 3; do echo $i > a; echo $i > d/x; git add .; git commit -qm c$i; done
+  git config uploadpack.allowFilter true; cd - > /dev/null`;
+const CLASH =
+  'git checkout -qb side; echo s > b; git commit -qam s; git checkout -q main; echo m > b; git commit -qam m';
+
+describe('a repository that goes there', () => {
+  it.each([
+    ['an unborn branch', 'git init -q -b trunk'],
+    ['staged files without a commit', 'git init -q; echo 1 > a; git add a'],
+    [
+      'tags, notes and stashes',
+      `${START}; git tag -a -m t v1; git notes add -m n; for i in 1 2; do echo $i >> a; git stash push -qm "s $i"; done`,
+    ],
+    [
+      'packs and many refs',
+      `${START}; for i in $(seq 40); do git tag t$i; done; git gc -q; echo 2 > b; git commit -qam two`,
+    ],
+    [
+      'flags in the index',
+      `${START}; echo n > n; git add -N n; git update-index --assume-unchanged a; git update-index --skip-worktree b`,
+    ],
+    ['a merge that stopped', `${START}; ${CLASH}; git merge side || true`],
+    ['a detached HEAD', `${START}; git checkout -q --detach; git commit -q --allow-empty -m x`],
+    ['SHA-256', START.replace('init', 'init --object-format=sha256')],
+    ['an index of version 4', `${START}; git update-index --index-version 4`],
+    ['a split index', `${START}; git config core.splitIndex true; git update-index --split-index`],
+    ['odd names', `${START}; echo 1 > "$(printf 'x\\377 \\n,y')"; git add .; git checkout -qb grün-à`],
+    ['a clone', `${UPSTREAM}; git clone -q ../up .`],
+    ['borrowed objects', `${UPSTREAM}; git -C ../up repack -q; git clone -q --shared ../up .`],
+    ['a shallow clone', `${UPSTREAM}; git clone -q --depth 1 file://$PWD/../up .`],
+    ['a sparse index', `${UPSTREAM}; git clone -q ../up .; git sparse-checkout set --sparse-index none`],
+    ['a linked work tree', `${UPSTREAM}; git -C ../up worktree add -q -b side ../here`],
+  ])('is the same there, and takes commits from both sides: %s', async (_, line) => {
+    const two = await TwoFolders.after(line);
+    await two.expectAlike();
+    const made = await two.job('echo there > t; git add -u; git add t; git commit -qm there');
+    expect([made.isSettled, two.log()[0]]).toEqual([true, 'there']);
+    two.here('echo here > h; git add h; git commit -qm here');
+    await two.round({ files: 'here' });
+    await two.expectAlike();
+    for (const side of [two.here, two.there]) side('git diff-index --quiet HEAD');
+  });
+
+  it('keeps what a partial clone lacks missing', async () => {
+    const two = await TwoFolders.after(
+      `${UPSTREAM}; git clone -q --filter=blob:none file://$PWD/../up .; mv ../up ../away`,
+    );
+    await two.job('echo 4 > a; git commit -qam there');
+    two.here('echo 5 > a; git commit -qam here; git tag old HEAD~4');
+    await two.round({ files: 'here' });
+    expect(two.log().slice(0, 2)).toEqual(['here', 'there']);
+    await two.expectAlike([/partial clone/]);
+  });
+
+  it.each(['here', 'there'] as const)('follows a shallow history that is deepened %s', async (side) => {
+    const two = await TwoFolders.after(`${UPSTREAM}; git clone -q --depth 1 file://$PWD/../up .`);
+    for (const [how, commits] of [
+      ['--deepen 1', '2\n'],
+      ['--unshallow', '3\n'],
+    ]) {
+      two[side](`git fetch -q ${how}`);
+      await two.round();
+      expect([two.here, two.there].map((sh) => sh('git rev-list --count HEAD'))).toEqual([commits, commits]);
+    }
+    await two.expectAlike();
+  });
+
+  it('sends large packs in pieces, both ways', async () => {
+    const two = await TwoFolders.after(
+      `${START}; head -c 5000000 /dev/urandom > big; git add .; git commit -qm big; git gc -q`,
+    );
+    expect(two.calls).toEqual(expect.arrayContaining(['put', 'store']));
+    await two.job(
+      'head -c 5000000 /dev/urandom > big; for i in $(seq 150); do echo $i > f$i; done; git add .; git commit -qm more',
+    );
+    expect(two.calls).toContain('get');
+    await two.expectAlike();
+  });
+
+  it("has the user's own patterns and settings, but no password and no program", async () => {
+    const two =
+      await TwoFolders.after(`${START}; mkdir -p ~/.config/git; echo '*.mine' > ~/.config/git/ignore; echo '*.own' > .git/info/exclude
+      git config --global user.name Me; git remote add origin https://me:secret@example.invalid/x; git config alias.x '!true'`);
+    expect(two.there('cat .git/config')).toMatch(/name = "Me"/);
+    expect(two.there('cat .git/config')).not.toMatch(/secret|alias/);
+    expect(two.there('cat .git/info/exclude')).toMatch(/^\*\.mine\n.*\*\.own\n$/s);
+    await two.job(
+      `echo '*.job' >> .git/info/exclude; git config diff.context 7; git config core.pager evil; git config core.filemode false`,
+    );
+    expect(
+      two.here(
+        'cat .git/info/exclude; git config diff.context; git config core.filemode; git config remote.origin.url',
+      ),
+    ).toBe('*.own\n*.job\n7\ntrue\nhttps://me:secret@example.invalid/x\n');
+    expect(two.here('cat .git/config')).not.toMatch(/evil|Me/);
+    await two.expectAlike([/only harmless settings.*core\.pager$/]);
+  });
+
+  it('needs no call after `git status`, and sees a branch that is written by hand at once', async () => {
+    const two = await TwoFolders.after(`${START}; git commit -q --allow-empty -m two`);
+    for (const side of [two.here, two.there]) side('touch a; git status');
+    await two.round();
+    expect(two.calls).toEqual([]);
+    const marks = two.sides.here.marks(['', 'missing']);
+    two.here('id=$(git rev-parse HEAD~); echo $id > .git/refs/heads/main');
+    expect(Object.keys(marks)).toEqual(['']);
+    expect(two.sides.here.marks([''])).not.toEqual(marks);
+  });
+
+  it('tells the index about files that were placed', async () => {
+    const two = await TwoFolders.after();
+    two.here('touch -d 2020-01-01 a; ! git diff-index --quiet HEAD; touch .git/index.lock');
+    await two.sides.here.refresh(['']);
+    two.here('rm .git/index.lock');
+    await two.sides.here.refresh(['']);
+    two.here('git diff-index --quiet HEAD');
+  });
+
+  it('overwrites a tree whose .git was copied, and brings nothing home', async () => {
+    const two = new TwoFolders();
+    two.here(`${START}; ${CLASH}; cp -a . ../there`);
+    two.there('git tag old; git rebase side || true');
+    two.here('git commit -q --allow-empty -m newer');
+    await two.round({ mode: 'overwrite', files: 'here' });
+    expect([two.shelf, two.here('git tag')]).toEqual([[], '']);
+    await two.expectAlike();
+  });
+
+  it('goes on after both sides were started anew', async () => {
+    const two = await TwoFolders.after();
+    two.sides = { here: two.side('here'), there: two.side('there') };
+    await two.round();
+    expect(two.calls).toEqual([]);
+    expect(await two.job('echo 2 > b; git commit -qam two')).toEqual({
+      isSettled: true,
+      movedHere: ['branch main', 'index'],
+    });
+    await two.expectAlike();
+  });
+});
+
+describe('work on both sides', () => {
+  it('puts the second of two commits on top, and merges a file that both changed', async () => {
+    const two = await TwoFolders.after();
+    two.here('sed -i s/1/one/ a; git commit -qam here');
+    two.there('sed -i s/9/nine/ a; git commit -qam there; git mv b c; git commit -qm moved');
+    await two.round({ files: 'there', between: () => [two.here, two.there].map((sh) => sh('sed -i s/1/one/ a')) });
+    expect([two.log(), two.here('git status -s')]).toEqual([['moved', 'there', 'here', 'start'], '']);
+    await two.expectAlike([/^commit \w{7} is now \w{7}$/, /is now/]);
+  });
+
+  it.each([
+    ['conflict', 'echo x > b; git commit -qam there'],
+    [
+      'are signed',
+      `git commit -q --allow-empty -m there; git update-ref HEAD $(git cat-file commit HEAD | sed '/^committer/a gpgsig made-up' | git hash-object -w -t commit --stdin)`,
+    ],
+    ['put a folder in the place of a file', 'echo 1 > t; mkdir new; echo 1 > new/x; git add .; git commit -qm there'],
+  ])('keeps commits that %s in a branch with the name of the node', async (_, line) => {
+    const two = await TwoFolders.after(`${START}; git branch main.n1`);
+    two.here('echo y > b; echo 1 > new; git add .; git commit -qm here');
+    two.there(line);
+    await two.round();
+    expect([two.log()[0], two.log('main.n1.2')[0]]).toEqual(['here', 'there']);
+    expect(two.told).toEqual([expect.stringContaining('main.n1.2')]);
+  });
+
+  it('keeps both of two branches of which one would be the folder of the other', async () => {
+    const two = await TwoFolders.after();
+    two.here('git branch x');
+    await two.job('git branch x/y');
+    await two.expectAlike([/in x-y\.n1/]);
+    await two.job('git branch -d x; git checkout -qb x/z');
+    expect(two.here('git branch --show-current; git checkout -q -; git branch --show-current')).toBe('x/z\nmain\n');
+  });
+
+  it('keeps the stashes of both, brings new ones before the files, and drops what one side dropped', async () => {
+    const two = await TwoFolders.after(`${START}; echo 0 >> a; git stash push -qm old`);
+    two.here('echo 1 >> a; git stash push -qm here');
+    two.there('git stash drop -q; echo 2 >> a; git stash push -qm there');
+    await two.round({ between: () => expect(two.here('git stash list')).toContain('there') });
+    expect(two.here('git stash list --format=%gs')).toBe('On main: there\nOn main: here\n');
+    await two.expectAlike();
+    await two.job('git stash clear');
+    expect(two.here('git stash list')).toBe('');
+  });
+
+  it('lets a merge that stopped there be finished here', async () => {
+    const two = await TwoFolders.after(`${START}; ${CLASH}`);
+    await two.job('git merge side || true');
+    await two.expectAlike();
+    two.here('echo both > b; git commit -qam merged');
+    await two.round({ files: 'here' });
+    expect(two.there('git rev-list --count HEAD; ls .git | grep -c MERGE_ || true')).toBe('4\n0\n');
+  });
+
+  it('does not move a branch under another work tree', async () => {
+    const two = await TwoFolders.after(`${START}; git worktree add -q -b side ../wt`);
+    two.there('git checkout -q side; git commit -q --allow-empty -m there');
+    await two.round();
+    expect([two.log('side'), two.log('side.n1')[0]]).toEqual([['start'], 'there']);
+    await two.expectAlike([/another work tree/, /side\.n1/]);
+  });
+
+  it('leaves changes there in an outward round, and while git is at work here', async () => {
+    const two = await TwoFolders.after();
+    two.there('git tag v1');
+    expect((await two.round({ mode: 'outward' })).isSettled).toBe(false);
+    expect((await two.round({ between: () => two.here('touch .git/index.lock') })).isSettled).toBe(false);
+    expect((await two.round()).isSettled).toBe(false);
+    expect(two.here('git tag; rm .git/index.lock')).toBe('');
+    expect(await two.round()).toEqual({ isSettled: true, movedHere: ['tag v1'] });
+  });
+
+  it('sends the state of a rebase here, and removes dead locks there', async () => {
+    const two = await TwoFolders.after(`${START}; ${CLASH}`);
+    two.here('git rebase side || true');
+    two.there('touch .git/index.lock .git/HEAD.lock .git/refs/heads/main.lock');
+    expect([two.sides.here, two.sides.there].map((side) => side.marks([''])['']?.busy)).toEqual(['rebase', 'locked']);
+    two.sides.there.removeDeadLocks(['']);
+    await two.round({ files: 'here' });
+    expect(two.there('git status -s; find .git -name "*.lock"')).toBe('UU b\n');
+  });
+
+  it('takes commits to their branch if the user went to another one, and shelves what was staged', async () => {
+    const two = await TwoFolders.after(`${START}; git branch other`);
+    two.there('echo 2 > b; git rm -q a; git commit -qam there; echo 3 > b; echo x > x; git add x');
+    two.here('git checkout -q other');
+    const between = async (round: GitRound): Promise<void> => {
+      expect(round.isSplit(true)).toBe(true);
+      expect([...(await round.committed(['a', 'b', 'x']))]).toEqual([
+        ['a', null],
+        ['b', { mode: 0o100644, content: Buffer.from('2\n') }],
+      ]);
+    };
+    await two.round({ files: 'here', between });
+    expect(two.here('git status -sb; git log -1 --format=%s main')).toBe('## other\nthere\n');
+    await two.expectAlike([/its commits are in main/]);
+    two.here('git checkout -q main; echo x > x');
+    await two.take(two.shelf.find(({ waits }) => waits === 'another branch')?.change, 'apply');
+    expect(two.here('git status -s')).toBe('A  x\n');
+  });
+
+  it.each([1, 2, 3, 4, 5])('loses nothing if the answer to call %i is lost', async (lost) => {
+    const two = await TwoFolders.after();
+    two.here('git commit -q --allow-empty -m here');
+    two.there('echo 2 > b; git commit -qam there; echo 3 > b; git stash -q');
+    two.wrap = (call) => async (args, body) => {
+      const answer = await call(args, body);
+      if (two.calls.length === lost) throw new Error('cut');
+      return answer;
+    };
+    await two.round({ files: 'there' }).catch((error: Error) => expect(error.message).toBe('cut'));
+    two.wrap = (call) => call;
+    await two.round({ files: 'there' });
+    expect([two.log(), two.here('git stash list | wc -l').trim()]).toEqual([['there', 'here', 'start'], '1']);
+    await two.expectAlike([/is now/]);
+  });
+
+  it('takes the newer commits without an agreed state', async () => {
+    const two = await TwoFolders.after();
+    two.here('rm ../agreed');
+    await two.job('git rm -q b; git commit -qm there');
+    expect([two.log(), two.here('git status -s')]).toEqual([['there', 'start'], '']);
+    await two.expectAlike();
+  });
+});
+
+describe('repositories that come and go', () => {
+  it.each([
+    ['init', 'git init -q -b x sub; cd sub; echo 1 > f; git add f; git commit -qm c3'],
+    ['clone', 'git clone -q ../up sub'],
+    ['a shallow clone', 'git clone -q --depth 1 file://$PWD/../up sub'],
+    ['submodule add', 'git submodule -q add ../up sub; git commit -qm sub'],
+  ])('makes one here that %s made there', async (_, line) => {
+    const two = await TwoFolders.after(`${UPSTREAM}; ${START}`);
+    two.repositories = ['', 'sub'];
+    await two.job(line);
+    expect(two.here('git -C sub log -1 --format=%s; git -C sub status -s')).toBe('c3\n');
+    await two.expectAlike();
+  });
+
+  it('brings a commit in a submodule, and the one that takes it in', async () => {
+    const two = new TwoFolders();
+    two.repositories = ['', 'sub'];
+    two.here(`${UPSTREAM}; ${START}; git submodule -q add ../up sub; git commit -qm sub`);
+    await two.round({ files: 'here' });
+    await two.job('cd sub; echo 4 > a; git commit -qam four; cd ..; git commit -qam newer');
+    expect(two.here('git -C sub log -1 --format=%s; git status -s')).toBe('four\n');
+    await two.expectAlike();
+  });
+
+  it('says once that a work tree made there is none here, and brings its branch', async () => {
+    const two = await TwoFolders.after();
+    two.repositories = ['', 'wt'];
+    await two.job('git worktree add -q wt; git -C wt commit -q --allow-empty -m there');
+    expect((await two.round()).isSettled).toBe(true);
+    expect([two.log('wt')[0], two.told]).toEqual(['there', [expect.stringContaining('git worktree add')]]);
+  });
+
+  it.each([
+    ['deleted', 'rm -rf .git', [/was deleted on n1/]],
+    ['replaced', 'rm -rf .git; git init -q -b main; git add .; git commit -qm anew; git tag new', [/took the place/]],
+  ])('keeps the commits of one that was %s there', async (_, line, notices) => {
+    const two = await TwoFolders.after(`${START}; git branch side`);
+    await two.job(line);
+    expect([two.log(), two.log('side')]).toEqual([['start'], ['start']]);
+    await two.expectAlike([...notices, ...(line.includes('anew') ? [/main\.n1/] : [])]);
+  });
+
+  it('deletes one there that was deleted here, unless it has changed there', async () => {
+    const two = await TwoFolders.after();
+    two.here('rm -rf .git');
+    await two.job('git tag v1');
+    expect(two.here('git tag; rm -rf .git')).toBe('v1\n');
+    await two.round();
+    expect(two.there('ls -A')).toBe('a\nb\n');
+  });
+
+  it.each(['here', 'there'] as const)('rests with one notice if git is missing %s', async (side) => {
+    const two = new TwoFolders();
+    two.here(START);
+    two.sides[side] = two.side(side, { ...two.env, PATH: two.env.HOME });
+    for (let round = 0; round < 3; round++) expect((await two.round({ files: 'here' })).isSettled).toBe(true);
+    expect([two.told, two.calls]).toEqual([[expect.stringContaining('git is not on PATH')], []]);
+  });
+});
+
+describe('the shelf', () => {
+  it('holds changes past `git gc`, makes the tree like here, and applies them later', async () => {
+    const two = await TwoFolders.after();
+    two.there(
+      'echo 2 > b; git commit -qam planted; git tag -a -m t v1; echo 3 > b; git stash push -qm kept; echo x > x; git add x',
+    );
+    expect(await two.round({ isHeld: true, files: 'here' })).toEqual({ isSettled: true, movedHere: [] });
+    await two.expectAlike();
+    expect(two.here('git gc -q --prune=now; git log --all --format=%s')).toBe('start\n');
+    const [{ change, waits } = { change: undefined, waits: null }] = two.shelf;
+    if (change === undefined) throw new Error('the shelf is empty');
+    expect([waits, namesOfGitChange(change)]).toEqual([
+      'held',
+      ['branch main', 'index', 'stash', 'tag v1'].map((name) => `.git (${name})`),
+    ]);
+    expect(await describeGitChange(two.sides.here, change)).toMatch(
+      /branch main: \w{7} \(start\) -> \w{7} \(planted\).*new stash: On main: kept/s,
+    );
+    two.here('git checkout -qb third');
+    expect(await two.take(change, 'apply')).toMatch(/made on main/);
+    two.here('git checkout -q main');
+    await two.take(change, 'apply');
+    expect(two.here('git fsck --no-dangling; git describe; git show :x stash:b')).toBe('v1\nx\n3\n');
+  });
+
+  it('undoes what came home, and applies it again', async () => {
+    const two = await TwoFolders.after(`${START}; echo staged > b; git add b`);
+    await two.job('git checkout -qb side; echo 2 > b; git commit -qam there');
+    two.here('git reflog expire --expire=now HEAD side; git gc -q --prune=now');
+    await two.take(two.shelf[0]?.change, 'undo');
+    expect(two.here('git branch; git show :b; git gc -q --prune=now')).toBe('* main\nstaged\n');
+    await two.take(two.shelf[0]?.change, 'apply');
+    expect(two.log()).toEqual(['there', 'start']);
+  });
+});
