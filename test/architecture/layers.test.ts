@@ -35,7 +35,18 @@ const MAY_IMPORT: Record<string, (target: string, from: string) => boolean> = {
  */
 const ROOMS: Record<string, readonly string[]> = {
   node: ['doctor', 'control', 'directory', 'origin', 'executor', 'projects', 'workspaces', 'mesh', 'api', 'runtime'],
-  'adapters/workspace': ['changes', 'slots', 'objects', 'scan', 'select', 'look', 'git', 'files', 'patterns'],
+  'adapters/workspace': [
+    'changes',
+    'slots',
+    'objects',
+    'scan',
+    'select',
+    'look',
+    'repository',
+    'git',
+    'files',
+    'patterns',
+  ],
 };
 
 /** The packages that each layer may use. `node:` stands for Node.js itself. */
