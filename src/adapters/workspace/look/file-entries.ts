@@ -118,11 +118,14 @@ export class FileEntries {
     this.#noted.add(path);
   }
 
-  /** The entry of a file that was noted with this stat since the last look; else null. */
-  noted(path: string, stat: Stats, topOf: () => string | null): FileEntry | null {
-    const known = this.#noted.has(path) ? this.#memory.get(path) : undefined;
-    if (known === undefined || !isSameStamp(known, stat)) return null;
-    return this.#entryOf(path, { ...known, mode: stat.mode & MODE_MASK, top: topOf(), inode: null });
+  /** The entry of a file that was seen or noted with this stat; else null. It also answers in the middle of a look. */
+  known(path: string, stat: Stats, topOf: () => string | null): FileEntry | null {
+    const [seen, known] = [this.#seen.get(path), this.#memory.get(path)];
+    const mode = stat.mode & MODE_MASK;
+    if (known === undefined || known.hash === null || !isSameStamp(known, stat)) {
+      return seen?.mode === mode && isSameStamp(seen, stat) ? this.#entryOf(path, seen) : null;
+    }
+    return this.#entryOf(path, { ...known, mode, top: seen === undefined ? topOf() : seen.top, inode: null });
   }
 
   flush(): void {

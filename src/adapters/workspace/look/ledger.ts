@@ -11,8 +11,10 @@ export class Ledger<V> {
   #last: ReadonlyMap<string, V> = new Map();
   readonly #changes = new Map<string, V | null>();
 
-  get last(): ReadonlyMap<string, V> {
-    return this.#last;
+  /** The value that the next snapshot would have. */
+  get(path: string): V | null {
+    const changed = this.#changes.get(path);
+    return changed === undefined ? (this.#last.get(path) ?? null) : changed;
   }
 
   /** Null deletes the path. */

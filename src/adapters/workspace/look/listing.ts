@@ -32,7 +32,7 @@ export class Listing {
 
   /** Gives back what a job took from the folder's permissions. Root needs none, and a link could mislead it. */
   unlock(stat: Stats): void {
-    if ((stat.mode & OWNER_READS) === OWNER_READS || stat.uid === 0 || stat.uid !== process.getuid?.()) return;
+    if ((stat.mode & OWNER_READS) === OWNER_READS || stat.uid === 0 || stat.uid !== process.geteuid?.()) return;
     ifThere(() => chmodSync(nativePath(this.#folder), (stat.mode & 0o7777) | OWNER_ALL), UNREADABLE);
   }
 

@@ -100,7 +100,7 @@ class FolderLooker<Rules, Seen extends Look> implements Looker<Rules, Seen> {
   }
 
   known(path: string, stat: Stats): Entry | null {
-    return this.#files.noted(path, stat, () => this.#topOf(path)) ?? this.#walker.known(path, stat);
+    return this.#walker.known(path, stat, () => this.#topOf(path));
   }
 
   note(path: string, file: { readonly hash: string; readonly timeUs: number }, stat: Stats): void {

@@ -13,15 +13,15 @@ import { isSameStamp, type Stamp, stampOf } from './disk-facts.ts';
 import type { FileEntries } from './file-entries.ts';
 import type { FolderWatch } from './folder-watch.ts';
 import { type FolderVerdict, IGNORE_FILE, type Judge, type OwnRules, type Verdict } from './judge.ts';
-import { Ledger } from './ledger.ts';
+import { isAlike, Ledger } from './ledger.ts';
 import { Listing, orCode } from './listing.ts';
 import { type Repository, type Scope, tracksBelow } from './scope.ts';
 import { tellingDevice } from './telling-folders.ts';
 
 /** An ignored folder with more files is out as a whole. */
-export const IGNORED_FILES_MAX = 200_000;
-/** Such a folder is counted again after this time. */
-const RECOUNT_MS = 30_000;
+const IGNORED_FILES_MAX = 200_000;
+/** A folder that is out as a whole is tried again after this time at the latest. */
+const RETRY_MS = 30_000;
 /** The walk goes on to this multiple of the limit for sources, so that the refusal can name the largest folders. */
 const BEYOND_LIMIT = 4;
 /** Writes through mmap(2) are not reported, so a file is asked about for this long after each change. */
@@ -101,7 +101,8 @@ interface Folder {
   /** The names for which there are children. */
   names: ReadonlySet<string> | null;
   inner: Scope | null;
-  fault: (Fault & { readonly ino: number }) | null;
+  /** `around`: the fault may be gone if any of that has changed. */
+  fault: (Fault & { readonly around: object; readonly untilMs: number }) | null;
 }
 
 /** What holds from a folder downwards during one walk. */
@@ -176,14 +177,17 @@ export class Walker {
     };
   }
 
-  /** The entry of the last look if the disk has the same there now. */
-  known(path: string, stat: Stats): Entry | null {
-    const entry = this.#entries.last.get(path);
-    if (entry === undefined || this.#isBroken) return null;
-    if (entry.kind === 'folder') return stat.isDirectory() ? entry : null;
+  /** `Looker.known`. @param topOf is asked about a file that no look has seen */
+  known(path: string, stat: Stats, topOf: () => string | null): Entry | null {
+    const entry = this.#entries.get(path);
+    if (stat.isDirectory()) return entry?.kind === 'folder' ? entry : null;
+    if (stat.isFile()) {
+      const file = this.#files.known(path, stat, topOf);
+      return isAlike(entry, file) ? entry : file;
+    }
     let item: Item | undefined = this.#top;
     for (const name of path.split('/')) item = item?.folder?.children.get(name);
-    return isSameStamp(item?.stamp, stat) ? entry : null;
+    return entry?.kind === 'link' && isSameStamp(item?.stamp, stat) ? entry : null;
   }
 
   async #seeFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, way: Way): Promise<void> {
@@ -205,8 +209,11 @@ export class Walker {
     const isWatchNew = walk.watch?.add(path, isReported) === true;
     const code = listing.read(stat, walk.lookMs, timesTell && !isWatchNew);
     if (code !== null) return this.#fail(walk, item, { code, verdict: first, scope, isListing: true }, way);
-    if (folder.fault !== null && (folder.fault.ino !== stat.ino || !folder.fault.holds())) folder.fault = null;
     const own = await this.#ownRules(walk, item, folder, scope, first);
+    const around = { scope, ino: stat.ino, birthMs: stat.birthtimeMs, rules: own.meshworkignore };
+    const known = folder.fault;
+    if (known !== null && !(walk.lookMs < known.untilMs && isAlike(known.around, around) && known.holds()))
+      folder.fault = null;
     const trusts = way.trusts && !isReported && !isWatchNew;
     // The second turn is for an ignored folder that the first one found to be out as a whole.
     for (let fault = folder.fault?.reason ?? null; ; fault = folder.fault.reason) {
@@ -218,7 +225,7 @@ export class Walker {
       await this.#seeChildren(walk, folder, inner, { trusts, isReported, tally: tally ?? way.tally });
       if (fault !== null) this.#restless.set(path, 0);
       if (tally === null || tally.fault === null) return this.#closeFolder(item, folder, verdict);
-      folder.fault = { ...tally.fault, ino: stat.ino };
+      folder.fault = { ...tally.fault, around, untilMs: walk.lookMs + RETRY_MS };
     }
   }
 
@@ -260,9 +267,9 @@ export class Walker {
       if (isOver(walk)) return;
       if (tally === null) continue;
       tally.files = filesBefore + item.ignoredFiles;
-      if (tally.files > IGNORED_FILES_MAX) tally.fault ??= tooMany(walk.lookMs + RECOUNT_MS);
+      if (tally.files > IGNORED_FILES_MAX) tally.fault ??= { reason: 'too_many', holds: () => true };
       // Once the fault is known, the folder is walked again under another scope, for what must travel all the same.
-      if (tally.fault !== null && scope.out !== 'unreadable' && scope.out !== 'too_many') return;
+      if (tally.fault !== null) return;
     }
   }
 
@@ -408,8 +415,6 @@ interface Failure {
 }
 
 const isOver = (walk: Walk): boolean => walk.refusal !== null || walk.sources > walk.filesMax * BEYOND_LIMIT;
-
-const tooMany = (untilMs: number): Fault => ({ reason: 'too_many', holds: () => Date.now() < untilMs });
 
 const dependsOnTarget = (link: string): boolean => isDependencyFolder(link) || judgeSecret(link, true) === 'content';
 

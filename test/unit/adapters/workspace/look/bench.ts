@@ -1,4 +1,4 @@
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Look, LookDepth, Looker, LookHere } from '../../../../../src/adapters/workspace/look/look.ts';
 import { lookerHere, lookerThere, type RulesThere } from '../../../../../src/adapters/workspace/look/lookers.ts';
@@ -94,3 +94,12 @@ export const topsOf = (look: Look): Record<string, string> =>
   Object.fromEntries(notFolders(look).flatMap(([path, { top }]) => (top === undefined ? [] : [[path, top]])));
 
 export const outOf = ({ out }: Look): Record<string, string> => Object.fromEntries(out);
+
+/** All paths below the root, except `.git`. */
+export function namesBelow(root: string, folder = ''): string[] {
+  const found = readdirSync(join(root, folder), { withFileTypes: true }).filter(({ name }) => name !== '.git');
+  return found.flatMap((entry) => {
+    const path = join(folder, entry.name);
+    return entry.isDirectory() ? [path, ...namesBelow(root, path)] : [path];
+  });
+}

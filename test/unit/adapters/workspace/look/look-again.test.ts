@@ -1,0 +1,145 @@
+import * as fc from 'fast-check';
+import {
+  appendFileSync,
+  chmodSync,
+  linkSync,
+  lstatSync,
+  mkdirSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterEach, expect, test, vi } from 'vitest';
+import { TICK_MS } from '../../../../../src/adapters/workspace/files/disk-clock.ts';
+import type { Look, LookHere } from '../../../../../src/adapters/workspace/look/look.ts';
+import { lookerThere } from '../../../../../src/adapters/workspace/look/lookers.ts';
+import { ifThere, UNSEEN } from '../../../../../src/host/if-there.ts';
+import { folderOf, isWithin } from '../../../../../src/wire/tree-path.ts';
+import { sized } from '../../../../fixtures/soak.ts';
+import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+import { type Asked, Bench, namesBelow, sourcesOf, valueOf } from './bench.ts';
+
+const temporary = temporaryFolders();
+afterEach(() => void vi.useRealTimers());
+
+const folder = fc.array(fc.constantFrom('a', 'a', 'b', 'out', 'node_modules', 'deps', '.cache'), { maxLength: 2 });
+const leaf = fc.constantFrom('a', 'x.c', 'y.o', '.env', '.npmrc', 'mix.lock', 'pyvenv.cfg', 'CMakeCache.txt');
+const path = fc.tuple(folder, leaf).map(([names, name]) => join(...names, name));
+const any = fc.oneof(
+  path,
+  folder.map((names) => join(...names)).filter((one) => one !== '.'),
+);
+const rule = fc.constantFrom('*.o', 'out/', '/a', 'b/', '*', '!x.c', 'node_modules', 'deps', '.cache');
+const ruleFile = fc
+  .tuple(folder, fc.constantFrom('.gitignore', '.gitignore', '.meshworkignore'))
+  .map(([names, name]) => join(...names, name));
+const text = fc.constantFrom('', 'one', 'two', '\x7fELF', '_authToken=abc');
+const step = fc.oneof(
+  { weight: 4, arbitrary: fc.tuple(fc.constantFrom('write', 'append'), path, text) },
+  {
+    weight: 2,
+    arbitrary: fc.tuple(
+      fc.constant('write'),
+      ruleFile,
+      fc.array(rule, { maxLength: 3 }).map((lines) => lines.join('\n')),
+    ),
+  },
+  { weight: 3, arbitrary: fc.tuple(fc.constantFrom('move', 'link', 'symlink'), any, any) },
+  {
+    weight: 4,
+    arbitrary: fc.tuple(fc.constantFrom('remove', 'renew', 'chmod', 'age', 'track', 'init', 'uninit'), any, text),
+  },
+  { weight: 1, arbitrary: fc.tuple(fc.constantFrom('include', 'exclude', 'send'), any, text) },
+);
+type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
+
+/** @returns the options of the next look */
+function take(made: Bench, [kind, one, other]: Step, asked: Asked): Asked {
+  if (kind === 'include' || kind === 'exclude') return { ...asked, ship: { [kind]: [one] } };
+  if (kind === 'send') return { ...asked, secrets: { [one]: 'send', [`${one}/`]: 'send' } };
+  const at = made.at(one);
+  const acts: Record<typeof kind, () => unknown> = {
+    write: () => made.write({ [one]: other }),
+    append: () => appendFileSync(at, other),
+    move: () => renameSync(at, made.at(other)),
+    link: () => lstatSync(at).isFile() && linkSync(at, made.at(other)),
+    symlink: () => symlinkSync(`missing-${other}`, at),
+    remove: () => rmSync(at, { recursive: true }),
+    renew: () => [rmSync(at, { recursive: true, force: true }), mkdirSync(at, { recursive: true })],
+    chmod: () => chmodSync(at, 0o750),
+    age: () => utimesSync(at, 1e9, 1e9),
+    track: () => made.git('update-index', '--add', '--replace', '--cacheinfo', `100644,${'1'.repeat(40)},${one}`),
+    init: () => lstatSync(dirname(at)).isDirectory() && made.git('init', '-q', dirname(at)),
+    uninit: () => dirname(at) !== made.root && rmSync(join(dirname(at), '.git'), { recursive: true }),
+  };
+  const isPossible = kind !== 'track' || ifThere(() => lstatSync(made.at('.git'))) !== null;
+  if (isPossible) ifThere(acts[kind], [...UNSEEN, 'EEXIST', 'ENOTEMPTY', 'EINVAL']);
+  return asked;
+}
+
+/** Which file of a top is marked as built may differ. */
+function comparable({ entries, out, repositories, facts, treeRules, secrets }: Look & Partial<LookHere>): object {
+  const built = new Set([...entries.values()].flatMap((entry) => ('isBuilt' in entry ? [entry.top] : [])));
+  const plain = Object.fromEntries([...entries].map(([at, entry]) => [at, { ...entry, isBuilt: undefined }]));
+  return { entries: plain, built, out: Object.fromEntries(out), repositories, facts, treeRules, secrets };
+}
+
+function expectComplete(root: string, { entries, out }: Look): void {
+  const tops = new Set(out.keys());
+  for (const at of namesBelow(root)) expect([at, entries.has(at)]).toEqual([at, !isWithin(at, tops)]);
+  for (const at of [...entries.keys(), ...tops])
+    if (at.includes('/')) expect(entries.get(folderOf(at))?.kind).toBe('folder');
+}
+
+/** Lets a tick of the disk pass. Then looks may be told that all changes lie far back, and so trust all they can. */
+async function tick(): Promise<void> {
+  const beganMs = performance.now();
+  await vi.waitUntil(() => performance.now() > beganMs + TICK_MS, { interval: 2 });
+}
+
+test('watched and remembering looks find what a first look finds', async () => {
+  const files = fc.array(fc.tuple(fc.constant('write' as const), path, text), { minLength: 8, maxLength: 20 });
+  const rounds = fc.array(fc.array(step, { minLength: 1, maxLength: 4 }), { minLength: 6, maxLength: 12 });
+  const property = fc.asyncProperty(fc.boolean(), files, rounds, async (isGit, first, later) => {
+    const made = new Bench(temporary(), { '.gitignore': '*.o\nout/\n' }, isGit ? [] : null);
+    const remembering = made.newLooker();
+    const there = lookerThere({ root: made.root, memory: join(made.home, 'there') });
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
+    let asked: Asked = {};
+    try {
+      for (const steps of [first, ...later]) {
+        for (const one of steps) asked = take(made, one, asked);
+        await tick();
+        const fresh = await made.fresh(asked);
+        expectComplete(made.root, fresh);
+        expect(comparable(await made.look(asked, 'watched'))).toEqual(comparable(fresh));
+        expect(comparable(valueOf(await remembering.look(made.request(asked), 'thorough')))).toEqual(comparable(fresh));
+        const rules = { rules: fresh.treeRules, outputs: ['**/x.c'], prepared: ['b/b'], filesMax: 1000 };
+        const freshThere = await made.asThere(fresh, rules);
+        expectComplete(made.root, freshThere);
+        expect(comparable(valueOf(await there.look(rules, 'watched')))).toEqual(comparable(freshThere));
+        const sources = sourcesOf(fresh).filter((at) => !at.startsWith('b/b/'));
+        expect(sourcesOf(freshThere)).toEqual(expect.arrayContaining(sources));
+      }
+    } finally {
+      for (const looker of [made.looker, there]) looker.rest();
+    }
+  });
+  await fc.assert(property, { numRuns: sized(300, 8) });
+});
+
+test('a watched look misses nothing after more changes than the system can report', async () => {
+  const made = new Bench(temporary(), { 'noise/a': '', 'noise/b': '' });
+  const other = new Bench(temporary(), { 'in/a': '' });
+  vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
+  await tick();
+  for (const one of [made, other]) await one.look({}, 'watched');
+  for (let count = 0; count < 20_000; count++)
+    utimesSync(made.at(count % 2 === 0 ? 'noise/a' : 'noise/b'), count, count);
+  writeFileSync(other.at('in/b'), '');
+  expect(sourcesOf(await other.look({}, 'watched'))).toEqual(['in/a', 'in/b']);
+  for (const { looker } of [made, other]) looker.rest();
+});

@@ -1,0 +1,223 @@
+import { execFileSync } from 'node:child_process';
+import {
+  chmodSync,
+  linkSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, test, vi } from 'vitest';
+import { foldsNamesIn } from '../../../../../src/adapters/workspace/look/disk-facts.ts';
+import type { Look } from '../../../../../src/adapters/workspace/look/look.ts';
+import { timeUsOf } from '../../../../../src/adapters/workspace/look/lookers.ts';
+import { isBuildState, isMachineCode } from '../../../../../src/core/workspace/machine-code.ts';
+import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+import { Bench, outOf, sourcesOf, topsOf, valueOf } from './bench.ts';
+
+const temporary = temporaryFolders();
+const NOTED = { hash: 'a'.repeat(64), timeUs: 1_000_000_123_456 };
+const ELF = '\x7fELF\x02';
+const NOBODY = 65_534;
+
+afterEach(() => void vi.useRealTimers());
+
+/** Sets the clock by which looks tell whether a change lies in the present tick of the disk. */
+function setClock(made: Bench, path: string, laterMs: number): void {
+  vi.useFakeTimers({ toFake: ['Date'], now: lstatSync(made.at(path)).ctimeMs + laterMs });
+}
+
+const pathsWith = ({ entries }: Look, field: string): string[] =>
+  [...entries].flatMap(([path, entry]) => (field in entry ? [path] : [])).toSorted();
+
+test('what is unchanged stays the same object, and earlier looks stay as they were', async () => {
+  const made = new Bench(temporary(), { a: '1', 'in/b': '2', 'node_modules/x': '' });
+  const first = await made.look();
+  const second = await made.look({ ignored: { filesMax: 1, bytesMax: 1 } });
+  for (const field of ['entries', 'out', 'treeRules'] as const) expect(second[field]).toBe(first[field]);
+  made.write({ a: '22' });
+  chmodSync(made.at('a'), 0o4750);
+  const third = await made.look();
+  expect([first.entries.get('a'), third.entries.get('a')]).toMatchObject([
+    { size: 1 },
+    { size: 2, mode: 0o750, hash: null },
+  ]);
+  for (const path of ['in', 'in/b']) expect(third.entries.get(path)).toBe(first.entries.get(path));
+  expect(third.out).toBe(first.out);
+});
+
+test('a note holds at once, in later looks and after a restart, until the file changes', async () => {
+  const made = new Bench(temporary(), { '.gitignore': 'out/\n' }, []);
+  symlinkSync('a', made.at('link'));
+  const first = await made.look();
+  for (const path of ['link', '.gitignore'])
+    expect(made.looker.known(path, lstatSync(made.at(path)))).toBe(first.entries.get(path));
+  made.write({ 'out/a': '1' });
+  utimesSync(made.at('out/a'), 1e6, 1e6);
+  const stat = lstatSync(made.at('out/a'));
+  expect(made.looker.known('out/a', stat)).toBeNull();
+  made.looker.note('out/a', NOTED, stat);
+  const entry = { kind: 'file', size: 1, mode: stat.mode & 0o777, top: 'out', ...NOTED };
+  expect(made.looker.known('out/a', stat)).toEqual(entry);
+  // Its time lies in the past, so it is not read again although it changed a moment ago.
+  setClock(made, 'out/a', 3000);
+  expect((await made.look()).entries.get('out/a')).toEqual(entry);
+  made.looker.flush();
+  expect((await made.fresh()).entries.get('out/a')).toEqual(entry);
+  made.write({ 'out/other': '2' });
+  utimesSync(made.at('out/other'), 1e6, 1e6);
+  renameSync(made.at('out/other'), made.at('out/a'));
+  expect(made.looker.known('out/a', lstatSync(made.at('out/a')))).toBeNull();
+  expect((await made.look()).entries.get('out/a')).toMatchObject({ hash: null, timeUs: 1e12 });
+});
+
+test.each(['thorough', 'watched'] as const)(
+  'a file read in the tick of its change is read once more (%s)',
+  async (depth) => {
+    const made = new Bench(temporary(), { a: '1' });
+    const stat = lstatSync(made.at('a'));
+    const entryAfter = async (laterMs: number) => {
+      setClock(made, 'a', laterMs);
+      return (await made.look({}, depth)).entries.get('a');
+    };
+    await entryAfter(1);
+    made.looker.note('a', NOTED, stat);
+    expect(await entryAfter(2)).toMatchObject(NOTED);
+    expect(await entryAfter(3000)).toMatchObject({ ...NOTED, hash: null });
+    made.looker.note('a', NOTED, stat);
+    expect(await entryAfter(3001)).toMatchObject(NOTED);
+    made.looker.rest();
+  },
+);
+
+test('times are exact microseconds, rounded down', () => {
+  const file = join(temporary(), 'a');
+  writeFileSync(file, '');
+  for (const nanos of ['123456999', '123457000', '123457001', '999998990', '000001000', '500000000']) {
+    execFileSync('touch', ['-d', `2026-03-04T05:06:07.${nanos}Z`, file]);
+    expect(timeUsOf(file, lstatSync(file))).toBe(Number(lstatSync(file, { bigint: true }).mtimeNs / 1000n));
+  }
+  expect(timeUsOf(file, { mtimeMs: -5.5 })).toBe(0);
+});
+
+test('hard links name the first path as their twin, also in a watched look', async () => {
+  const made = new Bench(temporary(), { 'in/b': '1', other: '' });
+  utimesSync(made.at('in/b'), 1e6, 1e6);
+  setClock(made, 'in/b', 3000);
+  await made.look({}, 'watched');
+  for (const path of ['a', 'c']) linkSync(made.at('in/b'), made.at(path));
+  linkSync(made.at('other'), join(made.home, 'outside'));
+  made.write({ a: '22' });
+  const look = await made.look({}, 'watched');
+  expect([pathsWith(look, 'twin'), look.entries.get('in/b')]).toMatchObject([['c', 'in/b'], { twin: 'a', size: 2 }]);
+  rmSync(made.at('a'));
+  const later = await made.look({}, 'watched');
+  expect([pathsWith(later, 'twin'), later.entries.get('in/b')]).toMatchObject([['in/b'], { twin: 'c' }]);
+  made.looker.rest();
+});
+
+test('one file of each top shows that it is built, and another one when that goes', async () => {
+  const made = new Bench(temporary(), { '.gitignore': '/[a-c]/\n*.o\n', source: ELF, 'x.o': ELF, 'y.o': 'text' }, []);
+  made.write({ 'a/1': ELF, 'a/2.txt': ELF, 'b/in/CMakeCache.txt': '', 'c/x.wasm': '\0asm', 'c/x.tsbuildinfo': '{}' });
+  const look = await made.look();
+  const [one = '', ...others] = pathsWith(look, 'isBuilt');
+  expect([others, look.facts.buildTree]).toEqual([['b/in/CMakeCache.txt', 'x.o'], 'b/in/CMakeCache.txt']);
+  rmSync(made.at(one));
+  made.write({ 'x.o': 'no code any more' });
+  expect(pathsWith(await made.look(), 'isBuilt')).toEqual([one === 'a/1' ? 'a/2.txt' : 'a/1', 'b/in/CMakeCache.txt']);
+});
+
+test('machine code is known by its first bytes', () => {
+  const pe = `MZ${'\0'.repeat(58)}\x40\0\0\0PE\0\0`;
+  const code = [
+    ELF,
+    '\xcf\xfa\xed\xfe',
+    '\xca\xfe\xba\xbe\0\0\0\x02',
+    '!<arch>\n',
+    pe,
+    'BC\xc0\xde',
+    'gpch+014',
+    'CPCH\x01',
+  ];
+  const others = ['', '\xca\xfe\xba\xbe\0\0\0\x41', '\0asm\x01', `MZ${' text'.repeat(30)}`, 'CPCH notes', '#!/bin/sh'];
+  expect([...code, ...others].filter(isMachineCode)).toEqual(code);
+  expect(['a/.ninja_log', 'a/my.ninja_log', 'coredata.dat'].map(isBuildState)).toEqual([true, false, false]);
+});
+
+test('a root that is missing is refused, and another one has another identity', async () => {
+  const made = new Bench(temporary(), { a: '' });
+  const request = made.request();
+  const first = await made.look({}, 'watched');
+  made.write({ b: '' });
+  expect((await made.fresh()).identity).toBe(first.identity);
+  renameSync(made.root, `${made.root}-old`);
+  made.write({ c: '' });
+  const second = await made.look({}, 'watched');
+  expect([second.identity === first.identity, sourcesOf(second)]).toEqual([false, ['c']]);
+  made.write({ d: '' });
+  expect(sourcesOf(await made.look({}, 'watched'))).toEqual(['c', 'd']);
+  rmSync(made.root, { recursive: true });
+  expect(await made.looker.look(request, 'watched')).toMatchObject({ error: { code: 'no_project' } });
+});
+
+test('whether a disk folds names is found in an empty folder too, and nothing is left there', () => {
+  const [empty, filled] = [temporary(), temporary()];
+  for (const name of ['a', 'A']) writeFileSync(join(filled, name), '');
+  const folds = readdirSync(filled).length === 1;
+  expect([foldsNamesIn(empty), foldsNamesIn(filled), readdirSync(empty)]).toEqual([folds, folds, []]);
+});
+
+/** Root may read everything, so it acts as another account meanwhile. */
+async function withoutPrivileges(made: Bench, act: () => Promise<void>): Promise<void> {
+  if (process.geteuid?.() !== 0) return act();
+  execFileSync('chown', ['-R', String(NOBODY), join(made.home, '..')]);
+  vi.spyOn(process, 'getuid').mockReturnValue(NOBODY);
+  process.seteuid?.(NOBODY);
+  try {
+    await act();
+  } finally {
+    process.seteuid?.(0);
+    vi.restoreAllMocks();
+  }
+}
+
+test('what cannot be read is out or refused here, and made readable there', async () => {
+  const made = new Bench(temporary(), { '.gitignore': 'out/\n', 'src/a': '', 'out/kept': '' }, ['.']);
+  made.write({ 'out/x': '', 'out/in/y': '', 'data/z': '' });
+  mkdirSync(made.at('out/empty'));
+  await withoutPrivileges(made, async () => {
+    const whole = await made.look({}, 'watched');
+    for (const path of ['out/in', 'data']) chmodSync(made.at(path), 0);
+    const look = await made.look({}, 'watched');
+    expect([sourcesOf(look), topsOf(look)]).toEqual([['.gitignore', 'out/kept', 'src/a'], {}]);
+    expect(outOf(look)).toEqual({
+      data: 'unreadable',
+      'out/in': 'unreadable',
+      'out/x': 'unreadable',
+      'out/empty': 'unreadable',
+    });
+    expect(look.facts.notices).toContain("data can't be read: what it holds is left out");
+    expect(topsOf(await made.look({ ship: { exclude: ['out/in'] } }))).toEqual({ 'out/x': 'out' });
+    await made.look({}, 'watched');
+    expect((await made.asThere(look)).entries).toEqual(whole.entries);
+    expect((await made.look({}, 'watched')).entries).toEqual(whole.entries);
+    for (const [mode, path] of [
+      [0, 'src'],
+      [0o600, 'src/a'],
+    ] as const) {
+      chmodSync(made.at('src'), mode);
+      const message = expect.stringContaining(`${path} cannot be read here (EACCES); nothing was sent.`);
+      expect(await made.looker.look(made.request(), 'watched')).toMatchObject({
+        error: { code: 'unreadable_file', message },
+      });
+    }
+    chmodSync(made.at('src'), 0o700);
+    expect(valueOf(await made.looker.look(made.request(), 'watched')).entries).toEqual(whole.entries);
+    made.looker.rest();
+  });
+});
