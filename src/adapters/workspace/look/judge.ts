@@ -70,6 +70,7 @@ export const patternsOf = (lines: readonly string[]): Patterns | null =>
 export class Judge {
   /** The scope in which the root lies. */
   readonly outermost: Scope = {
+    request: Symbol('request'),
     isAboveParts: true,
     repository: null,
     outer: null,

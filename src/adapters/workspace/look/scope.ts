@@ -85,6 +85,8 @@ export interface Repository {
 
 /** All that decides about the names in one folder. While it is the same object, they need not be judged again. */
 export interface Scope {
+  /** Stands for the options and settings under which the scope was made. */
+  readonly request: symbol;
   /** The folder only leads to the parts of the project. */
   readonly isAboveParts: boolean;
   /** The nearest repository, and what is known in the folder at whose top it begins. */
