@@ -22,6 +22,7 @@ import {
 } from '../../../core/workspace/git-state.ts';
 import type { GitMarks } from '../../../wire/git-calls.ts';
 import { shownPath } from '../../../wire/tree-path.ts';
+import { listNames, lookAt } from '../files/byte-files.ts';
 import type { AgreedStates } from './agreed.ts';
 import { GitFailure } from './failure.ts';
 import { changeOf, type GitChange, isWorthKeeping, pinChange, shownGit } from './git-shelf.ts';
@@ -38,7 +39,7 @@ export interface ExchangeContext {
   readonly agreed: AgreedStates;
   readonly nodeName: string;
   readonly mode: 'full' | 'outward' | 'overwrite';
-  readonly bytesMax: number;
+
   readonly tell: (notice: string) => void;
   /** For what stays true from round to round. */
   readonly tellOnce: (notice: string) => void;
@@ -69,6 +70,7 @@ export class Exchange {
   #hasObjects = false;
   #isHeld = false;
   #isSplit = false;
+  #wasDeletedThere = false;
   /** The state here before new stashes came. */
   #start: GitState | null = null;
 
@@ -84,18 +86,19 @@ export class Exchange {
   }
 
   async open(): Promise<void> {
-    const { agreed, repositories, mode, nodeName, tell } = this.#context;
+    const { agreed, repositories, mode } = this.#context;
     const { here, there } = this.#marks;
     if (here !== undefined) this.#here = await repositories.get(this.folder).read();
     if (there === undefined) {
-      if (here !== undefined && agreed.all.has(this.folder) && mode !== 'overwrite') {
-        tell(
-          `${shownGit(this.folder)} was deleted on ${nodeName}. It stays here with all its commits, until you delete it yourself`,
-        );
-      }
+      this.#wasDeletedThere = agreed.all.has(this.folder) && mode !== 'overwrite';
       if (agreed.all.has(this.folder)) agreed.set(this.folder, null);
-    } else if (mode === 'overwrite' || (there.busy === null && (here !== undefined || agreed.all.has(this.folder))))
-      await this.#readThere();
+    } else if (mode === 'overwrite') {
+      // A repository there that can't be read is made anew.
+      await this.#readThere().catch((error: unknown) => {
+        if (!(error instanceof GitFailure)) throw error;
+        return this.#node.remove();
+      });
+    } else if (there.busy === null && (here !== undefined || agreed.all.has(this.folder))) await this.#readThere();
   }
 
   isSplit(sourcesChangedThere: boolean): boolean {
@@ -139,11 +142,16 @@ export class Exchange {
   }
 
   async after(): Promise<void> {
+    const { mode } = this.#context;
     if (this.#here === null) await this.#makeHere();
-    else if (this.#marks.there === undefined) await this.#makeThere(this.#here);
+    else if (this.#wasDeletedThere && this.#followDeletion()) return;
+    else if (this.#there === null && (this.#marks.there === undefined || mode === 'overwrite'))
+      await this.#makeThere(this.#here);
     if (this.#here === null || this.#there === null) return;
     if (!this.isSettled) {
-      if (this.#context.mode !== 'full' || (this.#marks.here?.busy ?? null) !== null) return;
+      // If git has moved there since the files were scanned, its state does not fit the files that came.
+      if (mode !== 'full' || (this.#marks.here?.busy ?? null) !== null || this.#there.mark !== this.#marks.there?.mark)
+        return;
       await this.#bringHome(this.#here, this.#there);
     }
     if (this.isSettled) await this.#send(this.#here, this.#there);
@@ -217,14 +225,25 @@ export class Exchange {
     if (this.#here !== null) await this.#makeThere(this.#here);
   }
 
+  /** Commits stay here. Only a submodule whose files are all gone loses its `.git` file, and then this returns true. */
+  #followDeletion(): boolean {
+    const { nodeName, tell } = this.#context;
+    const { top, places, files } = this.#repository;
+    const isSubmodule = this.folder !== '' && places.own === places.shared && lookAt(`${top}/.git`)?.isFile() === true;
+    const goes = isSubmodule && !this.#isHeld && listNames(top).length === 1;
+    if (goes) files.remove(`${top}/.git`);
+    tell(
+      goes
+        ? `the submodule ${shownPath(this.folder)} was removed on ${nodeName}. Its commits stay here, and "git submodule update --init" checks it out again`
+        : `${shownGit(this.folder)} was deleted on ${nodeName}. It stays here with all its commits, until you delete it yourself`,
+    );
+    return goes;
+  }
+
   async #makeThere(here: Snapshot): Promise<void> {
     if (!(await this.#node.make(here))) return;
     this.#there = await this.#node.read(null, false);
     this.#agree(this.#there, null);
-    if (this.#repository.isPartial)
-      this.#context.tellOnce(
-        `${shownGit(this.folder)} is a partial clone: objects that are missing here are missing there`,
-      );
   }
 
   async #makeHere(): Promise<void> {
@@ -261,13 +280,11 @@ export class Exchange {
   async #fetch(): Promise<void> {
     const [here, there] = [this.#here, this.#there];
     if (this.#hasObjects || here === null || there === null) return;
-    const ends = await this.#node.fetch(
-      this.#repository,
-      this.#agreed,
-      here.state,
-      there.state,
-      this.#context.bytesMax,
-    );
+    const ends = await this.#node.fetch(this.#repository, {
+      agreed: this.#agreed,
+      here: here.state,
+      there: there.state,
+    });
     if (ends.join('\n') !== linesOf(here.state.get(SHALLOW)).toSorted().join('\n')) {
       const moved = await this.#moveHere(here, [[SHALLOW, ends.length === 0 ? null : `${ends.join('\n')}\n`]]);
       if (moved === null) throw new GitFailure('git was at work when its history was to be deepened');
@@ -345,9 +362,10 @@ export class Exchange {
   }
 
   async #send(here: Snapshot, there: NodeSnapshot): Promise<void> {
-    const endsRebase = this.#marks.there?.busy === 'rebase';
+    const overwrites = this.#context.mode === 'overwrite';
+    const endsRebase = overwrites && this.#marks.there?.busy === 'rebase';
     const isAlike = !endsRebase && deltaOf(there.state, here.state).length === 0;
-    const moved = isAlike ? there : await this.#node.move(this.#repository, there, here.state, endsRebase);
+    const moved = isAlike ? there : await this.#node.move(this.#repository, there, here.state, overwrites);
     if (moved !== null) this.#agree(moved, here.mark);
   }
 }

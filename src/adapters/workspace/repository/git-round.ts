@@ -18,9 +18,11 @@ const REST_MS = 60_000;
 /** A notice that stays true is told again after this time. */
 const REPEAT_MS = 60 * 60_000;
 
-export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mode' | 'bytesMax' | 'tell' | 'shelve'> {
+export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mode' | 'tell' | 'shelve'> {
   readonly here: GitSide;
   readonly there: GitCall;
+  /** Of the objects that the node may send in this round, as they are packed. */
+  readonly bytesMax: number;
   /** Both sides must have been asked about the same folders. */
   readonly marks: { readonly here: GitMarks; readonly there: GitMarks };
   /** Empty if there is no agreed state. Its keys are not the repositories: `agreedRepositories` lists those. */
@@ -51,7 +53,7 @@ export class GitRound {
     const { repositories, lastMs } = options.here;
     const agreed = new AgreedStates(options.agreed);
     const context = { ...options, repositories, agreed, tellOnce: (notice: string) => this.#tellOnce(notice) };
-    const link = new GitLink(options.there, options.nodeName);
+    const link = new GitLink(options.there, options.nodeName, options.bytesMax);
     const [marksHere, marksThere] = [
       new Map(Object.entries(options.marks.here)),
       new Map(Object.entries(options.marks.there)),

@@ -37,7 +37,11 @@ export class GitLink {
   readonly #call: GitCall;
   readonly #nodeName: string;
 
-  constructor(call: GitCall, nodeName: string) {
+  #packBytesLeft: number;
+
+  /** @param packBytesMax for all packs that come by this link */
+  constructor(call: GitCall, nodeName: string, packBytesMax: number) {
+    this.#packBytesLeft = packBytesMax;
     this.#call = call;
     this.#nodeName = nodeName;
   }
@@ -70,10 +74,14 @@ export class GitLink {
     });
   }
 
-  async fetchFile(request: GitRequest, sent: unknown, file: string, bytesMax: number): Promise<void> {
-    await withFile(file, 'w', (fd) =>
-      this.#exchange(request, bodyOf(sent), { bytesMax, take: (piece) => writeFileSync(fd, piece) }),
-    );
+  async fetchPack(request: GitRequest, sent: unknown, file: string): Promise<void> {
+    await withFile(file, 'w', async (fd) => {
+      await this.#exchange(request, bodyOf(sent), {
+        bytesMax: this.#packBytesLeft,
+        take: (piece) => writeFileSync(fd, piece),
+      });
+      this.#packBytesLeft -= fstatSync(fd).size;
+    });
   }
 
   async #exchange(request: GitRequest, body: Body, sink: Sink): Promise<unknown> {

@@ -1,4 +1,4 @@
-import { renameSync, utimesSync } from 'node:fs';
+import { renameSync, lutimesSync } from 'node:fs';
 import { isUtf8 } from '../../../base/byte-text.ts';
 import {
   BRANCHES,
@@ -29,6 +29,8 @@ const LOOSE_REFS_MAX = 32;
 /** Git is started for each of these. */
 const SINGLE_CHANGES_MAX = 1000;
 const REFRESH = ['update-index', '-q', '--unmerged', '--ignore-submodules', '--refresh'];
+/** For a new index, git reads all files of the project. */
+const REFRESH_TIMEOUT_MS = 10 * 60_000;
 
 type IndexEnv = Readonly<Record<string, string>>;
 
@@ -77,7 +79,7 @@ export async function refreshIndex(repository: Repository): Promise<void> {
   if (repository.isHere) await repository.read();
   await withIndexCopy(repository, true, async (env, install) => {
     const copied = identityOf(env['GIT_INDEX_FILE'] ?? '');
-    await repository.run(REFRESH, { env });
+    await refreshCopy(repository, env);
     if (identityOf(env['GIT_INDEX_FILE'] ?? '') === copied) return;
     await underLock(repository, () => Promise.resolve(identityOf(index) === before && install()));
   });
@@ -89,6 +91,11 @@ export function endRebase({ files, places }: Repository): void {
     (name) => UNDER_WAY.includes(name) || /^(?:BISECT_|REBASE_HEAD$)/.test(name),
   );
   for (const name of [...names, 'refs/bisect']) files.remove(`${places.own}/${name}`);
+}
+
+/** If this fails, the index is still right, and the next `git status` reads the files. */
+async function refreshCopy(repository: Repository, env: IndexEnv): Promise<void> {
+  await repository.attempt(REFRESH, { env, timeoutMs: REFRESH_TIMEOUT_MS });
 }
 
 function identityOf(file: string): string | null {
@@ -121,7 +128,7 @@ function withIndexCopy<T>(
       files.create(copy, content);
       // Git distrusts entries that are not older than their index. A newer copy would hide edits of that moment.
       const seconds = Math.floor(stats.mtimeMs) / 1000;
-      utimesSync(pathOf(copy), seconds, seconds);
+      lutimesSync(pathOf(copy), seconds, seconds);
     }
     return use({ GIT_INDEX_FILE: copy }, () => {
       if (lookAt(copy) !== null) renameSync(pathOf(copy), pathOf(index));
@@ -154,7 +161,7 @@ async function changeIndex(repository: Repository, entries: GitDelta, zero: stri
     // A flag that git refuses is missing in the state that is read afterwards.
     if (some.length > 0) await repository.attempt(args, { input: `${some.join('\0')}\0`, env });
   }
-  await repository.run(REFRESH, { env });
+  await refreshCopy(repository, env);
 }
 
 async function moveRefs(

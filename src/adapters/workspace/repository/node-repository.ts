@@ -1,10 +1,11 @@
 import {
   CONFIG,
   deltaOf,
-  type GitDelta,
   type GitState,
+  type GitStates,
   isAcceptable,
   isEmpty,
+  linesOf,
   NO_STATE,
   onlyGoesThere,
   tipsOf,
@@ -21,13 +22,14 @@ import {
 import { pathOf } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
 import type { GitLink } from './link.ts';
-import { needsOf, packFiles, packLooseObjects, receive, writePack } from './packs.ts';
+import { type Needs, needsOf, packFiles, packLooseObjects, receive, writePack } from './packs.ts';
 import type { Repositories } from './repositories.ts';
 import type { Repository, Snapshot } from './repository.ts';
 import { toolsOf } from './state-reader.ts';
 
 /** With more, the receiver is asked first: after a checkout it has most of them in another branch. */
 const BLOBS_UNASKED_MAX = 32;
+const COMMITS_ASKED_MAX = 256;
 
 export interface NodeSnapshot extends Snapshot {
   readonly identity: string;
@@ -85,39 +87,37 @@ export class NodeRepository {
   }
 
   /** Brings the objects for what changed there. Returns the commits at which the history here ends now. */
-  async fetch(
-    into: Repository,
-    agreed: GitState,
-    here: GitState,
-    there: GitState,
-    bytesMax: number,
-  ): Promise<string[]> {
+  async fetch(into: Repository, { agreed, here, there }: GitStates): Promise<string[]> {
     const needs = needsOf(here, there, deltaOf(agreed, there));
-    const present = needs.blobs.length > BLOBS_UNASKED_MAX ? await into.typesOf(needs.blobs) : new Map();
-    const wanted = [...needs.tips, ...needs.blobs.filter((id) => !present.has(id))];
-    if (wanted.length === 0) return receive(into, null, needs, here, there);
-    const mine = new Set(needs.known);
+    const all = [...needs.tips, ...needs.blobs];
+    const bring = (wanted: string[], known: string[]): Promise<string[]> =>
+      this.#here.withScratchFile(async (file) => {
+        if (wanted.length > 0)
+          await this.#link.fetchPack({ kind: 'pack', repository: this.#folder }, { wanted, known }, file);
+        return receive(into, wanted.length > 0 ? file : null, needs, here, there);
+      });
+    if (all.length === 0 || needs.known.length === 0) return bring(all, []);
     // The node knows the agreed commits even if the branches here have gone on.
-    const common =
-      needs.known.length === 0
-        ? []
-        : await into.typesOf(tipsOf(agreed).filter((id) => !mine.has(id))).then((types) => [...types.keys()]);
-    return this.#here.withScratchFile(async (file) => {
-      await this.#link.fetchFile(
-        { kind: 'pack', repository: this.#folder },
-        { wanted, known: [...needs.known, ...common] },
-        file,
-        bytesMax,
+    const present = await into.typesOf([...all, ...tipsOf(agreed)]);
+    try {
+      return await bring(
+        all.filter((id) => !present.has(id)),
+        [...needs.known, ...present.keys()],
       );
-      return receive(into, file, needs, here, there);
-    });
+    } catch (error) {
+      // An interrupted round may have left a commit here without what it refers to.
+      if (!(error instanceof GitFailure) || !needs.tips.some((id) => present.has(id))) throw error;
+      return bring(all, [...needs.known]);
+    }
   }
 
   /** Sends objects and state. Returns the state that git made of it there; null if git was busy or had moved. */
-  async move(from: Repository, there: NodeSnapshot, to: GitState, endsRebase: boolean): Promise<NodeSnapshot | null> {
+  async move(from: Repository, there: NodeSnapshot, to: GitState, overwrites: boolean): Promise<NodeSnapshot | null> {
     const delta = deltaOf(there.state, to);
-    await (isEmpty(there.state) ? this.#sendAllObjects(from) : this.#sendObjects(from, there.state, to, delta));
-    const request = { kind: 'move', repository: this.#folder, from: there.mark, endsRebase } as const;
+    await (isEmpty(there.state)
+      ? this.#sendAllObjects(from)
+      : this.#sendObjects(from, needsOf(there.state, to, delta), overwrites));
+    const request = { kind: 'move', repository: this.#folder, from: there.mark, endsRebase: overwrites } as const;
     const [answer, missed] = await this.#link.askForBody(request, delta, moveAnswerSchema, gitDeltaSchema);
     if (answer === null) return null;
     const [asked, digits] = [new Set(delta.map(([key]) => key)), 2 * toolsOf(there.format).hashBytes];
@@ -136,18 +136,22 @@ export class NodeRepository {
       await this.#link.sendFile({ kind: 'store', repository, name }, pathOf(path));
   }
 
-  async #sendObjects(from: Repository, there: GitState, to: GitState, delta: GitDelta): Promise<void> {
+  async #sendObjects(from: Repository, { blobs, tips, known }: Needs, overwrites: boolean): Promise<void> {
     const repository = this.#folder;
-    const { blobs, tips, known } = needsOf(there, to, delta);
-    const asked =
-      blobs.length > BLOBS_UNASKED_MAX
-        ? await this.#link.askForBody({ kind: 'has', repository }, blobs, emptyAnswerSchema, objectIdsSchema)
-        : null;
-    const present = new Set(asked?.[1]);
-    const wanted = [...tips, ...blobs.filter((id) => !present.has(id))];
+    // The commits of a tree that is overwritten are not known here, so they don't tell which history it has.
+    const isUnknown = overwrites && tips.length > 0 && known.length > 0;
+    const list = ['rev-list', `--max-count=${COMMITS_ASKED_MAX}`, '--ignore-missing', '--stdin'];
+    const commits = isUnknown ? linesOf(await from.run(list, { input: `${tips.join('\n')}\n` })) : [];
+    const asked = [...commits, ...(blobs.length > BLOBS_UNASKED_MAX ? blobs : [])];
+    const [, had] =
+      asked.length === 0
+        ? []
+        : await this.#link.askForBody({ kind: 'has', repository }, asked, emptyAnswerSchema, objectIdsSchema);
+    const present = new Set(had);
+    const wanted = [...tips, ...blobs].filter((id) => !present.has(id));
     if (wanted.length === 0) return;
     await this.#here.withScratchFile(async (file) => {
-      await writePack(from, { wanted, known: [...known] }, file);
+      await writePack(from, { wanted, known: [...known, ...commits.filter((id) => present.has(id))] }, file);
       await this.#link.sendFile({ kind: 'unpack', repository }, file);
     });
   }

@@ -16,6 +16,15 @@ import { addIndex, type Look, StateReader, toolsOf } from './state-reader.ts';
 
 /** These make the repository's form, which is fixed when it is made. */
 const FORM: ReadonlySet<string> = new Set(['core.bare', 'core.repositoryformatversion', 'extensions.objectformat']);
+const FILTER_OFF = ['clean=', 'smudge=', 'process=', 'required=false'];
+/** Git fetches nothing, lets no replaced object hide a real one, and asks no name server for an address in its logs. */
+const ENVIRONMENT = {
+  GIT_ALLOW_PROTOCOL: 'none',
+  GIT_NO_REPLACE_OBJECTS: '1',
+  GIT_LITERAL_PATHSPECS: '1',
+  GIT_COMMITTER_NAME: 'meshwork',
+  GIT_COMMITTER_EMAIL: 'meshwork@localhost',
+};
 
 export interface Snapshot {
   readonly mark: string;
@@ -89,13 +98,14 @@ export class Repository {
     args: readonly string[],
     { input, env = {}, ...streams }: RunOptions = {},
   ): Promise<Result<GitOutput, string>> {
-    const odd = [this.top, ...args].find((arg) => !isUtf8(arg));
+    const all = [...this.#guards(), ...args];
+    const odd = [this.top, ...all].find((arg) => !isUtf8(arg));
     if (odd !== undefined) throw new GitFailure(`${shownPath(odd)} is not UTF-8, so git can't be told about it`);
     const bytes = typeof input === 'string' ? Buffer.from(input, 'latin1') : input;
-    const more = Object.fromEntries(
-      Object.entries({ ...this.#guards(), ...env }).map(([name, value]) => [name, textOfBytes(value)]),
-    );
-    return this.#git.run(args.map(textOfBytes), more, bytes === undefined ? streams : { ...streams, input: bytes });
+    // No repository further up may take the place of one that is damaged.
+    const named = { ...ENVIRONMENT, GIT_CEILING_DIRECTORIES: posix.dirname(this.top), ...env };
+    const more = Object.fromEntries(Object.entries(named).map(([name, value]) => [name, textOfBytes(value)]));
+    return this.#git.run(all.map(textOfBytes), more, bytes === undefined ? streams : { ...streams, input: bytes });
   }
 
   /** The types of those objects that the repository has. */
@@ -162,43 +172,23 @@ export class Repository {
   }
 
   /**
-   * Keeps git from starting programs. Here that includes filters: a node can choose one by `.gitattributes`, or change
-   * the script that it runs. No replaced object hides a real one, and no repository further up takes this one's place.
+   * Options that keep git from starting programs. Here that includes filters: a node can choose one by
+   * `.gitattributes`, or change the script that it runs.
    */
-  #guards(): Record<string, string> {
-    const settings = [...this.settingsFiles.own().settings, ...(this.#listed?.value ?? [])];
-    const off = new Map([
-      ['gc.auto', '0'],
-      ['maintenance.auto', 'false'],
-      ['user.name', 'meshwork'],
-      ['user.email', 'meshwork@localhost'],
-    ]);
-    for (const { key } of settings) {
-      const name = key.slice(0, key.lastIndexOf('.'));
-      if (name.startsWith('hook.')) off.set(`${name}.enabled`, 'false');
-      if (name.startsWith('filter.') && this.isHere) {
-        off
-          .set(`${name}.clean`, '')
-          .set(`${name}.smudge`, '')
-          .set(`${name}.process`, '')
-          .set(`${name}.required`, 'false');
-      }
-    }
-    const pairs = [...off].flatMap(
-      ([key, value], at) =>
-        [
-          [`GIT_CONFIG_KEY_${at}`, key],
-          [`GIT_CONFIG_VALUE_${at}`, value],
-        ] as const,
-    );
-    return {
-      ...Object.fromEntries(pairs),
-      GIT_CONFIG_COUNT: String(off.size),
-      GIT_ALLOW_PROTOCOL: 'none',
-      GIT_NO_REPLACE_OBJECTS: '1',
-      GIT_LITERAL_PATHSPECS: '1',
-      GIT_CEILING_DIRECTORIES: posix.dirname(this.top),
-    };
+  #guards(): string[] {
+    const settings = this.isHere
+      ? [...this.settingsFiles.all().settings, ...(this.#listed?.value ?? [])]
+      : this.settingsFiles.own().settings;
+    const off = [...new Set(settings.map(({ key }) => key.slice(0, key.lastIndexOf('.'))))].flatMap((name) => {
+      const values = name.startsWith('hook.')
+        ? ['enabled=false']
+        : name.startsWith('filter.') && this.isHere
+          ? FILTER_OFF
+          : [];
+      if (values.length > 0 && name.includes('=')) throw new GitFailure(`${shownPath(name)} can't be switched off`);
+      return values.map((value) => `${name}.${value}`);
+    });
+    return ['gc.auto=0', 'maintenance.auto=false', ...off].flatMap((setting) => ['-c', setting]);
   }
 
   /** The settings that hold here, also the user's own. Which files are included can depend on the branch. */
@@ -207,7 +197,7 @@ export class Repository {
       look.settings.digest +
       (look.settings.settings.some(({ key }) => key.startsWith('includeif.onbranch:')) ? head : '');
     if (this.#listed?.digest !== digest) {
-      const listed = await this.run(['config', '--list', '-z', '--includes'], { env: { GIT_CONFIG_COUNT: '0' } });
+      const listed = await this.run(['config', '--list', '-z', '--includes']);
       this.#listed = { digest, value: parseGitConfigList(listed) };
     }
     return this.#listed.value;

@@ -87,7 +87,13 @@ export class SettingsFiles {
     const programs = valuesOf(NAMES_PROGRAM)
       .filter((value) => !/^(?:true|false|yes|no|on|off|0|1)$/i.test(value))
       .flatMap((value) => [value, ...value.split(/[\s"']+/).filter((word) => /\w[./]|[./]\w/.test(word))]);
-    const named = [...files, ...hooks, ...programs.map((word) => this.#resolve(this.#top, word))];
+    const named = [
+      this.#places.own,
+      this.#places.shared,
+      ...files,
+      ...hooks,
+      ...programs.map((word) => this.#resolve(this.#top, word)),
+    ];
     return named.flatMap((path) => withTargets(path, 0));
   }
 

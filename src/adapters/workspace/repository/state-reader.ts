@@ -1,4 +1,4 @@
-import { type GitSetting } from '../../../core/workspace/git-config.ts';
+import type { GitSetting } from '../../../core/workspace/git-config.ts';
 import { normaliseGitIndex, type IndexTools } from '../../../core/workspace/git-index.ts';
 import {
   EXCLUDE,
@@ -25,7 +25,7 @@ export const STASH_LOG = 'logs/refs/stash';
 export const END_OF_EXCLUDES = '\n# meshwork: the patterns above are from core.excludesFile\n';
 /** These belong to one work tree, to one machine or to the shelf. */
 const REFS_THAT_STAY = /^refs\/(?:meshwork|bisect|worktree|rewritten|prefetch)(?:\/|$)/;
-const REF_VALUE = /^(?:[0-9a-f]{40}|[0-9a-f]{64}|ref: refs\/\S+)$/;
+const REF_VALUE = /^(?:[0-9a-f]{40}|[0-9a-f]{64}|ref: refs\/[^\n]+)$/;
 
 type Pairs = readonly (readonly [key: string, value: string])[];
 
@@ -95,7 +95,7 @@ export class StateReader {
     const digests = [settings, stash, packed, index, ...loose, ...excludes].map((seen) => seen?.digest);
     const named = [...texts].flatMap(([key, seen]) => (seen === null ? [] : key + seen.digest));
     return {
-      mark: digestOf([head, identity, ...digests, ...named].join(' ')),
+      mark: digestOf([head, ...digests, ...named].join(' ')),
       busy: UNDER_WAY.some((name) => names.has(name)) ? 'rebase' : names.has('index.lock') ? 'locked' : null,
       format,
       identity,
@@ -168,7 +168,7 @@ function refsOf(packed: string, loose: readonly RefFolder[], stashLog: string): 
     if (!REFS_THAT_STAY.test(ref) && isRefName(ref)) state.set(ref, id);
   }
   for (const [ref, value] of loose.flatMap(({ refs }) => refs)) {
-    if (REF_VALUE.test(value.replaceAll('\xa0', '_'))) state.set(ref, value);
+    if (REF_VALUE.test(value)) state.set(ref, value);
   }
   const stashes = linesOf(stashLog).map((line) => line.slice(line.indexOf(' ') + 1));
   if (state.delete('refs/stash') && stashes.length > 0) state.set('stash', stashes.join('\n'));

@@ -54,7 +54,7 @@ describe('a repository that goes there', () => {
     two.here('echo 5 > a; git commit -qam here; git tag old HEAD~4');
     await two.round({ files: 'here' });
     expect(two.log().slice(0, 2)).toEqual(['here', 'there']);
-    await two.expectAlike([/partial clone/]);
+    await two.expectAlike();
   });
 
   it.each(['here', 'there'] as const)('follows a shallow history that is deepened %s', async (side) => {
@@ -128,6 +128,17 @@ describe('a repository that goes there', () => {
     two.here('git commit -q --allow-empty -m newer');
     await two.round({ mode: 'overwrite', files: 'here' });
     expect([two.shelf, two.here('git tag')]).toEqual([[], '']);
+    await two.expectAlike();
+  });
+
+  it('overwrites a tree that has a commit of its own without sending the history again', async () => {
+    const two = await TwoFolders.after(`${START}; head -c 3000000 /dev/urandom > big; git add .; git commit -qm big`);
+    two.there('git commit -q --allow-empty -m there');
+    two.here('git commit -q --allow-empty -m here');
+    await two.round({ mode: 'overwrite' });
+    expect(two.calls).not.toContain('put');
+    two.there('echo damaged > .git/index');
+    await two.round({ mode: 'overwrite' });
     await two.expectAlike();
   });
 
@@ -217,6 +228,16 @@ describe('work on both sides', () => {
     expect(await two.round()).toEqual({ isSettled: true, movedHere: ['tag v1'] });
   });
 
+  it('leaves a commit that was made there after the scan to the next round', async () => {
+    const two = await TwoFolders.after();
+    two.there('git tag v1');
+    two.wrap = (call) => (args, body) => {
+      if (two.calls.length === 0) two.there('echo 2 > b; git commit -qam late');
+      return call(args, body);
+    };
+    expect(await two.round()).toEqual({ isSettled: false, movedHere: [] });
+  });
+
   it('sends the state of a rebase here, and removes dead locks there', async () => {
     const two = await TwoFolders.after(`${START}; ${CLASH}`);
     two.here('git rebase side || true');
@@ -293,6 +314,10 @@ describe('repositories that come and go', () => {
     await two.job('cd sub; echo 4 > a; git commit -qam four; cd ..; git commit -qam newer');
     expect(two.here('git -C sub log -1 --format=%s; git status -s')).toBe('four\n');
     await two.expectAlike();
+    two.there('rm -rf sub; mkdir sub; git config --remove-section submodule.sub');
+    await two.round({ files: 'there', between: () => two.here('rmdir sub/d') });
+    expect(two.told).toEqual([expect.stringContaining('submodule sub was removed')]);
+    expect(two.here('git status -s; git submodule -q update --init; git -C sub log -1 --format=%s')).toBe('four\n');
   });
 
   it('says once that a work tree made there is none here, and brings its branch', async () => {

@@ -1,0 +1,167 @@
+import { describe, expect, it } from 'vitest';
+import type { GitDelta } from '../../../../../src/core/workspace/git-state.ts';
+import { gitMarksSchema } from '../../../../../src/wire/git-calls.ts';
+import { START, TwoFolders } from './two-folders.ts';
+
+const NOBODY = 65_534;
+const STATE =
+  'git for-each-ref; git ls-files -s; cat .git/HEAD .git/config; find .git -type f ! -path "*/objects/*" | sort';
+
+/** Makes the node add keys to what it says about its state. */
+function claim(two: TwoFolders, delta: GitDelta): void {
+  two.there('git pack-refs --all');
+  two.wrap = (call) => async (args, sent) => {
+    const answer = await call(args, sent);
+    if (two.calls.at(-1) !== 'read') return answer;
+    const body = Buffer.from(JSON.stringify([...JSON.parse(Buffer.from(answer.body).toString()), ...delta]));
+    return { value: { ...(answer.value as object), bytes: body.length }, body };
+  };
+}
+
+describe('what a node answers', () => {
+  it('is not taken if its names or values are wrong', async () => {
+    const two = await TwoFolders.after();
+    const [commit = '', blob = ''] = two.here('git rev-parse HEAD HEAD:a').split('\n');
+    const before = two.here(STATE);
+    const paths = ['.git/hooks/x', '../x', '/x', '.GIT/config', 'git~1/x', 'a\0b', 'x//y'];
+    const refs = [
+      'refs/replace/x',
+      'refs/meshwork/shelf',
+      'refs/stash',
+      'refs/heads/../../config',
+      'refs/heads/a\0b',
+      'refs/heads/x.lock',
+    ];
+    claim(two, [
+      ...paths.map((path) => [`index:${path}`, `100644 ${blob} 0 `] as const),
+      ...refs.map((ref) => [ref, commit] as const),
+      ['index:mode', `104755 ${blob} 0 `],
+      ['index:stages', `100644 ${blob} 0 ,100644 ${blob} 1 `],
+      ['refs/heads/option', '--all'],
+      ['refs/heads/link', 'ref: refs/meshwork/shelf'],
+      ['HEAD', 'ref: refs/heads/../x'],
+      ['file:hooks/pre-commit', 'true'],
+      ['file:MERGE_HEAD', '--all'],
+      ['stash', `${commit} no name`],
+      ['config:core.fsmonitor', 'true'],
+      ['config:remote.x.url', 'ext::true'],
+      ['config:remote.x.promisor', 'true'],
+      ['excludes', '*'],
+    ]);
+    expect(await two.round()).toEqual({ isSettled: true, movedHere: [] });
+    expect([two.here(STATE), two.told]).toEqual([before, [expect.stringContaining('must not take')]]);
+  });
+
+  it.each([
+    ['refs/heads/x', (): string => 'a'.repeat(40)],
+    ['refs/heads/x', (blob: string): string => blob],
+    ['index:x', (_: string, commit: string): string => `100644 ${commit} 0 `],
+  ])('moves nothing if %s names an object that is missing or of another type', async (key, valueOf) => {
+    const two = await TwoFolders.after();
+    const [commit = '', blob = ''] = two.here('git rev-parse HEAD HEAD:a').split('\n');
+    const before = two.here(STATE);
+    claim(two, [[key, valueOf(blob, commit)]]);
+    expect((await two.round()).isSettled).toBe(false);
+    expect([two.here(STATE), two.told]).toEqual([before, [expect.stringContaining('missing or of another type')]]);
+  });
+
+  it.each([1, 150])('is refused if a commit with %i files holds a .git folder', async (files) => {
+    const two = await TwoFolders.after();
+    two.there(`for i in $(seq ${files}); do echo x$i > f$i; done; git add .; tree=$(printf '40000 tree %s\\t.git\\n' $(git write-tree) | git mktree)
+      git branch x $(git commit-tree -m x $tree)`);
+    expect((await two.round()).isSettled).toBe(false);
+    expect([two.here('git branch'), two.told]).toEqual(['* main\n', [expect.stringContaining('hasDotgit')]]);
+  });
+
+  it("can't cut off a history that is whole here", async () => {
+    const two = await TwoFolders.after(`${START}; git commit -q --allow-empty -m two`);
+    await two.job('git rev-parse HEAD > .git/shallow');
+    expect(two.log()).toEqual(['two', 'start']);
+    await two.expectAlike();
+  });
+
+  it('completes a commit that an interrupted round has left here', async () => {
+    const two = await TwoFolders.after();
+    two.there(
+      'echo 2 > b; git commit -qam two; git cat-file commit HEAD | git -C ../here hash-object -w -t commit --stdin',
+    );
+    await two.round({ files: 'there' });
+    await two.expectAlike();
+    expect(two.log()).toEqual(['two', 'start']);
+  });
+
+  it('brings no more bytes than are allowed', async () => {
+    const two = await TwoFolders.after();
+    two.there('head -c 9000 /dev/urandom > big; git add big');
+    expect((await two.round({ bytesMax: 5000 })).isSettled).toBe(false);
+    expect(two.told).toEqual([expect.stringContaining('at most 5000')]);
+  });
+
+  it('makes no repository through a link or outside the project', async () => {
+    const two = await TwoFolders.after(`${START}; mkdir ../outside; ln -s ../outside sub`);
+    two.repositories = ['', 'sub'];
+    two.there('rm sub; git init -q sub; git -C sub commit -q --allow-empty -m x');
+    await two.round();
+    expect(two.sh('outside', 'ls -A')).toBe('');
+    for (const folder of ['..', '/x', 'a/.git/b'])
+      expect(gitMarksSchema.safeParse({ [folder]: { mark: '', busy: null } }).success).toBe(false);
+  });
+});
+
+describe('programs', () => {
+  it('are not run here: no hook, filter, merge driver or monitor', async () => {
+    const two = await TwoFolders.after();
+    two.here(`sed -i s/1/one/ a; git commit -qam here; printf '#!/bin/sh\\ntouch ${two.top}/ran; cat\\n' > ../run; chmod +x ../run
+      for hook in reference-transaction post-index-change; do cp ../run .git/hooks/$hook; done
+      for key in filter.x.clean filter.y.process merge.x.driver core.fsmonitor; do git config --global $key ${two.top}/run; done; git config filter.x.required true`);
+    two.there(
+      `export HOME=/nonexistent; sed -i s/9/nine/ a; git commit -qam there; printf 'a filter=x merge=x\\nb filter=y\\n' > .gitattributes`,
+    );
+    two.sides.there = two.side('there', { ...two.env, HOME: '/nonexistent' });
+    expect((await two.round({ files: 'there' })).movedHere).toContain('branch main');
+    two.here('touch a b');
+    await two.sides.here.refresh(['']);
+    expect(two.sh('.', 'ls')).not.toContain('ran');
+  });
+
+  it('are named if they lie in the project, also if they are missing yet', async () => {
+    const two =
+      await TwoFolders.after(`${START}; mkdir real; ln -s real linked; ln -s ../../scripts/check .git/hooks/pre-commit
+      git config core.hooksPath linked/hooks; git config include.path ../team.cfg; git config includeIf.onbranch:x.path ../x.cfg`);
+    expect(await two.sides.here.pathsThatRun([''])).toEqual([
+      'team.cfg',
+      'x.cfg',
+      'scripts/check',
+      'linked/hooks',
+      'real/hooks',
+    ]);
+    two.here(`git config -f team.cfg core.fsmonitor 'tools/watch --fast'`);
+    expect(await two.sides.here.pathsThatRun([''])).toContain('tools/watch');
+  });
+});
+
+describe("a job's tree", () => {
+  it('is neither read nor written through links in .git', async () => {
+    const two = await TwoFolders.after(`${START}; mkdir ../outside; echo private > ../outside/file`);
+    await two.job('ln -s ../../outside/file .git/MERGE_MSG; git tag v1');
+    two.there('rm -r .git/info; ln -s ../../outside .git/info');
+    two.here("test ! -e .git/MERGE_MSG; echo '* text' > .git/info/attributes");
+    await two.round();
+    expect([two.sh('outside', 'ls'), two.told]).toEqual(['file\n', [expect.stringContaining('through a link')]]);
+  });
+
+  it.runIf(process.getuid?.() === 0)('keeps its owner', async () => {
+    const two = new TwoFolders();
+    two.here(`${START}; git gc -q; echo 2 > b; git stash -q; chmod 755 ..; chown ${NOBODY}:${NOBODY} ../there`);
+    const handOver = (): string => two.there(`chown ${NOBODY} a b`);
+    await two.round({ files: 'here', between: () => two.there(`chown ${NOBODY}:${NOBODY} .`) + handOver() });
+    two.here('git commit -q --allow-empty -m two; git tag v1');
+    await two.round();
+    two.there('touch a');
+    await two.sides.there.refresh(['']);
+    expect([two.told, two.there(`find .git ! -user ${NOBODY}; cat .git/refs/tags/v1`)]).toEqual([
+      [],
+      two.here('git rev-parse v1'),
+    ]);
+  });
+});
