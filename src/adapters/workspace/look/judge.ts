@@ -109,6 +109,10 @@ export class Judge {
     return this.rules.parts.find((part) => part.folder === folder)?.kind;
   }
 
+  leavesOutTracked(scope: Scope, path: string): boolean {
+    return (this.#exclude !== null || scope.meshworkignore !== null) && this.file(scope, path, false).out !== null;
+  }
+
   /** Git's own ignore files don't apply to `.git`. */
   leavesOutGit(scope: Scope, dotGit: string): boolean {
     if (this.#whyExcluded(dotGit, true) !== null) return true;
@@ -272,6 +276,8 @@ export const needsIndex = (scope: Scope, path: string, isFolder: boolean): boole
 /** Adds a folder's ignore files to the scope around it. */
 function withRules(scope: Scope, folder: string, own: OwnRules & { isPlainTop: boolean }, before: Scope | null): Scope {
   const repository = own.repository ?? scope.repository;
+  const hasFiles = own.gitignore !== '' || own.meshworkignore !== '';
+  if (repository !== null && own.repository === null && !hasFiles) return scope;
   const ofGit = repository === null ? [] : [own.repository?.excludes ?? '', own.gitignore];
   const beside = repository === null ? LOCKS_WITH_EXCLUDES.filter((name) => own.names.has(name)) : [];
   const text = unifiedText(own.meshworkignore);

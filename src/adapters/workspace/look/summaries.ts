@@ -98,7 +98,7 @@ export function factsOfRules(judge: Judge, scopes: Scopes, scopeIn: (folder: str
     const isSubmodule = named.endsWith('/');
     const path = isSubmodule ? named.slice(0, -1) : named;
     const scope = scopeIn(folderOf(path));
-    if (!isSubmodule && judge.file(scope, path, false).out !== null) leftOut += 1;
+    if (!isSubmodule && judge.leavesOutTracked(scope, path)) leftOut += 1;
     else if (needsIndex(scope, path, isSubmodule)) tracked.push(named);
   }
   const standing = judge.rules.git ? repositories.flatMap((repository) => repository.standing) : [];

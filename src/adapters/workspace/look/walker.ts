@@ -1,6 +1,6 @@
 import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
 import { systemCodeOf } from '../../../base/errors.ts';
-import { isDependencyFolder, tellingLocks } from '../../../core/workspace/dependency-recipes.ts';
+import { isDependencyFolder, RECIPES } from '../../../core/workspace/dependency-recipes.ts';
 import { judgeSecret } from '../../../core/workspace/secret-files.ts';
 import type { ScanRefusal } from '../../../ports/workspace.ts';
 import type { Entries, Entry, OutReason } from '../../../wire/entry.ts';
@@ -20,8 +20,9 @@ import { tellingDevice } from './telling-folders.ts';
 
 /** An ignored folder with more files is out as a whole. */
 const IGNORED_FILES_MAX = 200_000;
-/** A folder that is out as a whole is tried again after this time at the latest. */
-const RETRY_MS = 30_000;
+/** A folder that is out as a whole is tried again after this many times what the walk took, even if it seems the same. */
+const RETRY_DURATIONS = 100;
+const RETRY_MS_MIN = 30_000;
 /** The walk goes on to this multiple of the limit for sources, so that the refusal can name the largest folders. */
 const BEYOND_LIMIT = 4;
 /** Writes through mmap(2) are not reported, so a file is asked about for this long after each change. */
@@ -29,6 +30,8 @@ const RESTLESS_MS = 5000;
 /** Asking whether the turn is over costs as much as an `lstat`, so it is done once for this many names. */
 const NAMES_PER_TURN_CHECK = 64;
 const GONE: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP']);
+/** Whether a folder of such a name holds dependencies depends on the files beside it. */
+const TOLD_BY_LOCK = new Set(RECIPES.flatMap(({ onlyBesideLock, makes }) => (onlyBesideLock ? makes.map(nameOf) : [])));
 const IF_THERE = { throwIfNoEntry: false } as const;
 
 /** What the user may have to be told about a path. `decided`: it is tracked, so a decision about it has no effect. */
@@ -196,8 +199,7 @@ export class Walker {
     const first = judge.folder(scope, path);
     if (item.folder === null || !first.isEntered) this.#clear(item, walk.watch);
     item.scope = scope;
-    // Whether such a folder holds dependencies depends on the files beside it.
-    if (first.ignored === path && tellingLocks(path).length > 0) this.#restless.set(path, 0);
+    if (TOLD_BY_LOCK.has(nameOf(path))) this.#restless.set(path, 0);
     if (!first.isEntered) return this.#settle(item, first);
     if (this.#refuseName(item)) return;
     const listing = item.folder?.listing ?? new Listing(path === '' ? this.#root : `${this.#root}/${path}`);
@@ -210,7 +212,7 @@ export class Walker {
     const code = listing.read(stat, walk.lookMs, timesTell && !isWatchNew);
     if (code !== null) return this.#fail(walk, item, { code, verdict: first, scope, isListing: true }, way);
     const own = await this.#ownRules(walk, item, folder, scope, first);
-    const around = { scope, ino: stat.ino, birthMs: stat.birthtimeMs, rules: own.meshworkignore };
+    const around = { scope, ino: stat.ino, names: own.names.size, rules: own.meshworkignore };
     const known = folder.fault;
     if (known !== null && !(walk.lookMs < known.untilMs && isAlike(known.around, around) && known.holds()))
       folder.fault = null;
@@ -225,7 +227,8 @@ export class Walker {
       await this.#seeChildren(walk, folder, inner, { trusts, isReported, tally: tally ?? way.tally });
       if (fault !== null) this.#restless.set(path, 0);
       if (tally === null || tally.fault === null) return this.#closeFolder(item, folder, verdict);
-      folder.fault = { ...tally.fault, around, untilMs: walk.lookMs + RETRY_MS };
+      const waitMs = Math.max(RETRY_MS_MIN, RETRY_DURATIONS * (Date.now() - walk.lookMs));
+      folder.fault = { ...tally.fault, around, untilMs: walk.lookMs + waitMs };
     }
   }
 

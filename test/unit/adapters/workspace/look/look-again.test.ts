@@ -103,16 +103,17 @@ async function tick(): Promise<void> {
 test('watched and remembering looks find what a first look finds', async () => {
   const files = fc.array(fc.tuple(fc.constant('write' as const), path, text), { minLength: 8, maxLength: 20 });
   const rounds = fc.array(fc.array(step, { minLength: 1, maxLength: 4 }), { minLength: 6, maxLength: 12 });
-  const property = fc.asyncProperty(fc.boolean(), files, rounds, async (isGit, first, later) => {
+  const property = fc.asyncProperty(fc.boolean(), fc.boolean(), files, rounds, async (isGit, isCalm, first, later) => {
     const made = new Bench(temporary(), { '.gitignore': '*.o\nout/\n' }, isGit ? [] : null);
     const remembering = made.newLooker();
     const there = lookerThere({ root: made.root, memory: join(made.home, 'there') });
-    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
+    vi.useRealTimers();
+    if (isCalm) vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
     let asked: Asked = {};
     try {
       for (const steps of [first, ...later]) {
         for (const one of steps) asked = take(made, one, asked);
-        await tick();
+        if (isCalm) await tick();
         const fresh = await made.fresh(asked);
         expectComplete(made.root, fresh);
         expect(comparable(await made.look(asked, 'watched'))).toEqual(comparable(fresh));
@@ -128,7 +129,7 @@ test('watched and remembering looks find what a first look finds', async () => {
       for (const looker of [made.looker, there]) looker.rest();
     }
   });
-  await fc.assert(property, { numRuns: sized(300, 8) });
+  await fc.assert(property, { numRuns: sized(100, 10) });
 });
 
 test('a watched look misses nothing after more changes than the system can report', async () => {
