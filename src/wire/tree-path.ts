@@ -27,11 +27,18 @@ export const STASH_LOG = 'logs/refs/stash';
 const GIT_FOLDER = /^(?:objects|objects\/info|objects\/pack|refs|refs\/heads|refs\/tags|reftable|hooks|info|branches)$/;
 
 /** Names of files and folders that make other programs run things. */
-const PROTECTED = new Set(['.git', '.claude', '.mcp.json', '.vscode', '.idea', '.envrc', '.husky', '.meshwork.toml']);
+const PROTECTED = new Set(
+  '.git .claude .mcp.json .vscode .idea .envrc .husky .meshwork.toml opencode.json opencode.jsonc'.split(' '),
+);
+/** Workspaces of VS Code hold tasks, and mise runs what its settings say when a shell enters their folder. */
+const PROTECTED_PATH = /\.code-workspace$|(?:^|\/)\.?mise(?:\.[^/]+|\/config(?:\.[^/]+)?|\/conf\.d\/[^/]+)?\.toml$/;
 /** The same, but people also edit them by commands, such as formatters: a command that names one may change it. */
 const PROTECTED_UNLESS_NAMED = new Set(
   // File names are folded before they are looked up.
-  '.cursor .devcontainer .zed .gemini .codex .opencode claude.md agents.md gemini.md'.split(' '),
+  [
+    '.cursor .cursorrules .devcontainer .zed .gemini .codex .opencode claude.md claude.local.md agents.md gemini.md',
+    'lefthook.yml lefthook.yaml .lefthook.yml .lefthook.yaml lefthook-local.yml .lefthook .pre-commit-config.yaml',
+  ].flatMap((names) => names.split(' ')),
 );
 
 export function parseTreePath(bytes: string): Result<TreePath, string> {
@@ -67,11 +74,12 @@ export function wrongWithKind(path: string, kind: ManifestEntry['kind']): string
 const NONE_NAMED: ReadonlySet<string> = new Set();
 
 /** Whether a job's changes there wait for `meshwork apply`. Files such as AGENTS.md don't if the command names them. */
-export function isProtected(path: TreePath, namedByCommand = NONE_NAMED): boolean {
+export function isProtected(path: string, namedByCommand = NONE_NAMED): boolean {
   // A quick test first. Protected names have a dot, or look like `.git` to HFS+ or NTFS.
   if (!path.includes('.') && !/git~1/i.test(path)) return false;
   const parts = path.split('/').map(foldedName);
   if (parts.some((part) => PROTECTED.has(part) || TAKEN_FOR_GIT.test(part))) return true;
+  if (PROTECTED_PATH.test(parts.join('/'))) return true;
   return parts.some((part) => PROTECTED_UNLESS_NAMED.has(part)) && !isWithin(path, namedByCommand);
 }
 

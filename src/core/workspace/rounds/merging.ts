@@ -1,0 +1,40 @@
+import { MIB } from '../../../base/units.ts';
+import { fileOf, roleOf, type States } from './states.ts';
+
+/** Which files may be merged, and the merge of texts to which both sides appended. */
+
+export const TEXT_BYTES_MAX = MIB;
+/** A merged lockfile would describe an install that no package manager has made. */
+const LOCKFILE = /(?:^|\/)(?:package-lock\.json|npm-shrinkwrap\.json|pnpm-lock\.yaml|go\.sum|[^/]*\.lockb?)$/;
+const MADE_OF_LINES = /\.(?:txt|log|csv|tsv|jsonl|ndjson|out)$/;
+const NEWLINE = 0x0a;
+
+export const isText = (content: Uint8Array): boolean => content.length <= TEXT_BYTES_MAX && !content.includes(0);
+
+/** How the two versions of a path may be merged: by `lines`, only at their `ends`, or not at all (null). */
+export function mergeKindOf(states: States, path: string): 'lines' | 'ends' | null {
+  const versions = [fileOf(states.here.get(path)), fileOf(states.there.get(path))];
+  const role = roleOf(states, path);
+  if (versions.some((one) => one === undefined || one.size > TEXT_BYTES_MAX)) return null;
+  if (role === 'product' || LOCKFILE.test(path)) return null;
+  if (states.agreed.get(path)?.kind !== 'file') return MADE_OF_LINES.test(path) ? 'ends' : null;
+  return role === 'log' ? 'ends' : 'lines';
+}
+
+/** The length of the whole lines with which both texts begin. For a file that is new on both sides, they are the base. */
+export function commonLinesLength(one: Uint8Array, other: Uint8Array): number {
+  let length = 0;
+  for (let at = 0; at < one.length && one[at] === other[at]; at++) if (one[at] === NEWLINE) length = at + 1;
+  return length;
+}
+
+/** Both ends, that of here first. Both texts begin with the same `baseLength` bytes. Null if these end within a line. */
+export function mergeEnds(baseLength: number, here: Uint8Array, there: Uint8Array): Uint8Array | null {
+  if (baseLength > 0 && here[baseLength - 1] !== NEWLINE) return null;
+  // Two texts without a line's end are two values, and no lines of one list.
+  if (here.length > baseLength && here.at(-1) !== NEWLINE) return null;
+  const merged = new Uint8Array(here.length + there.length - baseLength);
+  merged.set(here);
+  merged.set(there.subarray(baseLength), here.length);
+  return merged;
+}

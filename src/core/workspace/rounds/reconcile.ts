@@ -1,0 +1,172 @@
+import type { Entry, FileEntry } from '../../../wire/entry.ts';
+import {
+  type At,
+  FOLDER,
+  foldersAbove,
+  hasSameContent,
+  isFileOrLink,
+  isSame,
+  largestOf,
+  type SideName,
+  type States,
+  timeOf,
+  type Unit,
+} from './states.ts';
+
+/**
+ * Decides what both sides have after a round. For each path that differs, the first row that fits holds:
+ *
+ * | here                | there               | both sides get                             | goes on the shelf |
+ * |---------------------|---------------------|--------------------------------------------|-------------------|
+ * | anything            | a change that waits | what is here                               | the change        |
+ * | part of a unit      | the same unit       | the whole unit of the side that wins       | the other, whole  |
+ * | the same content    | the same content    | that, with the time that was changed       |                   |
+ * | changed or deleted  | as agreed           | what is here                               |                   |
+ * | as agreed           | changed or deleted  | what is there                              |                   |
+ * | deleted, or changed | changed, or deleted | the change                                 |                   |
+ * | a folder, or a file | a file, or a folder | the folder                                 | the file          |
+ * | changed             | changed, and merges | the merged text                            |                   |
+ * | changed             | changed             | that of the side that wins                 | the other         |
+ *
+ * Here wins if a person or a command here made the change. If another node made it, the later change wins. Permission
+ * bits and hard links are decided apart from the content: the side that changed them wins. Last, the folders above what
+ * stays are made or kept, and nothing stays below what is no folder.
+ */
+
+export interface ReconcileRules {
+  /** The units that hold a changed path. */
+  readonly units: readonly Unit[];
+  /** Paths whose change there waits on the shelf (`waitingChanges`). */
+  readonly waits: Pick<ReadonlySet<string>, 'has'>;
+  /** Which side wins a conflict at this path whatever the times are; null: the later change. */
+  readonly winnerAt: (path: string) => SideName | null;
+  /** The text with both sides' changes, or undefined if there is none. */
+  readonly merged: (path: string) => FileEntry | undefined;
+}
+
+/** A version that lost a conflict. For a member of a unit, `entry` may be undefined: that side lacked the file. */
+export interface Loser {
+  readonly path: string;
+  readonly entry: At;
+  readonly side: SideName;
+}
+
+export interface Reconciled {
+  /** What both sides are to have at each changed path; undefined: nothing. */
+  readonly plan: Map<string, At>;
+  readonly losers: readonly Loser[];
+}
+
+export function reconcile(states: States, rules: ReconcileRules): Reconciled {
+  const { agreed, here, there, changed } = states;
+  const plan = new Map<string, At>();
+  const losers: Loser[] = [];
+  for (const unit of rules.units) {
+    const winner = winnerOfUnit(states, unit, rules);
+    if (winner === null) continue;
+    for (const path of unit.members) if (changed.has(path)) plan.set(path, states[winner].get(path));
+    const side = winner === 'here' ? 'there' : 'here';
+    const isLost = (path: string): boolean => {
+      const entry = states[side].get(path);
+      const isKnown = hasSameContent(entry, agreed.get(path)) || hasSameContent(entry, states[winner].get(path));
+      return changed.has(path) && isFileOrLink(entry) && !isKnown && !rules.waits.has(path);
+    };
+    if (!unit.members.some(isLost)) continue;
+    for (const path of unit.members) losers.push({ path, entry: states[side].get(path), side });
+  }
+  for (const path of changed) {
+    if (plan.has(path)) continue;
+    const [old, mine, theirs] = [agreed.get(path), here.get(path), there.get(path)];
+    const { entry, lost } = rules.waits.has(path) ? { entry: mine } : decide(path, old, mine, theirs, rules);
+    plan.set(path, entry);
+    if (lost !== undefined) losers.push({ path, entry: states[lost].get(path), side: lost });
+  }
+  keepFoldersAbove(states, plan, losers, rules);
+  return { plan, losers };
+}
+
+interface Decision {
+  readonly entry: At;
+  readonly lost?: SideName;
+}
+
+function decide(path: string, agreed: At, here: At, there: At, rules: ReconcileRules): Decision {
+  const decision = decideContent(path, agreed, here, there, rules);
+  const { entry } = decision;
+  if (entry?.kind !== 'file' || here?.kind !== 'file' || there?.kind !== 'file') return decision;
+  const pick = <K extends 'mode' | 'twin'>(key: K): FileEntry[K] => {
+    if (agreed?.kind !== 'file') return entry[key];
+    return there[key] === agreed[key] ? here[key] : here[key] === agreed[key] ? there[key] : entry[key];
+  };
+  const [mode, twin] = [pick('mode'), pick('twin')];
+  return mode === entry.mode && twin === entry.twin ? decision : { ...decision, entry: { ...entry, mode, twin } };
+}
+
+function decideContent(path: string, agreed: At, here: At, there: At, rules: ReconcileRules): Decision {
+  if (hasSameContent(here, there)) {
+    const isChanged = (entry: At): boolean => agreed === undefined || timeOf(entry) !== timeOf(agreed);
+    return { entry: !isChanged(there) || (isChanged(here) && timeOf(here) > timeOf(there)) ? here : there };
+  }
+  if (hasSameContent(there, agreed)) return { entry: here };
+  if (hasSameContent(here, agreed)) return { entry: there };
+  if (here === undefined || there === undefined) return { entry: here ?? there };
+  if (here.kind === 'folder') return { entry: here, lost: 'there' };
+  if (there.kind === 'folder') return { entry: there, lost: 'here' };
+  const merged = rules.merged(path);
+  if (merged !== undefined) return { entry: merged };
+  const winner = rules.winnerAt(path) ?? (timeOf(here) > timeOf(there) ? 'here' : 'there');
+  return winner === 'here' ? { entry: here, lost: 'there' } : { entry: there, lost: 'here' };
+}
+
+/** Null if only one side changed the unit, or both only deleted in it: its paths are then decided one by one. */
+function winnerOfUnit(states: States, { members }: Unit, rules: ReconcileRules): SideName | null {
+  const changedOn = (side: SideName): string[] =>
+    members.filter((path) => states.changed.has(path) && !isSame(states[side].get(path), states.agreed.get(path)));
+  const [mine, theirs] = [changedOn('here'), changedOn('there')];
+  if (mine.length === 0 || theirs.length === 0) return null;
+  const written = mine.filter((path) => isFileOrLink(states.here.get(path)));
+  const writtenThere = theirs.filter((path) => isFileOrLink(states.there.get(path)));
+  if (writtenThere.length === 0) return written.length === 0 ? null : 'here';
+  if (written.length === 0) return 'there';
+  const winners = new Set(written.map(rules.winnerAt));
+  if (winners.has('here')) return 'here';
+  const newest = (side: SideName, paths: string[]): number => largestOf(paths.map((one) => timeOf(states[side].get(one))));
+  return !winners.has('there') && newest('here', written) > newest('there', writtenThere) ? 'here' : 'there';
+}
+
+/** A folder with new files here beats a file or link that took its place there; new files there lose against one here. */
+function keepFoldersAbove(states: States, plan: Map<string, At>, losers: Loser[], rules: ReconcileRules): void {
+  const { agreed, here, there } = states;
+  const sound = new Set<string>();
+  for (const path of [...plan.keys()].sort()) {
+    const entry = plan.get(path);
+    if (entry === undefined || sound.has(path.slice(0, path.lastIndexOf('/') + 1))) continue;
+    const isMine = isSame(entry, here.get(path)) && (!isSame(entry, agreed.get(path)) || rules.waits.has(path));
+    for (const folder of foldersAbove(path).reverse()) {
+      const over: Entry | undefined = plan.has(folder) ? plan.get(folder) : agreed.get(folder);
+      if (over?.kind === 'folder') {
+        sound.add(`${folder}/`);
+      } else if (over === undefined) {
+        plan.set(folder, FOLDER);
+      } else if (isMine && here.get(folder)?.kind === 'folder') {
+        losers.push({ path: folder, entry: over, side: 'there' });
+        plan.set(folder, FOLDER);
+      } else {
+        if (entry.kind !== 'folder') losers.push({ path, entry, side: there.has(path) ? 'there' : 'here' });
+        plan.set(path, undefined);
+        break;
+      }
+    }
+  }
+}
+
+/** The order of placing: deletions from the deepest up, then folders from the top down, then files, the oldest first. */
+export function inPlacingOrder(plan: ReadonlyMap<string, At>, files: 'by time' | 'by path' = 'by time'): string[] {
+  const gone: string[] = [];
+  const folders: string[] = [];
+  const others: string[] = [];
+  for (const [path, entry] of plan) (entry === undefined ? gone : entry.kind === 'folder' ? folders : others).push(path);
+  others.sort();
+  if (files === 'by time') others.sort((one, other) => timeOf(plan.get(one)) - timeOf(plan.get(other)));
+  return [...gone.sort().reverse(), ...folders.sort(), ...others];
+}

@@ -1,0 +1,199 @@
+import type { LeftThere } from '../../../wire/changes.ts';
+import type { Entries, Entry, OutReason } from '../../../wire/entry.ts';
+import { foldedPath, isWithin } from '../../../wire/tree-path.ts';
+import { foldersAbove, isLog, isSame, type SideName, sizeOf, type States } from './states.ts';
+
+/** Decides which paths a round may exchange. What is out on one side is out on both, and its agreed state rests. */
+
+export interface Seen {
+  readonly entries: Entries;
+  readonly out: ReadonlyMap<string, OutReason>;
+  readonly foldsNames: boolean;
+}
+
+export interface SeenHere extends Seen {
+  topOf(path: string, isFolder: boolean): string | null;
+  leavesOut(path: string, isFolder: boolean): boolean;
+}
+
+/** Limit for the ignored files that one round carries. */
+export interface Budget {
+  readonly bytesMax: number;
+  readonly filesMax: number;
+}
+
+export interface ScopeRules {
+  /** Both sides have one platform and show the project at one real path, so build folders may pass between them. */
+  readonly isSamePlace: boolean;
+  /** Null: no ignored file travels. */
+  readonly budget: Budget | null;
+}
+
+/** Ignored files that travel together or not at all: a topmost ignored folder, or ('') all that lie among sources. */
+export interface Group {
+  readonly name: string;
+  readonly paths: string[];
+  bytes: number;
+}
+
+export interface Scope extends States {
+  /** Build folders that are bound to their place. */
+  readonly bound: ReadonlySet<string>;
+  /** Changes that stay on their side since they are over the budget. */
+  readonly overBudget: readonly Group[];
+  /** Paths that stay on their side since the other one would take them for another name. */
+  readonly folded: readonly string[];
+}
+
+export function scopeOf(agreed: Entries, here: SeenHere, there: Seen, rules: ScopeRules): Scope {
+  const topOf = classifier(agreed, here, there.entries);
+  const builds = new Set<string>();
+  for (const side of [here, there]) {
+    for (const [path, entry] of side.entries) {
+      const top = entry.kind === 'file' && entry.isBuilt === true ? topOf(path) : null;
+      if (top !== null) builds.add(top);
+    }
+  }
+  const bound = rules.isSamePlace ? new Set<string>() : builds;
+  const out = new Set([...here.out.keys(), ...there.out.keys(), ...bound]);
+  const changed = new Set<string>();
+  for (const path of differingPaths(agreed, here.entries, there.entries, bound)) {
+    const theirs = here.entries.has(path) ? undefined : there.entries.get(path);
+    if (isWithin(path, out) || (theirs !== undefined && here.leavesOut(path, theirs.kind === 'folder'))) continue;
+    changed.add(path);
+  }
+  const states = { agreed, here: here.entries, there: there.entries, changed, topOf, builds };
+  const overBudget = groupsOverBudget(groupsOf(states), rules.budget);
+  for (const { paths } of overBudget) for (const path of paths) changed.delete(path);
+  const folded = here.foldsNames === there.foldsNames ? [] : foldedPaths(states, here.foldsNames ? 'here' : 'there');
+  const foldedSet = new Set(folded);
+  if (folded.length > 0) for (const path of changed) if (isWithin(path, foldedSet)) changed.delete(path);
+  const staying = [...bound, ...folded, ...overBudget.flatMap(({ name, paths }) => (name === '' ? paths : [name]))];
+  dropHollowFolders(states, changed, [...out, ...staying]);
+  return { ...states, bound, overBudget, folded };
+}
+
+/** The rules here decide what is ignored. A node's word counts only within what it has newly made itself. */
+function classifier(agreed: Entries, here: SeenHere, there: Entries): States['topOf'] {
+  return (path) => {
+    const mine = here.entries.get(path);
+    if (mine !== undefined) return mine.top ?? null;
+    const entry = there.get(path) ?? agreed.get(path);
+    const top = here.topOf(path, entry?.kind === 'folder');
+    if (top !== null || entry?.top === undefined) return top;
+    const isItsOwn = !here.entries.has(entry.top) && `${path}/`.startsWith(`${entry.top}/`);
+    return isItsOwn && agreed.get(path)?.top === (agreed.has(path) ? entry.top : undefined) ? entry.top : null;
+  };
+}
+
+function differingPaths(agreed: Entries, here: Entries, there: Entries, bound: ReadonlySet<string>): string[] {
+  const paths: string[] = [];
+  // A bound folder may be large and always differs, so it is passed over at once.
+  const isBound = ({ top }: Entry): boolean => top !== undefined && bound.has(top);
+  let [foundHere, foundThere] = [0, 0];
+  for (const [path, old] of agreed) {
+    const mine = here.get(path);
+    const theirs = there.get(path);
+    if (mine !== undefined) foundHere += 1;
+    if (theirs !== undefined) foundThere += 1;
+    if (!isSame(mine, old) || !isSame(theirs, old)) paths.push(path);
+  }
+  if (foundHere < here.size) for (const [path, entry] of here) if (!isBound(entry) && !agreed.has(path)) paths.push(path);
+  if (foundThere === there.size) return paths;
+  for (const [path, entry] of there) if (!isBound(entry) && !agreed.has(path) && !here.has(path)) paths.push(path);
+  return paths;
+}
+
+/** The changed ignored paths by group, with the bytes that would have to be carried. */
+export function groupsOf({ agreed, here, there, changed, topOf }: Omit<States, 'builds'>): Group[] {
+  const groups = new Map<string, Group>();
+  for (const path of changed) {
+    const top = topOf(path);
+    if (top === null) continue;
+    const [old, mine, theirs] = [agreed.get(path), here.get(path), there.get(path)];
+    const name = top === path && (mine ?? theirs ?? old)?.kind !== 'folder' ? '' : top;
+    const group = groups.get(name) ?? { name, paths: [], bytes: 0 };
+    groups.set(name, group);
+    group.paths.push(path);
+    const bytes = Math.max(isSame(mine, old) ? 0 : sizeOf(mine), isSame(theirs, old) ? 0 : sizeOf(theirs));
+    group.bytes += isLog(path) && bytes > sizeOf(old) ? bytes - sizeOf(old) : bytes;
+  }
+  return [...groups.values()];
+}
+
+/** The smallest groups travel first, as long as the budget lasts. Deletions alone cost nothing. */
+export function groupsOverBudget(groups: readonly Group[], budget: Budget | null): readonly Group[] {
+  if (budget === null) return groups;
+  let { bytesMax: bytesLeft, filesMax: filesLeft } = budget;
+  return groups
+    .toSorted((one, other) => one.bytes - other.bytes)
+    .filter(({ paths, bytes }) => {
+      if (bytes === 0) return false;
+      if (bytes > bytesLeft || paths.length > filesLeft) return true;
+      bytesLeft -= bytes;
+      filesLeft -= paths.length;
+      return false;
+    });
+}
+
+/** The paths that the side which folds names lacks, and that would be one file there with another path. */
+function foldedPaths(states: States, folding: SideName): string[] {
+  const [narrow, wide] = folding === 'here' ? [states.here, states.there] : [states.there, states.here];
+  const lacked = [...states.changed].filter((path) => wide.has(path) && !narrow.has(path) && !states.agreed.has(path));
+  if (lacked.length === 0) return [];
+  const counts = new Map<string, number>();
+  for (const path of wide.keys()) {
+    const key = foldedPath(path);
+    counts.set(key, (counts.get(key) ?? 0) + 1);
+  }
+  return lacked.filter((path) => (counts.get(foldedPath(path)) ?? 0) > 1);
+}
+
+/** A new folder that holds nothing but what stays on its side stays there, too. So a deleted one does not come back. */
+function dropHollowFolders(states: States, changed: Set<string>, staying: readonly string[]): void {
+  const { agreed, here, there } = states;
+  const holding = new Set(staying.flatMap(foldersAbove));
+  const isHollow = (path: string): boolean => {
+    const entry = here.get(path) ?? there.get(path);
+    const isNew = entry?.kind === 'folder' && !agreed.has(path) && here.has(path) !== there.has(path);
+    return isNew && (entry.isHollow === true || holding.has(path));
+  };
+  const hollow = new Set([...changed].filter(isHollow));
+  for (const path of hollow.size === 0 ? [] : changed) {
+    if (isHollow(path) || !(here.has(path) || there.has(path))) continue;
+    for (const folder of foldersAbove(path)) hollow.delete(folder);
+  }
+  for (const path of hollow) changed.delete(path);
+}
+
+/** When the newest product was made that stays on this side, in microseconds; 0 if there is none. */
+export function newestStaying(scope: Scope, side: SideName, limitUs: number): number {
+  const { bound, overBudget } = scope;
+  const entries = scope[side];
+  let newest = 0;
+  const count = (path: string, entry: Entry | undefined): void => {
+    if (entry?.kind === 'file' && entry.timeUs > newest && entry.timeUs < limitUs && !isLog(path)) newest = entry.timeUs;
+  };
+  if (bound.size > 0) for (const [path, entry] of entries) if (bound.has(entry.top ?? '')) count(path, entry);
+  for (const { paths } of overBudget) for (const path of paths) count(path, entries.get(path));
+  return newest;
+}
+
+/** Sums up what was written there since that time and stays there, by its topmost ignored path. Paths are bytes. */
+export function leftThereOf(scope: Scope, sinceUs: number, isTaken: (path: string) => boolean): LeftThere[] {
+  const { there, agreed, bound, overBudget, topOf } = scope;
+  const left = new Map<string, LeftThere>();
+  const add = (path: string, entry: Entry | undefined): void => {
+    if (entry?.kind !== 'file' || isTaken(path)) return;
+    const top = topOf(path) ?? path;
+    const { files = 0, bytes = 0 } = left.get(top) ?? {};
+    left.set(top, { path: top, files: files + 1, bytes: bytes + entry.size });
+  };
+  for (const [path, entry] of bound.size === 0 ? [] : there) {
+    if (entry.kind === 'file' && entry.timeUs >= sinceUs && bound.has(entry.top ?? '')) add(path, entry);
+  }
+  for (const { paths } of overBudget) {
+    for (const path of paths) if (!isSame(there.get(path), agreed.get(path))) add(path, there.get(path));
+  }
+  return [...left.values()].sort((one, other) => other.bytes - one.bytes);
+}

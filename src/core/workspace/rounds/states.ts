@@ -1,0 +1,116 @@
+import type { Entries, Entry, FileEntry } from '../../../wire/entry.ts';
+
+/** The three states that a round compares, and the words in which its rules speak of them. */
+
+/** What lies at a path; undefined if nothing does. */
+export type At = Entry | undefined;
+export type SideName = 'here' | 'there';
+
+export interface States {
+  /** What both sides had when they were last alike. */
+  readonly agreed: Entries;
+  readonly here: Entries;
+  readonly there: Entries;
+  /** The paths at which the three differ and which this round may exchange. */
+  readonly changed: ReadonlySet<string>;
+  /** The topmost ignored folder above a path, or the path itself; null for a source. The rules here decide. */
+  readonly topOf: (path: string) => string | null;
+  /** Those of the topmost ignored paths that hold machine code or a build tool's state, on either side. */
+  readonly builds: ReadonlySet<string>;
+}
+
+export const FOLDER: Entry = { kind: 'folder' };
+
+export function hasSameContent(one: At, other: At): boolean {
+  if (one === other) return true;
+  if (one?.kind === 'file') return other?.kind === 'file' && one.hash !== null && one.hash === other.hash;
+  if (one?.kind === 'link') return other?.kind === 'link' && one.target === other.target;
+  return one?.kind === other?.kind;
+}
+
+/** Whether people would see no difference: times and hard links don't count. */
+export const looksTheSame = (one: At, other: At): boolean =>
+  hasSameContent(one, other) && fileOf(one)?.mode === fileOf(other)?.mode;
+
+export function isSame(one: At, other: At): boolean {
+  if (one?.kind !== 'file' || other?.kind !== 'file') return hasSameContent(one, other);
+  return one.timeUs === other.timeUs && one.mode === other.mode && one.twin === other.twin && hasSameContent(one, other);
+}
+
+export const fileOf = (entry: At): FileEntry | undefined => (entry?.kind === 'file' ? entry : undefined);
+export const timeOf = (entry: At): number => fileOf(entry)?.timeUs ?? 0;
+export const sizeOf = (entry: At): number => fileOf(entry)?.size ?? 0;
+export const isFileOrLink = (entry: At): boolean => entry !== undefined && entry.kind !== 'folder';
+
+export const isLog = (path: string): boolean => path.endsWith('.log');
+
+/** A source is what git does not ignore, a log an ignored `*.log`, and a product any other ignored file. */
+export function roleOf({ topOf }: Pick<States, 'topOf'>, path: string): 'source' | 'log' | 'product' {
+  return topOf(path) === null ? 'source' : isLog(path) ? 'log' : 'product';
+}
+
+/** The folders above a path, the nearest first, without the root. */
+export function foldersAbove(path: string): string[] {
+  const folders: string[] = [];
+  for (let at = path.lastIndexOf('/'); at > 0; at = path.lastIndexOf('/', at - 1)) folders.push(path.slice(0, at));
+  return folders;
+}
+
+/** Math.max would overflow the stack with the files of a large project. */
+export function largestOf(numbers: Iterable<number>): number {
+  let largest = 0;
+  for (const number of numbers) if (number > largest) largest = number;
+  return largest;
+}
+
+const BESIDE_DATABASE = ['-wal', '-shm', '-journal'];
+
+/** A unit is a build folder, or a database with the files beside it. A mix of two versions of it would be damaged. */
+export interface Unit {
+  readonly name: string;
+  readonly kind: 'build' | 'database';
+  readonly members: readonly string[];
+}
+
+/** The units that hold one of these paths. */
+export function unitsOf(states: Omit<States, 'changed'>, paths: Iterable<string>): Unit[] {
+  const { agreed, here, there, builds, topOf } = states;
+  const exists = (path: string): boolean => here.has(path) || there.has(path) || agreed.has(path);
+  const buildOf = (path: string): string | null => {
+    const top = builds.size === 0 || isLog(path) ? null : topOf(path);
+    return top !== null && builds.has(top) ? top : null;
+  };
+  const built = new Map<string, Set<string>>();
+  const databases = new Map<string, Unit>();
+  const withJournal = databasesWithJournal([agreed, here, there]);
+  for (const path of paths) {
+    const top = buildOf(path);
+    const name = databaseOf(path);
+    if (top !== null) built.set(top, built.get(top) ?? new Set());
+    else if (withJournal.has(name)) {
+      const members = [name, ...BESIDE_DATABASE.map((ending) => name + ending)].filter(exists);
+      databases.set(name, { name, kind: 'database', members });
+    }
+  }
+  for (const side of built.size === 0 ? [] : [agreed, here, there]) {
+    for (const path of side.keys()) built.get(buildOf(path) ?? '')?.add(path);
+  }
+  const folders = [...built].map(([name, members]): Unit => ({ name, kind: 'build', members: [...members] }));
+  return [...folders, ...databases.values()];
+}
+
+function databaseOf(path: string): string {
+  for (const ending of BESIDE_DATABASE) if (path.endsWith(ending)) return path.slice(0, -ending.length);
+  return path;
+}
+
+function databasesWithJournal(sides: readonly Entries[]): ReadonlySet<string> {
+  const names = new Set<string>();
+  for (const side of sides) {
+    for (const [path, { kind }] of side) {
+      const name = kind === 'file' ? databaseOf(path) : path;
+      if (name !== path) names.add(name);
+    }
+  }
+  return names;
+}

@@ -1,0 +1,172 @@
+import { folderOf, nameOf } from '../../../wire/tree-path.ts';
+import {
+  type At,
+  fileOf,
+  hasSameContent,
+  isFileOrLink,
+  largestOf,
+  roleOf,
+  type SideName,
+  type States,
+  timeOf,
+} from './states.ts';
+
+/**
+ * Files keep their times, but build tools take a product for up to date if it is newer than its sources. So a source
+ * is raised above every product that was made without it. All times are microseconds since 1970.
+ */
+
+export interface TimeRules {
+  /** The newest product of each side that this round does not carry; 0 if there is none. */
+  readonly staying: Readonly<Record<SideName, number>>;
+  /** A product with a later time got it on purpose, and no source is raised above it. */
+  readonly limitUs: number;
+  /** Whether the file on that side was written since the last round, and not brought with an old time by `mv` or `tar`. */
+  readonly isWritten: (path: string, side: SideName) => boolean;
+  /** Whether the file here was made by a person or a command here. */
+  readonly isPersons: (path: string) => boolean;
+  /** Paths whose change there is taken back, since it waits on the shelf. */
+  readonly withdrawn: ReadonlySet<string>;
+  /** Sources that an earlier round was to raise above all products, and could not. */
+  readonly renewed: readonly string[];
+  /** Sources that arrived there while a job ran that has ended now. It may have read them before. */
+  readonly arrived: readonly string[];
+}
+
+interface Late {
+  readonly path: string;
+  readonly side: SideName | 'both';
+  readonly isSource: boolean;
+  readonly isWritten: boolean;
+  readonly isNew: boolean;
+  readonly isPersons: boolean;
+}
+
+/** Gives entries of the plan later times, and adds entries for agreed sources that move along. @returns those renewed */
+export function raiseSources(states: States, plan: Map<string, At>, rules: TimeRules): readonly string[] {
+  const { agreed, here, there } = states;
+  const late = lateFiles(states, plan, rules);
+  const times = new SourceTimes(states, plan);
+  const newestProduct = (entries: Iterable<readonly [string, At]>): number => {
+    let newest = 0;
+    for (const [path, entry] of entries) {
+      const timeUs = entry?.top === undefined ? 0 : timeOf(entry);
+      if (timeUs > newest && timeUs < rules.limitUs && roleOf(states, path) === 'product') newest = timeUs;
+    }
+    return newest;
+  };
+  const newestOf = (files: readonly Late[]): number =>
+    largestOf(files.map(({ path }) => timeOf(plan.get(path))).filter((timeUs) => timeUs < rules.limitUs));
+  // A source that was written since the last round is older than an agreed product only where the clocks differ.
+  const agreedUs = late.some(({ isSource }) => isSource) ? newestProduct(agreed) : 0;
+  for (const side of ['there', 'both', 'here'] as const) {
+    const others = late.filter((one) => one.side !== side || side === 'both');
+    const staying = [side === 'here' ? 0 : rules.staying.here, side === 'there' ? 0 : rules.staying.there];
+    const topUs = Math.max(newestOf(others.filter(({ isSource }) => !isSource)), ...staying);
+    const sources = late.filter((one) => one.side === side && one.isSource);
+    for (const { path, isWritten } of sources) if (!isWritten) times.raiseAlone(path, topUs);
+    const written = sources.filter(({ isWritten }) => isWritten);
+    times.raise(pathsOf(written), topUs);
+    times.raise(pathsOf(written.filter(({ isNew }) => isNew)), agreedUs);
+    // A file that git does not ignore may have been generated there from what a person has edited meanwhile.
+    const generated = others.filter(({ isNew, isSource }) => isNew && isSource);
+    const edits = written.filter(({ isNew, isPersons }) => isNew && isPersons);
+    times.raise(pathsOf(edits), newestOf(generated), new Set(pathsOf(generated)));
+  }
+  const wasBuiltWithout = (path: string): boolean =>
+    rules.staying.here + rules.staying.there > 0 || builtOn.has(here.has(path) ? 'here' : 'there');
+  const builtOn = new Set(late.filter(({ isSource }) => !isSource).map(({ side }) => side));
+  const gone = [...plan.keys()].filter((path) => {
+    const wasSource = () => states.topOf(path) === null && (isFileOrLink(here.get(path)) || isFileOrLink(there.get(path)));
+    return plan.get(path) === undefined && wasSource() && (rules.withdrawn.has(path) || wasBuiltWithout(path));
+  });
+  const renewed = [...rules.renewed, ...[...rules.withdrawn].filter((path) => plan.has(path)), ...times.beside(gone)];
+  if (renewed.length + rules.arrived.length === 0) return [];
+  const thereUs = Math.max(newestProduct(there), rules.staying.there);
+  times.raise(renewed, Math.max(thereUs, newestProduct(here), rules.staying.here));
+  times.raise(rules.arrived, thereUs);
+  return renewed;
+}
+
+const pathsOf = (files: readonly Late[]): string[] => files.map(({ path }) => path);
+
+/** The sources and products that one side gets from the other. A file that only got an old time is none of them. */
+function lateFiles(states: States, plan: ReadonlyMap<string, At>, rules: TimeRules): Late[] {
+  const late: Late[] = [];
+  for (const [path, entry] of plan) {
+    const role = entry?.kind === 'file' ? roleOf(states, path) : 'log';
+    if (role === 'log') continue;
+    const [old, mine, theirs] = [states.agreed.get(path), states.here.get(path), states.there.get(path)];
+    const isAs = (one: At): boolean => hasSameContent(entry, one) && timeOf(entry) === timeOf(one);
+    if (isAs(old) || (isAs(mine) && isAs(theirs))) continue;
+    const side = isAs(mine) ? 'here' : isAs(theirs) ? 'there' : 'both';
+    const isWritten = side === 'both' || rules.isWritten(path, side);
+    const isNew = !hasSameContent(entry, old);
+    const isPersons = side === 'here' && rules.isPersons(path);
+    if (isWritten || isNew) late.push({ path, side, isSource: role === 'source', isWritten, isNew, isPersons });
+  }
+  return late;
+}
+
+/** The times that sources will have after a round. Changing one changes the plan. */
+export class SourceTimes {
+  readonly #states: States;
+  readonly #plan: Map<string, At>;
+
+  constructor(states: States, plan: Map<string, At>) {
+    this.#states = states;
+    this.#plan = plan;
+  }
+
+  raiseAlone(path: string, topUs: number): void {
+    const entry = this.#sourceAt(path);
+    if (entry !== undefined && topUs > 0 && entry.timeUs <= topUs) this.#plan.set(path, { ...entry, timeUs: topUs + 1 });
+  }
+
+  /** Raises these sources above `topUs`. Newer sources move along in their order, except those that `stay`. */
+  raise(paths: readonly string[], topUs: number, stay: ReadonlySet<string> = new Set()): void {
+    if (topUs === 0) return;
+    let oldestUs = Number.POSITIVE_INFINITY;
+    for (const path of paths) oldestUs = Math.min(oldestUs, this.#sourceAt(path)?.timeUs ?? oldestUs);
+    if (oldestUs > topUs) return;
+    const moved = this.#all().filter(([path, { timeUs }]) => timeUs >= oldestUs && timeUs <= topUs && !stay.has(path));
+    const order = [...new Set(moved.map(([, { timeUs }]) => timeUs))].sort((one, other) => one - other);
+    const raised = new Map(order.map((timeUs, at) => [timeUs, topUs + 1 + at]));
+    for (const [path, entry] of moved) this.#plan.set(path, { ...entry, timeUs: raised.get(entry.timeUs) ?? topUs });
+  }
+
+  /** For each source that is gone, the newest one with its folder and ending: built again, it has all linked again. */
+  beside(gone: readonly string[]): string[] {
+    const kinds = new Set(gone.map(kindOf).filter((kind) => kind !== null));
+    const newest = new Map<string, readonly [string, number]>();
+    for (const [path, { timeUs }] of kinds.size === 0 ? [] : this.#all()) {
+      const kind = kindOf(path) ?? '';
+      if (kinds.has(kind) && timeUs >= (newest.get(kind)?.[1] ?? 0)) newest.set(kind, [path, timeUs]);
+    }
+    return [...newest.values()].map(([path]) => path);
+  }
+
+  #all() {
+    const paths = new Set([...this.#states.agreed.keys(), ...this.#plan.keys()]);
+    return [...paths].flatMap((path) => {
+      const entry = this.#sourceAt(path);
+      return entry === undefined ? [] : [[path, entry] as const];
+    });
+  }
+
+  /** Undefined also for a file that this round leaves alone although it differs. */
+  #sourceAt(path: string) {
+    const { agreed, here, there, topOf } = this.#states;
+    const isPlanned = this.#plan.has(path);
+    const entry = fileOf(isPlanned ? this.#plan.get(path) : here.get(path));
+    if (entry === undefined || topOf(path) !== null) return undefined;
+    const isAlike = (one: At): boolean => hasSameContent(one, entry) && timeOf(one) === entry.timeUs;
+    return isPlanned || (isAlike(agreed.get(path)) && isAlike(there.get(path))) ? entry : undefined;
+  }
+}
+
+function kindOf(path: string): string | null {
+  const name = nameOf(path);
+  const dot = name.lastIndexOf('.');
+  return dot <= 0 ? null : `${folderOf(path)}/${name.slice(dot)}`;
+}
