@@ -4,7 +4,7 @@ import { ownCommand } from '../base/own-command.ts';
 import { formatSize } from '../base/units.ts';
 import type { WorkspaceFiles } from '../ports/workspace.ts';
 import type { JobRecord } from '../wire/job-record.ts';
-import { namesOf } from './api/changes.ts';
+import { namesOf } from '../base/names.ts';
 import type { ExecutorJobs } from './executor/service.ts';
 import type { Mesh } from './mesh/mesh.ts';
 

@@ -23,6 +23,7 @@ import { moveToPlainPath } from '../host/plain-path.ts';
 import type { RunRequest } from '../ports/runner.ts';
 import type { DetectedFacts, LoginEnvironment } from '../ports/system.ts';
 import type { ApiResults } from '../wire/api.ts';
+import { haveOnePlatform } from '../wire/facts.ts';
 import { type ClientEnvironment, NESTING_MAX, type JobSpec } from '../wire/job-spec.ts';
 import type { JobMessage } from '../wire/jobs.ts';
 import { daemonRestarting } from './api/connection.ts';
@@ -157,6 +158,7 @@ export class LocalNode {
       home: options.login.home,
       env: options.login.env,
       user: options.user,
+      quotaBytes: config.workspaces.quota_bytes,
       workerUrl: options.workspaceWorkerUrl,
       log,
     });
@@ -219,14 +221,14 @@ export class LocalNode {
     this.#jobs.begin();
     this.#origins.restore();
     this.#state.start();
-    this.#projects.startSweeping();
+    this.#projects.start();
   }
 
   async stopWithJobs(why: string): Promise<void> {
     this.#state.stop();
     this.#options.probe.stop();
     this.#origins.cancelAll();
-    this.#projects.stopSweeping();
+    this.#projects.stop();
     this.#views.close();
     await this.#runner.stop();
     // What jobs changed in workspaces here is collected and told before the links go down.
@@ -243,7 +245,7 @@ export class LocalNode {
     this.#options.probe.stop();
     // Links and clients are lost from here on, which must not end jobs.
     this.#loop.stop();
-    this.#projects.stopSweeping();
+    this.#projects.stop();
     this.#views.close();
     await Promise.all([this.#executors.close(), this.#origins.release(), this.#files.stop()]);
     this.#runner.release();
@@ -357,7 +359,7 @@ export class LocalNode {
         onQuery: (from, message) => this.#jobs.receive(from, message),
         onWorkspace: (from, message) => this.#projects.receive(from, message),
         onPeerUp: (peer) => {
-          for (const part of [this.#origins, this.#jobs]) part.linkUp(peer);
+          for (const part of [this.#origins, this.#jobs, this.#projects]) part.linkUp(peer);
         },
         onPeerDown: (peer) => {
           for (const part of [this.#origins, this.#executors, this.#projects, this.#jobs]) part.linkDown(peer);
@@ -427,6 +429,8 @@ export class LocalNode {
       runner: () => this.#runner.runner,
       self: () => ({ id: this.id, name: this.#options.name }),
       isAlone: () => this.#mesh.trust.members.size <= 1,
+      isOpen: (job) => this.#origins.isOpen(job),
+      hasThisPlatform: (node) => haveOnePlatform(this.#state.facts(), this.#mesh.member(node)?.facts),
       link: (node) => this.#mesh.links.get(node),
       holdsLease: (from, key) => this.#executor.holdsLease(from, key, nowMs()),
       postLease: (input) => this.#executors.postLease(input),

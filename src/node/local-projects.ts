@@ -4,21 +4,23 @@ import { unreachable } from '../base/assert.ts';
 import { messageOf } from '../base/errors.ts';
 import type { JobId, NodeId } from '../base/ids.ts';
 import type { LeaseInput, LeaseKey } from '../core/jobs/executor-state.ts';
-import type { ProjectFiles, WorkspaceFiles } from '../ports/workspace.ts';
+import type { ProjectFiles } from '../ports/rounds.ts';
+import type { WorkspaceFiles } from '../ports/workspace.ts';
 import type { WorkspaceMessage } from '../wire/workspace.ts';
 import type { ProjectCarrier } from './origin/kept-job.ts';
 import { ProjectBook } from './projects/book.ts';
-import { ChangeFetch } from './projects/change-fetch.ts';
-import { ChangeReturn } from './projects/change-return.ts';
+import { JobEnds } from './projects/job-ends.ts';
+import { JobStarts, type JobStartsOptions } from './projects/job-starts.ts';
+import { Rounds } from './projects/rounds.ts';
 import { SecretDecisions } from './projects/secret-decisions.ts';
 import { ProjectService } from './projects/service.ts';
-import { ShippedJobs } from './projects/shipped-jobs.ts';
-import { WorkspaceSync, type WorkspaceSyncOptions } from './projects/workspace-sync.ts';
+import { Ticker } from './projects/ticker.ts';
+import { TreeJobs } from './projects/tree-jobs.ts';
 import type { Config } from './runtime/config-schema.ts';
 import type { Home } from './runtime/home.ts';
-import { ChangePacks, type WorkspaceLink } from './workspaces/change-packs.ts';
 import type { ProjectPlace } from './workspaces/place.ts';
 import { WorkspaceSessions } from './workspaces/sessions.ts';
+import type { WorkspaceLink } from './workspaces/tree-channel.ts';
 import { WorkspacePreparer, type WorkspacePreparerOptions } from './workspaces/preparer.ts';
 
 const DAY_MS = 86_400_000;
@@ -27,7 +29,9 @@ const SWEEP_MS = 3_600_000;
 const FIRST_SWEEP_MS = 60_000;
 
 export interface LocalProjectsOptions
-  extends Omit<WorkspacePreparerOptions, 'files' | 'exec'>, Pick<WorkspaceSyncOptions, 'post' | 'notify'> {
+  extends
+    Omit<WorkspacePreparerOptions, 'files' | 'exec'>,
+    Pick<JobStartsOptions, 'post' | 'notify' | 'hasThisPlatform'> {
   readonly home: Home;
   readonly config: Config;
   readonly files: ProjectFiles & WorkspaceFiles;
@@ -39,6 +43,7 @@ export interface LocalProjectsOptions
   readonly views: PathViews;
   readonly parentOf: (job: JobId) => JobId | null;
   readonly isIdle: () => boolean;
+  readonly isOpen: (job: JobId) => boolean;
 }
 
 /** Files of projects at this node: of its own projects as an origin, and of other nodes' as an executor. */
@@ -47,49 +52,50 @@ export class LocalProjects implements ProjectCarrier {
   readonly secrets: SecretDecisions;
   readonly sessions: WorkspaceSessions;
   readonly preparer: WorkspacePreparer;
-  readonly sync: WorkspaceSync;
-  readonly returns: ChangeReturn;
+  readonly sync: JobStarts;
+  readonly returns: JobEnds;
   readonly #options: LocalProjectsOptions;
-  readonly #packs: ChangePacks;
   readonly #book: ProjectBook;
-  readonly #fetch: ChangeFetch;
+  readonly #ticker: Ticker;
   #sweepTimer: NodeJS.Timeout | null = null;
 
   constructor(options: LocalProjectsOptions) {
-    const { home, config, log, files, link: executor, holdsLease, postLease } = options;
+    const { home, log, link, holdsLease, postLease } = options;
     this.#options = options;
     const book = new ProjectBook(join(home.workspaces, 'projects.json'), log);
     this.#book = book;
     this.secrets = new SecretDecisions(home.secrets);
-    this.service = new ProjectService({ ...options, book, secrets: this.secrets });
-    const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
-    this.#packs = new ChangePacks(join(home.workspaces, 'changes-for'), log);
-    this.#fetch = new ChangeFetch(executor);
-    const basis = { files, book, shipped, log, executor };
-    this.returns = new ChangeReturn({
-      ...basis,
-      fetch: this.#fetch,
-      conflicts: home.conflicts,
-      packBytesMax: config.workspaces.quota_bytes,
-      noteApplied: (project) => this.service.noteApplied(project),
-      allPlaced: (node) => this.sync.allPlaced(node),
-    });
-    this.sync = new WorkspaceSync({
+    const isAlike = (node: NodeId): boolean => options.hasThisPlatform(node) && link(node)?.ownPaths !== false;
+    const projects = new ProjectService({ ...options, book, secrets: this.secrets, isAlike });
+    this.service = projects;
+    const jobs = new TreeJobs(join(home.workspaces, 'jobs'), log);
+    const rounds = new Rounds({
       ...options,
-      ...basis,
-      projects: this.service,
-      allReturned: (node, project) => this.returns.allReturned(node, project),
-      shownAs: (job, path) => this.placeOfParent(job)?.fromTree(path) ?? path,
+      jobs,
+      book,
+      secrets: this.secrets,
+      conflicts: home.conflicts,
+      jobsOf: (project) => projects.jobsOf(project),
+      noteApplied: (project) => projects.noteApplied(project),
     });
-    this.preparer = new WorkspacePreparer({ ...options, exec: config.exec });
+    this.#ticker = new Ticker({ ...options, rounds, jobs });
+    this.returns = new JobEnds(rounds, jobs);
+    this.sync = new JobStarts({
+      ...options,
+      projects,
+      rounds,
+      jobs,
+      book,
+      shownAs: (job, path) => this.placeOfParent(job)?.fromTree(path) ?? path,
+      onStarted: () => this.#ticker.wake(),
+    });
+    this.preparer = new WorkspacePreparer({ ...options, exec: options.config.exec });
     this.sessions = new WorkspaceSessions({
       ...options,
       preparer: this.preparer,
       folder: home.trees,
-      packs: this.#packs,
       visible: [home.path, options.login.home],
-      quotaBytes: config.workspaces.quota_bytes,
-      origin: executor,
+      origin: link,
       holdsLease,
       post: postLease,
       expect: () => options.runner()?.expect(),
@@ -107,7 +113,9 @@ export class LocalProjects implements ProjectCarrier {
     return parent === null ? null : this.placeIn(parent);
   }
 
-  startSweeping(): void {
+  /** Begins the work that goes by the clock: rounds with trees in which jobs run, and sweeping. */
+  start(): void {
+    this.#ticker.wake();
     const sweep = (): void => {
       void this.#sweep();
       this.#sweepTimer = setTimeout(sweep, SWEEP_MS).unref();
@@ -115,30 +123,38 @@ export class LocalProjects implements ProjectCarrier {
     this.#sweepTimer = setTimeout(sweep, FIRST_SWEEP_MS).unref();
   }
 
-  stopSweeping(): void {
+  stop(): void {
+    this.#ticker.stop();
     if (this.#sweepTimer !== null) clearTimeout(this.#sweepTimer);
   }
 
   receive(from: NodeId, message: WorkspaceMessage): void {
     switch (message.t) {
-      case 'ws.open':
+      case 'ws.tree':
+      case 'ws.filled':
       case 'ws.close':
-      case 'ws.fetch':
-      case 'ws.drop':
+      case 'ws.channel':
       case 'ws.gone':
         return this.sessions.receive(from, message);
-      case 'ws.failed':
-        if (!this.sync.receive(from, message)) this.#fetch.failed(from, message);
-        return;
-      case 'ws.base':
-      case 'ws.want':
+      case 'ws.taken':
       case 'ws.progress':
       case 'ws.ready':
-        this.sync.receive(from, message);
+      case 'ws.failed':
+        return this.sync.receive(from, message);
+      case 'ws.open':
+      case 'ws.base':
+      case 'ws.want':
+      case 'ws.fetch':
+      case 'ws.drop':
         return;
       default:
         unreachable(message);
     }
+  }
+
+  /** A job whose end was unknown may turn out to be running. */
+  linkUp(): void {
+    this.#ticker.wake();
   }
 
   linkDown(peer: NodeId): void {
@@ -149,7 +165,6 @@ export class LocalProjects implements ProjectCarrier {
   finished(job: JobId, ranOn: NodeId | null): void {
     this.service.forget(job, ranOn === this.#options.self().id);
     this.returns.finished(job);
-    this.sync.finished(job);
   }
 
   /** Nodes that have, or had, files of this node's projects. */
@@ -157,10 +172,9 @@ export class LocalProjects implements ProjectCarrier {
     return this.#book.nodes;
   }
 
-  /** Removes an origin's trees and unfetched changes. @returns how many projects stay, since a job still uses them */
+  /** Removes an origin's trees. @returns how many projects stay, since a job still uses them */
   async forget(origin: NodeId): Promise<number> {
     const { files } = this.#options;
-    this.#packs.forget(origin);
     await files.remove(null, origin);
     return (await files.list()).workspaces.filter((one) => one.origin === origin).length;
   }
@@ -168,16 +182,13 @@ export class LocalProjects implements ProjectCarrier {
   /** Deletes project files that are too old or exceed their quota. If nothing runs, also the folders of `PathViews`. */
   async #sweep(): Promise<void> {
     const { files, log, config } = this.#options;
-    const { quota_bytes: quotaBytes, keep_days: keepDays } = config.workspaces;
+    const shelfDays = config.jobs.keep_days;
+    const stateDays = Math.max(shelfDays, config.workspaces.keep_days);
     try {
-      this.#packs.sweep({ keepDays: config.jobs.keep_days, quotaBytes }, Date.now());
-      const heldMs = config.jobs.keep_days * DAY_MS;
-      // If no changes are held yet, the job may still run. It is forgotten when its tree would be gone, too.
-      const openMs = Math.max(heldMs, keepDays * DAY_MS);
-      this.returns.sweep({ heldMs, openMs }, Date.now());
-      // A daemon that was killed during a sync has left a manifest pinned.
-      await files.unpinAllBut(this.sync.pinning);
-      await files.sweep({ quotaBytes, keepDays });
+      this.returns.sweep(Date.now() - stateDays * DAY_MS);
+      for (const jobs of await files.sweepProjects({ shelfDays, stateDays }))
+        log.info('the shelf let go of old changes', { jobs });
+      await files.sweep(config.workspaces.keep_days);
       // Preparations are no jobs, but need these folders as well.
       if (this.sessions.isIdle && this.#options.isIdle()) await this.#options.views.tidy();
     } catch (error) {

@@ -1,24 +1,26 @@
-import { existsSync, lstatSync, statSync } from 'node:fs';
-import { relative, resolve } from 'node:path';
+import { existsSync, lstatSync, realpathSync, statSync } from 'node:fs';
+import { basename, dirname, join, relative, resolve } from 'node:path';
 import { bytesOfText, textOfBytes } from '../base/byte-text.ts';
-import { MeshError } from '../base/errors.ts';
+import { MeshError, messageOf } from '../base/errors.ts';
 import { escapeControls } from '../base/escape.ts';
 import type { JobId, NodeId } from '../base/ids.ts';
 import { ownCommand } from '../base/own-command.ts';
 import { describesMachine, looksSecret } from '../core/environment/variable-tables.ts';
 import type { SecretDecision } from '../core/workspace/secret-files.ts';
-import type { Project, ProjectFiles, ScanRequest, WorkspaceFiles } from '../ports/workspace.ts';
+import type { ProjectFiles, ShelvedJob, Taken, TakeRequest } from '../ports/rounds.ts';
+import type { Project, ScanRequest, WorkspaceFiles } from '../ports/workspace.ts';
 import type { LoginEnvironment } from '../ports/system.ts';
 import type { ApiParams, ApiResults, SecretsReport } from '../wire/api.ts';
+import { joinedChanges, NO_CHANGES } from '../wire/changes.ts';
 import type { JobRecord } from '../wire/job-record.ts';
 import { type ClientEnvironment, ENV_NAME } from '../wire/job-spec.ts';
 import { changeCounts } from './api/changes.ts';
 import type { LocalProjects } from './local-projects.ts';
 import { variableKey } from './projects/secret-decisions.ts';
-import { readProjectSettings } from './projects/settings.ts';
+import { settingsOf } from './projects/parts.ts';
 
 export interface ProjectRequestsOptions {
-  readonly files: Pick<ProjectFiles, 'findProject' | 'scan'> & Pick<WorkspaceFiles, 'list' | 'remove'>;
+  readonly files: ProjectFiles & Pick<WorkspaceFiles, 'list' | 'remove'>;
   readonly projects: LocalProjects;
   readonly find: (prefix: string) => readonly JobRecord[];
   /** Called when all held changes of a job were applied. */
@@ -28,7 +30,7 @@ export interface ProjectRequestsOptions {
   readonly nameOf: (node: NodeId) => string;
 }
 
-/** Carries out `apply`, `workspaces` and `secrets` for fronts. */
+/** Carries out `apply`, `undo`, `diff`, `workspaces` and `secrets` for fronts. */
 export class ProjectRequests {
   readonly #options: ProjectRequestsOptions;
 
@@ -36,27 +38,93 @@ export class ProjectRequests {
     this.#options = options;
   }
 
-  /** Applies changes of a job that were held back to its project here. */
-  async apply({ job: name }: ApiParams<'apply'>, signal: AbortSignal): Promise<ApiResults['apply']> {
-    const { projects } = this.#options;
-    const job = this.#jobOf(name);
-    const giveUp = (): void => projects.returns.giveUp(job);
+  /** Applies changes of a job that were held back to its project here, after the round that the job may still lack. */
+  async apply({ job: name, paths }: ApiParams<'apply'>, signal: AbortSignal): Promise<ApiResults['apply']> {
+    const { returns } = this.#options.projects;
+    const job = await this.#jobOf(name, 'finished');
+    const giveUp = (): void => returns.giveUp(job);
     signal.addEventListener('abort', giveUp);
-    try {
-      const { changes, notices } = await projects.returns.applyHeld(job);
-      if (changeCounts(changes).heldBack === 0) this.#options.noteApplied(job);
-      return { job, changes, notices };
-    } finally {
-      signal.removeEventListener('abort', giveUp);
-    }
+    const late = await returns.catchUp(job).finally(() => signal.removeEventListener('abort', giveUp));
+    const taken = await this.#take(job, 'apply', paths);
+    const came = { ...(late?.changes ?? NO_CHANGES), left_there: [] };
+    const hasCome = came.returned.length + came.deleted.length > 0;
+    // What the late round put on the shelf has been applied since, or is among the conflicts.
+    const held = taken === null ? came.held_back : [];
+    const changes = joinedChanges({ ...came, held_back: held }, taken?.changes ?? NO_CHANGES);
+    if (paths === undefined && changeCounts(changes).heldBack === 0) this.#options.noteApplied(job);
+    const told = (late?.notices ?? []).filter((notice) => held.length > 0 || !notice.includes(`apply ${job}\``));
+    const said = taken?.notices ?? [`no change of job ${job} waits: all that it changed is here already`];
+    return {
+      job,
+      changes,
+      notices: [...told, ...(hasCome || held.length > 0 ? said.filter((one) => !one.includes('here already')) : said)],
+    };
   }
 
-  undo(_params: ApiParams<'undo'>): Promise<ApiResults['undo']> {
-    throw new MeshError('refused', 'this daemon keeps no earlier versions of files; nothing was changed');
+  /** Takes back what a job did to its project's sources and to git, and keeps what was changed since. */
+  async undo({ job: name, cwd, paths }: ApiParams<'undo'>): Promise<ApiResults['undo']> {
+    const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)), 'finished');
+    const taken = await this.#take(job, 'undo', paths);
+    if (taken === null) throw new MeshError('nothing_to_apply', `${this.#whyNotShelved(job)}; nothing was changed`);
+    return { job, ...taken };
   }
 
-  diff(_params: ApiParams<'diff'>): Promise<ApiResults['diff']> {
-    throw new MeshError('refused', 'this daemon keeps no earlier versions of files, so it cannot show changes');
+  async diff({ job: name, cwd, offset = 0 }: ApiParams<'diff'>): Promise<ApiResults['diff']> {
+    const { files, projects, find } = this.#options;
+    const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)), 'any');
+    const isFinished = find(job)[0]?.state === 'finished';
+    const late = offset > 0 || !isFinished ? null : await projects.returns.catchUp(job).catch(messageOf);
+    const [shelved] = await files.findShelved({ prefix: job });
+    const report =
+      shelved === undefined
+        ? { job, notices: [this.#whyNotShelved(job)], git: [], files: [], more: 0 }
+        : await files.diff(shelved, offset);
+    return typeof late === 'string' ? { ...report, notices: [late, ...report.notices] } : report;
+  }
+
+  /** Null if the shelf has nothing of the job. */
+  async #take(
+    job: JobId,
+    direction: TakeRequest['direction'],
+    named: readonly string[] | undefined,
+  ): Promise<Taken | null> {
+    const { files, projects } = this.#options;
+    const [shelved] = await files.findShelved({ prefix: job });
+    if (shelved === undefined) return null;
+    const paths = named?.map((path) => pathInProject(shelved, path)) ?? null;
+    const taken = await files.take({ scan: this.#plainScanOf(shelved.project), job, direction, paths });
+    if (!taken.ok) throw new MeshError('no_project', `${taken.error.message} Nothing was changed`);
+    projects.service.noteApplied(shelved.project);
+    return taken.value;
+  }
+
+  #plainScanOf(project: Project): ScanRequest {
+    return this.#options.projects.service.scanRequest(project, settingsOf(project), { include: [], exclude: [] });
+  }
+
+  #whyNotShelved(job: JobId): string {
+    const [record] = this.#options.find(job);
+    return record !== undefined && record.executed_on_id === record.origin_id
+      ? `job ${job} ran here, and meshwork keeps only what commands on other nodes change`
+      : `no change that job ${job} made to sources is kept here`;
+  }
+
+  /** @throws MeshError `no_project`, `job_unknown` */
+  async #lastJobAround(cwd: string): Promise<string> {
+    const { root } = await this.#projectAround(cwd);
+    const [last] = await this.#options.files.findShelved({ root });
+    if (last !== undefined) return last.job;
+    throw new MeshError(
+      'job_unknown',
+      `no command on another node has changed sources of ${root} lately; nothing was changed`,
+    );
+  }
+
+  async #projectAround(cwd: string): Promise<Project> {
+    const found = await this.#options.files.findProject(cwd, null);
+    if (!found.ok) throw new MeshError('no_project', found.error.message);
+    if (found.value === null) throw new MeshError('no_project', `${cwd} lies in no project; nothing was changed`);
+    return found.value;
   }
 
   /** Lists the trees of other nodes' projects that are kept here. */
@@ -91,10 +159,7 @@ export class ProjectRequests {
     { cwd, decision, files }: ApiParams<'secrets'>,
     environment: ClientEnvironment | null = null,
   ): Promise<ApiResults['secrets']> {
-    const found = await this.#options.files.findProject(cwd, null);
-    if (!found.ok) throw new MeshError('no_project', found.error.message);
-    const project = found.value;
-    if (project === null) throw new MeshError('no_project', `${cwd} lies in no project; nothing was changed`);
+    const project = await this.#projectAround(cwd);
     const { secrets } = this.#options.projects;
     const variables = files.flatMap((name) => variableNamed(project, cwd, name) ?? []);
     const named = files.filter((name) => variableNamed(project, cwd, name) === null);
@@ -146,9 +211,8 @@ export class ProjectRequests {
 
   /** Which secrets of the project would be sent or not if these decisions held. */
   async #scanSecrets(project: Project, decided: ScanRequest['secrets']) {
-    const options = { include: [], exclude: [] };
-    const request = this.#options.projects.service.scanRequest(project, readProjectSettings(project.root), options);
-    const scanned = await this.#options.files.scan({ ...request, secrets: decided });
+    const scan = { ...this.#plainScanOf(project), secrets: decided };
+    const scanned = await this.#options.files.survey({ scan, isBusy: false, budget: null, warm: [] });
     if (!scanned.ok) {
       const notices = [`the project cannot be looked through: ${scanned.error.message}`];
       return { undecided: [], skipped: [], tracked: [], dependencies: [], notices };
@@ -163,20 +227,37 @@ export class ProjectRequests {
     };
   }
 
-  /** @throws MeshError unless the name means one job that was submitted here and has finished */
-  #jobOf(name: string): JobId {
-    const [record, ...more] = this.#options.find(name.toUpperCase());
-    if (record === undefined) {
-      const remedy = `changes are applied where the job was submitted; \`${ownCommand('jobs')}\` shows where that was`;
+  /** @throws MeshError unless the name means one job that was submitted here, and that has finished if it must */
+  async #jobOf(name: string, state: 'finished' | 'any'): Promise<JobId> {
+    const prefix = name.toUpperCase();
+    const records = this.#options.find(prefix);
+    // The shelf may outlast a job's record.
+    const [job, ...more] = (records.length > 0 ? records : await this.#options.files.findShelved({ prefix })).map(
+      (one) => one.job,
+    );
+    if (job === undefined) {
+      const remedy = `changes are kept where the job was submitted; \`${ownCommand('jobs')}\` shows where that was`;
       throw new MeshError('job_unknown', `no job ${name} was submitted here: ${remedy}; nothing was changed`);
     }
     if (more.length > 0)
       throw new MeshError('job_ambiguous', `${more.length + 1} jobs begin with ${name}; give more of it`);
-    if (record.state !== 'finished') {
-      throw new MeshError('nothing_to_apply', `job ${record.job} has not finished; nothing was changed`);
+    if (state === 'finished' && records.some((record) => record.state !== 'finished')) {
+      throw new MeshError('nothing_to_apply', `job ${job} has not finished; nothing was changed`);
     }
-    return record.job;
+    return job as JobId;
   }
+}
+
+/** An absolute path below the project's root, as bytes. It need not exist. @throws MeshError `bad_argument` */
+function pathInProject({ job, project: { root } }: ShelvedJob, path: string): string {
+  const real = (one: string): string => (existsSync(one) ? realpathSync(one) : join(real(dirname(one)), basename(one)));
+  const below = [path, join(real(dirname(path)), basename(path)), real(path)].map((one) => relative(root, one));
+  const inside = below.find((one) => one !== '..' && !one.startsWith('../'));
+  if (inside !== undefined) return bytesOfText(inside);
+  throw new MeshError(
+    'bad_argument',
+    `${path} does not lie in ${root}, the project of job ${job}; nothing was changed`,
+  );
 }
 
 /** The variable that a user means by `$NAME`, or by NAME in capitals if no file has that name; else null. */

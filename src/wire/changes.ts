@@ -83,3 +83,44 @@ export const NONE_MORE: NonNullable<Changes['more']> = {
   held_back: 0,
   left_there: 0,
 };
+
+export const NO_CHANGES: Changes = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
+const PATH_LISTS = ['returned', 'deleted', 'conflicts', 'held_back'] as const;
+
+export const isUnchanged = (changes: Changes): boolean =>
+  changes.left_there.length === 0 && PATH_LISTS.every((list) => changes[list].length === 0);
+
+/** Cuts each list to what a message holds, and counts the rest. */
+export function cappedChanges(all: Changes): Changes {
+  const more = { ...NONE_MORE, ...all.more };
+  const capped = <T>(
+    list: keyof typeof more,
+    items: readonly T[],
+    itemsMax: number,
+    charsOf: (item: T) => number,
+  ): T[] => {
+    let chars = 0;
+    const shown = items.slice(0, itemsMax).filter((item) => (chars += charsOf(item)) <= CHANGES_SHOWN_CHARS_MAX);
+    more[list] += items.length - shown.length;
+    return shown;
+  };
+  const lists = {
+    ...NO_CHANGES,
+    left_there: capped('left_there', all.left_there, LEFT_THERE_MAX, ({ path }) => path.length),
+  };
+  for (const list of PATH_LISTS) lists[list] = capped(list, all[list], CHANGES_SHOWN_MAX, ({ length }) => length);
+  return Object.values(more).some((rest) => rest > 0) ? { ...lists, more } : lists;
+}
+
+/** The changes of two rounds as one. Of a path that came and was deleted, or the other way round, the later counts. */
+export function joinedChanges(earlier: Changes, later: Changes): Changes {
+  if (isUnchanged(earlier)) return later;
+  const moved = new Set([...later.returned, ...later.deleted]);
+  const joined = { ...later, more: { ...NONE_MORE, ...later.more } };
+  for (const list of PATH_LISTS) {
+    const kept = earlier[list].filter((path) => list === 'conflicts' || !moved.has(path));
+    joined[list] = [...new Set([...kept, ...later[list]])];
+    joined.more[list] += earlier.more?.[list] ?? 0;
+  }
+  return cappedChanges(joined);
+}

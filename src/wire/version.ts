@@ -12,8 +12,9 @@ export interface ProtocolRange {
  * The versions that this node speaks. Both sides tell theirs in a header of the upgrade, and use the newest common one.
  * - 1: the first release. It sends no such header, and closes a link over a field that it does not know.
  * - 2: the header; unknown fields are ignored.
+ * - 3: project files are exchanged in rounds.
  */
-export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 2 };
+export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 3 };
 const FIRST_RELEASE: ProtocolRange = { oldest: 1, newest: 1 };
 
 export const PROTOCOLS_HEADER = 'x-meshwork-protocols';

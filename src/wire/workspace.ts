@@ -5,8 +5,16 @@ import { manifestHashSchema, TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { envSchema, PATH_CHARS_MAX } from './job-spec.ts';
 
 /**
- * Messages by which an origin and an executor exchange a project's files. Their bytes travel in streams, as frames of
- * `workspace-frame.ts`.
+ * Messages by which a job gets a tree at its executor. Files travel by the calls of `tree-calls.ts`.
+ * ```
+ * origin                                executor
+ *   ws.tree (lease, project)           →   a tree is taken
+ *   ← ws.taken
+ *   a round, then ws.filled            →   ← ws.progress …
+ *   ← ws.ready (or ws.failed)              dependencies are prepared
+ *   job.start …
+ * ```
+ * Nodes that speak version 1 or 2 of the protocol carry files for each job, as frames of `workspace-frame.ts`:
  * ```
  * origin                                executor
  *   ws.open (lease, project, manifest) →   a slot's folder is taken
@@ -89,41 +97,59 @@ const WS_FAILURES = [
 ] as const;
 export type WsFailure = (typeof WS_FAILURES)[number];
 
+/** The tree that all commands of a project share at an executor. Private trees are numbered from 2 on. */
+export const SHARED_TREE = '1';
+export const treeNameSchema = z.string().regex(/^[1-9]\d{0,3}$/);
+
+/** What an origin tells an executor, which has granted it a slot, about a job's project. */
+const treeWishSchema = z.object({
+  ...attemptShape,
+  lease: leaseIdSchema,
+  project: projectKeySchema,
+  /** The same for all work trees of one repository, so that a new one gets dependencies from another one's tree. */
+  repository: projectKeySchema.optional(),
+  /** The name of the project's folder, for people and for the tree there. */
+  label: z.string().min(1).max(255),
+  /** The project's path at its origin. Commands see it there, if the executor's system allows that. */
+  root: z.string().max(PATH_CHARS_MAX),
+  folder: treePath,
+  /** The job's directory as the submitter's shell names it: absolute, maybe through symbolic links. */
+  typed: z.string().max(PATH_CHARS_MAX).optional(),
+  /** Folders that are shown at their own paths, the job's one first. If absent, the root is shown. */
+  parts: z.array(treePath).min(1).max(PARTS_MAX).optional(),
+  /** For people: a file which shows that a build tree works only if the project lies at `root`. */
+  build_tree: z.string().max(PATH_CHARS_MAX).optional(),
+  prepare: z.array(prepareStepSchema).max(PREPARE_STEPS_MAX),
+  /** Build folders that are missing here, too, and that may be copied from another work tree of the repository. */
+  builds: z.array(treePath).max(PREPARE_STEPS_MAX).optional(),
+  /** The job's variables, for preparation, which runs before `job.start`. */
+  env: envSchema,
+  umask: z.int().min(0).max(0o777),
+  returns: z.boolean(),
+});
+export type TreeWish = z.infer<typeof treeWishSchema>;
+
 export const workspaceMessageSchema = z.discriminatedUnion('t', [
+  /** Origin → executor: asks for a tree of the project. A private one is for this job alone. */
+  z.object({ t: z.literal('ws.tree'), ...treeWishSchema.shape, is_private: z.boolean() }),
+  /** Executor → origin: the tree that the job will run in, and whether commands see it at the project's own real path. */
+  z.object({ t: z.literal('ws.taken'), ...attemptShape, tree: treeNameSchema, is_own_path: z.boolean() }),
+  /** Origin → executor: a round has filled the tree. */
+  z.object({ t: z.literal('ws.filled'), ...attemptShape }),
+  /** Origin → executor: opens the two streams that carry the calls of all rounds on this link, and their answers. */
+  z.object({ t: z.literal('ws.channel'), up: streamIdSchema, down: streamIdSchema }),
   /** Origin → executor: opens a session for a project, with a lease. */
   z.object({
     t: z.literal('ws.open'),
-    ...attemptShape,
-    lease: leaseIdSchema,
-    project: projectKeySchema,
-    /** The same for all work trees of one repository, so that a new one gets dependencies from another one's tree. */
-    repository: projectKeySchema.optional(),
-    /** The name of the project's folder, for people and for the tree there. */
-    label: z.string().min(1).max(255),
-    /** The project's path at its origin. Commands see it there, if the executor's system allows that. */
-    root: z.string().max(PATH_CHARS_MAX),
-    folder: treePath,
-    /** The job's directory as the submitter's shell names it: absolute, maybe through symbolic links. */
-    typed: z.string().max(PATH_CHARS_MAX).optional(),
-    /** Folders that are shown at their own paths, the job's one first. If absent, the root is shown. */
-    parts: z.array(treePath).min(1).max(PARTS_MAX).optional(),
-    /** For people: a file which shows that a build tree works only if the project lies at `root`. */
-    build_tree: z.string().max(PATH_CHARS_MAX).optional(),
+    ...treeWishSchema.shape,
     manifest: manifestHashSchema,
     files: count,
     bytes: count,
     rules: ignoreRulesSchema,
     /** Whether the .gitignore files in the tree apply. */
     is_git: z.boolean(),
-    prepare: z.array(prepareStepSchema).max(PREPARE_STEPS_MAX),
-    /** Build folders that are missing here, too, and that may be copied from another work tree of the repository. */
-    builds: z.array(treePath).max(PREPARE_STEPS_MAX).optional(),
-    /** The job's variables, for preparation, which runs before `job.start`. */
-    env: envSchema,
-    umask: z.int().min(0).max(0o777),
     /** Patterns, relative to the root, for ignored products that come back. */
     outputs: z.array(z.string().min(1).max(GLOB_CHARS_MAX)).max(OUTPUT_GLOBS_MAX),
-    returns: z.boolean(),
     clean: z.boolean(),
     /** Ignored files are sent, too, and come back within these limits, except for `apart`. Absent: they stay. */
     ignored: z

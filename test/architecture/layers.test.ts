@@ -35,18 +35,7 @@ const MAY_IMPORT: Record<string, (target: string, from: string) => boolean> = {
  */
 const ROOMS: Record<string, readonly string[]> = {
   node: ['doctor', 'control', 'directory', 'origin', 'executor', 'projects', 'workspaces', 'mesh', 'api', 'runtime'],
-  'adapters/workspace': [
-    'changes',
-    'slots',
-    'objects',
-    'scan',
-    'select',
-    'look',
-    'repository',
-    'git',
-    'files',
-    'patterns',
-  ],
+  'adapters/workspace': ['trees', 'rounds', 'shelf', 'side', 'look', 'repository', 'git', 'files', 'patterns'],
 };
 
 /** The packages that each layer may use. `node:` stands for Node.js itself. */

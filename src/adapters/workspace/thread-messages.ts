@@ -1,5 +1,7 @@
 import { MeshError, messageOf, systemCodeOf, type ErrorCode } from '../../base/errors.ts';
-import type { ProjectFiles, WorkspaceFiles } from '../../ports/workspace.ts';
+import type { Result } from '../../base/result.ts';
+import type { ProjectFiles } from '../../ports/rounds.ts';
+import type { WorkspaceFiles } from '../../ports/workspace.ts';
 
 /** Shapes are not checked: both ends are of one build. Byte arrays are transferred: a copy takes the whole buffer. */
 export type ToWorkspaceThread =
@@ -7,51 +9,38 @@ export type ToWorkspaceThread =
       readonly t: 'call';
       readonly id: number;
       readonly op: string;
-      /** A function can't be sent. Null takes its place, and its calls come back as `progress`. */
+      /** A function can't be sent. Null takes its place, and its calls come back as `ask`. */
       readonly args: readonly unknown[];
       /** Position of the function among the arguments; -1 if there is none. */
       readonly callback: number;
     }
+  | { readonly t: 'answer'; readonly ask: number; readonly answer: Result<unknown, string> }
   | { readonly t: 'stop' };
 
 export type FromWorkspaceThread =
   | { readonly t: 'done'; readonly id: number; readonly value: unknown }
   | { readonly t: 'failed'; readonly id: number; readonly code: ErrorCode; readonly message: string }
-  | { readonly t: 'progress'; readonly id: number; readonly value: number };
+  | { readonly t: 'ask'; readonly id: number; readonly ask: number; readonly args: readonly unknown[] };
 
-/** Byte arrays are found down to this depth in arguments and results: a Result, its value, a field of that. */
-const DEPTH_MAX = 3;
+/** Byte arrays are found down to this depth in arguments and results: a Result, and its value. */
+const DEPTH_MAX = 2;
 
-const handed = new WeakSet<ArrayBufferLike>();
-
-/** Allows transferring the whole buffer behind `bytes` instead of a copy. */
-export function handOver(bytes: Uint8Array): Uint8Array {
-  handed.add(bytes.buffer);
-  return bytes;
-}
-
-/**
- * Prepares `value` for sending, and adds the buffers to transfer to `transfer`. The caller loses bare buffers and, with
- * `give`, byte arrays that have a buffer to themselves. Of other byte arrays, a copy is transferred.
- */
-export function detachable(value: unknown, transfer: ArrayBuffer[], give: boolean, depth = 0): unknown {
+/** Prepares `value` for sending, and adds the buffers to transfer. The caller loses byte arrays that have one to themselves. */
+export function detachable(value: unknown, transfer: ArrayBuffer[], depth = 0): unknown {
   if (value instanceof Uint8Array) {
-    const isOwn = value.byteLength === value.buffer.byteLength || handed.has(value.buffer);
-    const whole = give && isOwn && value.buffer instanceof ArrayBuffer;
+    const isOwn = value.byteLength === value.buffer.byteLength;
+    const whole = isOwn && value.buffer instanceof ArrayBuffer;
     const own = whole ? value : Uint8Array.prototype.slice.call(value);
     // A buffer that is listed twice would be refused.
     if (own.buffer instanceof ArrayBuffer && !transfer.includes(own.buffer)) transfer.push(own.buffer);
     return new Uint8Array(own.buffer, own.byteOffset, own.byteLength);
   }
-  if (value instanceof ArrayBuffer) {
-    transfer.push(value);
-    return value;
-  }
   if (typeof value !== 'object' || value === null || Array.isArray(value) || depth >= DEPTH_MAX) return value;
-  return Object.fromEntries(
-    Object.entries(value).map(([key, field]) => [key, detachable(field, transfer, give, depth + 1)]),
-  );
+  return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, detachable(field, transfer, depth + 1)]));
 }
+
+export const byteLengthIfBuffer = (value: unknown): number =>
+  value instanceof Uint8Array || value instanceof ArrayBuffer ? value.byteLength : 0;
 
 /** Converts an error for sending. System errors get the code `io`, unexpected ones `internal`. */
 export function failureOf(error: unknown): { readonly code: ErrorCode; readonly message: string } {
@@ -65,7 +54,10 @@ export interface ThreadSettings {
   readonly home: string;
   /** Environment of jobs, which gives the PATH for git. */
   readonly env: Readonly<Record<string, string>>;
+  /** The account that runs commands, if it is not the daemon's own. */
   readonly user: { readonly uid: number; readonly gid: number } | null;
+  /** Limit for the trees of one origin. */
+  readonly quotaBytes: number;
 }
 
 export type Operations = ProjectFiles & WorkspaceFiles;
@@ -73,15 +65,12 @@ export type OperationName = keyof Operations;
 
 const EXECUTOR_OPERATIONS: Readonly<Record<keyof WorkspaceFiles, true>> = {
   open: true,
-  takeManifest: true,
-  takePack: true,
-  place: true,
+  serve: true,
+  begin: true,
   digest: true,
   readNote: true,
   writeNote: true,
   siblings: true,
-  collect: true,
-  arrived: true,
   close: true,
   reopen: true,
   releaseAllBut: true,
@@ -91,7 +80,7 @@ const EXECUTOR_OPERATIONS: Readonly<Record<keyof WorkspaceFiles, true>> = {
   sweep: true,
 };
 
-/** Creates each side's operations at first use: a node that only submits jobs never opens an object store. */
+/** Creates each side's operations at first use. */
 export class OperationTable {
   readonly #makeOrigin: () => ProjectFiles;
   readonly #makeExecutor: () => WorkspaceFiles;

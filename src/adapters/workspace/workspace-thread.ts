@@ -3,11 +3,13 @@ import type { Readable } from 'node:stream';
 import { unreachable } from '../../base/assert.ts';
 import { MeshError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import { err, ok } from '../../base/result.ts';
 import { MS_PER_SECOND } from '../../base/units.ts';
-import type { ProjectFiles, WorkspaceFiles } from '../../ports/workspace.ts';
+import type { ProjectFiles } from '../../ports/rounds.ts';
+import type { WorkspaceFiles } from '../../ports/workspace.ts';
 import {
+  byteLengthIfBuffer,
   detachable,
-  handOver,
   type FromWorkspaceThread,
   type ToWorkspaceThread,
   type OperationName,
@@ -35,21 +37,20 @@ export interface WorkspaceThreadOptions extends ThreadSettings {
 interface OpenCall {
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: MeshError) => void;
-  readonly onProgress: ((value: number) => void) | null;
+  /** The function among its arguments, if there is one. */
+  readonly callback: unknown;
 }
 
 type Args<N extends OperationName> = Parameters<Operations[N]>;
 type Value<N extends OperationName> = Awaited<ReturnType<Operations[N]>>;
 
 /**
- * Passes every call on to a worker thread. The first call starts it, and a minute without calls or open transfers ends
+ * Passes every call on to a worker thread. The first call starts it, and a minute without calls ends
  * it. If it crashes, open calls reject with MeshError `internal`, and the next call starts a new one.
  */
 export class WorkspaceThread implements ProjectFiles, WorkspaceFiles {
   readonly #options: WorkspaceThreadOptions;
   readonly #calls = new Map<number, OpenCall>();
-  /** Open sources of packs. They exist only in the thread's memory, so it must not be ended while there is one. */
-  readonly #sources = new Set<number>();
   readonly #garbage = new YoungGarbage();
   #thread: Worker | null = null;
   #lastId = 0;
@@ -61,57 +62,26 @@ export class WorkspaceThread implements ProjectFiles, WorkspaceFiles {
   }
 
   findProject = this.#forward('findProject');
-  scan = this.#forward('scan');
-  cost = this.#forward('cost');
-  encodeManifest = this.#forward('encodeManifest');
-  encodeChanged = this.#forward('encodeChanged');
-  filesAfter = this.#forward('filesAfter');
-  pinManifest = this.#forward('pinManifest');
-  unpinManifest = this.#forward('unpinManifest');
-  unpinAllBut = this.#forward('unpinAllBut');
-  apply = this.#forward('apply');
+  survey = this.#forward('survey');
+  round = this.#forward('round');
+  findShelved = this.#forward('findShelved');
+  take = this.#forward('take');
+  diff = this.#forward('diff');
+  sweepProjects = this.#forward('sweepProjects');
   open = this.#forward('open');
-  takeManifest = this.#forward('takeManifest');
-  place = this.#forward('place');
+  serve = this.#forward('serve');
+  begin = this.#forward('begin');
   digest = this.#forward('digest');
   readNote = this.#forward('readNote');
-  arrived = this.#forward('arrived');
-  fit = this.#forward('fit');
-  forFirstRelease = this.#forward('forFirstRelease');
   writeNote = this.#forward('writeNote');
   siblings = this.#forward('siblings');
   removeGone = this.#forward('removeGone');
-  collect = this.#forward('collect');
   close = this.#forward('close');
   reopen = this.#forward('reopen');
   releaseAllBut = this.#forward('releaseAllBut');
   list = this.#forward('list');
   remove = this.#forward('remove');
   sweep = this.#forward('sweep');
-
-  openPacks = async (...args: Args<'openPacks'>): Promise<number | null> => {
-    const source = await this.#call('openPacks', args);
-    if (source !== null) this.#sources.add(source);
-    return source;
-  };
-
-  nextPack = async (source: number, spent: ArrayBuffer | null = null): Promise<Value<'nextPack'>> => {
-    const pack = await this.#call('nextPack', [source, spent]);
-    if (pack.ok && pack.value !== null) this.#garbage.passed(pack.value.byteLength);
-    return pack;
-  };
-
-  closePacks = async (source: number): Promise<void> => {
-    this.#sources.delete(source);
-    await this.#call('closePacks', [source]);
-  };
-
-  takePack = async (id: string, pack: Uint8Array): Promise<Value<'takePack'>> => {
-    const packBytes = pack.byteLength;
-    const taken = this.#call('takePack', [id, handOver(pack)], 'given');
-    this.#garbage.passed(packBytes);
-    return taken;
-  };
 
   /** Rejects all open calls with `internal` and ends the thread, within two seconds. */
   async stop(): Promise<void> {
@@ -128,8 +98,8 @@ export class WorkspaceThread implements ProjectFiles, WorkspaceFiles {
     return forward as Operations[N];
   }
 
-  /** @param bytes `given`: byte arrays are transferred to the thread, not copied, and so lost to the caller */
-  async #call<N extends OperationName>(op: N, args: Args<N>, bytes: 'given' | 'kept' = 'kept'): Promise<Value<N>> {
+  /** Byte arrays with a buffer to themselves are transferred to the thread, not copied, and so lost to the caller. */
+  async #call<N extends OperationName>(op: N, args: Args<N>): Promise<Value<N>> {
     if (this.#isStopped) throw new MeshError('internal', `${op}: the workspace thread is stopped; nothing was done.`);
     if (this.#calls.size >= CALLS_OPEN_MAX) {
       throw new MeshError('limit', `${op}: ${CALLS_OPEN_MAX} calls wait for the workspace thread; nothing was done.`);
@@ -140,14 +110,11 @@ export class WorkspaceThread implements ProjectFiles, WorkspaceFiles {
     const callback = list.findIndex((arg) => typeof arg === 'function');
     const given = list[callback];
     const transfer: ArrayBuffer[] = [];
-    const plain = list.map((arg, index) => (index === callback ? null : detachable(arg, transfer, bytes === 'given')));
+    const plain = list.map((arg, index) => (index === callback ? null : detachable(arg, transfer)));
     const id = ++this.#lastId;
     const answer = new Promise<unknown>((resolve, reject) => {
-      this.#calls.set(id, {
-        resolve,
-        reject,
-        onProgress: typeof given === 'function' ? (value) => void Reflect.apply(given, null, [value]) : null,
-      });
+      this.#calls.set(id, { resolve, reject, callback: given });
+      this.#garbage.passed(transfer.reduce((sum, { byteLength }) => sum + byteLength, 0));
       // Keeps the process alive until the call is answered.
       thread.ref();
       thread.postMessage({ t: 'call', id, op, args: plain, callback } satisfies ToWorkspaceThread, transfer);
@@ -157,10 +124,10 @@ export class WorkspaceThread implements ProjectFiles, WorkspaceFiles {
   }
 
   #launch(): Worker {
-    const { workerUrl, folder, home, env, user, heapMb = HEAP_MB_MAX } = this.#options;
+    const { workerUrl, folder, home, env, user, quotaBytes, heapMb = HEAP_MB_MAX } = this.#options;
     const thread = new Worker(workerUrl, {
       name: 'workspace',
-      workerData: { folder, home, env, user } satisfies ThreadSettings,
+      workerData: { folder, home, env, user, quotaBytes } satisfies ThreadSettings,
       resourceLimits: { maxOldGenerationSizeMb: heapMb, maxYoungGenerationSizeMb: YOUNG_HEAP_MB_MAX },
       stdout: true,
       stderr: true,
@@ -181,9 +148,8 @@ export class WorkspaceThread implements ProjectFiles, WorkspaceFiles {
     const call = this.#calls.get(message.id);
     if (call === undefined) return;
     switch (message.t) {
-      case 'progress':
-        call.onProgress?.(message.value);
-        return;
+      case 'ask':
+        return void this.#answer(thread, call, message);
       case 'done':
         this.#calls.delete(message.id);
         call.resolve(message.value);
@@ -202,8 +168,25 @@ export class WorkspaceThread implements ProjectFiles, WorkspaceFiles {
     this.#idleTimer.unref();
   }
 
+  /** Calls the function that a call was given, and sends its result to the thread. */
+  async #answer(
+    thread: Worker,
+    { callback }: OpenCall,
+    { ask, args }: Extract<FromWorkspaceThread, { t: 'ask' }>,
+  ): Promise<void> {
+    const transfer: ArrayBuffer[] = [];
+    const called = async (): Promise<unknown> =>
+      typeof callback === 'function' ? Reflect.apply(callback, null, args) : null;
+    const answer = await called().then(
+      (value) => ok(detachable(value, transfer)),
+      (error: unknown) => err(messageOf(error)),
+    );
+    this.#garbage.passed([...args, ...transfer].reduce<number>((sum, one) => sum + byteLengthIfBuffer(one), 0));
+    if (thread === this.#thread) thread.postMessage({ t: 'answer', ask, answer } satisfies ToWorkspaceThread, transfer);
+  }
+
   #endIfIdle(thread: Worker): void {
-    if (thread !== this.#thread || this.#calls.size > 0 || this.#sources.size > 0) return;
+    if (thread !== this.#thread || this.#calls.size > 0) return;
     this.#thread = null;
     end(thread).catch((error: unknown) => this.#options.log.debug('workspace thread', { error: messageOf(error) }));
   }
@@ -212,7 +195,6 @@ export class WorkspaceThread implements ProjectFiles, WorkspaceFiles {
   #onLost(thread: Worker, reason: string): void {
     if (thread !== this.#thread) return;
     this.#thread = null;
-    this.#sources.clear();
     this.#options.log.warn('the workspace thread is lost; the next call starts it again', { reason });
     this.#rejectAll(reason);
     thread

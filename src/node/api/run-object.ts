@@ -1,9 +1,7 @@
 import { ownCommand } from '../../base/own-command.ts';
 import type { RunObject } from '../../wire/api.ts';
-import type { Changes } from '../../wire/changes.ts';
+import { NO_CHANGES } from '../../wire/changes.ts';
 import type { JobRecord } from '../../wire/job-record.ts';
-
-export const NO_CHANGES: Changes = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
 
 type Submitted = 'job' | 'origin_id' | 'origin' | 'command' | 'background' | 'submitted_ms';
 

@@ -1,6 +1,7 @@
 import { relative } from 'node:path';
 import type { LocalDirectories } from '../../adapters/os/directories.ts';
 import type { NodeProbe } from '../../adapters/os/system-probe.ts';
+import { namesOf } from '../../base/names.ts';
 import type { NodeId } from '../../base/ids.ts';
 import { judge } from '../../core/policy/exec-policy.ts';
 import { drainedReason } from '../../core/scheduling/reason.ts';
@@ -8,7 +9,6 @@ import type { TrustSet } from '../../core/trust/trust-set.ts';
 import type { Requirements } from '../../wire/job-spec.ts';
 import type { JobMessageOf, Reason } from '../../wire/jobs.ts';
 import type { Verdict } from './service.ts';
-import { namesOf } from '../api/changes.ts';
 import type { Config } from '../runtime/config-schema.ts';
 import { maySet } from '../runtime/job-environment.ts';
 

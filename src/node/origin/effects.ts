@@ -20,7 +20,7 @@ import {
   type Sent,
 } from './kept-job.ts';
 import { OriginStreams, type ClientStreams, type PassedOn } from './streams.ts';
-import type { Returned } from '../projects/change-return.ts';
+import type { Returned } from '../projects/job-ends.ts';
 import { nowMs } from '../runtime/core-loop.ts';
 
 /** How many acknowledgements per node are repeated. Fewer than this can be lost with one link. */
@@ -78,7 +78,7 @@ export class OriginEffects {
       case 'requeued': {
         const { job, attempt } = effect;
         this.#options.book.note({ e: 'requeued', job, attempt });
-        this.#options.projects?.returns.notStarted(job, attempt);
+        this.#options.projects?.returns.notStarted({ job, attempt });
         this.#dropAttempt(job);
         const kept = this.#options.jobs.get(job);
         // This attempt did not start, but the damaged journal may lack a later one that did.
@@ -169,8 +169,7 @@ export class OriginEffects {
     if (kept === undefined || kept.stage.at === 'returning' || this.#options.isReleased()) return;
     const returns = this.#options.projects?.returns;
     const record = this.#recordOf(kept, result);
-    const shipped = result.kind === 'ended' ? (returns?.shippedAs(job, result.ended.attempt) ?? null) : null;
-    if (result.kind !== 'ended' || returns === undefined || shipped?.node !== result.place.node) {
+    if (result.kind !== 'ended' || returns === undefined || returns.nodeOf(result.ended) !== result.place.node) {
       const lost = result.kind === 'unknown' ? (returns?.lost(job, result.place.node) ?? []) : [];
       return this.#closeJob(kept, lost.reduce(withNotice, record), result);
     }
@@ -181,7 +180,7 @@ export class OriginEffects {
     kept.client?.onEvent({ kind: 'state', state: 'syncing', node: name, detail });
     kept.steps?.enter('returning', nowMs());
     kept.streams?.finish();
-    void this.#finishWithChanges(kept, record, result, returns.bringBack(shipped, result.ended));
+    void this.#finishWithChanges(kept, record, result, returns.bringBack(result.ended));
   }
 
   /** Closes the job once its changes are here or can't be had, unless another daemon takes it over. */
@@ -254,7 +253,7 @@ export class OriginEffects {
     const executor = this.#options.executor(place.node);
     if (executor === null) return notWritten('the link is down');
     // The earlier notices are about files that were sent to another node; this attempt runs without them.
-    if (projects?.returns.shippedAs(job, attempt)?.node !== place.node) {
+    if (projects?.returns.nodeOf({ job, attempt }) !== place.node) {
       kept.stage.syncNotices = otherFolderNotices(kept.spec, place);
     }
     const passed = this.#options.environments?.to(place.node, kept) ?? null;
@@ -350,7 +349,7 @@ export class OriginEffects {
     const kept = jobs.get(job);
     const record = book.finished.get(job);
     const notice = `attempt ${attempt} on ${place.name} ended after all (${outcomeText(ended.outcome)}); it does not count`;
-    const held = this.#options.projects?.returns.hold(job, ended) ?? null;
+    const held = this.#options.projects?.returns.hold(ended) ?? null;
     const isNews = ended.outcome.kind !== 'unknown' || held !== null;
     if (isNews && kept !== undefined) kept.notices = [...kept.notices, notice];
     else if (isNews && record !== undefined) {

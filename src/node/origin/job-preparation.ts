@@ -83,7 +83,7 @@ export async function prepareJob(
     environment !== null && Object.keys(spec.env).length === 0 ? environment : { ...environment, ...spec.env };
   const outside = async (roots: readonly string[]): Promise<StaysHere | null> =>
     (await whatIsOutside({ roots, cwd: spec.cwd }, classified)) ?? (await whatServesHere(variables));
-  const workspace = (await context.projects?.terms(job, spec, classified.class, outside)) ?? null;
+  const workspace = (await context.projects?.terms(job, spec, classified, outside)) ?? null;
   // With `--no-sync` the command may still go to a node with the same checkout, so its variables are checked here.
   const staysHere = workspace === null && mayLeave && spec.sync === null ? await whatServesHere(variables) : null;
   const pins = mayLeave && classified.tools.length > 0 ? projectPins(await readPins(spec.cwd)) : {};

@@ -17,14 +17,14 @@ import type { StepTimes } from './job-trace.ts';
 import type { PreparedJob } from './job-preparation.ts';
 import type { OriginStreams } from './streams.ts';
 import type { JobLink } from '../executor/streams.ts';
-import type { ChangeReturn } from '../projects/change-return.ts';
-import type { WorkspaceSync } from '../projects/workspace-sync.ts';
+import type { JobEnds } from '../projects/job-ends.ts';
+import type { JobStarts } from '../projects/job-starts.ts';
 import type { CoreLoop } from '../runtime/core-loop.ts';
 
 /** Sends projects' files to executors, and brings changes back. */
 export interface ProjectCarrier {
-  readonly sync: Pick<WorkspaceSync, 'begin' | 'abort'>;
-  readonly returns: Pick<ChangeReturn, 'shippedAs' | 'notStarted' | 'bringBack' | 'hold' | 'lost' | 'giveUp'>;
+  readonly sync: Pick<JobStarts, 'begin' | 'abort'>;
+  readonly returns: Pick<JobEnds, 'nodeOf' | 'notStarted' | 'bringBack' | 'hold' | 'lost' | 'giveUp'>;
   /** Called when the job has finished and its journal says so. @param ranOn the node that ran it; null if none did */
   finished(job: JobId, ranOn: NodeId | null): void;
 }

@@ -2,6 +2,7 @@ import { constants } from 'node:fs';
 import { access, open, realpath } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
+import { namesOf } from '../../base/names.ts';
 import { isAtOrBelow } from '../../base/path-below.ts';
 import type { Classification } from '../../core/policy/classify.ts';
 import type { NamedFile } from '../../core/policy/named-files.ts';
@@ -9,7 +10,6 @@ import { PROJECT_FILES, referencesIn } from '../../core/policy/project-reference
 import { isSystemPath } from '../../core/policy/system-paths.ts';
 import type { StaysHere } from '../../core/scheduling/placement-request.ts';
 import { UNSEEN, whenThere } from '../../host/if-there.ts';
-import { namesOf } from '../api/changes.ts';
 
 /** How many paths of one command are checked on the disk. Paths whose names lie in the project don't count. */
 const LOOKS_MAX = 64;

@@ -30,7 +30,7 @@ import {
 } from './kept-job.ts';
 import { OriginRestore } from './restore.ts';
 import { OriginStreams, type ClientStreams, type OutputBytes } from './streams.ts';
-import type { SentFiles } from '../projects/workspace-sync.ts';
+import type { SentFiles } from '../projects/job-starts.ts';
 import { nowMs } from '../runtime/core-loop.ts';
 import { COMPACTION_MS } from '../runtime/state-journal.ts';
 
@@ -103,6 +103,10 @@ export class OriginService implements OriginJobs {
   /** Also those of an earlier daemon that wait for their clients, and those called unknown that run on within reach. */
   get openJobs(): readonly JobId[] {
     return [...this.#jobs.keys(), ...this.#restore.waiting, ...this.#options.origin.resumedJobs];
+  }
+
+  isOpen(job: JobId): boolean {
+    return this.#jobs.has(job) || this.openJobs.includes(job);
   }
 
   endsWithClient(job: JobId): boolean {

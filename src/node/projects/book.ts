@@ -9,7 +9,6 @@ import { isAtOrBelow } from '../../base/path-below.ts';
 import { replaceFile } from '../../host/replace-file.ts';
 import type { Project } from '../../ports/workspace.ts';
 import { PATH_CHARS_MAX } from '../../wire/job-spec.ts';
-import { manifestHashSchema, type ManifestHash } from '../../wire/manifest.ts';
 import { nodeIdSchema } from '../../wire/trust.ts';
 import { projectKeySchema } from '../../wire/workspace.ts';
 
@@ -23,8 +22,8 @@ const factsSchema = z.strictObject({
   root: z.string().max(PATH_CHARS_MAX),
   /** The git folder of the repository, if this is one of its linked work trees. */
   repository: z.string().max(PATH_CHARS_MAX).optional(),
-  /** By node, the latest last: the manifest that the node's tree of this project had when this node last sent it. */
-  warm: z.array(z.strictObject({ node: nodeIdSchema, manifest: manifestHashSchema })).max(NODES_MAX),
+  /** The nodes that have a tree of the project, the latest last. Earlier releases noted what it held. */
+  warm: z.array(z.strictObject({ node: nodeIdSchema, manifest: z.string().optional() })).max(NODES_MAX),
   /** The node with the newest ignored products of the project; null if they are here, or if there are none. */
   products_at: z
     .strictObject({
@@ -40,15 +39,11 @@ type ProjectFacts = z.infer<typeof factsSchema>;
 type Named = Pick<Project, 'key' | 'root'>;
 const fileSchema = z.array(factsSchema).max(PROJECTS_MAX);
 
-const SENT_MAX = 1024;
-
 /** Remembers facts about this node's projects in `MESHWORK_HOME/workspaces/projects.json`. */
 export class ProjectBook {
   readonly #path: string;
   readonly #log: Logger;
   readonly #projects = new RecentMap<string, ProjectFacts>(PROJECTS_MAX);
-  /** Node, project and manifest, joined: what was sent since this daemon's start. */
-  readonly #sent = new RecentMap<string, true>(SENT_MAX);
   #lastSavedKey: string | null = null;
 
   /** Never throws: without this file jobs take longer, but stay correct. */
@@ -64,18 +59,8 @@ export class ProjectBook {
     }
   }
 
-  /** Call this as soon as the node may place the manifest. */
-  noteSending({ key }: Named, node: NodeId, manifest: ManifestHash): void {
-    this.#sent.set(`${node} ${key} ${manifest}`, true);
-  }
-
-  hasSent(project: Named, node: NodeId, manifest: ManifestHash): boolean {
-    const isWarm = this.warm(project).some((one) => one.node === node && one.manifest === manifest);
-    return isWarm || this.#sent.has(`${node} ${project.key} ${manifest}`);
-  }
-
-  warm({ key }: Named): readonly { readonly node: NodeId; readonly manifest: ManifestHash }[] {
-    return this.#projects.get(key)?.warm ?? [];
+  warm({ key }: Named): readonly NodeId[] {
+    return (this.#projects.get(key)?.warm ?? []).map(({ node }) => node);
   }
 
   /** All nodes that this node's projects were sent to, as far as it remembers. */
@@ -110,14 +95,13 @@ export class ProjectBook {
     return null;
   }
 
-  /** Notes that the node's tree of the project has this manifest now. @param repository see `factsSchema` */
-  sentTo(project: Named, node: NodeId, manifest: ManifestHash, repository?: string): void {
+  /** Notes that the node has a tree of the project. @param repository see `factsSchema` */
+  sentTo(project: Named, node: NodeId, repository?: string): void {
     const facts = { ...this.#factsOf(project), repository };
-    const latest = facts.warm.at(-1);
     // Most jobs change nothing here. Writing the file would hold up the daemon for milliseconds.
-    if (this.#lastSavedKey === project.key && latest?.node === node && latest.manifest === manifest) return;
+    if (this.#lastSavedKey === project.key && facts.warm.some((one) => one.node === node)) return;
     const others = facts.warm.filter((one) => one.node !== node);
-    this.#save({ ...facts, warm: [...others, { node, manifest }].slice(-NODES_MAX) });
+    this.#save({ ...facts, warm: [...others, { node }].slice(-NODES_MAX) });
   }
 
   /** @param at null: the products are here, or there are none */

@@ -4,7 +4,7 @@ import { escapeControls } from '../../base/escape.ts';
 import { ownCommand } from '../../base/own-command.ts';
 import { directoryAt, walkCommand } from '../../core/policy/command-walk.ts';
 import { quoteWord } from '../../core/policy/package-runner.ts';
-import type { Scan } from '../../ports/workspace.ts';
+import type { ProjectFacts } from '../../ports/workspace.ts';
 import type { Command } from '../../wire/job-spec.ts';
 import type { TreePath } from '../../wire/manifest.ts';
 import { isProtected, parseChangedPath } from '../../wire/tree-path.ts';
@@ -40,7 +40,7 @@ export function consentedPaths(command: Command, root: string, folderBytes: stri
  * command names them: it will miss them, while other commands mostly do without.
  */
 export function withheldFrom(
-  { undecided, withheldInside }: Pick<Scan, 'undecided' | 'withheldInside'>,
+  { undecided, withheldInside }: Pick<ProjectFacts, 'undecided' | 'withheldInside'>,
   command: Command,
   root: string,
   folder: string,

@@ -1,6 +1,6 @@
 import { bytesOfText } from '../../base/byte-text.ts';
 import { walkCommand } from '../../core/policy/command-walk.ts';
-import type { Scan } from '../../ports/workspace.ts';
+import type { Survey } from '../../ports/rounds.ts';
 import type { Command } from '../../wire/job-spec.ts';
 import { below, folderOf } from '../../wire/tree-path.ts';
 
@@ -11,7 +11,7 @@ const TOOL = { name: 'cargo', lock: 'Cargo.lock', makes: 'target' } as const;
 export function missingBuilds(
   command: Command,
   folder: string,
-  { lockfiles, ignored }: Pick<Scan, 'lockfiles' | 'ignored'>,
+  { lockfiles, ignoredFolders }: Pick<Survey, 'lockfiles' | 'ignoredFolders'>,
 ): string[] {
   const { invocations } = walkCommand(command, { scripts: () => null });
   if (!invocations.some(({ name }) => name === TOOL.name)) return [];
@@ -19,7 +19,7 @@ export function missingBuilds(
   for (let at = folder; ; at = folderOf(at)) {
     const made = below(at, TOOL.makes);
     if (locks.has(below(at, TOOL.lock))) {
-      return [...ignored.travelling, ...ignored.apart].includes(made) ? [] : [made];
+      return ignoredFolders.includes(made) ? [] : [made];
     }
     if (at === '') return [];
   }

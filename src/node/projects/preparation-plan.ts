@@ -8,7 +8,7 @@ import { ok, type Result } from '../../base/result.ts';
 import { MIB } from '../../base/units.ts';
 import { type DependencyRecipe, makersOf, RECIPES } from '../../core/workspace/dependency-recipes.ts';
 import { type PrepareRefusal, prepareSteps, withoutOwnInstall } from '../../core/workspace/prepare-steps.ts';
-import type { Scan } from '../../ports/workspace.ts';
+import type { ProjectFacts } from '../../ports/workspace.ts';
 import type { Command } from '../../wire/job-spec.ts';
 import { below, folderOf, nameOf } from '../../wire/tree-path.ts';
 import type { PrepareStep } from '../../wire/workspace.ts';
@@ -26,7 +26,7 @@ const RIVALS = RECIPES.filter(({ isForAllBelow }) => isForAllBelow);
 /** Plans what an executor must run first to have the same dependencies, except what the command itself installs. */
 export function planPreparation(
   root: string,
-  scan: Pick<Scan, 'dependencies' | 'lockfiles'>,
+  scan: Pick<ProjectFacts, 'dependencies' | 'lockfiles'>,
   settings: Pick<ProjectSettings, 'prepare'>,
   command: Command,
   folder: string,

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { join, posix, relative, resolve } from 'node:path';
+import { namesOf } from '../../base/names.ts';
 import { bytesOfText, textOfBytes } from '../../base/byte-text.ts';
 import { MeshError, messageOf } from '../../base/errors.ts';
 import type { JobId, NodeId } from '../../base/ids.ts';
@@ -9,6 +10,7 @@ import { ownCommand } from '../../base/own-command.ts';
 import { err, ok, type Result } from '../../base/result.ts';
 import { formatSize } from '../../base/units.ts';
 import type { Classification } from '../../core/policy/classify.ts';
+import { isLive } from '../../core/policy/live.ts';
 import { walkCommand, wordsOf } from '../../core/policy/command-walk.ts';
 import { lookupNode } from '../../core/scheduling/node-lookup.ts';
 import {
@@ -19,12 +21,12 @@ import {
 } from '../../core/scheduling/placement-request.ts';
 import { namesPath } from '../../core/workspace/own-path.ts';
 import { isInProduct } from '../../core/workspace/newest-products.ts';
-import type { IgnoredBudget, Project, ProjectFiles, Scan, ScanRefusal, ScanRequest } from '../../ports/workspace.ts';
+import type { Budget } from '../../core/workspace/rounds/scope.ts';
+import type { Lacks, ProjectFiles, Survey, SurveyRequest } from '../../ports/rounds.ts';
+import type { Project, ScanRefusal, ScanRequest } from '../../ports/workspace.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../wire/changes.ts';
 import type { Command, JobSpec, SyncSpec } from '../../wire/job-spec.ts';
-import type { ManifestHash } from '../../wire/manifest.ts';
 import type { PrepareStep } from '../../wire/workspace.ts';
-import { namesOf } from '../api/changes.ts';
 import type { ProjectBook } from './book.ts';
 import { planPreparation } from './preparation-plan.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
@@ -40,7 +42,6 @@ const SCAN_AGE_MS_MAX = 1000;
 const SCAN_AGE_PER_DURATION = 2;
 const APPLIED_MAX = 256;
 const NAMES_SHOWN_MAX = 5;
-const NO_COST = { files: 0, bytes: 0 };
 
 export interface ProjectServiceOptions {
   readonly files: ProjectFiles;
@@ -49,6 +50,8 @@ export interface ProjectServiceOptions {
   readonly config: Pick<Config, 'workspaces' | 'sync'>;
   readonly self: () => { readonly id: NodeId; readonly name: string };
   readonly isAlone: () => boolean;
+  /** Whether the node has this platform and shows projects at their own paths, so that build folders pass to it. */
+  readonly isAlike: (node: NodeId) => boolean;
 }
 
 export interface JobProject {
@@ -58,8 +61,12 @@ export interface JobProject {
   readonly sync: SyncSpec;
   readonly settings: ProjectSettings;
   /** Limit for ignored files; null: none travel. */
-  readonly ignored: IgnoredBudget | null;
-  readonly scan: Scan;
+  readonly budget: Budget | null;
+  readonly isLive: boolean;
+  readonly scan: ScanRequest;
+  readonly survey: Survey;
+  /** The nodes that `survey.warm` is about. */
+  readonly warm: readonly NodeId[];
   readonly scannedAtMs: number;
   readonly scanTookMs: number;
   readonly prepare: readonly PrepareStep[];
@@ -89,10 +96,11 @@ export class ProjectService {
   async terms(
     job: JobId,
     spec: JobSpec,
-    jobClass: JobClass,
+    classified: Pick<Classification, 'class' | 'servesOrWatches'>,
     outside: (roots: readonly string[]) => Promise<StaysHere | null> = async () => null,
   ): Promise<WorkspaceTerms | null> {
     const { sync } = spec;
+    const jobClass = classified.class;
     if (jobClass === 'heavy' || jobClass === 'other') this.#noteAsMaker(job, spec.cwd);
     if (sync === null || !this.#mayLeave(spec, jobClass)) return null;
     const found = await this.#options.files.findProject(spec.cwd, sync.root);
@@ -105,10 +113,10 @@ export class ProjectService {
     }
     const folder = await folderBelow(project, spec.cwd);
     const settings = settingsOf(project);
-    const looked = await this.#scanProject({ project, folder, sync, settings }, spec);
+    const looked = await this.#scanProject({ project, folder, sync, settings, isLive: isLive(spec, classified) }, spec);
     if (!looked.ok) return cannotBeSent(looked.error);
     this.#jobs.set(job, looked.value);
-    const terms = await this.#termsOf(looked.value, spec.command);
+    const terms = this.#termsOf(looked.value, spec.command);
     return tied === null ? terms : { ...terms, staysHere: tied };
   }
 
@@ -117,7 +125,7 @@ export class ProjectService {
     const known = this.#jobs.get(job);
     if (known === undefined) return null;
     const ageMaxMs = Math.max(SCAN_AGE_MS_MAX, SCAN_AGE_PER_DURATION * known.scanTookMs);
-    // An older scan lacks files that a job has made since, and its executor would take them for deleted.
+    // A job may have changed a lockfile since, which decides what is prepared.
     const isOutdated = known.scanTookMs <= SCAN_AGE_MS_MAX && known.scannedAtMs <= this.#appliedTo(known.project);
     if (!isOutdated && nowMs() - known.scannedAtMs <= ageMaxMs) return ok(known);
     const looked = await this.#scanProject({ ...known, settings: settingsOf(known.project) }, spec);
@@ -141,8 +149,11 @@ export class ProjectService {
     return this.#appliedAtMs.get(key) ?? Number.NEGATIVE_INFINITY;
   }
 
-  projectOf(job: JobId): Project | null {
-    return this.#jobs.get(job)?.project ?? null;
+  /** How many jobs of the project have not finished, of those whose files may be sent. */
+  jobsOf({ key }: Project): number {
+    let count = 0;
+    for (const { project } of this.#jobs.values()) if (project.key === key) count += 1;
+    return count;
   }
 
   /** The project's root, and the job's directory below it ('' = the root). Null if no files are sent. */
@@ -151,12 +162,6 @@ export class ProjectService {
     if (known === undefined) return null;
     const [root = known.project.root] = rootsOf(known.project);
     return { root, folder: relative(root, join(known.project.root, textOfBytes(known.folder))) };
-  }
-
-  /** Called when a file has changed since the scan: the next `fresh` scans again, however soon. */
-  markOutdated(job: JobId): void {
-    const known = this.#jobs.get(job);
-    if (known !== undefined) this.#jobs.set(job, { ...known, scannedAtMs: Number.NEGATIVE_INFINITY });
   }
 
   /** @param ranHere if true, the job may have made its project's newest products here */
@@ -192,27 +197,30 @@ export class ProjectService {
     project: Project,
     settings: ProjectSettings,
     options: Pick<SyncSpec, 'include' | 'exclude'>,
-    ignored: IgnoredBudget | null = null,
   ): ScanRequest {
     const { ship } = settings;
     const { files_max: filesMax, project_bytes_max: bytesMax } = this.#options.config.workspaces;
+    const [typedInclude, typedExclude] = [options.include, options.exclude].map((globs) =>
+      globs.map((glob) => patternOf(project, glob)),
+    ) as [string[], string[]];
     return {
       project,
       ship: {
-        include: [...ship.include, ...options.include.map((glob) => patternOf(project, glob))],
-        exclude: [...ship.exclude, ...options.exclude.map((glob) => patternOf(project, glob))],
+        include: [...ship.include, ...typedInclude],
+        exclude: [...ship.exclude, ...typedExclude],
         ignored: ship.ignored,
         git: ship.git,
       },
       secrets: decisionsOf(project, this.#options.secrets),
       filesMax,
       bytesMax,
-      ignored,
+      typedInclude,
+      typedExclude,
     };
   }
 
   /** A node that the user named gets ignored files whatever their size; with `--clean` none travel (null). */
-  #budgetOf({ target, sync }: JobSpec): IgnoredBudget | null {
+  #budgetOf({ target, sync }: JobSpec): Budget | null {
     if (sync?.clean === true) return null;
     if (target.kind === 'node') return { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
     const { ignored_bytes_max: bytesMax, ignored_files_max: filesMax } = this.#options.config.sync;
@@ -227,7 +235,7 @@ export class ProjectService {
 
   /** Scans the project and plans its preparation. @throws MeshError `bad_argument`, `limit` if globs are wrong */
   async #scanProject(
-    of: Pick<JobProject, 'project' | 'folder' | 'sync' | 'settings'>,
+    of: Pick<JobProject, 'project' | 'folder' | 'sync' | 'settings' | 'isLive'>,
     spec: JobSpec,
   ): Promise<Result<JobProject, Refusal>> {
     const { project, folder, sync, settings } = of;
@@ -236,12 +244,10 @@ export class ProjectService {
       const remedy = `globs of --include and --exclude are relative to the project's root, ${project.root}, without ".."`;
       throw new MeshError('bad_argument', `${astray}: ${remedy}; nothing was run`);
     }
-    const ignored = this.#budgetOf(spec);
-    const request = this.scanRequest(project, settings, sync, ignored);
-    const first = await this.#scans.scan(request);
-    // Files may vanish during a scan, for example because of `git gc`. A second scan mostly succeeds.
-    const isUnstable = !first.result.ok && first.result.error.code === 'unstable';
-    const { result, atMs, tookMs } = isUnstable ? await this.#scans.scan(request) : first;
+    const budget = this.#budgetOf(spec);
+    const scan = this.scanRequest(project, settings, sync);
+    const warm = this.#options.book.warm(project);
+    const { result, atMs, tookMs } = await this.#scans.scan({ scan, budget, warm, isBusy: this.jobsOf(project) > 0 });
     if (!result.ok) return result;
     const plan = planPreparation(project.root, result.value, settings, spec.command, folder);
     if (!plan.ok) return plan;
@@ -257,8 +263,11 @@ export class ProjectService {
       folder,
       sync,
       settings,
-      ignored,
-      scan: result.value,
+      isLive: of.isLive,
+      budget,
+      scan,
+      survey: result.value,
+      warm,
       scannedAtMs: atMs,
       scanTookMs: tookMs,
       prepare: plan.value,
@@ -267,42 +276,27 @@ export class ProjectService {
   }
 
   /** What placement must know of a project's files: what keeps them here, and what each node lacks. */
-  async #termsOf(looked: JobProject, command: Command): Promise<WorkspaceTerms> {
-    const { project, scan } = looked;
-    const { files, book } = this.#options;
-    const nodes = new Map<NodeId, { readonly bytes: number; readonly lacked: string | null }>();
-    for (const { node, manifest } of book.warm(project)) {
-      const cost = manifest === scan.manifest ? NO_COST : await files.cost(scan.manifest, manifest);
-      nodes.set(node, { bytes: cost.bytes, lacked: await this.#lackedText(looked, manifest, cost) });
-    }
-    const lacked = await this.#lackedText(looked, null, scan.ignored);
-    const isOnlyHere = [...nodes.values()].every((node) => node.lacked !== null);
-    const large = lacked === null || !isOnlyHere ? null : ({ code: 'products', text: lacked } as const);
-    return {
-      staysHere: whyHere(scan, project) ?? large,
-      needsOwnPath: whyAtOwnPath(scan, command, rootsOf(project)),
-      refused: null,
-      bytesTo: (node) => nodes.get(node)?.bytes ?? scan.bytes,
-      lackedBy: (node) => (nodes.get(node) ?? { lacked }).lacked,
-      productsAt: book.productsAt(project),
+  #termsOf({ project, survey, warm }: JobProject, command: Command): WorkspaceTerms {
+    const { book, isAlike } = this.#options;
+    const productsAt = book.productsAt(project);
+    const lacksOf = (node: NodeId): Lacks => survey.warm[warm.indexOf(node)] ?? survey.cold;
+    /** Names ignored files that are too large for automatic routing to send, unless a node has newer ones; else null. */
+    const lackedOf = ({ missed }: Lacks['alike']): string | null => {
+      const all = missed.map(({ path, bytes }) => ({ path: textOfBytes(path), bytes }));
+      const lacked = all.filter(({ path }) => !isInProduct(path, productsAt?.paths ?? []));
+      return lacked.length === 0 ? null : lackedText(project, lacked);
     };
-  }
-
-  /** Names ignored files that are too large for automatic routing to send, unless a node has newer ones; else null. */
-  async #lackedText(
-    { project, scan, ignored }: JobProject,
-    base: ManifestHash | null,
-    cost: { readonly files: number; readonly bytes: number },
-  ): Promise<string | null> {
-    const { files, book } = this.#options;
-    const { travelling, missed } = scan.ignored;
-    const isLittle = ignored === null || (cost.files <= ignored.filesMax && cost.bytes <= ignored.bytesMax);
-    const more = isLittle ? [] : (await files.fit(scan.manifest, travelling, base, ignored, [])).missed;
-    const newerThere = book.productsAt(project)?.paths ?? [];
-    const lacked = [...missed, ...more]
-      .map(({ path, bytes }) => ({ path: textOfBytes(path), bytes }))
-      .filter(({ path }) => !isInProduct(path, newerThere));
-    return lacked.length === 0 ? null : lackedText(project, lacked);
+    const lackOf = (node: NodeId): Lacks['alike'] => lacksOf(node)[isAlike(node) ? 'alike' : 'unlike'];
+    const isOnlyHere = [survey.cold.unlike, ...warm.map(lackOf)].every((lack) => lackedOf(lack) !== null);
+    const large = isOnlyHere ? ({ code: 'products', text: lackedOf(survey.cold.alike) ?? '' } as const) : null;
+    return {
+      staysHere: whyHere(survey, project) ?? large,
+      needsOwnPath: whyAtOwnPath(survey, command, rootsOf(project)),
+      refused: null,
+      bytesTo: (node) => lackOf(node).bytes,
+      lackedBy: (node) => lacksOf(node).rests ?? lackedOf(lackOf(node)),
+      productsAt,
+    };
   }
 
   /** Whether the job could run on another node, so that its files would be sent. */
@@ -383,14 +377,14 @@ function globBelow(at: { readonly root: string; readonly cwd: string; readonly f
 }
 
 /** What the command might miss on another node; it keeps the job here unless the user named a node. */
-function whyHere({ undecided: secrets, outward }: Scan, project: Project): StaysHere | null {
+function whyHere({ undecided: secrets, outward }: Survey, project: Project): StaysHere | null {
   if (secrets.length > 0)
     return { code: 'secrets', text: undecidedText(secrets.map((path) => fromOwnFolder(project, path))) };
   return outward.length > 0 ? { code: 'sync', text: outwardText(outward) } : null;
 }
 
 /** Why the job works only if its project is shown at its own path; null if it works anywhere. */
-function whyAtOwnPath({ buildTree }: Scan, command: Command, roots: readonly string[]): string | null {
+function whyAtOwnPath({ buildTree }: Survey, command: Command, roots: readonly string[]): string | null {
   const { invocations, otherWords } = walkCommand(command, { scripts: () => null });
   const words = [...invocations.flatMap(({ argv }) => argv), ...otherWords.map(({ word }) => word)];
   const named = roots.find((root) => words.some(({ text }) => namesPath(text, root)));
@@ -424,7 +418,7 @@ function undecidedText(files: readonly string[]): string {
 }
 
 export interface Scanned {
-  readonly result: Result<Scan, ScanRefusal>;
+  readonly result: Result<Survey, ScanRefusal>;
   /** When the scan began, in monotonic ms. Everything written before that is in the result. */
   readonly atMs: number;
   readonly tookMs: number;
@@ -437,14 +431,14 @@ interface Running {
 
 /** Runs one scan at a time per request. All who ask during a scan share the next, which has what they wrote before. */
 export class ScanQueue {
-  readonly #files: Pick<ProjectFiles, 'scan'>;
+  readonly #files: Pick<ProjectFiles, 'survey'>;
   readonly #running = new Map<string, Running>();
 
-  constructor(files: Pick<ProjectFiles, 'scan'>) {
+  constructor(files: Pick<ProjectFiles, 'survey'>) {
     this.#files = files;
   }
 
-  scan(request: ScanRequest): Promise<Scanned> {
+  scan(request: SurveyRequest): Promise<Scanned> {
     const key = JSON.stringify(request);
     const running = this.#running.get(key);
     if (running === undefined) return this.#start(key, request);
@@ -453,12 +447,12 @@ export class ScanQueue {
   }
 
   /** Starts the next scan even if the one before failed: only those who waited for that one get its error. */
-  #after(done: Promise<Scanned>, key: string, request: ScanRequest): Promise<Scanned> {
+  #after(done: Promise<Scanned>, key: string, request: SurveyRequest): Promise<Scanned> {
     const start = (): Promise<Scanned> => this.#start(key, request);
     return done.then(start, start);
   }
 
-  #start(key: string, request: ScanRequest): Promise<Scanned> {
+  #start(key: string, request: SurveyRequest): Promise<Scanned> {
     const running: Running = { done: this.#scan(request), next: null };
     this.#running.set(key, running);
     const over = (): void => {
@@ -468,9 +462,9 @@ export class ScanQueue {
     return running.done;
   }
 
-  async #scan(request: ScanRequest): Promise<Scanned> {
+  async #scan(request: SurveyRequest): Promise<Scanned> {
     const atMs = nowMs();
-    const result = await this.#files.scan(request);
+    const result = await this.#files.survey(request);
     return { result, atMs, tookMs: nowMs() - atMs };
   }
 }

@@ -251,6 +251,7 @@ const sections = {
     project_bytes_max: whole(MIB, 1024 * GIB, 2 * GIB, 'bytes of a project'),
     quota_bytes: whole(MIB, 1024 * GIB, 20 * GIB, 'bytes kept for one origin'),
     keep_days: whole(1, 3650, 14, 'days'),
+    shelf_bytes_max: whole(MIB, 1024 * GIB, 2 * GIB, 'bytes on the shelf of one project'),
   },
   share: {
     on_battery: z.boolean().default(false).register(notes, { accepts: 'true or false', fromText: asFlag }),

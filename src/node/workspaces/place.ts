@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { PathView, PathViews } from '../../adapters/process/path-views.ts';
 import { shownFolders, translated, whyNotShown, type ShownFolder } from '../../core/workspace/own-path.ts';
 import type { Command } from '../../wire/job-spec.ts';
-import type { WsOpen } from '../../wire/workspace.ts';
+import type { TreeWish } from '../../wire/workspace.ts';
 import { textOfBytes } from '../../base/byte-text.ts';
 import { isAtOrBelow } from '../../base/path-below.ts';
 import { ifThere } from '../../host/if-there.ts';
@@ -12,6 +12,8 @@ import { ifThere } from '../../host/if-there.ts';
 export interface ProjectPlace {
   readonly root: string;
   readonly cwd: string;
+  /** The real path of the project, which compilers write into their products, is the one at its origin. */
+  readonly isOwnPath: boolean;
   /** Changes a command so that it finds its project at `root`. @param cwd another directory, as the command sees it */
   enter(command: Command, cwd?: string): Command;
   /** Turns an absolute path that the command uses into the path on this machine. */
@@ -23,7 +25,7 @@ export interface ProjectPlace {
 }
 
 /** The part of an origin's request that says where the project lies at the origin. */
-export type AskedPlace = Pick<WsOpen, 'root' | 'folder' | 'typed' | 'parts'>;
+export type AskedPlace = Pick<TreeWish, 'root' | 'folder' | 'typed' | 'parts'>;
 
 /**
  * Shows a project at the path that it has at its origin: by a view for the command alone, else by a link at that path,
@@ -56,6 +58,7 @@ const viewedPlace = (
   { tree, shown }: { readonly tree: string; readonly shown: readonly ShownFolder[] },
 ): ProjectPlace => ({
   ...at,
+  isOwnPath: true,
   toTree: (path) => {
     const found = shown.find((one) => isAtOrBelow(one.path, path));
     return found === undefined ? path : join(tree, found.folder, path.slice(found.path.length));
@@ -67,6 +70,7 @@ const viewedPlace = (
 
 /** Without a view, the command sees the same files as every process of this machine, and paths stay as they are. */
 const PLAIN: Omit<ProjectPlace, keyof At> = {
+  isOwnPath: false,
   enter: (command) => command,
   toTree: (path) => path,
   fromTree: (path) => path,

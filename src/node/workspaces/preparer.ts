@@ -18,7 +18,7 @@ import type { Runner, RunRequest } from '../../ports/runner.ts';
 import type { OpenedWorkspace, SiblingTree, WorkspaceFiles } from '../../ports/workspace.ts';
 import type { Command } from '../../wire/job-spec.ts';
 import type { Reason } from '../../wire/jobs.ts';
-import type { PrepareStep, WsOpen } from '../../wire/workspace.ts';
+import type { PrepareStep, TreeWish } from '../../wire/workspace.ts';
 import type { ProjectPlace } from './place.ts';
 import type { AuditLog } from '../runtime/audit-log.ts';
 import { failureText, outcomeText, runPreparation } from './prepare-run.ts';
@@ -338,7 +338,7 @@ export class WorkspacePreparer {
     from: NodeId,
     workspace: Pick<OpenedWorkspace, 'id' | 'tree'>,
     place: Pick<ProjectPlace, 'root' | 'enter'>,
-    open: Pick<WsOpen, 'job' | 'prepare' | 'builds' | 'env' | 'umask'>,
+    open: Pick<TreeWish, 'job' | 'prepare' | 'builds' | 'env' | 'umask'>,
     onLine: (line: string) => void,
     signal: AbortSignal,
   ): Promise<Result<Prepared, PrepareFailure>> {

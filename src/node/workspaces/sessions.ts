@@ -2,20 +2,16 @@ import { existsSync } from 'node:fs';
 import { unreachable } from '../../base/assert.ts';
 import { messageOf } from '../../base/errors.ts';
 import { type AttemptKey, attemptKey, attemptName, type NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
 import type { LeaseInput, LeaseKey } from '../../core/jobs/executor-state.ts';
 import { SYNC_SIGN_MS } from '../../core/timings.ts';
-import type { OpenedWorkspace, WorkspaceFiles } from '../../ports/workspace.ts';
-import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../wire/changes.ts';
-import { endedByItself, type Outcome } from '../../wire/jobs.ts';
-import type { WorkspaceMessageOf, WsOpen } from '../../wire/workspace.ts';
-import type { PathViews } from '../../adapters/process/path-views.ts';
+import type { OpenedWorkspace } from '../../ports/workspace.ts';
+import type { ChangePack } from '../../wire/changes.ts';
+import type { WorkspaceMessageOf } from '../../wire/workspace.ts';
 import type { AttemptWorkspaces } from './attempt-workspaces.ts';
 import { placeOf, type ProjectPlace } from './place.ts';
-import type { ChangePacks, WorkspaceLink } from './change-packs.ts';
-import { ManifestBudget } from './frame-inbox.ts';
 import { wrongStepPath } from './folder.ts';
-import { SESSION_NOTE, WorkspaceSession, type Preparer, type ReadyWorkspace, type SessionNote } from './session.ts';
+import { type SessionNote, type SessionOptions, WorkspaceSession } from './session.ts';
+import { serveChannel, type WorkspaceLink } from './tree-channel.ts';
 
 /** Slots bound running sessions; this also counts those that are still letting go of their workspaces. */
 export const SESSIONS_MAX = 1024;
@@ -24,43 +20,29 @@ const RENEW_MS = 4 * SYNC_SIGN_MS;
 /** How long an origin may take from `ws.ready` to `job.start`. */
 const READY_MS = 10_000;
 
-export type SessionMessage = WorkspaceMessageOf<'ws.open' | 'ws.close' | 'ws.fetch' | 'ws.drop' | 'ws.gone'>;
+export type SessionMessage = WorkspaceMessageOf<'ws.tree' | 'ws.filled' | 'ws.close' | 'ws.channel' | 'ws.gone'>;
 
-export interface WorkspaceSessionsOptions {
-  readonly files: WorkspaceFiles;
-  readonly preparer: Preparer;
+export interface WorkspaceSessionsOptions extends Omit<SessionOptions, 'renew' | 'ready' | 'unlease'> {
   readonly folder: string;
-  readonly packs: ChangePacks;
-  readonly log: Logger;
-  readonly quotaBytes: number;
-  readonly user: { readonly uid: number; readonly gid: number } | null;
-  readonly views: PathViews;
-  /** Folders of this machine that must stay visible to commands. */
-  readonly visible: readonly string[];
   readonly origin: (node: NodeId) => WorkspaceLink | null;
   /** Whether the origin holds that lease for a job whose files are sent. Its rights were checked before. */
   readonly holdsLease: (from: NodeId, key: LeaseKey) => boolean;
   readonly post: (input: LeaseInput) => void;
-  readonly expect: () => void;
 }
 
-interface InUse extends Omit<ReadyWorkspace, 'place'> {
-  readonly from: NodeId;
-  /** Null for an attempt that an earlier version started. */
+interface InUse {
+  readonly workspace: OpenedWorkspace;
+  /** Null if the note of an earlier daemon's attempt is lost. */
   readonly place: ProjectPlace | null;
 }
-/** An earlier daemon's attempt whose workspace can't be used any more, so that its changes are unknown. */
-interface Lost {
-  readonly workspace: null;
-  readonly problem: string;
-}
 
-/** Manages workspaces for other nodes' projects: brings files in, keeps them for attempts, and collects the changes. */
+/** Manages workspaces for other nodes' projects: gets them ready, keeps them for attempts, and serves their origins. */
 export class WorkspaceSessions implements AttemptWorkspaces {
   readonly #options: WorkspaceSessionsOptions;
   readonly #sessions = new Map<string, WorkspaceSession>();
-  readonly #inUse = new Map<string, InUse | Lost>();
-  readonly #manifests = new ManifestBudget();
+  readonly #inUse = new Map<string, InUse>();
+  /** By origin: closes the streams that carry its calls. */
+  readonly #channels = new Map<NodeId, () => void>();
 
   constructor(options: WorkspaceSessionsOptions) {
     this.#options = options;
@@ -69,35 +51,27 @@ export class WorkspaceSessions implements AttemptWorkspaces {
   receive(from: NodeId, message: SessionMessage): void {
     const link = this.#options.origin(from);
     switch (message.t) {
-      case 'ws.open':
+      case 'ws.tree':
         return this.#open(from, message, link);
+      case 'ws.filled':
       case 'ws.close': {
         const session = this.#sessions.get(attemptName(message));
-        if (session?.from === from) this.#end(session, 'the origin closed it');
-        return;
+        if (session?.from !== from) return;
+        return message.t === 'ws.filled' ? session.filled() : this.#end(session, 'the origin closed it');
       }
-      case 'ws.fetch':
-        if (link !== null) this.#options.packs.serve(from, message, link);
-        return;
-      case 'ws.drop':
-        this.#options.packs.drop(from, message);
-        return void this.#noteArrived(from, message);
+      case 'ws.channel': {
+        const { files, log } = this.#options;
+        this.#channels.get(from)?.();
+        if (link?.mux.canOpen([message.up, message.down]) !== true) return;
+        return void this.#channels.set(
+          from,
+          serveChannel(link.mux, message, (call) => files.serve(from, call), log),
+        );
+      }
       case 'ws.gone':
         return void this.#removeGone(from, message.projects);
       default:
         unreachable(message);
-    }
-  }
-
-  /** Notes that the origin is done with the attempt's changes: if it lacks one of the files later, it deleted that. */
-  async #noteArrived(from: NodeId, key: AttemptKey): Promise<void> {
-    try {
-      await this.#options.files.arrived(from, attemptKey(key));
-    } catch (error) {
-      this.#options.log.warn('that changes arrived could not be noted', {
-        ...attemptKey(key),
-        error: messageOf(error),
-      });
     }
   }
 
@@ -112,13 +86,14 @@ export class WorkspaceSessions implements AttemptWorkspaces {
   }
 
   linkDown(peer: NodeId): void {
+    this.#channels.delete(peer);
     for (const session of this.#sessions.values()) if (session.from === peer) this.#end(session, 'the link is down');
   }
 
   /** Ends the session that has this lease, if there is one. */
   leaseEnded(key: LeaseKey): void {
     const session = this.#sessions.get(attemptName(key));
-    if (session?.open.lease === key.lease) this.#end(session, 'its lease ended');
+    if (session?.wish.lease === key.lease) this.#end(session, 'its lease ended');
   }
 
   /** Gives the attempt the workspace that its session has made ready. @returns false if there is none */
@@ -127,19 +102,18 @@ export class WorkspaceSessions implements AttemptWorkspaces {
     const ready = session?.from === from ? session.ready : null;
     if (ready === null) return false;
     this.#sessions.delete(attemptName(key));
-    this.#inUse.set(attemptName(key), { from, ...ready });
+    this.#inUse.set(attemptName(key), ready);
     return true;
   }
 
   placeOf(key: AttemptKey): ProjectPlace | null {
-    const used = this.#inUse.get(attemptName(key));
-    return used === undefined || used.workspace === null ? null : used.place;
+    return this.#inUse.get(attemptName(key))?.place ?? null;
   }
 
   /** How a job that runs here sees its project; null if it has no project of another node. */
   placeOfJob(job: string): ProjectPlace | null {
     for (const [name, used] of this.#inUse) {
-      if (name.startsWith(`${job}.`) && used.workspace !== null) return used.place;
+      if (name.startsWith(`${job}.`)) return used.place;
     }
     return null;
   }
@@ -151,7 +125,7 @@ export class WorkspaceSessions implements AttemptWorkspaces {
   release(key: AttemptKey): void {
     const used = this.#inUse.get(attemptName(key));
     this.#inUse.delete(attemptName(key));
-    if (used === undefined || used.workspace === null) return;
+    if (used === undefined) return;
     used.place?.release();
     void this.#closeOrLog(used.workspace);
   }
@@ -167,58 +141,37 @@ export class WorkspaceSessions implements AttemptWorkspaces {
 
   async restore(attempts: readonly (AttemptKey & { readonly from: NodeId })[]): Promise<void> {
     const { files, log, folder } = this.#options;
-    if (!existsSync(folder)) {
-      for (const { from: _, ...key } of attempts) this.#noteLostWorkspace(key, 'is gone');
-      return;
-    }
+    if (!existsSync(folder)) return;
     try {
       await files.releaseAllBut(attempts.map(attemptKey));
     } catch (error) {
       log.error('workspaces of an earlier daemon cannot be freed', { error: messageOf(error) });
     }
-    for (const { from, job, attempt } of attempts) await this.#adopt(from, { job, attempt });
+    for (const key of attempts) await this.#adopt(attemptKey(key));
   }
 
-  async #adopt(from: NodeId, key: AttemptKey): Promise<void> {
-    const { files } = this.#options;
+  async #adopt(key: AttemptKey): Promise<void> {
+    const { files, views, visible, log } = this.#options;
     try {
-      const workspace = await files.reopen(key.job, key.attempt);
-      if (workspace === null) return this.#noteLostWorkspace(key, 'is gone');
-      const note = noteOf(await files.readNote(workspace.id, SESSION_NOTE));
-      const { views, visible } = this.#options;
-      const at = { tree: workspace.tree, cwd: workspace.tree };
-      const place = note.asked === null ? null : await placeOf(note.asked, at, views, visible);
-      this.#inUse.set(attemptName(key), { from, workspace, place, ...note });
+      const workspace = await files.reopen(key);
+      if (workspace === null) return log.error('the workspace of a job is gone', { ...key });
+      this.#inUse.set(attemptName(key), { workspace, place: null });
+      if (workspace.note === null) return;
+      const { asked } = JSON.parse(workspace.note) as SessionNote;
+      const place = await placeOf(asked, { tree: workspace.tree, cwd: workspace.tree }, views, visible);
+      this.#inUse.set(attemptName(key), { workspace, place });
     } catch (error) {
-      this.#noteLostWorkspace(key, `cannot be taken up again (${messageOf(error)})`);
+      log.error('the workspace of a job cannot be taken up again', { ...key, error: messageOf(error) });
     }
   }
 
-  /** Notes that the attempt's workspace is lost, and its changes with it. @param fate completes "its workspace …" */
-  #noteLostWorkspace(key: AttemptKey, fate: string): void {
-    this.#options.log.error('the workspace of a job is lost', { ...key, what: fate });
-    this.#inUse.set(attemptName(key), { workspace: null, problem: `its workspace there ${fate}: nothing comes back` });
-  }
-
-  /** Collects what the attempt changed; null if it had no workspace. Never throws. */
-  async collect(key: AttemptKey, outcome: Outcome): Promise<ChangePack | null> {
-    const used = this.#inUse.get(attemptName(key));
-    if (used === undefined) return null;
-    if (used.workspace === null) return failedCollecting(used.problem);
-    const { files, packs, log } = this.#options;
-    const { from, workspace, returns, outputs, prepared, bring } = used;
-    try {
-      const pack = packs.pathFor(from, key);
-      const isHeld = !endedByItself(outcome);
-      return await files.collect({ id: workspace.id, pack, returns, outputs, prepared, bring, isHeld });
-    } catch (error) {
-      log.error('what a job changed could not be collected', { ...key, error: messageOf(error) });
-      return failedCollecting(`what it changed could not be collected: ${messageOf(error)}`);
-    }
+  /** The origin fetches a job's changes by a round of its own. */
+  async collect(): Promise<ChangePack | null> {
+    return null;
   }
 
   /** Begins to take files, or tells the origin why not, such as that it holds no lease for them. */
-  #open(from: NodeId, open: WsOpen, link: WorkspaceLink | null): void {
+  #open(from: NodeId, open: WorkspaceMessageOf<'ws.tree'>, link: WorkspaceLink | null): void {
     if (link === null) return;
     const { job, attempt, lease } = open;
     const key = { job, attempt, lease };
@@ -231,20 +184,14 @@ export class WorkspaceSessions implements AttemptWorkspaces {
     // The origin may have read its project for longer than a lease lasts, as from a disk that stalls: it asks for another.
     if (!holdsLease(from, key)) return refuse('expired', 'the slot was not used in time and went back', false);
     const earlier = this.#sessions.get(name);
-    // If the lease is the same, `ws.open` came twice: the earlier session goes on, and its lease stays.
-    const isSame = earlier?.open.lease === lease;
+    // If the lease is the same, `ws.tree` came twice: the earlier session goes on, and its lease stays.
+    const isSame = earlier?.wish.lease === lease;
     if (earlier !== undefined) return refuse('busy', 'an earlier session of that attempt is not over yet', !isSame);
     if (this.#sessions.size >= SESSIONS_MAX) return refuse('busy', `${SESSIONS_MAX} sessions are open`);
-    if (!link.mux.canOpen([open.up])) return refuse('refused', 'the stream of the request is in use');
     const outside = open.prepare.map(wrongStepPath).find((wrong) => wrong !== null);
     if (outside !== undefined) return refuse('refused', `a preparation names what it must not: ${outside}`);
-    const room = {
-      take: (bytes: number) => this.#manifests.take(from, bytes),
-      give: (bytes: number) => this.#manifests.give(from, bytes),
-    };
     const session = new WorkspaceSession(from, open, link, {
       ...this.#options,
-      room,
       renew: () => post({ kind: 'renew', ...key, ttlMs: RENEW_MS }),
       ready: (cwd) => post({ kind: 'ready', ...key, cwd, ttlMs: READY_MS }),
       unlease: (wasted) => post({ kind: 'unlease', ...key, wasted }),
@@ -256,7 +203,7 @@ export class WorkspaceSessions implements AttemptWorkspaces {
 
   /** A session that is still being served is removed by `#serveUntilReady`, once its workspace is free. */
   #end(session: WorkspaceSession, why: string): void {
-    if (session.ready !== null) this.#sessions.delete(attemptName(session.open));
+    if (session.ready !== null) this.#sessions.delete(attemptName(session.wish));
     session.close(why);
   }
 
@@ -271,26 +218,5 @@ export class WorkspaceSessions implements AttemptWorkspaces {
     } catch (error) {
       this.#options.log.error('a workspace could not be released', { id: workspace.id, error: messageOf(error) });
     }
-  }
-}
-
-const failedCollecting = (problem: string): ChangePack => ({
-  ...NO_CHANGE_PACK,
-  problem: problem.slice(0, CHANGE_PROBLEM_CHARS_MAX),
-});
-
-/** Reads a session's note. Without one, as after a power cut, the job's changes are sent back, but no ignored files. */
-function noteOf(text: string | null): SessionNote {
-  const note = parseNote(text ?? '{}');
-  const { returns = true, outputs = [], prepared = [], bring = null, asked = null } = note;
-  return { returns, outputs, prepared, bring, asked };
-}
-
-function parseNote(text: string): Partial<SessionNote> {
-  try {
-    return JSON.parse(text) as Partial<SessionNote>;
-  } catch (error) {
-    if (error instanceof SyntaxError) return {};
-    throw error;
   }
 }

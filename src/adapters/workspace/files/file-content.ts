@@ -9,6 +9,8 @@ export const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.
 const READ_BYTES = 256 * 1024;
 const buffer = Buffer.allocUnsafe(READ_BYTES);
 
+export const isDiskFull = (error: unknown): boolean => ['ENOSPC', 'EDQUOT'].includes(systemCodeOf(error));
+
 export const hashOf = (bytes: Uint8Array): ObjectHash => digest('sha256', bytes, 'hex') as ObjectHash;
 
 /** Fewer bytes than `size` if the file ends before. @param into buffer for them; the result is a view of it */

@@ -195,8 +195,7 @@ export function lookerHere(
       },
     });
   };
-  // The budget for ignored files plays no part in a look.
-  const side = (request: ScanRequest) => sideOf(steadyRequest({ ...request, ignored: null }));
+  const side = (request: ScanRequest) => sideOf(steadyRequest(request));
   return new FolderLooker(options, { side, complete });
 }
 

@@ -10,6 +10,8 @@ export interface PostponeRules {
   /** Products that stay there were written since the last full round. */
   readonly isBuildingThere: boolean;
   readonly units: readonly Unit[];
+  /** Files that changed while the round read them. */
+  readonly unsteady: ReadonlySet<string>;
   /** Files that a process has open for writing. */
   readonly openHere: ReadonlySet<string>;
   readonly openThere: ReadonlySet<string>;
@@ -21,6 +23,7 @@ export function postponedPaths(states: States, reconciled: Reconciled, rules: Po
   const { here, there } = states;
   const { plan } = reconciled;
   const left = rules.isOutward ? notOutward(states, reconciled, rules) : new Set<string>();
+  for (const path of rules.unsteady) if (plan.has(path)) left.add(path);
   const [openHere, openThere] = [new Set(rules.openHere), new Set(rules.openThere)];
   const inUnit = new Set<string>();
   for (const { members } of rules.units) {
@@ -45,7 +48,8 @@ export function postponedPaths(states: States, reconciled: Reconciled, rules: Po
     const sides = [here.get(path), there.get(path)];
     if (sides.some((entry) => entry?.kind !== 'folder')) blocking.add(path);
     if (sides.every((entry) => entry === undefined)) continue;
-    for (const folder of foldersAbove(path)) if (plan.has(folder) && plan.get(folder)?.kind !== 'folder') left.add(folder);
+    for (const folder of foldersAbove(path))
+      if (plan.has(folder) && plan.get(folder)?.kind !== 'folder') left.add(folder);
   }
   if (blocking.size === 0) return left;
   for (const [path, entry] of plan) if (entry !== undefined && isWithin(path, blocking)) left.add(path);

@@ -130,7 +130,8 @@ function winnerOfUnit(states: States, { members }: Unit, rules: ReconcileRules):
   if (written.length === 0) return 'there';
   const winners = new Set(written.map(rules.winnerAt));
   if (winners.has('here')) return 'here';
-  const newest = (side: SideName, paths: string[]): number => largestOf(paths.map((one) => timeOf(states[side].get(one))));
+  const newest = (side: SideName, paths: string[]): number =>
+    largestOf(paths.map((one) => timeOf(states[side].get(one))));
   return !winners.has('there') && newest('here', written) > newest('there', writtenThere) ? 'here' : 'there';
 }
 
@@ -165,7 +166,8 @@ export function inPlacingOrder(plan: ReadonlyMap<string, At>, files: 'by time' |
   const gone: string[] = [];
   const folders: string[] = [];
   const others: string[] = [];
-  for (const [path, entry] of plan) (entry === undefined ? gone : entry.kind === 'folder' ? folders : others).push(path);
+  for (const [path, entry] of plan)
+    (entry === undefined ? gone : entry.kind === 'folder' ? folders : others).push(path);
   others.sort();
   if (files === 'by time') others.sort((one, other) => timeOf(plan.get(one)) - timeOf(plan.get(other)));
   return [...gone.sort().reverse(), ...folders.sort(), ...others];

@@ -1,7 +1,7 @@
 import type { LeftThere } from '../../../wire/changes.ts';
 import type { Entries, Entry, OutReason } from '../../../wire/entry.ts';
 import { foldedPath, isWithin } from '../../../wire/tree-path.ts';
-import { foldersAbove, isLog, isSame, type SideName, sizeOf, type States } from './states.ts';
+import { foldersAbove, isLog, isSame, seemsTheSame, type SideName, sizeOf, type States } from './states.ts';
 
 /** Decides which paths a round may exchange. What is out on one side is out on both, and its agreed state rests. */
 
@@ -55,12 +55,12 @@ export function scopeOf(agreed: Entries, here: SeenHere, there: Seen, rules: Sco
     }
   }
   const bound = rules.isSamePlace ? new Set<string>() : builds;
-  const out = new Set([...here.out.keys(), ...there.out.keys(), ...bound]);
+  const out = new Set([...here.out.keys(), ...there.out.keys()]);
   const changed = new Set<string>();
   for (const path of differingPaths(agreed, here.entries, there.entries, bound)) {
     const theirs = here.entries.has(path) ? undefined : there.entries.get(path);
     if (isWithin(path, out) || (theirs !== undefined && here.leavesOut(path, theirs.kind === 'folder'))) continue;
-    changed.add(path);
+    if (bound.size === 0 || !bound.has(topOf(path) ?? '')) changed.add(path);
   }
   const states = { agreed, here: here.entries, there: there.entries, changed, topOf, builds };
   const overBudget = groupsOverBudget(groupsOf(states), rules.budget);
@@ -98,7 +98,8 @@ function differingPaths(agreed: Entries, here: Entries, there: Entries, bound: R
     if (theirs !== undefined) foundThere += 1;
     if (!isSame(mine, old) || !isSame(theirs, old)) paths.push(path);
   }
-  if (foundHere < here.size) for (const [path, entry] of here) if (!isBound(entry) && !agreed.has(path)) paths.push(path);
+  if (foundHere < here.size)
+    for (const [path, entry] of here) if (!isBound(entry) && !agreed.has(path)) paths.push(path);
   if (foundThere === there.size) return paths;
   for (const [path, entry] of there) if (!isBound(entry) && !agreed.has(path) && !here.has(path)) paths.push(path);
   return paths;
@@ -115,6 +116,7 @@ export function groupsOf({ agreed, here, there, changed, topOf }: Omit<States, '
     const group = groups.get(name) ?? { name, paths: [], bytes: 0 };
     groups.set(name, group);
     group.paths.push(path);
+    if (seemsTheSame(mine, theirs)) continue;
     const bytes = Math.max(isSame(mine, old) ? 0 : sizeOf(mine), isSame(theirs, old) ? 0 : sizeOf(theirs));
     group.bytes += isLog(path) && bytes > sizeOf(old) ? bytes - sizeOf(old) : bytes;
   }
@@ -172,7 +174,8 @@ export function newestStaying(scope: Scope, side: SideName, limitUs: number): nu
   const entries = scope[side];
   let newest = 0;
   const count = (path: string, entry: Entry | undefined): void => {
-    if (entry?.kind === 'file' && entry.timeUs > newest && entry.timeUs < limitUs && !isLog(path)) newest = entry.timeUs;
+    if (entry?.kind === 'file' && entry.timeUs > newest && entry.timeUs < limitUs && !isLog(path))
+      newest = entry.timeUs;
   };
   if (bound.size > 0) for (const [path, entry] of entries) if (bound.has(entry.top ?? '')) count(path, entry);
   for (const { paths } of overBudget) for (const path of paths) count(path, entries.get(path));
@@ -181,7 +184,7 @@ export function newestStaying(scope: Scope, side: SideName, limitUs: number): nu
 
 /** Sums up what was written there since that time and stays there, by its topmost ignored path. Paths are bytes. */
 export function leftThereOf(scope: Scope, sinceUs: number, isTaken: (path: string) => boolean): LeftThere[] {
-  const { there, agreed, bound, overBudget, topOf } = scope;
+  const { here, there, agreed, bound, overBudget, topOf } = scope;
   const left = new Map<string, LeftThere>();
   const add = (path: string, entry: Entry | undefined): void => {
     if (entry?.kind !== 'file' || isTaken(path)) return;
@@ -193,7 +196,10 @@ export function leftThereOf(scope: Scope, sinceUs: number, isTaken: (path: strin
     if (entry.kind === 'file' && entry.timeUs >= sinceUs && bound.has(entry.top ?? '')) add(path, entry);
   }
   for (const { paths } of overBudget) {
-    for (const path of paths) if (!isSame(there.get(path), agreed.get(path))) add(path, there.get(path));
+    for (const path of paths) {
+      const entry = there.get(path);
+      if (!isSame(entry, agreed.get(path)) && !seemsTheSame(entry, here.get(path))) add(path, entry);
+    }
   }
   return [...left.values()].sort((one, other) => other.bytes - one.bytes);
 }

@@ -34,8 +34,14 @@ export const looksTheSame = (one: At, other: At): boolean =>
 
 export function isSame(one: At, other: At): boolean {
   if (one?.kind !== 'file' || other?.kind !== 'file') return hasSameContent(one, other);
-  return one.timeUs === other.timeUs && one.mode === other.mode && one.twin === other.twin && hasSameContent(one, other);
+  return (
+    one.timeUs === other.timeUs && one.mode === other.mode && one.twin === other.twin && hasSameContent(one, other)
+  );
 }
+
+/** Whether two files have one size and time, which is all that can be said before they are read. */
+export const seemsTheSame = (one: At, other: At): boolean =>
+  one?.kind === 'file' && other?.kind === 'file' && one.size === other.size && one.timeUs === other.timeUs;
 
 export const fileOf = (entry: At): FileEntry | undefined => (entry?.kind === 'file' ? entry : undefined);
 export const timeOf = (entry: At): number => fileOf(entry)?.timeUs ?? 0;

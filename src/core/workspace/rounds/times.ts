@@ -1,3 +1,4 @@
+import type { Entries } from '../../../wire/entry.ts';
 import { folderOf, nameOf } from '../../../wire/tree-path.ts';
 import {
   type At,
@@ -47,18 +48,19 @@ export function raiseSources(states: States, plan: Map<string, At>, rules: TimeR
   const { agreed, here, there } = states;
   const late = lateFiles(states, plan, rules);
   const times = new SourceTimes(states, plan);
-  const newestProduct = (entries: Iterable<readonly [string, At]>): number => {
+  const newestProduct = (entries: Entries, except?: ReadonlyMap<string, At>): number => {
     let newest = 0;
     for (const [path, entry] of entries) {
-      const timeUs = entry?.top === undefined ? 0 : timeOf(entry);
-      if (timeUs > newest && timeUs < rules.limitUs && roleOf(states, path) === 'product') newest = timeUs;
+      const timeUs = entry.top === undefined ? 0 : timeOf(entry);
+      if (timeUs <= newest || timeUs >= rules.limitUs || except?.has(path) === true) continue;
+      if (roleOf(states, path) === 'product') newest = timeUs;
     }
     return newest;
   };
   const newestOf = (files: readonly Late[]): number =>
     largestOf(files.map(({ path }) => timeOf(plan.get(path))).filter((timeUs) => timeUs < rules.limitUs));
   // A source that was written since the last round is older than an agreed product only where the clocks differ.
-  const agreedUs = late.some(({ isSource }) => isSource) ? newestProduct(agreed) : 0;
+  const agreedUs = late.some(({ isSource }) => isSource) ? newestProduct(agreed, plan) : 0;
   for (const side of ['there', 'both', 'here'] as const) {
     const others = late.filter((one) => one.side !== side || side === 'both');
     const staying = [side === 'here' ? 0 : rules.staying.here, side === 'there' ? 0 : rules.staying.there];
@@ -77,7 +79,8 @@ export function raiseSources(states: States, plan: Map<string, At>, rules: TimeR
     rules.staying.here + rules.staying.there > 0 || builtOn.has(here.has(path) ? 'here' : 'there');
   const builtOn = new Set(late.filter(({ isSource }) => !isSource).map(({ side }) => side));
   const gone = [...plan.keys()].filter((path) => {
-    const wasSource = () => states.topOf(path) === null && (isFileOrLink(here.get(path)) || isFileOrLink(there.get(path)));
+    const wasSource = () =>
+      states.topOf(path) === null && (isFileOrLink(here.get(path)) || isFileOrLink(there.get(path)));
     return plan.get(path) === undefined && wasSource() && (rules.withdrawn.has(path) || wasBuiltWithout(path));
   });
   const renewed = [...rules.renewed, ...[...rules.withdrawn].filter((path) => plan.has(path)), ...times.beside(gone)];
@@ -120,7 +123,8 @@ export class SourceTimes {
 
   raiseAlone(path: string, topUs: number): void {
     const entry = this.#sourceAt(path);
-    if (entry !== undefined && topUs > 0 && entry.timeUs <= topUs) this.#plan.set(path, { ...entry, timeUs: topUs + 1 });
+    if (entry !== undefined && topUs > 0 && entry.timeUs <= topUs)
+      this.#plan.set(path, { ...entry, timeUs: topUs + 1 });
   }
 
   /** Raises these sources above `topUs`. Newer sources move along in their order, except those that `stay`. */

@@ -82,7 +82,8 @@ export function waitingChanges(states: States, rules: WaitRules): Waiting {
 
 function sourcesIn({ agreed, here }: States): number {
   let count = 0;
-  for (const [path, entry] of here) if (entry.kind !== 'folder' && entry.top === undefined && agreed.has(path)) count += 1;
+  for (const [path, entry] of here)
+    if (entry.kind !== 'folder' && entry.top === undefined && agreed.has(path)) count += 1;
   return count;
 }
 

@@ -1,0 +1,235 @@
+import { ownCommand } from '../../../base/own-command.ts';
+import { type Budget, type Scope, scopeOf } from '../../../core/workspace/rounds/scope.ts';
+import { fileOf, isLog, isSame, seemsTheSame, sizeOf } from '../../../core/workspace/rounds/states.ts';
+import { pause } from '../../../host/pause.ts';
+import type { RoundRequest } from '../../../ports/rounds.ts';
+import type { Entries, Entry } from '../../../wire/entry.ts';
+import type { GitMarks } from '../../../wire/git-calls.ts';
+import { isWithin } from '../../../wire/tree-path.ts';
+import { CLOCKS_APART_MS } from '../files/disk-clock.ts';
+import type { LookHere } from '../look/look.ts';
+import type { Side } from '../side/folder-side.ts';
+import { BATCH_BYTES } from './carry.ts';
+import type { Pair, ProjectStore } from './project-store.ts';
+import type { Report } from './report.ts';
+import { type LookThere, RoundError, type TreeClient } from './tree-client.ts';
+
+/** The first step of a round: it looks at both sides, and finds out what differs. */
+
+/** How long a round waits for git to finish. A hook of git that calls meshwork holds the lock until its job ends. */
+const GIT_WAIT_MS_MAX = 1500;
+const GIT_POLL_MS = 50;
+export const SECRET_MODE = 0o600;
+const NO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
+
+export interface RoundParts {
+  readonly request: RoundRequest;
+  readonly store: ProjectStore;
+  readonly pair: Pair;
+  readonly tree: TreeClient;
+  readonly report: Report;
+}
+
+export interface Looks {
+  readonly here: LookHere;
+  readonly there: LookThere;
+  readonly marksHere: GitMarks;
+  readonly lookedMs: number;
+  /** How far the clock there is ahead, if the two are too far apart to compare times; else 0. */
+  readonly skewMs: number;
+}
+
+/** Looks at both sides at a moment when git is at work on neither. @throws RoundError `rests` if there is none */
+export async function lookAtBoth({ request, store, pair, tree }: RoundParts): Promise<Looks> {
+  const { scan, nodeName, isTick, isThorough, jobs, prepared, kind } = request;
+  const depth = isTick ? 'hinted' : 'watched';
+  const outputs = [...new Set(jobs.flatMap((job) => (job.stage === 'running' ? [] : job.outputs)))];
+  for (const untilMs = Date.now() + (isTick ? 0 : GIT_WAIT_MS_MAX); ; await pause(GIT_POLL_MS)) {
+    await store.side.finish();
+    const lookedMs = Date.now();
+    const before = store.git.marks(store.repositories ?? []);
+    const looked = await store.looker.look(scan, depth);
+    if (!looked.ok) throw new RoundError(looked.error.code, looked.error.message);
+    const here = looked.value;
+    store.repositories = here.repositories;
+    const { identities } = pair.facts;
+    if (identities !== null && identities.here !== here.identity) {
+      const why = `${scan.project.root} is another folder than the one that was sent to ${nodeName}`;
+      if (request.starting.length === 0) throw new RoundError('rests', why);
+      pair.clear();
+    }
+    const identity = pair.facts.identities?.there ?? null;
+    const askedMs = Date.now();
+    const repositories = [...new Set([...here.repositories, ...pair.repositories])];
+    const call = {
+      rules: here.treeRules,
+      outputs,
+      prepared,
+      repositories,
+      depth: isThorough ? 'thorough' : depth,
+      identity,
+    } as const;
+    const there = await tree.look(call, pair.list);
+    pair.list = there;
+    const isApart = there.nowMs < askedMs - CLOCKS_APART_MS || there.nowMs > Date.now() + CLOCKS_APART_MS;
+    const marksHere = store.git.marks([...new Set([...repositories, ...there.repositories])]);
+    const looks = { here, there, marksHere, lookedMs, skewMs: isApart ? there.nowMs - askedMs : 0 };
+    const busy = (marks: GitMarks, how: string): boolean => Object.values(marks).some((one) => one.busy === how);
+    const rests = kind !== 'overwrite' && busy(there.marks, 'rebase') ? rebaseText(nodeName) : null;
+    if (rests !== pair.facts.rests) pair.update({ rests });
+    if (rests !== null) throw new RoundError('rests', rests);
+    const isBusyThere = !there.isSteady || (kind !== 'overwrite' && busy(there.marks, 'locked'));
+    const hasMoved = Object.entries(before).some(([name, { mark }]) => mark !== marksHere[name]?.mark);
+    if (!isBusyThere && !hasMoved && !busy(marksHere, 'locked')) return looks;
+    if (Date.now() < untilMs) continue;
+    // Files go on while git stays locked here, since a hook may be waiting for this very round.
+    if (!isBusyThere && !isTick) return looks;
+    throw new RoundError('rests', `git is at work ${isBusyThere ? `on ${nodeName}` : 'here'} (index.lock)`);
+  }
+}
+
+const rebaseText = (node: string): string =>
+  `a rebase or bisect is under way on ${node}: finish it there, or end it with \`${ownCommand(`run --on ${node} -- git rebase --abort`)}\``;
+
+export interface Compared extends Scope {
+  /** There was no agreed state with this tree, so nothing merges. */
+  readonly isStateless: boolean;
+  /** Files that could not be read as the look saw them. */
+  readonly unsteady: Set<string>;
+  /** Files that begin with their agreed content, and have more. */
+  readonly grewHere: ReadonlySet<string>;
+  readonly grewThere: ReadonlySet<string>;
+  /** Files that the tree may have got, although its node never confirmed them. */
+  readonly unconfirmed: ReadonlySet<string>;
+}
+
+/** Finds the paths that the round exchanges, and hashes those whose content decides. */
+export async function compare(parts: RoundParts, looks: Looks): Promise<Compared> {
+  const { request, store, pair, tree } = parts;
+  const isStateless = request.kind === 'overwrite' || pair.facts.identities?.there !== looks.there.identity;
+  if (isStateless) beginAnew(parts, looks.there);
+  const unconfirmed = confirmSent(pair, looks.there.entries);
+  const isUnlimited = request.budget?.bytesMax === Number.MAX_SAFE_INTEGER;
+  const budget = looks.skewMs === 0 || isUnlimited || request.budget === null ? request.budget : NO_BUDGET;
+  const mine = { ...boundOf(looks.here), entries: withPrivateSecrets(looks.here) };
+  const scope = scopeOf(pair.agreed.all, mine, looks.there, { isSamePlace: request.isSamePlace, budget });
+  if (isStateless) {
+    for (const [path, { top }] of scope.bound.size === 0 ? [] : scope.there)
+      if (scope.bound.has(top ?? '')) pair.agreed.set(path, null);
+  }
+  const [here, there] = await Promise.all([
+    hashOn(store.side, scope, scope.here, toHashHere(scope)),
+    hashOn(tree, scope, scope.there, toHashThere(scope, request)),
+  ]);
+  const unsteady = new Set(there.unsteady);
+  const changed = new Set<string>();
+  for (const path of scope.changed) {
+    // What counts as agreed only because it lies there unchanged has got its hash now.
+    if (isStateless && scope.there.get(path) === scope.agreed.get(path))
+      pair.agreed.set(path, there.entries.get(path) ?? null);
+    const old = scope.agreed.get(path);
+    const isChangedThere = !isSame(there.entries.get(path), old);
+    // A file that is written here all the time goes there as it is when it is read.
+    if (isChangedThere && here.unsteady.has(path)) unsteady.add(path);
+    if (isChangedThere || !isSame(here.entries.get(path), old)) changed.add(path);
+  }
+  const grown = { grewHere: here.grew, grewThere: there.grew };
+  return { ...scope, here: here.entries, there: there.entries, changed, isStateless, unsteady, unconfirmed, ...grown };
+}
+
+const boundOf = (look: LookHere) => ({
+  out: look.out,
+  foldsNames: look.foldsNames,
+  topOf: look.topOf.bind(look),
+  leavesOut: look.leavesOut.bind(look),
+});
+
+/** Without an agreed state, all in the tree counts as an older version from here, except what was changed since a round. */
+function beginAnew({ request, pair }: RoundParts, there: LookThere): void {
+  pair.clear();
+  const isKept = request.kind !== 'overwrite';
+  const newer = new Set(isKept ? there.newer : []);
+  const products = new Set(isKept ? request.newerThere : []);
+  for (const path of products) pair.owed.set(path, true);
+  for (const [path, entry] of there.entries) {
+    if (!newer.has(path) && !isWithin(path, products)) pair.agreed.set(path, entry);
+  }
+}
+
+/** Agrees on what arrived there although the answer was lost. @returns the paths of which that can't be told */
+function confirmSent({ sending, agreed }: Pair, there: Entries): ReadonlySet<string> {
+  const unconfirmed = new Set<string>();
+  for (const [path, sent] of sending.all) {
+    const entry = there.get(path);
+    if (isSame(entry, sent) || seemsTheSame(entry, sent)) agreed.set(path, sent);
+    else if (!isSame(entry, agreed.get(path))) unconfirmed.add(path);
+    sending.set(path, null);
+  }
+  return unconfirmed;
+}
+
+/** A secret that is sent can be read there by its owner alone. */
+function withPrivateSecrets({ entries, secrets }: LookHere): Entries {
+  if (secrets.size === 0) return entries;
+  const sent = new Map(entries);
+  for (const path of secrets) {
+    const entry = fileOf(entries.get(path));
+    if (entry !== undefined) sent.set(path, { ...entry, mode: SECRET_MODE });
+  }
+  return sent;
+}
+
+/** A file that is new here is not read before it is sent, unless it is large and the tree may have it by another name. */
+function toHashHere({ agreed, here, there, changed }: Scope): string[] {
+  let sizes: ReadonlySet<number> | null = null;
+  return [...changed].filter((path) => {
+    const entry = fileOf(here.get(path));
+    if (entry === undefined) return false;
+    if (entry.hash !== null) return isLog(path) && hasGrown(entry, agreed.get(path));
+    if (agreed.has(path) || there.has(path)) return true;
+    return entry.size > BATCH_BYTES && (sizes ??= new Set(Array.from(there.values(), sizeOf))).has(entry.size);
+  });
+}
+
+/** What a running job is writing is not read by a round that would not bring it. */
+function toHashThere({ agreed, here, there, changed }: Scope, { kind, jobs }: RoundRequest): string[] {
+  const mayBeOpen = kind === 'full' && jobs.some(({ stage }) => stage !== 'done' && stage !== 'cut');
+  return [...changed].filter((path) => {
+    const [entry, old] = [fileOf(there.get(path)), agreed.get(path)];
+    if (entry === undefined) return false;
+    if (entry.hash !== null) return (isLog(path) || mayBeOpen) && hasGrown(entry, old);
+    if (entry === old) return entry.size === fileOf(here.get(path))?.size;
+    return kind !== 'outward' || isLog(path) || seemsTheSame(entry, old);
+  });
+}
+
+const hasGrown = (entry: Entry, old: Entry | undefined): boolean => old?.kind === 'file' && sizeOf(entry) > old.size;
+
+async function hashOn(side: Side, scope: Scope, seen: Entries, paths: readonly string[]) {
+  const files = paths.flatMap((path) => {
+    const entry = fileOf(seen.get(path));
+    return entry === undefined ? [] : [{ path, entry, old: fileOf(scope.agreed.get(path)) }];
+  });
+  const asked = files.map(({ path, entry, old }) => {
+    return { path, size: entry.size, timeUs: entry.timeUs, prefixBytes: old?.size ?? 0 };
+  });
+  const hashed = asked.length === 0 ? [] : await side.hash(asked);
+  const known = new Map<string, Entry>();
+  const [unsteady, grew] = [new Set<string>(), new Set<string>()];
+  for (const [at, { path, entry, old }] of files.entries()) {
+    const found = hashed[at] ?? null;
+    if (found !== null && hasGrown(entry, old) && found.prefixHash === old?.hash) grew.add(path);
+    const isGrowing = grew.has(path) || (isLog(path) && old === undefined);
+    if (found !== null && (found.isSteady || isGrowing)) known.set(path, { ...entry, hash: found.hash });
+    else unsteady.add(path);
+  }
+  // A hard link to a file that stays on its side is a plain file for the other side.
+  for (const path of scope.changed) {
+    const entry = fileOf(known.get(path) ?? seen.get(path));
+    const twin = entry?.twin;
+    if (entry === undefined || twin === undefined || scope.changed.has(twin)) continue;
+    if (!isSame(seen.get(twin), scope.agreed.get(twin))) known.set(path, { ...entry, twin: undefined });
+  }
+  const entries: Entries = known.size === 0 ? seen : new Map([...seen, ...known]);
+  return { entries, unsteady, grew };
+}

@@ -1,0 +1,252 @@
+import { bytesOfText } from '../../../base/byte-text.ts';
+import { MIB } from '../../../base/units.ts';
+import { mergeKindOf } from '../../../core/workspace/rounds/merging.ts';
+import { postponedPaths } from '../../../core/workspace/rounds/postponed.ts';
+import { type Loser, reconcile, type Reconciled } from '../../../core/workspace/rounds/reconcile.ts';
+import { newestStaying } from '../../../core/workspace/rounds/scope.ts';
+import {
+  type At,
+  fileOf,
+  hasSameContent,
+  isLog,
+  isSame,
+  largestOf,
+  roleOf,
+  type SideName,
+  sizeOf,
+  timeOf,
+  type Unit,
+  unitsOf,
+} from '../../../core/workspace/rounds/states.ts';
+import { raiseSources } from '../../../core/workspace/rounds/times.ts';
+import { changedThere, type Waiting, waitingChanges, type WaitRules } from '../../../core/workspace/rounds/waiting.ts';
+import type { RoundJob } from '../../../ports/rounds.ts';
+import type { FileEntry } from '../../../wire/entry.ts';
+import { mayBeSince } from '../files/disk-clock.ts';
+import type { Compared, Looks, RoundParts } from './compare.ts';
+import { Fetcher, type Wanted } from './fetcher.ts';
+import { comesWithTwin } from './send.ts';
+import { mergedEntry, mergeTexts, readHere } from './texts.ts';
+
+/** The second step of a round: it asks the rules, and gets them what they need: merged texts, open files, contents. */
+
+/** A build folder that lost goes on the shelf only up to this size. It can be built again. */
+const LOST_BUILD_BYTES_MAX = 64 * MIB;
+/** A product that is further in the future than this got its time on purpose. */
+const AHEAD_MS_MAX = 5000;
+
+export interface Situation extends Pick<WaitRules, 'verdict' | 'isSplit'> {
+  readonly looks: Looks;
+  readonly states: Compared;
+  readonly jobs: readonly RoundJob[];
+}
+
+export interface Decided extends Waiting {
+  /** Without the paths that are left. */
+  readonly plan: Map<string, At>;
+  /** Paths that a later round has to come to, and the files that are open here, which may be why. */
+  readonly left: Set<string>;
+  readonly openHere: ReadonlySet<string>;
+  readonly openThere: ReadonlySet<string>;
+  readonly losers: readonly Loser[];
+  /** Build folders that lost and are too large for the shelf. */
+  readonly dropped: readonly string[];
+  readonly unitOf: ReadonlyMap<string, Unit>;
+  readonly renewed: readonly string[];
+  readonly fetcher: Fetcher;
+}
+
+export async function decide(parts: RoundParts, situation: Situation): Promise<Decided> {
+  const { request, store, tree } = parts;
+  const { states, looks, jobs } = situation;
+  const isOutward = request.kind === 'outward';
+  const theirs = changedThere(states);
+  const units = states.there.size === 0 ? [] : unitsOf(states, states.changed);
+  const unitOf = new Map(units.flatMap((unit) => unit.members.map((path) => [path, unit] as const)));
+  const waiting = await waitingOf(parts, situation, theirs, units);
+  const fetcher = new Fetcher(parts, states.here);
+  const merged = new Map<string, FileEntry>();
+  const rules = {
+    units,
+    waits: waiting.waits,
+    winnerAt: winnerOf(parts, states),
+    merged: (path: string) => merged.get(path),
+  };
+  let reconciled = reconcile(states, rules);
+  const unmergeable = (path: string): boolean =>
+    unitOf.has(path) || request.isSecondCopy || store.made.get(path)?.isSecondCopy === true;
+  const contested = reconciled.losers.map(({ path }) => path).filter((path) => !unmergeable(path));
+  if (!isOutward && !states.isStateless) await merge(parts, states, contested, fetcher, merged);
+  if (merged.size > 0) reconciled = reconcile(states, rules);
+  const { plan } = reconciled;
+  const toAsk = (side: SideName, paths: readonly string[]): string[] => {
+    const all = new Set(paths.flatMap((path) => unitOf.get(path)?.members ?? path));
+    return [...all].filter((path) => states[side].get(path)?.kind === 'file');
+  };
+  const replacedHere = [...plan.keys()].filter((path) => !hasSameContent(plan.get(path), states.here.get(path)));
+  const touchedThere = [...plan.keys()].filter(
+    (path) => !hasSameContent(states.here.get(path), states.there.get(path)),
+  );
+  const mayRun = jobs.some(({ stage }) => stage === 'running') || looks.there.running.length > 0;
+  const asked = isOutward
+    ? touchedThere.filter((path) => isSame(states.there.get(path), states.agreed.get(path)))
+    : touchedThere;
+  const [openHere, openThere] = await Promise.all([
+    store.side.writing(toAsk('here', isOutward ? replacedHere.filter(isLog) : replacedHere)),
+    tree.writing(mayRun ? toAsk('there', asked) : []),
+  ]).then((lists) => lists.map((paths) => new Set(paths)) as [Set<string>, Set<string>]);
+  const limitUs = (Date.now() + Math.max(0, looks.skewMs) + AHEAD_MS_MAX) * 1000;
+  const staying = { here: newestStaying(states, 'here', limitUs), there: newestStaying(states, 'there', limitUs) };
+  const isBuildingThere = staying.there > parts.pair.facts.fullSinceMs * 1000;
+  const grewThere = (path: string): boolean =>
+    states.grewThere.has(path) || (!states.agreed.has(path) && states.there.get(path)?.kind === 'file');
+  const postponing = { isOutward, isBuildingThere, units, openHere, openThere, grewThere, unsteady: states.unsteady };
+  const { losers, dropped } = shelvedLosers(reconciled, unitOf);
+  const wanted = wantedOf(
+    parts,
+    states,
+    { plan, losers },
+    waiting,
+    postponedPaths(states, reconciled, postponing),
+    openThere,
+  );
+  for (const path of await fetcher.fetch(wanted)) states.unsteady.add(path);
+  const left = postponedPaths(states, reconciled, postponing);
+  for (const path of left) plan.delete(path);
+  const waits = new Map([...waiting.waits].filter(([path]) => !left.has(path)));
+  const leftProducts = [...left].filter((path) => roleOf(states, path) === 'product');
+  staying.there = Math.max(staying.there, largestOf(leftProducts.map((path) => timeOf(states.there.get(path)))));
+  const renewed = raise(parts, situation, plan, { staying, limitUs, withdrawn: new Set(waits.keys()) });
+  const kept = losers.filter(({ path }) => !left.has(path));
+  return { ...waiting, waits, plan, left, openHere, openThere, losers: kept, dropped, unitOf, renewed, fetcher };
+}
+
+async function waitingOf(
+  { request, store, pair }: RoundParts,
+  { states, jobs, verdict, isSplit, looks }: Situation,
+  theirs: readonly string[],
+  units: readonly Unit[],
+): Promise<Waiting> {
+  if (theirs.length === 0) return { waits: new Map(), deleted: [] };
+  const sinceMs = Math.min(...jobs.map((job) => job.sinceMs));
+  return waitingChanges(states, {
+    verdict,
+    isSplit,
+    units,
+    owed: new Set(pair.owed.all.keys()),
+    root: bytesOfText(request.scan.project.root),
+    pathsThatRun: new Set(await store.git.pathsThatRun(looks.here.repositories)),
+    named: new Set(jobs.flatMap(({ named }) => named)),
+    removed: new Set(jobs.flatMap(({ removed }) => removed)),
+    deletedBefore: pair.facts.deletions.reduce((sum, { atMs, count }) => sum + (atMs > sinceMs ? count : 0), 0),
+    isOfJobs: (path) => (store.made.get(path)?.atMs ?? 0) > sinceMs,
+  });
+}
+
+/** A person's edit never loses. Of two nodes the later one wins, but the second copy of a job beats the first. */
+function winnerOf({ request, store }: RoundParts, { here }: Compared): (path: string) => SideName | null {
+  return (path) => {
+    const made = store.made.get(path);
+    if (made === undefined || made.hash !== fileOf(here.get(path))?.hash || made.isSecondCopy === true) return 'here';
+    return request.isSecondCopy ? 'there' : null;
+  };
+}
+
+/** Merges what can be merged of these paths into `merged`, and stages the results. */
+async function merge(
+  { store }: RoundParts,
+  states: Compared,
+  paths: readonly string[],
+  fetcher: Fetcher,
+  merged: Map<string, FileEntry>,
+): Promise<void> {
+  const files = paths.flatMap((path) => {
+    const [kind, mine, entry] = [
+      mergeKindOf(states, path),
+      fileOf(states.here.get(path)),
+      fileOf(states.there.get(path)),
+    ];
+    const isReady = kind !== null && mine !== undefined && entry !== undefined && !states.unsteady.has(path);
+    return isReady ? [{ path, kind, mine, entry }] : [];
+  });
+  await fetcher.fetch(files);
+  for (const { path, kind, mine, entry } of files) {
+    const [here, there] = [await readHere(store, path, mine), fetcher.bytesOf(path)];
+    if (here === null || there === null) {
+      states.unsteady.add(path);
+      continue;
+    }
+    // The file from here had arrived after all, and a job has appended to it since.
+    const hadArrived = states.unconfirmed.has(path) && Buffer.compare(there.subarray(0, here.length), here) === 0;
+    const text = hadArrived
+      ? there
+      : await mergeTexts(store, { base: fileOf(states.agreed.get(path)), here, there, kind });
+    if (text === null) continue;
+    const both = mergedEntry(text, mine, entry);
+    merged.set(path, both);
+    fetcher.put({ path, entry: both }, text);
+  }
+  store.contents.flush();
+}
+
+function shelvedLosers({ losers }: Reconciled, unitOf: ReadonlyMap<string, Unit>) {
+  const bytes = new Map<string, number>();
+  const buildOf = (path: string): string | null => {
+    const unit = unitOf.get(path);
+    return unit?.kind === 'build' ? unit.name : null;
+  };
+  for (const { path, entry } of losers) {
+    const name = buildOf(path);
+    if (name !== null) bytes.set(name, (bytes.get(name) ?? 0) + sizeOf(entry));
+  }
+  const dropped = [...bytes].filter(([, sum]) => sum > LOST_BUILD_BYTES_MAX).map(([name]) => name);
+  return { losers: losers.filter(({ path }) => !dropped.includes(buildOf(path) ?? '')), dropped };
+}
+
+/** The contents that must be here before anything is placed: of what comes home, what waits, and what lost there. */
+function wantedOf(
+  { store }: RoundParts,
+  { agreed, here, there, grewThere, topOf }: Compared,
+  { plan, losers }: Reconciled,
+  { waits }: Waiting,
+  left: ReadonlySet<string>,
+  openThere: ReadonlySet<string>,
+): Wanted[] {
+  const wanted = new Map<string, Wanted>();
+  for (const path of [...waits.keys(), ...losers.flatMap((one) => (one.side === 'there' ? [one.path] : []))]) {
+    const entry = fileOf(there.get(path));
+    if (entry !== undefined && !left.has(path)) wanted.set(path, { path, entry });
+  }
+  for (const [path, planned] of plan) {
+    const [entry, mine] = [fileOf(there.get(path)), fileOf(here.get(path))];
+    if (entry === undefined || left.has(path) || wanted.has(path)) continue;
+    if (!hasSameContent(planned, entry) || hasSameContent(entry, mine) || comesWithTwin(entry, plan, here)) continue;
+    // A source is appended to in place only if its earlier content is kept, for `undo`.
+    const isStream =
+      topOf(path) === null ? (isLog(path) || openThere.has(path)) && store.contents.has(mine?.hash ?? '') : isLog(path);
+    const appends = isStream && mine !== undefined && grewThere.has(path) && hasSameContent(mine, agreed.get(path));
+    wanted.set(path, appends ? { path, entry, offset: mine.size } : { path, entry });
+  }
+  return [...wanted.values()];
+}
+
+function raise(
+  parts: RoundParts,
+  { states, jobs }: Situation,
+  plan: Map<string, At>,
+  rules: Pick<Parameters<typeof raiseSources>[2], 'staying' | 'limitUs' | 'withdrawn'>,
+): readonly string[] {
+  const { pair, request } = parts;
+  const winnerAt = winnerOf(parts, states);
+  const endedMs = Math.min(
+    ...jobs.map(({ stage, sinceMs }) => (stage === 'running' ? Number.POSITIVE_INFINITY : sinceMs)),
+  );
+  const arrived = [...pair.arrived.all].filter(([, atMs]) => request.kind === 'full' && atMs > endedMs);
+  return raiseSources(states, plan, {
+    ...rules,
+    isWritten: (path, side) => mayBeSince(timeOf(states[side].get(path)) / 1000, pair.facts.sinceMs[side]),
+    isPersons: (path) => winnerAt(path) === 'here',
+    renewed: [...pair.renewed.all.keys()],
+    arrived: arrived.map(([path]) => path),
+  });
+}

@@ -1,0 +1,77 @@
+import { textOfBytes } from '../../../base/byte-text.ts';
+import { KIB } from '../../../base/units.ts';
+import { type At, isFileOrLink, looksTheSame } from '../../../core/workspace/rounds/states.ts';
+import type { DiffFile, DiffReport } from '../../../wire/api.ts';
+import { unifiedDiff, type Version } from '../files/unified-diff.ts';
+import { describeGitChange } from '../repository/git-shelf.ts';
+import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
+import type { ProjectStore } from './project-store.ts';
+
+/** An answer ends with the file that passes this size, so that it fits into a frame of the control socket. */
+const PAGE_BYTES = 64 * KIB;
+const GIT_LINES_MAX = 100;
+
+/** What a job did to the project, and what of it waits, from the file at `offset` on. */
+export async function diffOf(store: ProjectStore, job: string, offset: number): Promise<DiffReport> {
+  const sets = store.shelf.of(job).map(([, set]) => set);
+  const versionOf = (entry: At): Version | null => {
+    if (entry?.kind === 'file')
+      return { kind: 'file', mode: entry.mode, content: store.contents.read(entry.hash ?? '') };
+    return entry?.kind === 'link' ? { kind: 'link', target: entry.target } : null;
+  };
+  const all = shownFiles(sets);
+  const files: DiffFile[] = [];
+  let bytes = 0;
+  for (const { path, before, after, state } of all.slice(offset)) {
+    const file = { path: textOfBytes(path), state, patch: unifiedDiff(path, versionOf(before), versionOf(after)) };
+    bytes += Buffer.byteLength(JSON.stringify(file));
+    if (bytes > PAGE_BYTES && files.length > 0) break;
+    files.push(file);
+  }
+  const git: string[] = [];
+  for (const { change, isApplied } of offset > 0 ? [] : sets.flatMap((set) => set.git)) {
+    const lines = (await describeGitChange(store.git, change)).split('\n').filter((line) => line !== '');
+    git.push(...lines.map((line) => (isApplied ? line : `not in effect here: ${line}`)));
+  }
+  const others = new Set(sets.flatMap(({ jobs }) => jobs)).size - 1;
+  const notices = [
+    ...(sets.some(({ isGone }) => isGone)
+      ? ['the shelf has let go of some of its changes, for their age or its size']
+      : []),
+    ...(others > 0
+      ? [`${others} more ran in the project on that node meanwhile, and their changes are among these`]
+      : []),
+  ];
+  return {
+    job,
+    notices,
+    git: git.slice(0, GIT_LINES_MAX),
+    files,
+    more: Math.max(0, all.length - offset - files.length),
+  };
+}
+
+type Shown = ShelfFile & Pick<DiffFile, 'state'>;
+
+/** Changes of one file that follow each other are shown as one. Of ignored files, only those that wait are shown. */
+function shownFiles(sets: readonly ShelfSet[]): Shown[] {
+  const shown: Shown[] = [];
+  const last = new Map<string, number>();
+  for (const { why, files } of sets) {
+    for (const file of files) {
+      const { path, before, after, isApplied, unit } = file;
+      const isIgnored = (before?.top ?? after?.top) !== undefined;
+      if ((isIgnored && why === 'came home') || unit?.kind === 'build') continue;
+      const waits = why === 'came home' ? 'undone' : why === 'conflict' ? 'conflict' : 'held';
+      const state = isApplied ? 'applied' : waits;
+      const at = last.get(`${state} ${path}`) ?? shown.length;
+      const earlier = shown[at];
+      if (earlier !== undefined && looksTheSame(earlier.after, before)) shown[at] = { ...earlier, after };
+      else last.set(`${state} ${path}`, shown.push({ ...file, state }) - 1);
+    }
+  }
+  const differing = shown.filter(
+    ({ before, after }) => (isFileOrLink(before) || isFileOrLink(after)) && !looksTheSame(before, after),
+  );
+  return differing.sort((one, other) => (one.path === other.path ? 0 : one.path < other.path ? -1 : 1));
+}

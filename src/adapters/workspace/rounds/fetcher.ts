@@ -1,0 +1,127 @@
+import { readFileSync, statfsSync, writeFileSync } from 'node:fs';
+import { formatSize } from '../../../base/units.ts';
+import { isText, TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
+import { fileOf } from '../../../core/workspace/rounds/states.ts';
+import type { Entries, FileEntry } from '../../../wire/entry.ts';
+import type { Placing } from '../../../wire/tree-calls.ts';
+import { hashOf } from '../files/file-content.ts';
+import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './carry.ts';
+import type { RoundParts } from './compare.ts';
+import { RoundError } from './tree-client.ts';
+
+export interface Wanted {
+  readonly path: string;
+  readonly entry: FileEntry;
+  /** The file here has this many of its first bytes, and gets the rest appended. */
+  readonly offset?: number;
+}
+
+/** Fetches contents from the tree into staged files here. Each whole file is checked against its hash. */
+export class Fetcher {
+  readonly #parts: RoundParts;
+  readonly #here: Entries;
+  readonly #staged = new Map<string, Pick<Placing, 'appends'> & { readonly content: string }>();
+  #bytes = 0;
+
+  constructor(parts: RoundParts, here: Entries) {
+    this.#parts = parts;
+    this.#here = here;
+  }
+
+  /** @returns the paths of the files that have changed there since they were hashed */
+  async fetch(all: readonly Wanted[]): Promise<string[]> {
+    const wanted = all.filter(({ path }) => !this.#staged.has(path));
+    const sizeOf = ({ entry, offset = 0 }: Wanted): number => entry.size - offset;
+    this.#checkRoom(wanted.reduce((sum, one) => sum + sizeOf(one), 0));
+    const { tree, store } = this.#parts;
+    const calls = new Pipeline();
+    const small = wanted.filter((one) => sizeOf(one) <= BATCH_BYTES);
+    for (const batch of batchesOf(small, sizeOf)) {
+      const pieces = batch.map((one) => ({ path: one.path, offset: one.offset ?? 0, size: sizeOf(one) }));
+      await calls.add(tree.read(pieces), (contents) => {
+        for (const [at, one] of batch.entries()) {
+          const bytes = contents[at] ?? null;
+          if (bytes !== null && (one.offset !== undefined || hashOf(bytes) === one.entry.hash)) this.put(one, bytes);
+        }
+        store.contents.flush();
+      });
+    }
+    await calls.end();
+    for (const one of wanted) if (sizeOf(one) > BATCH_BYTES) await this.#fetchLarge(one);
+    return wanted.filter(({ path }) => !this.#staged.has(path)).map(({ path }) => path);
+  }
+
+  /** Stages a content for a path. A text of a source is kept, too: merges and `diff` need it. */
+  put({ path, entry, offset }: Wanted, bytes: Uint8Array): void {
+    const { side, contents } = this.#parts.store;
+    const content = side.newStagedName();
+    writeFileSync(side.staged(content), bytes, { mode: 0o600 });
+    this.#staged.set(path, offset === undefined ? { content } : { content, appends: true });
+    const isWanted = entry.top === undefined && offset === undefined && contents.takesTexts;
+    if (isWanted && entry.hash !== null && isText(bytes)) contents.keep(entry.hash, bytes);
+  }
+
+  /** The part of a placing that names the content fetched for this path. */
+  contentOf(path: string): Pick<Placing, 'content' | 'appends'> {
+    return this.#staged.get(path) ?? {};
+  }
+
+  /** The bytes of a small file that was fetched whole; else null. */
+  bytesOf(path: string): Uint8Array | null {
+    const staged = this.#staged.get(path);
+    return staged === undefined || staged.appends ? null : readFileSync(this.#parts.store.side.staged(staged.content));
+  }
+
+  /** Keeps a file that was fetched whole, for the shelf. */
+  keep(path: string, { hash, size }: FileEntry): void {
+    const { side, contents } = this.#parts.store;
+    const staged = this.#staged.get(path);
+    if (hash === null || staged === undefined) return;
+    if (size > TEXT_BYTES_MAX) contents.keepFile(hash, side.staged(staged.content));
+    else contents.keep(hash, readFileSync(side.staged(staged.content)));
+  }
+
+  async #fetchLarge({ path, entry, offset }: Wanted): Promise<void> {
+    const { tree, store } = this.#parts;
+    const content = store.side.newStagedName();
+    const like = offset === undefined ? likeOf(path, entry, this.#here) : null;
+    const piece = { path, offset: offset ?? 0, size: entry.size - (offset ?? 0) };
+    const copied = await copyLarge({
+      ...piece,
+      from: tree,
+      to: store.side,
+      name: content,
+      like,
+      onBytes: () => undefined,
+    });
+    if (copied === null) return;
+    if (offset !== undefined) this.#staged.set(path, { content, appends: true });
+    else if ((copied.hash ?? (await store.side.hashOfStaged(content))) === entry.hash)
+      this.#staged.set(path, { content });
+  }
+
+  /** A node may announce files that would fill this disk. */
+  #checkRoom(bytes: number): void {
+    if (bytes === 0) return;
+    const { request, store } = this.#parts;
+    this.#bytes += bytes;
+    if (this.#bytes > request.bytesMax) {
+      const limit = `workspaces.quota_bytes (${formatSize(request.bytesMax)}) here`;
+      throw new RoundError('quota', `it has ${formatSize(this.#bytes)}, more than ${limit}`);
+    }
+    for (const folder of [store.folder, store.project.root]) {
+      const { bavail, bsize } = statfsSync(folder);
+      if (bytes <= bavail * bsize) continue;
+      const free = `the disk of ${folder} has ${formatSize(bavail * bsize)} free: make room there`;
+      throw new RoundError('no_space', `it needs ${formatSize(bytes)}, and ${free}`);
+    }
+  }
+}
+
+/** The file among `entries` from which a large one can be put together: one with its content, or its earlier version. */
+export function likeOf(path: string, { hash }: FileEntry, entries: Entries): { path: string; isSame: boolean } | null {
+  for (const [other, entry] of hash === null ? [] : entries) {
+    if (entry.kind === 'file' && entry.hash === hash) return { path: other, isSame: true };
+  }
+  return hash !== null && (fileOf(entries.get(path))?.size ?? 0) > BATCH_BYTES ? { path, isSame: false } : null;
+}

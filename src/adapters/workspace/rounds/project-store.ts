@@ -1,0 +1,195 @@
+import { mkdirSync, readdirSync, rmSync, statSync, utimesSync } from 'node:fs';
+import { join } from 'node:path';
+import { RecentMap } from '../../../base/recent-map.ts';
+import type { SideName } from '../../../core/workspace/rounds/states.ts';
+import { ifThere } from '../../../host/if-there.ts';
+import { replaceFile } from '../../../host/replace-file.ts';
+import type { Project, ScanRequest } from '../../../ports/workspace.ts';
+import type { Entry } from '../../../wire/entry.ts';
+import { StoredMap } from '../files/stored-map.ts';
+import type { Looker, LookHere } from '../look/look.ts';
+import { lookerHere } from '../look/lookers.ts';
+import { agreedRepositories, type GitAgreed } from '../repository/git-round.ts';
+import { GitSide } from '../repository/git-side.ts';
+import { Contents } from '../shelf/contents.ts';
+import { Shelf } from '../shelf/shelf.ts';
+import { FolderSide } from '../side/folder-side.ts';
+import type { TreeList } from './tree-client.ts';
+
+/** Agreed states of one project that stay in memory. */
+const PAIRS_IN_MEMORY_MAX = 16;
+export const PROJECT_FILE = 'project.json';
+export const SHELF_FILE = 'shelf';
+
+/** A file here as a round placed it. Any other content was made by a person or a command here. */
+export interface MadeThere {
+  readonly hash: string;
+  readonly atMs: number;
+  /** It came from the second copy of a job, and beats what the first copy leaves. */
+  readonly isSecondCopy?: true;
+}
+
+/** All that this node stores about one of its projects, in `MESHWORK_HOME/workspaces/projects/KEY`. */
+export class ProjectStore {
+  readonly project: Project;
+  readonly folder: string;
+  readonly env: Readonly<Record<string, string>>;
+  readonly looker: Looker<ScanRequest, LookHere>;
+  readonly side: FolderSide;
+  readonly git: GitSide;
+  readonly contents: Contents;
+  readonly shelf: Shelf;
+  readonly made: StoredMap<MadeThere>;
+  /** The repositories of the last look; null before the first one. */
+  repositories: readonly string[] | null = null;
+  readonly #pairs = new RecentMap<string, Pair>(PAIRS_IN_MEMORY_MAX);
+
+  constructor(folder: string, project: Project, env: Readonly<Record<string, string>>) {
+    const { root } = project;
+    this.project = project;
+    this.folder = folder;
+    this.env = env;
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    const file = join(folder, PROJECT_FILE);
+    if (statSync(file, { throwIfNoEntry: false }) === undefined) replaceFile(file, JSON.stringify(project));
+    this.looker = lookerHere({ root, memory: join(folder, 'look'), env });
+    this.side = new FolderSide({
+      side: 'here',
+      root,
+      own: folder,
+      memory: this.looker,
+      owner: null,
+      isQuiet: () => false,
+    });
+    this.git = new GitSide({ root, scratch: join(folder, 'git'), env, side: 'here' });
+    this.contents = new Contents(join(folder, 'contents'));
+    this.shelf = new Shelf(join(folder, SHELF_FILE));
+    this.made = new StoredMap(join(folder, 'made'));
+  }
+
+  pair(node: string, tree: string): Pair {
+    const name = `${node}.${tree}`;
+    const pair = this.#pairs.get(name) ?? new Pair(join(this.folder, 'agreed', name));
+    this.#pairs.set(name, pair);
+    return pair;
+  }
+
+  /** Keeps the project's states from being swept as unused. */
+  touch(): void {
+    utimesSync(join(this.folder, PROJECT_FILE), new Date(), new Date());
+  }
+
+  /** Forgets agreed states that no round has used since that moment, and the contents that nothing names any more. */
+  sweep(beforeMs: number): void {
+    const shelved = this.shelf.hashes();
+    const agreed = new Set<string>();
+    for (const name of ifThere(() => readdirSync(join(this.folder, 'agreed'))) ?? []) {
+      const folder = join(this.folder, 'agreed', name);
+      const pair = this.#pairs.get(name) ?? new Pair(folder);
+      if (pair.facts.atMs < beforeMs) {
+        this.#pairs.delete(name);
+        rmSync(folder, { recursive: true });
+        continue;
+      }
+      for (const entry of pair.agreed.all.values()) if (entry.kind === 'file') agreed.add(entry.hash ?? '');
+    }
+    for (const [path, { hash }] of this.made.all) if (!agreed.has(hash)) this.made.set(path, null);
+    this.made.flush();
+    this.contents.dropLarge((hash) => shelved.has(hash));
+    this.contents.compact((hash) => shelved.has(hash) || agreed.has(hash));
+  }
+}
+
+export interface PairFacts {
+  /** The folder and the tree for which the agreed state holds; see `Look.identity`. */
+  readonly identities: Readonly<Record<SideName, string>> | null;
+  readonly atMs: number;
+  /** By each side's clock: when it was last looked at by a round that left nothing for later. */
+  readonly sinceMs: Readonly<Record<SideName, number>>;
+  /** By the clock there: when the last full round looked at the tree. */
+  readonly fullSinceMs: number;
+  /** The jobs of the last full round that had any. What it left there is theirs. */
+  readonly lastJobs: readonly string[];
+  /** That round relied on reports of changes, so the tree may hold more of these jobs. */
+  readonly mayHoldMore: boolean;
+  /** Git's changes there were to come home, and could not yet. */
+  readonly owesGit: boolean;
+  /** Why the tree takes part in no round, for people; null if it does. */
+  readonly rests: string | null;
+  /** How many sources rounds have deleted here while jobs ran that still do. */
+  readonly deletions: readonly { readonly atMs: number; readonly count: number }[];
+}
+
+const NO_FACTS: PairFacts = {
+  identities: null,
+  atMs: 0,
+  sinceMs: { here: 0, there: 0 },
+  fullSinceMs: 0,
+  lastJobs: [],
+  mayHoldMore: false,
+  owesGit: false,
+  rests: null,
+  deletions: [],
+};
+
+/** The agreed state of a project and one of its trees, with what later rounds must remember of earlier ones. */
+export class Pair {
+  readonly agreed: StoredMap<Entry>;
+  readonly git: StoredMap<GitAgreed>;
+  /** What was sent and not confirmed: the tree has either that or the agreed entry. */
+  readonly sending: StoredMap<Entry>;
+  /** Paths at and below which changes of jobs were to come home, and could not yet. */
+  readonly owed: StoredMap<true>;
+  /** Sources that are still to be raised above all products. */
+  readonly renewed: StoredMap<true>;
+  /** When sources arrived there while jobs ran. */
+  readonly arrived: StoredMap<number>;
+  /** The tree as its node last listed it. */
+  list: TreeList | null = null;
+  readonly #facts: StoredMap<PairFacts>;
+
+  constructor(folder: string) {
+    this.agreed = new StoredMap(join(folder, 'files'));
+    this.git = new StoredMap(join(folder, 'git'));
+    this.sending = new StoredMap(join(folder, 'sending'));
+    this.owed = new StoredMap(join(folder, 'owed'));
+    this.renewed = new StoredMap(join(folder, 'renewed'));
+    this.arrived = new StoredMap(join(folder, 'arrived'));
+    this.#facts = new StoredMap(join(folder, 'facts'));
+  }
+
+  get facts(): PairFacts {
+    return this.#facts.get('') ?? NO_FACTS;
+  }
+
+  /** The repositories of which a state is agreed. */
+  get repositories(): readonly string[] {
+    return agreedRepositories(this.git);
+  }
+
+  update(change: Partial<PairFacts>): void {
+    this.#facts.set('', { ...this.facts, ...change });
+  }
+
+  flush(): void {
+    for (const map of this.#maps) map.flush();
+  }
+
+  /** Drops the agreed state. */
+  clear(): void {
+    const { atMs, lastJobs } = this.facts;
+    for (const map of this.#maps.toReversed()) map.clear();
+    this.update({ atMs, lastJobs });
+  }
+
+  get #maps(): readonly Pick<StoredMap<unknown>, 'flush' | 'clear'>[] {
+    return [this.agreed, this.git, this.sending, this.owed, this.renewed, this.arrived, this.#facts];
+  }
+}
+
+/** Makes a stored map hold these keys and no others. */
+export function replaceKeys(map: StoredMap<true>, keys: Iterable<string>): void {
+  const wanted = new Set(keys);
+  for (const key of map.all.keys()) if (!wanted.has(key)) map.set(key, null);
+  for (const key of wanted) map.set(key, true);
+}

@@ -1,0 +1,53 @@
+import { textOfBytes } from '../../../base/byte-text.ts';
+import { namesOf } from '../../../base/names.ts';
+import { isFileOrLink, type At } from '../../../core/workspace/rounds/states.ts';
+import { cappedChanges, type Changes, type LeftThere } from '../../../wire/changes.ts';
+import { folderOf } from '../../../wire/tree-path.ts';
+
+const NOTICES_MAX = 16;
+
+/** Collects what a round, `apply` or `undo` did, for people and for the `changes` of jobs. Paths come as bytes. */
+export class Report {
+  readonly returned = new Set<string>();
+  readonly deleted = new Set<string>();
+  readonly conflicts = new Set<string>();
+  readonly held = new Set<string>();
+  leftThere: readonly LeftThere[] = [];
+  readonly notices = new Set<string>();
+
+  tell = (notice: string): void => {
+    if (this.notices.size < NOTICES_MAX) this.notices.add(notice);
+  };
+
+  /** Notes what was placed here. A folder counts only as long as nothing in it does. */
+  placed(path: string, before: At, after: At): void {
+    for (const list of [this.returned, this.deleted]) list.delete(path);
+    if (after !== undefined) {
+      this.returned.delete(folderOf(path));
+      this.returned.add(path);
+    } else if (isFileOrLink(before) || !this.#emptied.has(path)) this.deleted.add(path);
+    if (after === undefined) this.#emptied.add(folderOf(path));
+  }
+
+  readonly #emptied = new Set<string>();
+
+  get changes(): Changes {
+    const sorted = (paths: ReadonlySet<string>): string[] => [...paths].sort().map(textOfBytes);
+    return cappedChanges({
+      returned: sorted(this.returned),
+      deleted: sorted(this.deleted),
+      conflicts: sorted(this.conflicts),
+      held_back: [...this.held].map(textOfBytes),
+      left_there: this.leftThere.map((left) => ({ ...left, path: textOfBytes(left.path) })),
+    });
+  }
+}
+
+/** Paths, which are bytes, for one line of text. */
+export function namesOfPaths(paths: readonly string[], shownMax = 8): string {
+  return namesOf(paths.slice(0, shownMax).map(textOfBytes), paths.length, shownMax);
+}
+
+/** Picks the word for one thing or for several. */
+export const wordFor = ({ length }: readonly unknown[], one: string, several: string): string =>
+  length === 1 ? one : several;

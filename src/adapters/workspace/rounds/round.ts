@@ -1,0 +1,380 @@
+import { textOfBytes } from '../../../base/byte-text.ts';
+import { MeshError, messageOf, systemCodeOf } from '../../../base/errors.ts';
+import { leftThereOf } from '../../../core/workspace/rounds/scope.ts';
+import { type At, fileOf, isFileOrLink, isSame, looksTheSame } from '../../../core/workspace/rounds/states.ts';
+import { SourceTimes } from '../../../core/workspace/rounds/times.ts';
+import { changedThere, verdictOn, type WaitReason } from '../../../core/workspace/rounds/waiting.ts';
+import { fullDiskFault } from '../../../host/file-fault.ts';
+import type { Ask, RoundFault, RoundOutcome, RoundRequest } from '../../../ports/rounds.ts';
+import type { Entry } from '../../../wire/entry.ts';
+import type { Placed } from '../../../wire/tree-calls.ts';
+import { folderOf, isWithin, shownPath } from '../../../wire/tree-path.ts';
+import { GitRound } from '../repository/git-round.ts';
+import { compare, lookAtBoth, type Looks, type RoundParts } from './compare.ts';
+import { decide, type Decided, type Situation } from './decide.ts';
+import { bringOutputs, liesInRemovedFolder, placeHere, shelve, tellOfOpen } from './home.ts';
+import { type ProjectStore, replaceKeys } from './project-store.ts';
+import { namesOfPaths, Report, wordFor } from './report.ts';
+import { Sender } from './send.ts';
+import { Shelving } from './shelving.ts';
+import { RoundError, TreeClient } from './tree-client.ts';
+
+/** If files change under a round that somebody waits for, it begins again, this often at most. */
+const PASSES_MAX = 3;
+
+type Result = { -readonly [K in Exclude<keyof RoundOutcome, 'fault' | 'changes' | 'notices'>]: RoundOutcome[K] };
+
+/**
+ * Runs one round: looks at both sides, decides, writes the shelf, brings git's objects and stashes, places files here
+ * and then there, moves git, and stores what is agreed now. It may be cut off at any moment: the next one goes on.
+ */
+export async function runRound(store: ProjectStore, request: RoundRequest, ask: Ask): Promise<RoundOutcome> {
+  const pair = store.pair(request.node, request.tree);
+  const parts = { request, store, pair, tree: new TreeClient(ask, request), report: new Report() };
+  const round = new Round(parts);
+  let fault: RoundFault | null = null;
+  try {
+    try {
+      for (let pass = 1; (await round.pass()) === 'raced' && !request.isTick && pass < PASSES_MAX;) pass += 1;
+    } finally {
+      await round.end();
+    }
+  } catch (error) {
+    fault = faultOf(error, store);
+  }
+  return { ...round.result, fault, changes: parts.report.changes, notices: [...parts.report.notices] };
+}
+
+function faultOf(error: unknown, store: ProjectStore): RoundFault {
+  if (error instanceof RoundError) return error.fault;
+  if (!(error instanceof MeshError) && systemCodeOf(error) === '') throw error;
+  const full = fullDiskFault(error, store.folder);
+  return full === null ? { code: 'io', message: messageOf(error) } : { code: 'no_space', message: full.message };
+}
+
+class Round {
+  readonly result: Result;
+  readonly #parts: RoundParts;
+  readonly #shelving: Shelving;
+
+  constructor(parts: RoundParts) {
+    const atMs = Math.max(Date.now(), parts.pair.facts.atMs + 1);
+    const lists = { startNotices: [], boundHere: [], overBudget: [], unmatched: [], running: [] };
+    this.result = { atMs, ...lists, missing: null, owes: false, sent: { files: 0, bytes: 0 } };
+    this.#parts = parts;
+    this.#shelving = new Shelving(parts, atMs);
+  }
+
+  /** @returns `raced` if somebody changed a file while the round was at it */
+  async pass(): Promise<'done' | 'raced'> {
+    const parts = this.#parts;
+    const { request, pair, report } = parts;
+    const looks = await lookAtBoth(parts);
+    const { running } = looks.there;
+    const jobs = request.jobs.map((job) => {
+      const stage = job.stage !== 'lost' ? job.stage : running.includes(job.job) ? 'running' : 'cut';
+      return { ...job, stage };
+    });
+    this.result.running = jobs.flatMap(({ job, stage }) => (stage === 'running' ? [job] : []));
+    if (request.kind === 'outward' && pair.facts.identities?.there !== looks.there.identity) {
+      throw new RoundError('rests', `the tree on ${request.nodeName} is another one`);
+    }
+    if (request.kind === 'overwrite' && request.budget === null && (await this.#clearIgnored(looks))) return 'raced';
+    const states = await compare(parts, looks);
+    // Jobs that this node does not know of may have run, too: those of an earlier release, or after a lost journal.
+    const mayHaveRun = pair.facts.mayHoldMore || running.length > 0 || (states.isStateless && looks.there.isUnsettled);
+    const verdict = request.kind !== 'full' || (jobs.length === 0 && mayHaveRun) ? null : verdictOn(jobs);
+    const git = await this.#openGit(looks, states.isStateless && !looks.there.isUnsettled, verdict ?? 'cut off');
+    const isSplit = git.isSplit(changedThere(states).some((path) => states.topOf(path) === null));
+    if (isSplit && request.kind === 'outward') throw new RoundError('rests', 'the two sides are on different branches');
+    const situation = { looks, states, jobs, verdict, isSplit };
+    const decided = await decide(parts, situation);
+    await this.#hashRaised(situation, decided);
+    await shelve(parts, situation, decided, this.#shelving, git);
+    await git.before({ isHeld: verdict !== null && !pair.facts.owesGit, isSplit });
+    const { unplaced, sent } = await this.#place(situation, decided);
+    const { isSettled, movedHere } = await git.after();
+    if (movedHere.length > 0) report.returned.add('.git');
+    this.#remember(situation, decided, sent, isSettled);
+    if (request.kind === 'full') await this.#tellOfJobs(situation, decided, unplaced);
+    this.#tellStarting(situation, decided);
+    await this.#finish(situation, decided, sent);
+    return states.unsteady.size > 0 || [...unplaced.values()].includes(false) ? 'raced' : 'done';
+  }
+
+  /** Stores what was done, also if the round was cut off. */
+  async end(): Promise<void> {
+    const { store, pair } = this.#parts;
+    pair.update({ atMs: this.result.atMs });
+    pair.flush();
+    store.made.flush();
+    store.looker.flush();
+    this.#shelving.close();
+    await store.side.finish();
+  }
+
+  /** For `--clean`. @returns whether the tree had ignored files */
+  async #clearIgnored({ there }: Looks): Promise<boolean> {
+    const isTopmost = (path: string): boolean => there.entries.get(folderOf(path))?.top === undefined;
+    const tops = [...there.entries].flatMap(([path, { top }]) => (top !== undefined && isTopmost(path) ? [path] : []));
+    const paths = [...tops, ...[...there.out].flatMap(([path, why]) => (why === 'special' ? [] : [path]))];
+    await this.#parts.tree.clear(paths);
+    return tops.length > 0;
+  }
+
+  #openGit({ marksHere, there }: Looks, isOverwritten: boolean, whyHeld: WaitReason): Promise<GitRound> {
+    const { request, store, pair, tree, report } = this.#parts;
+    return GitRound.open({
+      here: store.git,
+      there: tree.git,
+      marks: { here: marksHere, there: there.marks },
+      agreed: pair.git,
+      nodeName: request.nodeName,
+      mode: isOverwritten ? 'overwrite' : request.kind,
+      bytesMax: request.bytesMax,
+      tell: report.tell,
+      shelve: (change, waits) => this.#shelving.addGit(waits === 'held' ? whyHeld : (waits ?? 'came home'), change),
+    });
+  }
+
+  /** A new file here has no hash yet. If it gets another time, its hash must tell that it keeps its content. */
+  async #hashRaised({ states }: Situation, { plan, left }: Decided): Promise<void> {
+    const files = [...plan].flatMap(([path, entry]) => {
+      const mine = fileOf(states.here.get(path));
+      return entry?.kind === 'file' && entry.hash === null && mine !== undefined && mine !== entry
+        ? [{ path, mine, entry }]
+        : [];
+    });
+    if (files.length === 0) return;
+    const hashed = await this.#parts.store.side.hash(
+      files.map(({ path, mine }) => ({ ...mine, path, prefixBytes: 0 })),
+    );
+    const here = new Map<string, Entry>(states.here);
+    for (const [at, { path, mine, entry }] of files.entries()) {
+      const found = hashed[at];
+      if (found?.isSteady === true) here.set(path, { ...mine, hash: found.hash });
+      plan.set(path, found?.isSteady === true ? { ...entry, hash: found.hash } : mine);
+      left.delete(path);
+    }
+    Object.assign(states, { here });
+  }
+
+  /** Places the plan on both sides. What can't be placed is left. @returns that, and the paths changed there */
+  async #place(situation: Situation, decided: Decided) {
+    const parts = this.#parts;
+    const { request, tree, pair } = parts;
+    const { states, looks } = situation;
+    const { plan, left } = decided;
+    const unplaced = await placeHere(parts, situation, decided, this.result.atMs);
+    this.#shelving.strike(new Set(unplaced.keys()));
+    for (const path of unplaced.keys()) plan.delete(path);
+    const isQuiet = looks.there.running.length === 0 && this.result.running.length === 0;
+    const isRemoved = ([path, why]: readonly [string, string]): boolean =>
+      why !== 'unreadable' && why !== 'special' && why !== 'too_many' && liesInRemovedFolder(path, plan);
+    await tree.clear([...looks.there.out].filter(isRemoved).map(([path]) => path));
+    const withdrawn = withdrawnOf(situation, request.starting.length > 0 && isQuiet);
+    const there = withdrawn.size === 0 ? states.there : new Map([...states.there, ...withdrawn]);
+    const all =
+      withdrawn.size === 0
+        ? plan
+        : new Map<string, At>([...plan, ...[...withdrawn.keys()].map((path) => [path, undefined] as const)]);
+    const sender = new Sender(parts, { ...states, there }, all);
+    const sent = await sender.send({ areClocksApart: looks.skewMs !== 0, isQuiet }).finally(() => {
+      const { files, bytes } = this.result.sent;
+      this.result.sent = { files: files + sender.progress.files, bytes: bytes + sender.progress.bytes };
+    });
+    for (const path of withdrawn.keys()) if (sender.unplaced.delete(path)) pair.agreed.set(path, null);
+    for (const path of [...unplaced.keys(), ...sender.unplaced.keys()]) left.add(path);
+    if (request.starting.length > 0) refuseWithout(situation, sender, request.nodeName);
+    const raced = [...sender.unplaced].filter(
+      ([path]) => !sender.unreadable.has(path) && sender.unplaced.get(path) === false,
+    );
+    return { unplaced: new Map([...raced, ...unplaced]), sent };
+  }
+
+  /** Stores what later rounds must know of this one. */
+  #remember(
+    { looks, states, jobs, verdict }: Situation,
+    decided: Decided,
+    sent: readonly string[],
+    isGitSettled: boolean,
+  ): void {
+    const { request, pair } = this.#parts;
+    const { plan, left, renewed, deleted } = decided;
+    const { atMs, running } = this.result;
+    const { facts } = pair;
+    replaceKeys(
+      pair.renewed,
+      renewed.filter((path) => left.has(path)),
+    );
+    const sources = running.length === 0 ? [] : sent.filter((path) => states.topOf(path) === null);
+    const gone = sources.filter((path) => plan.get(path) === undefined && isFileOrLink(states.there.get(path)));
+    const arrived = [
+      ...sources.filter((path) => plan.get(path)?.kind === 'file'),
+      ...new SourceTimes(states, plan).beside(gone),
+    ];
+    for (const path of arrived) pair.arrived.set(path, atMs);
+    const sinceMs = { here: looks.lookedMs, there: looks.there.nowMs };
+    pair.update({
+      identities: { here: looks.here.identity, there: looks.there.identity },
+      ...(left.size === 0 ? { sinceMs } : {}),
+    });
+    if (request.kind === 'outward') return;
+    const oldestMs = Math.min(...jobs.map((job) => (job.stage === 'running' ? job.sinceMs : Number.POSITIVE_INFINITY)));
+    for (const [path, whenMs] of pair.arrived.all) if (whenMs <= oldestMs) pair.arrived.set(path, null);
+    const wasOwed = new Set(pair.owed.all.keys());
+    const isDue = (path: string): boolean =>
+      verdict === null || isWithin(path, wasOwed) || (verdict === 'cut off' && states.topOf(path) !== null);
+    const isChangedThere = (path: string): boolean => !looksTheSame(states.there.get(path), pair.agreed.get(path));
+    const owed = [...left].filter((path) => isDue(path) && isChangedThere(path));
+    const large = states.overBudget.flatMap(({ name, paths }) => {
+      const theirs = paths.filter((path) => isDue(path) && isChangedThere(path));
+      return name === '' || theirs.length === 0 ? theirs : [name];
+    });
+    replaceKeys(pair.owed, [...owed, ...large, ...states.folded.filter(isDue)]);
+    const count = deleted.filter((path) => !left.has(path)).length;
+    const owesGit = !isGitSettled && (verdict === null || facts.owesGit);
+    pair.update({
+      fullSinceMs: looks.there.nowMs,
+      lastJobs: jobs.length > 0 ? jobs.map(({ job }) => job) : facts.lastJobs,
+      mayHoldMore: !request.isThorough && (jobs.length > 0 || facts.mayHoldMore),
+      owesGit,
+      deletions: [...facts.deletions, { atMs, count }].filter((one) => one.atMs > oldestMs && one.count > 0),
+    });
+    this.result.owes = owed.length > 0 || owesGit;
+  }
+
+  /** Brings the outputs of jobs that have ended, and says what of their changes is not here. */
+  async #tellOfJobs(
+    situation: Situation,
+    decided: Decided,
+    unplaced: ReadonlyMap<string, Exclude<Placed, true>>,
+  ): Promise<void> {
+    const parts = this.#parts;
+    const { request, report, pair } = parts;
+    const { states, looks, jobs } = situation;
+    const node = request.nodeName;
+    const outputs = await bringOutputs(parts, situation, this.#shelving);
+    this.result.unmatched = outputs.unmatched;
+    const failed = [...unplaced, ...outputs.unplaced].filter(([, code]) => code !== false);
+    const codes = [...new Set(failed.map(([, code]) => code))].join(', ');
+    this.result.missing =
+      failed.length === 0 ? null : `${namesOfPaths(failed.map(([path]) => path))} could not be written here (${codes})`;
+    const ended = jobs.filter(({ stage }) => stage !== 'running');
+    const isTaken = (path: string): boolean => outputs.globs.matches(path);
+    this.result.overBudget = leftThereOf(states, Number.POSITIVE_INFINITY, isTaken).map((left) => ({
+      ...left,
+      path: textOfBytes(left.path),
+    }));
+    if (decided.dropped.length > 0) {
+      for (const name of decided.dropped) report.conflicts.add(name);
+      report.tell(
+        `${namesOfPaths(decided.dropped)} was built both here and on ${node}: one build stayed, and the other was too large to be kept`,
+      );
+    }
+    if (ended.length === 0) return;
+    const sinceUs = (Math.min(...ended.map(({ sinceMs }) => sinceMs)) + looks.skewMs) * 1000;
+    report.leftThere = leftThereOf(states, sinceUs, isTaken);
+    const bound = report.leftThere.map(({ path }) => path).filter((path) => states.bound.has(path));
+    if (bound.length > 0) {
+      const what = `${namesOfPaths(bound, 3)} ${wordFor(bound, 'stays', 'stay')} on ${node}`;
+      report.tell(
+        `${what}, which has another platform or shows the project at another path: each machine keeps its own build, and --out fetches files from it`,
+      );
+    }
+    const isOpen = (path: string): boolean =>
+      (decided.unitOf.get(path)?.members ?? [path]).some((one) => decided.openHere.has(one));
+    tellOfOpen(
+      parts,
+      [...decided.left].filter((path) => pair.owed.get(path) === true && isOpen(path)),
+    );
+    const foldedThere = states.folded.filter((path) => states.there.has(path) && !states.here.has(path));
+    if (foldedThere.length > 0)
+      report.tell(
+        `${namesOfPaths(foldedThere)} stayed on ${node}: this disk takes each for another name that is there, too`,
+      );
+    if (
+      jobs.length > 1 &&
+      ended.some(({ stage, isLive }) => stage === 'cut' && !isLive) &&
+      report.returned.size + report.deleted.size > 0
+    ) {
+      report.tell(
+        `a command was cut off on ${node} while others ran in the project there, so all that they changed came here`,
+      );
+    }
+  }
+
+  /** Says what starting jobs do not get. */
+  #tellStarting({ states }: Situation, { left, openThere }: Decided): void {
+    const { request } = this.#parts;
+    const node = request.nodeName;
+    if (request.starting.length === 0) return;
+    const open = [...left].filter(
+      (path) => openThere.has(path) && !isSame(states.here.get(path), states.agreed.get(path)),
+    );
+    const folded = states.folded.filter((path) => states.here.has(path) && !states.there.has(path));
+    this.result.startNotices = [
+      ...(open.length === 0
+        ? []
+        : [`${namesOfPaths(open)} on ${node} is older than here, since a program there is writing to it`]),
+      ...(folded.length === 0
+        ? []
+        : [`${namesOfPaths(folded)} did not go along: the disk of ${node} takes each for another name of the project`]),
+    ];
+    this.result.boundHere = [...states.bound]
+      .filter((top) => states.here.has(top) && !states.there.has(top))
+      .map(shownPath);
+  }
+
+  /** Has both sides tidy up. Git's index is refreshed only where no command of git is likely to meet its lock. */
+  async #finish({ looks, states }: Situation, { plan }: Decided, sent: readonly string[]): Promise<void> {
+    const { request, store, pair, tree } = this.#parts;
+    const { running, owes } = this.result;
+    const isIdle = running.length === 0 && looks.there.running.length === 0;
+    const isSettled =
+      request.kind !== 'outward' && isIdle && !owes && !pair.facts.mayHoldMore && request.starting.length === 0;
+    const hasSources = (paths: Iterable<string>): boolean => [...paths].some((path) => states.topOf(path) === null);
+    const repositories = isIdle && hasSources(sent) ? looks.here.repositories : [];
+    const isRefreshed =
+      !request.isTick && hasSources([...plan.keys()].filter((path) => !isSame(plan.get(path), states.here.get(path))));
+    await Promise.all([
+      sent.length > 0 || (isSettled && looks.there.isUnsettled) ? tree.finish({ isSettled, repositories }) : null,
+      isRefreshed ? store.git.refresh(looks.here.repositories) : null,
+    ]);
+  }
+}
+
+/** Agreed files that the tree must lose although they are out of the look: secrets, and what a starting job excludes. */
+function withdrawnOf({ looks, states }: Situation, withExcluded: boolean): Map<string, Entry> {
+  const { agreed, there } = states;
+  const isWithdrawn = ([path, why]: readonly [string, string]): boolean =>
+    (why === 'secret' || (why === 'option' && withExcluded)) && agreed.has(path);
+  const tops = new Set([...looks.here.out].filter(isWithdrawn).map(([path]) => path));
+  if (tops.size === 0) return new Map();
+  return new Map(
+    [...agreed].filter(
+      ([path, old]) =>
+        isWithin(path, tops) &&
+        (!there.has(path) || isSame(there.get(path), old) || there.get(path)?.kind === 'folder'),
+    ),
+  );
+}
+
+/** @throws RoundError if a job would start without a source that can't be read here or written there */
+function refuseWithout({ states }: Situation, { unreadable, unplaced }: Sender, node: string): void {
+  const remedy = 'or leave it out (.meshworkignore, --exclude)';
+  for (const [path, code] of unreadable) {
+    if (states.topOf(path) !== null) continue;
+    throw new RoundError(
+      'unreadable_file',
+      `${shownPath(path)} cannot be read here (${code}); nothing was run. Make it readable, ${remedy}.`,
+    );
+  }
+  for (const [path, code] of unplaced) {
+    if (code !== false)
+      throw new RoundError(
+        'refused',
+        `${shownPath(path)} cannot be written on ${node} (${code}); nothing was run. Rename it, ${remedy}.`,
+      );
+  }
+}

@@ -1,0 +1,229 @@
+import { closeSync } from 'node:fs';
+import { systemCodeOf } from '../../../base/errors.ts';
+import { isText } from '../../../core/workspace/rounds/merging.ts';
+import { inPlacingOrder } from '../../../core/workspace/rounds/reconcile.ts';
+import {
+  type At,
+  fileOf,
+  hasSameContent,
+  isLog,
+  isSame,
+  seemsTheSame,
+  sizeOf,
+} from '../../../core/workspace/rounds/states.ts';
+import type { FileEntry } from '../../../wire/entry.ts';
+import { BODY_BYTES_MAX, type Placed, type Placing } from '../../../wire/tree-calls.ts';
+import { hashOf, readAt } from '../files/file-content.ts';
+import { timeUsOf } from '../look/lookers.ts';
+import { isUnchanged, type OpenFile } from '../side/folder-side.ts';
+import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './carry.ts';
+import type { Compared, RoundParts } from './compare.ts';
+import { likeOf } from './fetcher.ts';
+
+/** A file that is being written is read again this often, in the hope of a quiet moment. */
+const READS_MAX = 3;
+/** Holds the contents of one call, which copies them before anything else runs. */
+let body: Buffer | null = null;
+
+export interface SendOptions {
+  readonly areClocksApart: boolean;
+  /** No job runs in the tree, so the order of files does not matter. */
+  readonly isQuiet: boolean;
+}
+
+/** Whether a hard link needs no content of its own, since its twin will have it. */
+export function comesWithTwin(entry: FileEntry, plan: ReadonlyMap<string, At>, side: ReadonlyMap<string, At>): boolean {
+  if (entry.twin === undefined) return false;
+  const twin = (plan.has(entry.twin) ? plan : side).get(entry.twin);
+  return seemsTheSame(twin, entry) && fileOf(twin)?.hash === entry.hash;
+}
+
+/** Makes the tree as the plan says. Each file is opened, read and hashed once, and goes as it is at that moment. */
+export class Sender {
+  /** What was not placed: `false` if it changed meanwhile, else the code of the system's error. */
+  readonly unplaced = new Map<string, Exclude<Placed, true>>();
+  /** Files here that can't be read, with the system's code. */
+  readonly unreadable = new Map<string, string>();
+  readonly progress = { files: 0, bytes: 0, filesInAll: 0, bytesInAll: 0 };
+  readonly #parts: RoundParts;
+  readonly #states: Compared;
+  readonly #plan: ReadonlyMap<string, At>;
+  /** Placings of large files, whose contents are staged there. */
+  readonly #staged = new Map<string, Placing>();
+  /** Files that have twins, as they were read. */
+  readonly #read = new Map<string, FileEntry>();
+
+  constructor(parts: RoundParts, states: Compared, plan: ReadonlyMap<string, At>) {
+    this.#parts = parts;
+    this.#states = states;
+    this.#plan = plan;
+  }
+
+  /** @returns the paths at which the tree has changed */
+  async send({ areClocksApart, isQuiet }: SendOptions): Promise<string[]> {
+    const { store, tree, pair } = this.#parts;
+    const { there, isStateless } = this.#states;
+    const plan = this.#plan;
+    const paths = inPlacingOrder(plan, isQuiet ? 'by path' : 'by time').filter((path) => {
+      const isDone = isSame(plan.get(path), there.get(path));
+      if (isDone) pair.agreed.set(path, plan.get(path) ?? null);
+      return !isDone;
+    });
+    const carried = new Map(paths.flatMap((path) => this.#offsetOf(path) ?? []).map((one) => [one.path, one]));
+    for (const { size } of carried.values()) this.progress.bytesInAll += size;
+    this.progress.filesInAll = carried.size;
+    tree.progress = this.progress;
+    // Large files come first: the tree may have their parts in files that are about to be deleted.
+    for (const one of carried.values()) if (one.size > BATCH_BYTES) await this.#stage(one);
+    const calls = new Pipeline();
+    const twins = new Set(paths.map((path) => fileOf(plan.get(path))?.twin));
+    await store.side.withFiles(async (open) => {
+      const inlineBytes = (path: string): number => (this.#staged.has(path) ? 0 : (carried.get(path)?.size ?? 0));
+      for (const batch of batchesOf(paths, inlineBytes)) {
+        const { placings, bytes } = this.#pack(batch, carried, twins, open);
+        if (!isStateless) for (const { path, entry } of placings) pair.sending.set(path, entry ?? null);
+        pair.sending.flush();
+        const call = tree.place(placings, bytes, areClocksApart);
+        store.contents.flush();
+        await calls.add(call, (placed) => this.#agree(placings, placed));
+      }
+    });
+    await calls.end();
+    tree.progress = null;
+    return paths.filter((path) => !this.unplaced.has(path));
+  }
+
+  /** The part of a file here that the tree lacks; null if the path needs no content. */
+  #offsetOf(path: string): Carried | null {
+    const { agreed, here, there, grewHere } = this.#states;
+    const [entry, theirs] = [fileOf(this.#plan.get(path)), there.get(path)];
+    if (entry === undefined || hasSameContent(entry, theirs) || comesWithTwin(entry, this.#plan, there)) return null;
+    const isAppended = isLog(path) && grewHere.has(path) && hasSameContent(entry, here.get(path));
+    const offset = isAppended && hasSameContent(theirs, agreed.get(path)) ? sizeOf(theirs) : 0;
+    return { path, entry, offset, size: entry.size - offset };
+  }
+
+  async #stage({ path, entry, offset, size }: Carried): Promise<void> {
+    const { store, tree } = this.#parts;
+    const { there } = this.#states;
+    await store.side.withFiles(async (open) => {
+      const file = this.#open(open, path);
+      if (file === null) return;
+      try {
+        const now = offset > 0 ? entry : this.#entryNow(path, entry, file);
+        const name = store.side.newStagedName();
+        const onBytes = (bytes: number): void => void (this.progress.bytes += bytes);
+        const copy = { path, offset, size: offset > 0 ? size : now.size, from: store.side, to: tree, name, onBytes };
+        const like = offset > 0 ? null : likeOf(path, now, there);
+        let copied = await copyLarge({ ...copy, like });
+        if (like !== null && (copied === null || !isUnchanged(file))) copied = await copyLarge({ ...copy, like: null });
+        const hash = offset > 0 ? entry.hash : (copied?.hash ?? now.hash);
+        if (copied === null || hash === null) return void this.unplaced.set(path, false);
+        if (offset === 0 && isUnchanged(file)) store.looker.note(path, { hash, timeUs: now.timeUs }, file.stat);
+        const appends = offset > 0 ? { appends: true as const } : {};
+        this.#staged.set(path, { path, seen: there.get(path), entry: { ...now, hash }, content: name, ...appends });
+      } finally {
+        closeSync(file.fd);
+      }
+    });
+  }
+
+  /** Reads the small files of one call. */
+  #pack(
+    paths: readonly string[],
+    carried: ReadonlyMap<string, Carried>,
+    twins: ReadonlySet<string | undefined>,
+    open: (path: string) => OpenFile | null,
+  ): { placings: Placing[]; bytes: Uint8Array } {
+    body ??= Buffer.allocUnsafeSlow(BODY_BYTES_MAX);
+    const placings: Placing[] = [];
+    let used = 0;
+    for (const path of paths) {
+      if (this.unplaced.has(path)) continue;
+      const part = carried.get(path);
+      const placing =
+        this.#staged.get(path) ??
+        (part === undefined ? this.#without(path) : this.#with(part, open, body.subarray(used)));
+      if (placing === null) this.unplaced.set(path, false);
+      if (placing === null) continue;
+      if (typeof placing.content === 'number') used += placing.content;
+      if (placing.entry?.kind === 'file' && twins.has(path)) this.#read.set(path, placing.entry);
+      placings.push(placing);
+    }
+    return { placings, bytes: body.subarray(0, used) };
+  }
+
+  /** A placing that needs no content. A hard link is as its twin was when that was read. */
+  #without(path: string): Placing {
+    const [entry, seen] = [this.#plan.get(path), this.#states.there.get(path)];
+    const twin = this.#read.get(fileOf(entry)?.twin ?? '');
+    if (entry?.kind !== 'file' || twin === undefined) return { path, seen, entry };
+    return { path, seen, entry: { ...entry, size: twin.size, timeUs: twin.timeUs, hash: twin.hash } };
+  }
+
+  #with({ path, entry, offset, size }: Carried, open: (path: string) => OpenFile | null, into: Buffer): Placing | null {
+    const { looker, contents } = this.#parts.store;
+    const seen = this.#states.there.get(path);
+    for (let reads = 1; ; reads++) {
+      const file = this.#open(open, path);
+      if (file === null) return null;
+      try {
+        if (offset > 0) {
+          const isWhole = size <= into.length && readAt(file.fd, offset, size, into).length === size;
+          return isWhole ? { path, seen, entry, content: size, appends: true } : null;
+        }
+        if (file.stat.size > into.length) return null;
+        const bytes = readAt(file.fd, 0, file.stat.size, into);
+        const isSteady = bytes.length === file.stat.size && isUnchanged(file);
+        if (!isSteady && reads < READS_MAX) continue;
+        const now = { ...this.#entryNow(path, entry, file), size: bytes.length, hash: hashOf(bytes) };
+        if (isSteady) looker.note(path, now, file.stat);
+        if (now.top === undefined && contents.takesTexts && isText(bytes)) contents.keep(now.hash, bytes);
+        this.progress.bytes += bytes.length;
+        return { path, seen, entry: now, content: bytes.length };
+      } finally {
+        closeSync(file.fd);
+      }
+    }
+  }
+
+  #open(open: (path: string) => OpenFile | null, path: string): OpenFile | null {
+    let file: OpenFile | null = null;
+    try {
+      file = open(path);
+    } catch (error) {
+      if (systemCodeOf(error) === '') throw error;
+      this.unreadable.set(path, systemCodeOf(error));
+    }
+    if (file === null) this.unplaced.set(path, false);
+    return file;
+  }
+
+  /** The planned entry, or that of the file as somebody has changed it since the look. */
+  #entryNow(path: string, entry: FileEntry, { stat, where }: OpenFile): FileEntry {
+    const timeUs = fileOf(this.#parts.store.looker.known(path, stat) ?? undefined)?.timeUs ?? timeUsOf(where, stat);
+    return timeUs === entry.timeUs && stat.size === entry.size
+      ? entry
+      : { ...entry, size: stat.size, timeUs, hash: null };
+  }
+
+  /** A path is agreed as soon as it is placed. */
+  #agree(placings: readonly Placing[], placed: readonly Placed[]): void {
+    const { pair } = this.#parts;
+    for (const [at, { path, entry, content }] of placings.entries()) {
+      const result = placed[at] ?? false;
+      pair.sending.set(path, null);
+      if (result === true) pair.agreed.set(path, entry ?? null);
+      else this.unplaced.set(path, result);
+      if (content !== undefined) this.progress.files += 1;
+    }
+    if (!this.#states.isStateless) pair.agreed.flush();
+  }
+}
+
+interface Carried {
+  readonly path: string;
+  readonly entry: FileEntry;
+  readonly offset: number;
+  readonly size: number;
+}

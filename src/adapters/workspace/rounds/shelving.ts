@@ -1,0 +1,160 @@
+import { chmodSync, copyFileSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { ownCommand } from '../../../base/own-command.ts';
+import { formatSize } from '../../../base/units.ts';
+import { hasSameContent, isFileOrLink, looksTheSame } from '../../../core/workspace/rounds/states.ts';
+import type { WaitReason } from '../../../core/workspace/rounds/waiting.ts';
+import { folderOf, isProtected, nameOf } from '../../../wire/tree-path.ts';
+import { pathOf } from '../files/byte-files.ts';
+import { at, TreeFolders } from '../files/tree-folders.ts';
+import { type GitChange, namesOfGitChange } from '../repository/git-shelf.ts';
+import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
+import type { RoundParts } from './compare.ts';
+import { namesOfPaths, wordFor } from './report.ts';
+
+/** So many losers of a round are also written to `conflicts/JOB`, where people can open them. */
+const CONFLICT_COPIES_MAX = 1000;
+
+/** Puts the sets of one round on the shelf, one for each reason, and says so. */
+export class Shelving {
+  readonly #parts: RoundParts;
+  readonly #atMs: number;
+  readonly #ids = new Map<ShelfSet['why'], string>();
+  readonly #sets = new Map<ShelfSet['why'], ShelfSet>();
+
+  constructor(parts: RoundParts, atMs: number) {
+    this.#parts = parts;
+    this.#atMs = atMs;
+  }
+
+  /** Leaves out the changes that wait on the shelf already, because an earlier round could not take them out of the tree. */
+  unheld(why: WaitReason, files: readonly ShelfFile[]): ShelfFile[] {
+    const jobs = this.#jobsOf(why).join();
+    const sets = this.#parts.store.shelf.all.filter(([, set]) => why === 'no job' || set.jobs.join() === jobs);
+    const held = new Map(
+      sets.flatMap(([, set]) => set.files.flatMap((one) => (one.isApplied ? [] : [[one.path, one] as const]))),
+    );
+    return files.filter(({ path, after }) => {
+      const known = held.get(path);
+      return known === undefined || (why === 'no job' && after === undefined) || !looksTheSame(known.after, after);
+    });
+  }
+
+  add(why: ShelfSet['why'], files: readonly ShelfFile[]): void {
+    if (files.length > 0) this.#change(why, (set) => ({ ...set, files: [...set.files, ...files] }));
+  }
+
+  addGit(why: ShelfSet['why'], change: GitChange): void {
+    this.#change(why, (set) => ({ ...set, git: [...set.git, { change, isApplied: why === 'came home' }] }));
+  }
+
+  /** Takes files out of the record of what came home, since they could not be placed. */
+  strike(paths: ReadonlySet<string>): void {
+    if (paths.size === 0 || !this.#sets.has('came home')) return;
+    this.#change('came home', (set) => ({ ...set, files: set.files.filter(({ path }) => !paths.has(path)) }));
+  }
+
+  /** Tells of all that waits, and keeps the shelf within its size. */
+  close(): void {
+    const { store, report, request } = this.#parts;
+    if (this.#sets.size === 0) return;
+    for (const set of this.#sets.values()) {
+      if (set.why === 'conflict') this.#tellOfConflicts(set);
+      else if (set.why !== 'came home') this.#tellOfWaiting(set, set.why);
+    }
+    const record = this.#ids.get('came home');
+    if (record !== undefined) store.shelf.joinWithEarlier(record);
+    const gone = [...new Set(store.shelf.fitInto(request.shelfBytesMax).flatMap(({ jobs }) => jobs))];
+    if (gone.length === 0) return;
+    const needed = store.shelf.hashes();
+    store.contents.dropLarge((hash) => needed.has(hash));
+    const limit = `${formatSize(request.shelfBytesMax)} (workspaces.shelf_bytes_max)`;
+    report.tell(
+      `to stay within ${limit}, the shelf let go of what it kept for \`undo\` and \`apply\` of ${namesOfPaths(gone, 3)}`,
+    );
+  }
+
+  /** What no job made is named to the job that starts. What a later round brings belongs to the last jobs there. */
+  #jobsOf(why: ShelfSet['why']): readonly string[] {
+    const { request, pair } = this.#parts;
+    const ended = request.jobs.toSorted((a, b) => Number(a.stage === 'running') - Number(b.stage === 'running'));
+    const lists = [ended.map(({ job }) => job), pair.facts.lastJobs, request.starting];
+    return (why === 'no job' ? lists.toReversed() : lists).find(({ length }) => length > 0) ?? [];
+  }
+
+  #change(why: ShelfSet['why'], change: (set: ShelfSet) => ShelfSet): void {
+    const { store, request } = this.#parts;
+    const empty = { jobs: this.#jobsOf(why), nodeName: request.nodeName, why, atMs: this.#atMs, files: [], git: [] };
+    const set = change(this.#sets.get(why) ?? empty);
+    this.#sets.set(why, set);
+    this.#ids.set(why, store.shelf.put(set, this.#ids.get(why)));
+  }
+
+  #tellOfWaiting(set: ShelfSet, why: WaitReason): void {
+    const { report, request } = this.#parts;
+    const node = request.nodeName;
+    const paths = shownPaths(set.files).sort((one, other) => Number(isProtected(other)) - Number(isProtected(one)));
+    const names = [...paths, ...set.git.flatMap(({ change }) => namesOfGitChange(change))];
+    for (const name of names) report.held.add(name);
+    if (names.length === 0) return;
+    const apply = `\`${ownCommand(`apply ${set.jobs[0] ?? ''}`)}\``;
+    const named = namesOfPaths(names, why === 'cut off' ? 3 : 8);
+    const count = wordFor(names, '1 change is', `${names.length} changes are`);
+    const whyCut = request.jobs[0]?.whyCut ?? 'how it ended is not known';
+    const texts: Record<WaitReason, string> = {
+      'cut off': `what it changed on ${node} (${named}) is held, since ${whyCut}: ${apply} applies it here`,
+      'no job': `the project's tree on ${node} was changed while no command ran in it (${named}); it is like here again, and ${apply} brings those changes here`,
+      'another branch': `what it changed on ${node} and did not commit (${named}) is held, since you are on another branch now: go back to that branch, and ${apply} applies it`,
+      'runs things': `${count} held back and not applied here, since programs obey such files or they lead out of the project: ${named}; ${apply} applies them`,
+      'mass deletion': `${count} held back and not applied here, since most of the project's files were deleted: ${named}; ${apply} applies them`,
+    };
+    report.tell(texts[why]);
+  }
+
+  #tellOfConflicts(set: ShelfSet): void {
+    const { report, request } = this.#parts;
+    const [job = ''] = set.jobs;
+    const lost = set.files.filter(({ before, after }) => isFileOrLink(after) && !hasSameContent(before, after));
+    const names = [...new Set(lost.map(({ path, unit }) => unit?.name ?? path))];
+    for (const name of names) report.conflicts.add(name);
+    const copied = lost.filter(({ unit }) => unit?.kind !== 'build').slice(0, CONFLICT_COPIES_MAX);
+    const folder = join(request.conflicts, job);
+    if (copied.length > 0) this.#writeCopies(folder, copied);
+    if (names.length === 0) return;
+    const what = `${namesOfPaths(names)} changed both here and on ${request.nodeName}, and could not be merged`;
+    const other = copied.length === 0 ? 'the other is on the shelf' : `the other is in ${folder}`;
+    report.tell(`${what}: one version stayed, ${other}, and \`${ownCommand(`apply ${job} PATH`)}\` takes that instead`);
+  }
+
+  #writeCopies(folder: string, files: readonly ShelfFile[]): void {
+    const { contents, side } = this.#parts.store;
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    const folders = new TreeFolders(folder, null);
+    const remove = (prefix: string, name: string): void => rmSync(at(prefix, name), { recursive: true, force: true });
+    try {
+      for (const { path, after } of files) {
+        const prefix = folders.make(folderOf(path), remove);
+        const [where, staged] = [at(prefix, nameOf(path)), side.staged()];
+        remove(prefix, nameOf(path));
+        if (after?.kind === 'link') symlinkSync(pathOf(after.target), where);
+        if (after?.kind !== 'file' || !contents.copyTo(after.hash ?? '', staged)) continue;
+        copyFileSync(staged, where);
+        chmodSync(where, after.mode | 0o400);
+      }
+    } finally {
+      folders.close();
+    }
+  }
+}
+
+/** The paths of files that differ, and of folders with none of those in them. */
+export function shownPaths(files: readonly ShelfFile[]): string[] {
+  const differing = files.filter(({ before, after }) => !looksTheSame(before, after));
+  const filled = new Set(differing.map(({ path }) => folderOf(path)));
+  const isShown = ({ path, before, after }: ShelfFile): boolean =>
+    isFileOrLink(before) || isFileOrLink(after) || !filled.has(path);
+  return differing
+    .filter(isShown)
+    .map(({ path }) => path)
+    .sort();
+}

@@ -1,0 +1,98 @@
+import { bytesOfText } from '../../../base/byte-text.ts';
+import { ok, type Result } from '../../../base/result.ts';
+import { bindsProject } from '../../../core/workspace/newest-products.ts';
+import { type Budget, type Group, groupsOf, groupsOverBudget } from '../../../core/workspace/rounds/scope.ts';
+import { isSame, seemsTheSame, sizeOf } from '../../../core/workspace/rounds/states.ts';
+import type { Lack, Lacks, Survey, SurveyRequest } from '../../../ports/rounds.ts';
+import type { ScanRefusal } from '../../../ports/workspace.ts';
+import type { LeftThere } from '../../../wire/changes.ts';
+import type { Entries } from '../../../wire/entry.ts';
+import { SHARED_TREE } from '../../../wire/workspace.ts';
+import type { LookHere } from '../look/look.ts';
+import type { ProjectStore } from './project-store.ts';
+
+const NOTHING: Entries = new Map();
+/** What is known of a look's files, which a batch asks for again and again. */
+const summaries = new WeakMap<Entries, Summary>();
+
+interface Summary {
+  readonly builds: ReadonlySet<string>;
+  readonly ignoredFolders: readonly string[];
+  readonly cold: Map<string, Lacks>;
+}
+
+/** Looks at a project, and works out what each node lacks of it. */
+export async function survey(store: ProjectStore, request: SurveyRequest): Promise<Result<Survey, ScanRefusal>> {
+  const { scan, isBusy, budget, warm } = request;
+  // The first look that may rely on reports is thorough all the same, and begins the watching.
+  const looked = await store.looker.look(scan, isBusy || store.repositories === null ? 'watched' : 'thorough');
+  if (!looked.ok) return looked;
+  const look = looked.value;
+  store.repositories = look.repositories;
+  const { builds, ignoredFolders, cold } = summaryOf(look.entries);
+  const lacksOf = (agreed: Entries, rests: string | null): Lacks => {
+    const changed = new Set<string>();
+    for (const [path, entry] of look.entries) {
+      const old = agreed.get(path);
+      if (!isSame(entry, old) && !seemsTheSame(entry, old)) changed.add(path);
+    }
+    const alike = lackOf(look, agreed, changed, budget);
+    const travelling = new Set(
+      builds.size === 0 ? [] : [...changed].filter((path) => !builds.has(look.entries.get(path)?.top ?? '')),
+    );
+    return { alike, unlike: builds.size === 0 ? alike : lackOf(look, agreed, travelling, budget), rests };
+  };
+  const key = JSON.stringify(budget);
+  if (!cold.has(key)) cold.set(key, lacksOf(NOTHING, null));
+  const { buildTree } = look.facts;
+  return ok({
+    ...look.facts,
+    ignoredFolders,
+    isBuildTreeBound: buildTree !== null && builds.has(look.entries.get(bytesOfText(buildTree))?.top ?? ''),
+    cold: cold.get(key) as Lacks,
+    warm: warm
+      .map((node) => store.pair(node, SHARED_TREE))
+      .map(({ agreed, facts }) => lacksOf(agreed.all, facts.rests)),
+  });
+}
+
+function summaryOf(entries: Entries): Summary {
+  const known = summaries.get(entries);
+  if (known !== undefined) return known;
+  const [builds, ignoredFolders] = [new Set<string>(), new Array<string>()];
+  for (const [path, entry] of entries) {
+    if (entry.kind === 'file' && entry.isBuilt === true) builds.add(entry.top ?? path);
+    else if (entry.kind === 'folder' && entry.top === path) ignoredFolders.push(path);
+  }
+  const summary = { builds, ignoredFolders, cold: new Map() };
+  summaries.set(entries, summary);
+  return summary;
+}
+
+function lackOf(
+  { entries, out }: LookHere,
+  agreed: Entries,
+  changed: ReadonlySet<string>,
+  budget: Budget | null,
+): Lack {
+  const topOf = (path: string): string | null => entries.get(path)?.top ?? null;
+  const over = groupsOverBudget(groupsOf({ agreed, here: entries, there: agreed, changed, topOf }), budget);
+  let bytes = -over.reduce((sum, group) => sum + group.bytes, 0);
+  for (const path of changed) bytes += sizeOf(entries.get(path));
+  const countless = [...out].flatMap(([path, why]) => (why === 'too_many' ? [{ path, files: 2, bytes: 0 }] : []));
+  const missed = budget === null ? [] : [...countless, ...over.flatMap((group) => missedOf(group, entries))];
+  return { bytes: Math.max(0, bytes), missed };
+}
+
+/** What a command would miss of a group: the folder, or the largest single file. Logs and the like don't count. */
+function missedOf({ name, paths, bytes }: Group, entries: Entries): LeftThere[] {
+  const files = paths.filter((path) => entries.get(path)?.kind === 'file');
+  const all =
+    name === ''
+      ? files.map((path) => ({ path, files: 1, bytes: sizeOf(entries.get(path)) }))
+      : [{ path: name, files: files.length, bytes }];
+  return all
+    .filter(bindsProject)
+    .sort((one, other) => other.bytes - one.bytes)
+    .slice(0, 1);
+}

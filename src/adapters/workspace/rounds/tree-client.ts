@@ -1,0 +1,143 @@
+import { messageOf } from '../../../base/errors.ts';
+import type { Ask, RoundFault, RoundProgress, RoundRequest } from '../../../ports/rounds.ts';
+import type { Entries, OutReason } from '../../../wire/entry.ts';
+import { type Chunk, MANIFEST_ENTRIES_MAX } from '../../../wire/manifest.ts';
+import {
+  answerSchema,
+  type Hashed,
+  PATHS_PER_CALL_MAX,
+  type Piece,
+  type Placed,
+  type Placing,
+  type ToHash,
+  TREE_ANSWERS,
+  type TreeAnswer,
+  type TreeCall,
+  type TreeCallOf,
+} from '../../../wire/tree-calls.ts';
+import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../side/call-frame.ts';
+import type { Side } from '../side/folder-side.ts';
+
+/** Ends a round before its end. */
+export class RoundError extends Error {
+  readonly fault: RoundFault;
+
+  constructor(code: RoundFault['code'], message: string) {
+    super(message);
+    this.fault = { code, message };
+  }
+}
+
+/** What a tree held at a look. */
+export interface TreeList {
+  readonly version: string;
+  readonly entries: Entries;
+  readonly out: ReadonlyMap<string, OutReason>;
+}
+
+export type LookThere = Omit<TreeAnswer<'look'>, 'entries' | 'out'> & TreeList;
+
+/** A tree on another node. Every answer is checked. All methods throw a RoundError if the call fails. */
+export class TreeClient implements Side {
+  /** Goes to the daemon with each call. */
+  progress: RoundProgress | null = null;
+  readonly #ask: Ask;
+  readonly #request: RoundRequest;
+
+  constructor(ask: Ask, request: RoundRequest) {
+    this.#ask = ask;
+    this.#request = request;
+  }
+
+  /** @param last the list of the last look, from which the node tells only the difference */
+  async look(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>, last: TreeList | null): Promise<LookThere> {
+    const { value } = await this.#call({ op: 'look', ...call, version: last?.version ?? null });
+    let entries = value.isWhole || last === null ? new Map() : last.entries;
+    if (value.entries.length > 0) {
+      const changed = new Map(entries);
+      for (const [path, entry] of value.entries) {
+        if (entry === null) changed.delete(path);
+        else changed.set(path, entry);
+      }
+      entries = changed;
+    }
+    if (entries.size > MANIFEST_ENTRIES_MAX) throw this.#wrong(`more than ${MANIFEST_ENTRIES_MAX} files`);
+    return { ...value, entries, out: value.out === null ? (last?.out ?? new Map()) : new Map(value.out) };
+  }
+
+  async hash(files: readonly ToHash[]): Promise<readonly (Hashed | null)[]> {
+    const hashed: (Hashed | null)[] = [];
+    for (let at = 0; at < files.length; at += PATHS_PER_CALL_MAX) {
+      const some = files.slice(at, at + PATHS_PER_CALL_MAX);
+      hashed.push(...this.#oneForEach(some, (await this.#call({ op: 'hash', files: some })).value));
+    }
+    return hashed;
+  }
+
+  async writing(paths: readonly string[]): Promise<readonly string[]> {
+    return paths.length === 0 ? [] : (await this.#call({ op: 'writing', paths })).value;
+  }
+
+  async read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]> {
+    const { value, body } = await this.#call({ op: 'read', pieces });
+    let used = 0;
+    const read = this.#oneForEach(pieces, value).map((isThere, at) =>
+      isThere ? body.subarray(used, (used += pieces[at]?.size ?? 0)) : null,
+    );
+    if (used !== body.length) throw this.#wrong(`${body.length} bytes where ${used} were announced`);
+    return read;
+  }
+
+  async chunks(path: string): Promise<readonly Chunk[]> {
+    return (await this.#call({ op: 'chunks', path })).value as readonly Chunk[];
+  }
+
+  async stage(name: string, offset: number, parts: readonly (number | Piece)[], body: Uint8Array): Promise<boolean> {
+    return (await this.#call({ op: 'stage', name, offset, parts }, body)).value;
+  }
+
+  async clear(paths: readonly string[]): Promise<void> {
+    if (paths.length > 0) await this.#call({ op: 'clear', paths });
+  }
+
+  async place(placings: readonly Placing[], body: Uint8Array, areClocksApart: boolean): Promise<readonly Placed[]> {
+    return this.#oneForEach(placings, (await this.#call({ op: 'place', placings, areClocksApart }, body)).value);
+  }
+
+  async finish(call: Omit<TreeCallOf<'finish'>, 'op'>): Promise<void> {
+    await this.#call({ op: 'finish', ...call });
+  }
+
+  git = (args: unknown, body: Uint8Array = NO_BYTES): Promise<{ value: unknown; body: Uint8Array }> =>
+    this.#call({ op: 'git', args }, body);
+
+  async #call<C extends TreeCall>(
+    call: C,
+    body: Uint8Array = NO_BYTES,
+  ): Promise<{ value: TreeAnswer<C['op']>; body: Uint8Array }> {
+    const { scan, tree, isFar } = this.#request;
+    const frame = encodeCallFrame({ value: { project: scan.project.key, tree, call }, body, isFar });
+    const bytes = await this.#ask(frame, this.progress).catch((error: unknown) => {
+      throw new RoundError('away', messageOf(error));
+    });
+    const answer = decodeCallFrame(bytes);
+    const { data } = answerSchema.safeParse(answer.value);
+    if (data !== undefined && 'fault' in data) throw new RoundError(data.fault.code, data.fault.message);
+    const parsed = TREE_ANSWERS[call.op].safeParse(data?.value);
+    if (parsed.success) return { value: parsed.data as TreeAnswer<C['op']>, body: answer.body };
+    const [issue] = parsed.error.issues;
+    throw this.#wrong(`${call.op}: ${issue?.path.join('.') ?? ''} ${issue?.message ?? ''}`);
+  }
+
+  #oneForEach<T>(asked: readonly unknown[], answers: readonly T[]): readonly T[] {
+    if (answers.length !== asked.length) throw this.#wrong(`${answers.length} answers to ${asked.length} questions`);
+    return answers;
+  }
+
+  #wrong(what: string): RoundError {
+    return new RoundError(
+      'refused',
+      `${this.#request.nodeName} gave a wrong answer about the project's files (${what})`,
+    );
+  }
+}

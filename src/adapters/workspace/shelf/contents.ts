@@ -1,0 +1,168 @@
+import {
+  closeSync,
+  constants,
+  copyFileSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { MIB } from '../../../base/units.ts';
+import { TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
+import { ifThere } from '../../../host/if-there.ts';
+import { hashOf, readAt, writeWhole } from '../files/file-content.ts';
+import { StoredMap } from '../files/stored-map.ts';
+
+const PACK_BYTES_MAX = 32 * MIB;
+/** Beyond this size of all packs, texts that might only serve a merge are not kept any more. */
+const TEXTS_BYTES_MAX = 1024 * MIB;
+const PACK = /^pack-(\d+)$/;
+const LARGE = /^[0-9a-f]{64}$/;
+
+type Place = readonly [pack: number, offset: number, size: number];
+
+/**
+ * Contents of a project's files by their hash: agreed texts, which merges need, and all that the shelf names. Small
+ * ones are appended to packs, since a first sync brings thousands; large ones are files of their own.
+ */
+export class Contents {
+  readonly #folder: string;
+  readonly #index: StoredMap<Place>;
+  readonly #packBytes = new Map<number, number>();
+  #pack = 0;
+  #unwritten: Uint8Array[] = [];
+  #unwrittenPlaces = new Map<string, Place>();
+  #unwrittenBytes = 0;
+
+  constructor(folder: string) {
+    this.#folder = folder;
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    this.#index = new StoredMap(join(folder, 'index'));
+    for (const name of readdirSync(folder)) {
+      const number = Number(PACK.exec(name)?.[1] ?? -1);
+      if (number >= 0) this.#packBytes.set(number, statSync(join(folder, name)).size);
+      this.#pack = Math.max(this.#pack, number);
+    }
+  }
+
+  has(hash: string): boolean {
+    return this.#index.all.has(hash) || statSync(join(this.#folder, hash), { throwIfNoEntry: false }) !== undefined;
+  }
+
+  /** Keeps at most TEXT_BYTES_MAX. The bytes must stay as they are until `flush`. */
+  keep(hash: string, bytes: Uint8Array): void {
+    if (this.#index.all.has(hash) || this.#unwrittenPlaces.has(hash)) return;
+    const offset = (this.#packBytes.get(this.#pack) ?? 0) + this.#unwrittenBytes;
+    this.#unwrittenPlaces.set(hash, [this.#pack, offset, bytes.length]);
+    this.#unwritten.push(bytes);
+    this.#unwrittenBytes += bytes.length;
+  }
+
+  /** Whether there is room for texts that nothing but a later merge needs. */
+  get takesTexts(): boolean {
+    return this.#packBytes.size * PACK_BYTES_MAX < TEXTS_BYTES_MAX;
+  }
+
+  /** Keeps a copy of a large file. @param hasThatHash asked after the copy, and the result if it is false */
+  keepFile(hash: string, from: string | Buffer, hasThatHash = (): boolean => true): boolean {
+    if (this.has(hash)) return true;
+    const temporary = join(this.#folder, 'copy');
+    copyFileSync(from, temporary, constants.COPYFILE_FICLONE);
+    const isSound = hasThatHash();
+    if (isSound) syncFile(temporary);
+    if (isSound) renameSync(temporary, join(this.#folder, hash));
+    else rmSync(temporary);
+    return isSound;
+  }
+
+  /** @param isNeeded the user's only copy of something is among the contents, so they must outlast a power cut */
+  flush(isNeeded = false): void {
+    const [parts, places] = [this.#unwritten, this.#unwrittenPlaces];
+    [this.#unwritten, this.#unwrittenPlaces, this.#unwrittenBytes] = [[], new Map(), 0];
+    if (parts.length === 0) return;
+    const offset = this.#packBytes.get(this.#pack) ?? 0;
+    const bytes = Buffer.concat(parts);
+    const fd = openSync(this.#pathOf(this.#pack), constants.O_WRONLY | constants.O_CREAT, 0o600);
+    try {
+      writeWhole(fd, bytes, offset);
+      if (isNeeded) fsyncSync(fd);
+    } finally {
+      closeSync(fd);
+    }
+    this.#packBytes.set(this.#pack, offset + bytes.length);
+    if (offset + bytes.length >= PACK_BYTES_MAX) this.#pack += 1;
+    for (const [hash, place] of places) this.#index.set(hash, place);
+    this.#index.flush();
+    if (isNeeded) syncFile(join(this.#folder, 'index'));
+  }
+
+  /** A content of at most TEXT_BYTES_MAX; null if it is not kept, larger or damaged. */
+  read(hash: string): Uint8Array | null {
+    const [pack, offset, size] = this.#index.get(hash) ?? [];
+    if (pack === undefined || offset === undefined || size === undefined || size > TEXT_BYTES_MAX) return null;
+    const fd = ifThere(() => openSync(this.#pathOf(pack), 'r'));
+    if (fd === null) return null;
+    try {
+      const bytes = readAt(fd, offset, size);
+      return hashOf(bytes) === hash ? bytes : null;
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  /** Writes a content to a new file. @returns false if it is not kept */
+  copyTo(hash: string, path: string): boolean {
+    const bytes = this.read(hash);
+    if (bytes !== null) writeFileSync(path, bytes, { mode: 0o600 });
+    return (
+      bytes !== null || ifThere(() => copyFileSync(join(this.#folder, hash), path, constants.COPYFILE_FICLONE)) !== null
+    );
+  }
+
+  /** Deletes large contents that are not needed. */
+  dropLarge(isNeeded: (hash: string) => boolean): void {
+    for (const name of readdirSync(this.#folder))
+      if (LARGE.test(name) && !isNeeded(name)) rmSync(join(this.#folder, name));
+  }
+
+  /** Rewrites the packs of which less than half is needed. */
+  compact(isNeeded: (hash: string) => boolean): void {
+    const needed = new Map<number, number>();
+    for (const [hash, [pack, , size]] of this.#index.all) {
+      if (isNeeded(hash)) needed.set(pack, (needed.get(pack) ?? 0) + size);
+      else this.#index.set(hash, null);
+    }
+    const sparse = [...this.#packBytes].filter(([pack, bytes]) => (needed.get(pack) ?? 0) * 2 < bytes);
+    if (sparse.length > 0) this.#pack += 1;
+    for (const [pack] of sparse) {
+      for (const [hash, [of]] of Array.from(this.#index.all)) {
+        const bytes = of === pack ? this.read(hash) : null;
+        if (of === pack) this.#index.set(hash, null);
+        if (bytes !== null) this.keep(hash, bytes);
+      }
+      this.flush(true);
+      this.#index.flush();
+      rmSync(this.#pathOf(pack));
+      this.#packBytes.delete(pack);
+    }
+    this.#index.flush();
+  }
+
+  #pathOf(pack: number): string {
+    return join(this.#folder, `pack-${pack}`);
+  }
+}
+
+function syncFile(path: string): void {
+  const fd = openSync(path, 'r');
+  try {
+    fsyncSync(fd);
+  } finally {
+    closeSync(fd);
+  }
+}

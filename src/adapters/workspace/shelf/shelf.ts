@@ -1,0 +1,122 @@
+import { hasSameContent, sizeOf } from '../../../core/workspace/rounds/states.ts';
+import type { WaitReason } from '../../../core/workspace/rounds/waiting.ts';
+import type { Entry } from '../../../wire/entry.ts';
+import { StoredMap } from '../files/stored-map.ts';
+import type { GitChange } from '../repository/git-shelf.ts';
+
+/** More sets than this are let go, the oldest first. A live job may add one a second. */
+const SETS_MAX = 10_000;
+/** A set grows by later rounds of its jobs up to this number of files. Each time, all of it is written again. */
+const JOINED_FILES_MAX = 256;
+
+export interface ShelfFile {
+  readonly path: string;
+  readonly before?: Entry | undefined;
+  readonly after?: Entry | undefined;
+  /** `after` is in effect here. */
+  readonly isApplied: boolean;
+  /** The unit that it is applied and undone with, and whether that is a build folder. */
+  readonly unit?: { readonly name: string; readonly kind: 'build' | 'database' } | undefined;
+}
+
+/** Changes of one round that belong together. Their contents are in `Contents`. */
+export interface ShelfSet {
+  /** The jobs that ran in the tree. If there were several, nobody knows which of them made what. */
+  readonly jobs: readonly string[];
+  readonly nodeName: string;
+  readonly why: 'came home' | 'conflict' | WaitReason;
+  readonly atMs: number;
+  readonly files: readonly ShelfFile[];
+  readonly git: readonly { readonly change: GitChange; readonly isApplied: boolean }[];
+  /** The set was let go for its age or the shelf's size. This says so until its jobs are forgotten, too. */
+  readonly isGone?: true;
+}
+
+/** A project's sets of changes: what waits, what lost a conflict, and what rounds replaced or deleted here. */
+export class Shelf {
+  /** By a number that grows with each set. */
+  readonly #sets: StoredMap<ShelfSet>;
+  #lastId = 0;
+
+  constructor(path: string) {
+    this.#sets = new StoredMap(path);
+    for (const id of this.#sets.all.keys()) this.#lastId = Math.max(this.#lastId, Number(id));
+  }
+
+  /** With their ids, the oldest first. */
+  get all(): (readonly [string, ShelfSet])[] {
+    return [...this.#sets.all];
+  }
+
+  of(job: string): (readonly [string, ShelfSet])[] {
+    return this.all.filter(([, { jobs }]) => jobs.includes(job));
+  }
+
+  /** Writes a set to the disk. Null or an empty one removes it. @returns its id */
+  put(set: ShelfSet | null, id = String(++this.#lastId)): string {
+    const isEmpty = set === null || (set.files.length + set.git.length === 0 && set.isGone !== true);
+    this.#sets.set(id, isEmpty ? null : set);
+    this.#sets.flush();
+    return id;
+  }
+
+  /** Makes one set of this one and the one before, if the same jobs made both and nobody changed a file in between. */
+  joinWithEarlier(id: string): void {
+    const later = this.#sets.get(id);
+    const [earlierId, earlier] = this.all.findLast(([other]) => other !== id) ?? [];
+    if (later === undefined || earlier?.why !== later.why || earlier.jobs.join() !== later.jobs.join()) return;
+    if (earlier.git.length + later.git.length > 0 || earlier.files.length > JOINED_FILES_MAX || earlier.isGone) return;
+    const files = new Map(earlier.files.map((file) => [file.path, file]));
+    for (const file of later.files) {
+      const first = files.get(file.path);
+      if (first !== undefined && (!first.isApplied || !hasSameContent(first.after, file.before))) return;
+      files.set(file.path, first === undefined ? file : { ...file, before: first.before });
+    }
+    this.#sets.set(id, null);
+    this.put({ ...earlier, atMs: later.atMs, files: [...files.values()] }, earlierId);
+  }
+
+  /** The hashes of all contents that the sets name. */
+  hashes(): Set<string> {
+    const hashes = new Set<string>();
+    for (const { files } of this.#sets.all.values()) {
+      for (const entry of files.flatMap(({ before, after }) => [before, after])) {
+        if (entry?.kind === 'file' && entry.hash !== null) hashes.add(entry.hash);
+      }
+    }
+    return hashes;
+  }
+
+  /** Lets go of the oldest sets until the others fit, first of those that only record. The newest job's sets stay. */
+  fitInto(bytesMax: number): ShelfSet[] {
+    const sets = this.all.filter(([, { isGone }]) => isGone !== true);
+    let [bytes, count] = [sets.reduce((sum, [, set]) => sum + bytesOf(set), 0), sets.length];
+    const newest = sets.at(-1)?.[1].atMs;
+    const isRecord = ({ files, git }: ShelfSet): boolean => [...files, ...git].every(({ isApplied }) => isApplied);
+    const gone: ShelfSet[] = [];
+    for (const [id, set] of sets.toSorted(([, a], [, b]) => Number(isRecord(b)) - Number(isRecord(a)))) {
+      if (bytes <= bytesMax && count <= SETS_MAX) break;
+      if (set.atMs === newest) continue;
+      this.put(this.#sets.all.size > 2 * SETS_MAX ? null : goneOf(set), id);
+      [bytes, count] = [bytes - bytesOf(set), count - 1];
+      gone.push(set);
+    }
+    return gone;
+  }
+
+  /** Lets go of the sets from before that moment, and forgets those that are twice as old. */
+  letGoBefore(momentMs: number, nowMs: number): ShelfSet[] {
+    const old = this.all.filter(([, { atMs }]) => atMs < momentMs);
+    for (const [id, set] of old) {
+      if (set.atMs < 2 * momentMs - nowMs) this.put(null, id);
+      else if (set.isGone !== true) this.put(goneOf(set), id);
+    }
+    return old.map(([, set]) => set).filter(({ isGone }) => isGone !== true);
+  }
+}
+
+const goneOf = (set: ShelfSet): ShelfSet => ({ ...set, files: [], git: [], isGone: true });
+
+/** What a set costs: the version of each file that is not in the project. */
+const bytesOf = ({ files }: ShelfSet): number =>
+  files.reduce((sum, { before, after, isApplied }) => sum + sizeOf(isApplied ? before : after), 0);

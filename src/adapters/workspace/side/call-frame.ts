@@ -1,0 +1,61 @@
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import { MeshError, messageOf } from '../../../base/errors.ts';
+import { KIB } from '../../../base/units.ts';
+import { CALL_BYTES_MAX } from '../../../wire/tree-calls.ts';
+
+/** A call or an answer as bytes: `u8 flags | u32 length of the JSON (big endian) | JSON | body`. */
+
+const HEAD_BYTES = 5;
+/** What follows the head is compressed (RFC 1951). */
+const IS_COMPRESSED = 1;
+/** The link leads to another machine, so the answer is worth compressing. */
+const IS_FAR = 2;
+const COMPRESSED_BYTES_MIN = 4 * KIB;
+/** A frame is compressed only if a sample of this size from its middle shrinks by a fifth. */
+const SAMPLE_BYTES = 16 * KIB;
+const SHRUNK_SHARE_MAX = 0.8;
+export const NO_BYTES = new Uint8Array(0);
+
+export interface CallFrame {
+  readonly value: unknown;
+  readonly body: Uint8Array;
+  readonly isFar: boolean;
+}
+
+/** The result has a buffer to itself, so it can be handed to another thread. */
+export function encodeCallFrame({ value, body, isFar }: CallFrame): Uint8Array {
+  const json = JSON.stringify(value);
+  const jsonBytes = Buffer.byteLength(json);
+  let frame = Buffer.allocUnsafeSlow(HEAD_BYTES + jsonBytes + body.length);
+  frame.write(json, HEAD_BYTES);
+  frame.set(body, HEAD_BYTES + jsonBytes);
+  const isCompressed = isFar && frame.length >= COMPRESSED_BYTES_MIN && shrinks(frame);
+  if (isCompressed) {
+    const packed = deflateRawSync(frame.subarray(HEAD_BYTES), { level: 1 });
+    frame = Buffer.allocUnsafeSlow(HEAD_BYTES + packed.length);
+    frame.set(packed, HEAD_BYTES);
+  }
+  frame[0] = (isCompressed ? IS_COMPRESSED : 0) | (isFar ? IS_FAR : 0);
+  frame.writeUInt32BE(jsonBytes, 1);
+  return frame;
+}
+
+function shrinks(frame: Buffer): boolean {
+  const start = Math.max(0, (frame.length - SAMPLE_BYTES) >> 1);
+  const sample = frame.subarray(start, start + SAMPLE_BYTES);
+  return deflateRawSync(sample, { level: 1 }).length <= sample.length * SHRUNK_SHARE_MAX;
+}
+
+/** @throws MeshError `io` if the bytes are no such frame */
+export function decodeCallFrame(bytes: Uint8Array): CallFrame {
+  try {
+    const frame = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    const [flags, jsonBytes] = [frame.readUInt8(0), frame.readUInt32BE(1)];
+    const rest = frame.subarray(HEAD_BYTES);
+    const plain = (flags & IS_COMPRESSED) === 0 ? rest : inflateRawSync(rest, { maxOutputLength: CALL_BYTES_MAX });
+    const value: unknown = JSON.parse(plain.toString('utf8', 0, jsonBytes));
+    return { value, body: plain.subarray(jsonBytes), isFar: (flags & IS_FAR) !== 0 };
+  } catch (error) {
+    throw new MeshError('io', `a message about files is damaged (${messageOf(error)})`, error);
+  }
+}

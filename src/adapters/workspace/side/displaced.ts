@@ -1,0 +1,158 @@
+import {
+  appendFileSync,
+  closeSync,
+  constants,
+  linkSync,
+  mkdirSync,
+  openSync,
+  renameSync,
+  rmSync,
+  type Stats,
+} from 'node:fs';
+import { bytesOfText } from '../../../base/byte-text.ts';
+import { systemCodeOf } from '../../../base/errors.ts';
+import { MIB } from '../../../base/units.ts';
+import { ifThere, UNSEEN } from '../../../host/if-there.ts';
+import { below, folderOf } from '../../../wire/tree-path.ts';
+import { lookAt, pathOf, readBytes, temporaryName } from '../files/byte-files.ts';
+import { hashOf } from '../files/file-content.ts';
+import { StoredMap } from '../files/stored-map.ts';
+import type { TreeFolders } from '../files/tree-folders.ts';
+import { openForWriting } from './open-files.ts';
+
+/** A displaced file that is larger than this and has grown is put back beside the new one, not appended to it. */
+const APPENDED_TO_BYTES_MAX = 64 * MIB;
+const KEPT_NAMES_MAX = 100;
+/** What link(2) and rename(2) answer if the two paths are on different file systems. */
+export const OTHER_DISK = 'EXDEV';
+/** What link(2) answers on a file system without hard links, or for a file of another account. */
+export const NO_LINKS: readonly string[] = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK'];
+
+interface Note {
+  /** Where the file was, below the root. Null for a temporary file that was never the user's. */
+  readonly path: string | null;
+  readonly size: number;
+  readonly mtimeMs: number;
+  readonly hash: string | null;
+  /** The file was moved away to make room for another one, which is not known to be in place. */
+  readonly isUnreplaced: boolean;
+}
+
+/**
+ * Keeps the files that a round replaces or deletes until nobody can write to them any more. A process may have opened
+ * one just before; what it still writes is a change. Files lie in the side's private folder, or beside their old place
+ * if that is on another disk.
+ */
+export class Displaced {
+  readonly #root: string;
+  readonly #folder: string;
+  /** By the absolute path, as bytes, at which a file lies now. */
+  readonly #notes: StoredMap<Note>;
+  #count = 0;
+
+  /** @param root bytes @param folder text */
+  constructor(root: string, folder: string) {
+    this.#root = root;
+    this.#folder = folder;
+    this.#notes = new StoredMap(`${folder}.json`);
+  }
+
+  get isEmpty(): boolean {
+    return this.#notes.all.size === 0;
+  }
+
+  /** Moves a file away. That is noted first, so that a crash is no deletion. @returns what to call once it is replaced */
+  move(path: string, where: Buffer, stat: Stats, hash: string | null, isReplaced: boolean): () => void {
+    const note = { path, size: stat.size, mtimeMs: stat.mtimeMs, hash, isUnreplaced: isReplaced };
+    const aside = this.#putAside(path, where, note, (to) => {
+      this.#notes.flush();
+      renameSync(where, to);
+    });
+    return () => this.#notes.set(aside, { ...note, isUnreplaced: false });
+  }
+
+  /** Gives a file a second name before another one is renamed over it, if the disk allows that. */
+  link(path: string, where: Buffer, stat: Stats, hash: string | null): void {
+    const note = { path, size: stat.size, mtimeMs: stat.mtimeMs, hash, isUnreplaced: false };
+    this.#putAside(path, where, note, (to) => ifThere(() => linkSync(where, to), NO_LINKS));
+  }
+
+  /** Names a temporary file beside `path`, which is removed later even if this process dies. */
+  temporaryBeside(path: string, where: Buffer): Buffer {
+    const name = this.#nextName();
+    const note = { path: null, size: 0, mtimeMs: 0, hash: null, isUnreplaced: false };
+    this.#notes.set(`${this.#root}/${below(folderOf(path), name)}`, note);
+    this.#notes.flush();
+    return beside(where, name);
+  }
+
+  /** Lets go of the files that nobody has open. What was written to one meanwhile gets back into the project. */
+  settle(folders: TreeFolders): void {
+    const files = [...this.#notes.all].flatMap(([path, note]) => {
+      const stat = lookAt(path);
+      if (stat === null) this.#notes.set(path, null);
+      return stat === null ? [] : [{ path, note, stat }];
+    });
+    const open = new Set(openForWriting(files.filter(({ note, stat }) => note.path !== null && stat.isFile())));
+    for (const file of files) {
+      if (open.has(file) && !file.note.isUnreplaced) continue;
+      const { path, size, mtimeMs, isUnreplaced } = file.note;
+      const stat = lookAt(file.path) ?? file.stat;
+      // With another name, the file is still in the project or somebody else's, and what changed it is seen there.
+      const isChanged = stat.nlink === 1 && (stat.size !== size || stat.mtimeMs !== mtimeMs);
+      if (path !== null && (isChanged || isUnreplaced))
+        this.#bringBack(file.path, { ...file.note, path }, isChanged, folders);
+      rmSync(pathOf(file.path), { force: true });
+      this.#notes.set(file.path, null);
+    }
+    if (this.isEmpty) this.#notes.clear();
+    else this.#notes.flush();
+  }
+
+  #bringBack(aside: string, note: Note & { path: string }, isChanged: boolean, folders: TreeFolders): void {
+    folders.make(folderOf(note.path), () => undefined);
+    const where = folders.find(note.path);
+    if (where === null) return;
+    const now = lookAt(where.toString('latin1'));
+    if (now === null) return renameSync(pathOf(aside), where);
+    if (!isChanged) return;
+    const content = now.isFile() ? readBytes(aside, APPENDED_TO_BYTES_MAX) : null;
+    if (content !== null && content.length > note.size && hashOf(content.subarray(0, note.size)) === note.hash) {
+      const fd = ifThere(() => openSync(where, constants.O_WRONLY | constants.O_APPEND | constants.O_NOFOLLOW), UNSEEN);
+      if (fd !== null) appendFileSync(fd, content.subarray(note.size));
+      if (fd !== null) return closeSync(fd);
+    }
+    for (let number = 1; number <= KEPT_NAMES_MAX; number++) {
+      const kept = `${where.toString('latin1')}.meshwork-kept-${number}`;
+      if (lookAt(kept) === null || number === KEPT_NAMES_MAX) return renameSync(pathOf(aside), pathOf(kept));
+    }
+  }
+
+  /** @returns the absolute path at which the file lies now */
+  #putAside(path: string, where: Buffer, note: Note, put: (to: Buffer) => void): string {
+    if (this.isEmpty) mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
+    const name = this.#nextName();
+    const own = `${bytesOfText(this.#folder)}/${name}`;
+    try {
+      this.#notes.set(own, note);
+      put(pathOf(own));
+      return own;
+    } catch (error) {
+      this.#notes.set(own, null);
+      if (systemCodeOf(error) !== OTHER_DISK) throw error;
+    }
+    const near = `${this.#root}/${below(folderOf(path), name)}`;
+    this.#notes.set(near, note);
+    this.#notes.flush();
+    put(beside(where, name));
+    return near;
+  }
+
+  #nextName(): string {
+    this.#count += 1;
+    return temporaryName(String(Date.now()), String(this.#count));
+  }
+}
+
+const beside = (where: Buffer, name: string): Buffer =>
+  Buffer.concat([where.subarray(0, where.lastIndexOf('/') + 1), Buffer.from(name)]);

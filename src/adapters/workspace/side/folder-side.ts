@@ -1,0 +1,318 @@
+import { createHash } from 'node:crypto';
+import {
+  closeSync,
+  constants,
+  fstatSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  readlinkSync,
+  rmSync,
+  type Stats,
+} from 'node:fs';
+import { join } from 'node:path';
+import { bytesOfText } from '../../../base/byte-text.ts';
+import { MeshError } from '../../../base/errors.ts';
+import { MIB } from '../../../base/units.ts';
+import { ifThere, UNSEEN } from '../../../host/if-there.ts';
+import type { Entry } from '../../../wire/entry.ts';
+import type { Chunk } from '../../../wire/manifest.ts';
+import {
+  BODY_BYTES_MAX,
+  type Hashed,
+  type Piece,
+  type Placed,
+  type Placing,
+  type ToHash,
+} from '../../../wire/tree-calls.ts';
+import { folderOf, nameOf } from '../../../wire/tree-path.ts';
+import { ContentChunks } from '../files/chunker.ts';
+import { CLOCKS_APART_MS, waitForDiskClock } from '../files/disk-clock.ts';
+import { hashing, openRegular, readAt, withReadable, writeWhole } from '../files/file-content.ts';
+import { at, Remover, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
+import { Turn } from '../files/turn.ts';
+import { timeUsOf } from '../look/lookers.ts';
+import { Displaced } from './displaced.ts';
+import { openForWriting } from './open-files.ts';
+import { type Memory, Placer } from './placer.ts';
+
+const READ_BYTES = MIB;
+/** Asking whether the turn is over costs as much as a system call, so it is done once for this many files. */
+const FILES_PER_TURN_LOOK = 32;
+/** Every reader uses up these bytes before it pauses, so one buffer serves all. */
+const reading = Buffer.allocUnsafeSlow(READ_BYTES);
+
+/** What a round does with the files of one side. The other side is reached through `TreeClient`. */
+export interface Side {
+  /** Null for a file that is gone, shorter than it was, or can't be read. */
+  hash(files: readonly ToHash[]): Promise<readonly (Hashed | null)[]>;
+  /** Those of the files that a process has open for writing. */
+  writing(paths: readonly string[]): Promise<readonly string[]>;
+  /** Null for a piece that the file does not have any more. Together at most BODY_BYTES_MAX. */
+  read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]>;
+  /** The parts into which its content cuts a large file; none if it can't be read. */
+  chunks(path: string): Promise<readonly Chunk[]>;
+  /** Writes into a staged file from `offset` on: bytes of `body`, or pieces of own files. False if such a piece is gone. */
+  stage(name: string, offset: number, parts: readonly (number | Piece)[], body: Uint8Array): Promise<boolean>;
+  clear(paths: readonly string[]): Promise<void>;
+  place(placings: readonly Placing[], body: Uint8Array, areClocksApart: boolean): Promise<readonly Placed[]>;
+}
+
+export interface FolderSideOptions {
+  readonly side: 'here' | 'there';
+  readonly root: string;
+  /** A folder in MESHWORK_HOME for this side alone. */
+  readonly own: string;
+  readonly memory: Memory;
+  readonly owner: TreeOwner;
+  /** Whether no job runs in the folder. Here somebody may always be at work. */
+  readonly isQuiet: () => boolean;
+}
+
+/** An open regular file of the project. */
+export interface OpenFile {
+  readonly fd: number;
+  readonly stat: Stats;
+  readonly where: Buffer;
+}
+
+/** The files of a project's folder or of a tree on this machine. Nothing is read or written through a link. */
+export class FolderSide implements Side {
+  readonly #options: FolderSideOptions;
+  readonly #displaced: Displaced;
+  readonly #staging: string;
+  #hasStaging = false;
+  #stagedCount = 0;
+  #newestPlacedMs = 0;
+
+  constructor(options: FolderSideOptions) {
+    this.#options = options;
+    this.#displaced = new Displaced(bytesOfText(options.root), join(options.own, 'displaced'));
+    this.#staging = join(options.own, 'staged');
+    rmSync(this.#staging, { recursive: true, force: true });
+  }
+
+  /** The path of the staged file of that name, or of a new one. Staged files are removed by `finish`. */
+  staged = (name = this.newStagedName()): string => {
+    if (!this.#hasStaging) mkdirSync(this.#staging, { recursive: true, mode: 0o700 });
+    this.#hasStaging = true;
+    return join(this.#staging, name);
+  };
+
+  newStagedName(): string {
+    this.#stagedCount += 1;
+    return `${this.#options.side}-${this.#stagedCount}`;
+  }
+
+  /** Calls `use` with a function that opens files of the project. The caller closes them. */
+  async withFiles<T>(use: (open: (path: string) => OpenFile | null) => Promise<T> | T): Promise<T> {
+    return this.#withFolders((folders) =>
+      use((path) => {
+        const where = folders.find(path);
+        if (where === null) return null;
+        const open = (): ReturnType<typeof openRegular> => openRegular(where);
+        const file = this.#options.side === 'here' ? open() : (ifThere(open, ['EACCES']) ?? unlocked(where, open));
+        return file === null ? null : { ...file, where };
+      }),
+    );
+  }
+
+  /** What lies at these paths now, whether or not a look lists them. No file is hashed. */
+  async entriesAt(paths: Iterable<string>): Promise<Map<string, Entry>> {
+    return this.#withFolders((folders) => {
+      const entries = new Map<string, Entry>();
+      for (const path of paths) {
+        const where = ifThere(() => folders.find(path), UNSEEN);
+        const stat = where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
+        if (where === null || stat === undefined) continue;
+        const file = { kind: 'file', size: stat.size, mode: stat.mode & 0o777, hash: null } as const;
+        if (stat.isDirectory()) entries.set(path, { kind: 'folder' });
+        else if (stat.isSymbolicLink()) entries.set(path, { kind: 'link', target: readlinkSync(where, 'latin1') });
+        else entries.set(path, this.#options.memory.known(path, stat) ?? { ...file, timeUs: timeUsOf(where, stat) });
+      }
+      return entries;
+    });
+  }
+
+  async hash(files: readonly ToHash[]): Promise<readonly (Hashed | null)[]> {
+    const turn = new Turn();
+    return this.withFiles(async (open) => {
+      const hashed: (Hashed | null)[] = [];
+      for (const wanted of files) {
+        const file = ifThere(() => open(wanted.path), UNSEEN);
+        try {
+          hashed.push(file === null ? null : await turn.runInTurns(this.#hashing(wanted, file)));
+        } finally {
+          if (file !== null) closeSync(file.fd);
+        }
+      }
+      return hashed;
+    });
+  }
+
+  *#hashing({ path, size, timeUs, prefixBytes }: ToHash, file: OpenFile): Generator<void, Hashed | null> {
+    const { memory } = this.#options;
+    const known = memory.known(path, file.stat);
+    const wasSeen = (known?.kind === 'file' ? known.timeUs : timeUsOf(file.where, file.stat)) === timeUs;
+    const sum = createHash('sha256');
+    let prefixHash = '';
+    let done = 0;
+    for (const end of [Math.min(prefixBytes, size), size]) {
+      while (done < end) {
+        const bytes = readAt(file.fd, done, Math.min(READ_BYTES, end - done), reading);
+        if (bytes.length === 0) return null;
+        sum.update(bytes);
+        done += bytes.length;
+        yield;
+      }
+      prefixHash ||= sum.copy().digest('hex');
+    }
+    const hash = sum.digest('hex');
+    const isSteady = wasSeen && file.stat.size === size && isUnchanged(file);
+    if (isSteady) memory.note(path, { hash, timeUs }, file.stat);
+    return { hash, prefixHash, isSteady };
+  }
+
+  async writing(paths: readonly string[]): Promise<readonly string[]> {
+    const root = bytesOfText(this.#options.root);
+    return this.#withFolders((folders) => {
+      const files = paths.flatMap((name) => {
+        const stat = ifThere(() => folders.look(name), UNSEEN);
+        return stat?.isFile() === true ? [{ name, path: `${root}/${name}`, stat }] : [];
+      });
+      return openForWriting(files).map(({ name }) => name);
+    });
+  }
+
+  async read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]> {
+    const bytes = pieces.reduce((sum, { size }) => sum + size, 0);
+    if (bytes > BODY_BYTES_MAX) throw new MeshError('limit', `${bytes} bytes were asked for at once`);
+    return this.withFiles((open) => pieces.map((piece) => readPiece(open, piece)));
+  }
+
+  async chunks(path: string): Promise<readonly Chunk[]> {
+    return this.withFiles(async (open) => {
+      const file = ifThere(() => open(path), UNSEEN);
+      if (file === null) return [];
+      try {
+        const chunks = new ContentChunks();
+        const turn = new Turn();
+        for (let done = 0; done < file.stat.size; done += READ_BYTES) {
+          chunks.add(readAt(file.fd, done, Math.min(READ_BYTES, file.stat.size - done), reading));
+          if (turn.isOver()) await turn.pass();
+        }
+        return chunks.finish();
+      } finally {
+        closeSync(file.fd);
+      }
+    });
+  }
+
+  async stage(name: string, offset: number, parts: readonly (number | Piece)[], body: Uint8Array): Promise<boolean> {
+    const fd = openSync(this.staged(name), constants.O_WRONLY | constants.O_CREAT, 0o600);
+    try {
+      let [position, used] = [offset, 0];
+      for (const part of parts) {
+        const size = typeof part === 'number' ? part : part.size;
+        const bytes = typeof part === 'number' ? body.subarray(used, (used += size)) : (await this.read([part]))[0];
+        if (bytes?.length !== size) return false;
+        writeWhole(fd, bytes, position);
+        position += size;
+      }
+      return true;
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  /** The hash of a staged file. */
+  async hashOfStaged(name: string): Promise<string> {
+    const fd = openSync(this.staged(name), constants.O_RDONLY);
+    try {
+      return (await new Turn().runInTurns(hashing(fd))).hash;
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  async clear(paths: readonly string[]): Promise<void> {
+    const { side, own } = this.#options;
+    const remover = side === 'there' ? new Remover(join(own, 'trash')) : null;
+    await this.#withFolders(async (folders) => {
+      for (const path of paths) {
+        const prefix = folders.enter(folderOf(path));
+        if (prefix === null) continue;
+        if (remover !== null) await remover.removeInTurns(prefix, [nameOf(path)], new Turn());
+        // What can't be removed keeps its folder, which the round allows for.
+        else ifThere(() => rmSync(at(prefix, nameOf(path)), { recursive: true, force: true }), UNSEEN);
+      }
+    });
+  }
+
+  async place(placings: readonly Placing[], body: Uint8Array, areClocksApart: boolean): Promise<readonly Placed[]> {
+    const latestUs = areClocksApart ? Date.now() * 1000 : Number.POSITIVE_INFINITY;
+    const isQuiet = this.#options.isQuiet();
+    return this.#withFolders(async (folders) => {
+      const { staged } = this;
+      const placer = new Placer({ ...this.#options, folders, displaced: this.#displaced, staged, isQuiet, latestUs });
+      const turn = new Turn();
+      const placed: Placed[] = [];
+      let used = 0;
+      for (const placing of placings) {
+        const { content } = placing;
+        const bytes = typeof content === 'number' ? body.subarray(used, (used += content)) : null;
+        placed.push(placer.place(placing, bytes));
+        if (placed.length % FILES_PER_TURN_LOOK === 0 && turn.isOver()) await turn.pass();
+      }
+      if (placer.newestMs <= Date.now() + CLOCKS_APART_MS) {
+        this.#newestPlacedMs = Math.max(this.#newestPlacedMs, placer.newestMs);
+      }
+      return placed;
+    });
+  }
+
+  /**
+   * Tidies up after a round, and before the next one in case that was cut off. Returns once a new file would be no
+   * older than those that were placed.
+   */
+  async finish(): Promise<void> {
+    if (this.#newestPlacedMs > 0) await waitForDiskClock(this.#newestPlacedMs, this.staged('clock'));
+    this.#newestPlacedMs = 0;
+    if (this.#hasStaging) rmSync(this.#staging, { recursive: true, force: true });
+    this.#hasStaging = false;
+    if (!this.#displaced.isEmpty) await this.#withFolders((folders) => this.#displaced.settle(folders));
+  }
+
+  async #withFolders<T>(use: (folders: TreeFolders) => Promise<T> | T): Promise<T> {
+    const { root, owner, side } = this.#options;
+    const folders = new TreeFolders(root, owner, side === 'there' ? 'ours' : 'theirs');
+    try {
+      return await use(folders);
+    } finally {
+      folders.close();
+    }
+  }
+}
+
+/** Whether nobody has written to the file since it was opened. */
+export function isUnchanged({ fd, stat }: OpenFile): boolean {
+  const now = fstatSync(fd);
+  return now.size === stat.size && now.mtimeMs === stat.mtimeMs && now.ctimeMs === stat.ctimeMs;
+}
+
+/** Opens a file of a tree that a job has made unreadable. */
+function unlocked<T>(where: Buffer, open: () => T): T | null {
+  const stat = lstatSync(where, { throwIfNoEntry: false });
+  return stat?.isFile() === true ? withReadable(where, stat.mode, open) : null;
+}
+
+function readPiece(open: (path: string) => OpenFile | null, { path, offset, size }: Piece): Uint8Array | null {
+  const file = ifThere(() => open(path), UNSEEN);
+  if (file === null) return null;
+  try {
+    const bytes = readAt(file.fd, offset, size);
+    return bytes.length === size ? bytes : null;
+  } finally {
+    closeSync(file.fd);
+  }
+}

@@ -1,0 +1,293 @@
+import {
+  closeSync,
+  constants,
+  copyFileSync,
+  fchmodSync,
+  fchownSync,
+  fstatSync,
+  futimesSync,
+  lchownSync,
+  linkSync,
+  lstatSync,
+  openSync,
+  readlinkSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  type Stats,
+  statSync,
+  symlinkSync,
+  unlinkSync,
+} from 'node:fs';
+import { systemCodeOf } from '../../../base/errors.ts';
+import { ifThere } from '../../../host/if-there.ts';
+import type { Entry, FileEntry } from '../../../wire/entry.ts';
+import type { Placed, Placing } from '../../../wire/tree-calls.ts';
+import { folderOf, nameOf } from '../../../wire/tree-path.ts';
+import { pathOf } from '../files/byte-files.ts';
+import { hashing, isDiskFull, openRegular, withReadable, writeWhole } from '../files/file-content.ts';
+import { at, ownerFor, type TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
+import { runAtOnce } from '../files/turn.ts';
+import type { Looker } from '../look/look.ts';
+import { timeUsOf } from '../look/lookers.ts';
+import { type Displaced, NO_LINKS, OTHER_DISK } from './displaced.ts';
+
+const US_PER_SECOND = 1_000_000;
+const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
+const APPEND = constants.O_WRONLY | constants.O_APPEND | constants.O_NOFOLLOW | constants.O_NONBLOCK;
+const SET_GROUP_ID = 0o2000;
+/** Somebody was quicker: the path is not as the round saw it. */
+const RACED: readonly string[] = ['EEXIST', 'ENOENT', 'ENOTEMPTY', 'ENOTDIR', 'EISDIR', 'ELOOP'];
+
+export type Memory = Pick<Looker<never, never>, 'known' | 'note'>;
+
+export interface PlacerOptions {
+  readonly side: 'here' | 'there';
+  readonly folders: TreeFolders;
+  readonly memory: Memory;
+  readonly displaced: Displaced;
+  readonly owner: TreeOwner;
+  /** The path of a staged file of that name, or of a new one. */
+  readonly staged: (name?: string) => string;
+  /** No job runs in the tree, so nobody reads or writes what is placed. */
+  readonly isQuiet: boolean;
+  /** A later time comes from a clock that is far ahead, and is replaced by this one. */
+  readonly latestUs: number;
+}
+
+/** A path of the project that is about to change. `where` names it through its open folder, so through no link. */
+interface Spot {
+  readonly path: string;
+  readonly where: Buffer;
+  readonly stat: Stats | undefined;
+  readonly seen: Entry | undefined;
+}
+
+/** Puts single entries in place on one side, each whole or not at all, and only where the path is still as seen. */
+export class Placer {
+  /** The latest time that a placed file has on the disk, in ms. */
+  newestMs = 0;
+  readonly #options: PlacerOptions;
+
+  constructor(options: PlacerOptions) {
+    this.#options = options;
+  }
+
+  /** @param bytes the content, if it is not staged @throws the system's error if the disk is full */
+  place(placing: Placing, bytes: Uint8Array | null): Placed {
+    for (let isUnlocked = this.#options.side === 'here'; ; isUnlocked = true) {
+      try {
+        return this.#place(placing, bytes);
+      } catch (error) {
+        const code = systemCodeOf(error);
+        if (code === '' || isDiskFull(error)) throw error;
+        if (code !== 'EACCES' || isUnlocked) return RACED.includes(code) ? false : code;
+        // A job may have made the folder read-only.
+        this.#options.folders.unlock();
+      }
+    }
+  }
+
+  #place(placing: Placing, bytes: Uint8Array | null): Placed {
+    const { folders, isQuiet } = this.#options;
+    const { path, seen, entry } = placing;
+    const twin = entry?.kind === 'file' && placing.content === undefined ? this.#secondNameOfTwin(path, entry) : null;
+    const prefix = folders.enter(folderOf(path));
+    if (prefix === null) return entry === undefined;
+    const where = at(prefix, nameOf(path));
+    // Making a file fails by itself if there is one.
+    const isSurelyNew = isQuiet && seen === undefined && bytes !== null;
+    const spot = { path, where, seen, stat: isSurelyNew ? undefined : lstatSync(where, { throwIfNoEntry: false }) };
+    if (entry === undefined && spot.stat === undefined) return true;
+    if (entry?.kind === 'folder' && spot.stat?.isDirectory() === true) return true;
+    if (!this.#isAsSeen(spot, entry)) return false;
+    if (entry?.kind === 'file') return this.#placeFile(spot, entry, placing, bytes, twin);
+    if (seen?.kind === 'folder' && entry === undefined) {
+      // What is left in the folder is out of the look, or new: either way the folder is no longer agreed.
+      ifThere(() => rmdirSync(where), ['ENOTEMPTY', 'EEXIST']);
+      return true;
+    }
+    const replaced = this.#makeRoom(spot, entry !== undefined);
+    if (entry?.kind === 'folder') folders.make(path, () => undefined);
+    else if (entry !== undefined) this.#makeLink(where, prefix, entry.target);
+    replaced();
+    return true;
+  }
+
+  #isAsSeen({ path, where, stat, seen }: Spot, wanted: Entry | undefined): boolean {
+    if (stat === undefined || seen === undefined) return stat === seen;
+    if (seen.kind === 'folder') return stat.isDirectory();
+    if (seen.kind === 'link') return stat.isSymbolicLink() && readlinkSync(where, 'latin1') === seen.target;
+    if (!stat.isFile() || stat.size !== seen.size) return false;
+    const known = this.#options.memory.known(path, stat);
+    if (known?.kind === 'file' && known.timeUs === seen.timeUs) return true;
+    // Placing another name of a hard link has changed the ctime of this one, and maybe its time.
+    const timeUs = timeUsOf(where, stat);
+    return timeUs === seen.timeUs || (stat.nlink > 1 && wanted?.kind === 'file' && timeUs === wanted.timeUs);
+  }
+
+  /** Removes what lies at the spot. @returns what to call once something else is there */
+  #makeRoom({ path, where, stat, seen }: Spot, isReplaced: boolean): () => void {
+    const { displaced, isQuiet } = this.#options;
+    if (stat?.isDirectory() === true) rmdirSync(where);
+    else if (stat !== undefined && isQuiet) unlinkSync(where);
+    else if (stat !== undefined) return displaced.move(path, where, stat, hashOfEntry(seen), isReplaced);
+    return () => undefined;
+  }
+
+  #makeLink(where: Buffer, prefix: string, target: string): void {
+    symlinkSync(pathOf(target), where);
+    const owner = this.#ownerIn(prefix);
+    if (owner !== null) lchownSync(where, owner.uid, owner.gid);
+  }
+
+  #placeFile(spot: Spot, entry: FileEntry, placing: Placing, bytes: Uint8Array | null, twin: string | null): Placed {
+    const { staged, isQuiet } = this.#options;
+    const { content } = placing;
+    if (placing.appends === true) return this.#append(spot, entry, bytes ?? staged(String(content)));
+    if (bytes !== null && isQuiet) {
+      this.#makeRoom(spot, true);
+      return this.#note(spot.path, entry, this.#finish(openSync(spot.where, CREATE, 0o600), spot, entry, bytes));
+    }
+    let ready = twin ?? staged(typeof content === 'string' ? content : undefined);
+    if (content === undefined && twin === null) {
+      if (spot.seen?.kind !== 'file' || spot.seen.hash !== entry.hash) return false;
+      if (entry.twin !== undefined || !this.#isLinkedTo(spot, spot.seen.twin)) return this.#setAttributes(spot, entry);
+      ready = staged();
+      copyFileSync(spot.where, ready);
+    }
+    const fd = bytes === null ? openSync(ready, constants.O_RDONLY) : openSync(ready, CREATE, 0o600);
+    const made = this.#finish(fd, spot, entry, bytes);
+    if (made.size !== entry.size) return false;
+    const written = this.#moveIn(ready, spot, entry, made);
+    const stat = lstatSync(spot.where);
+    const isUntouched = stat.size === written.size && stat.mtimeMs === written.mtimeMs;
+    return isUntouched ? this.#note(spot.path, entry, stat) : true;
+  }
+
+  /** Moves a finished file to the spot. @returns how it was before anybody could write to it */
+  #moveIn(ready: string, spot: Spot, entry: FileEntry, made: Stats): Stats {
+    // Where another disk shows beforehand, the file's place is not left empty while the new one is copied.
+    const isSameDisk = spot.stat === undefined || spot.stat.dev === made.dev;
+    if (isSameDisk && ifThere(() => this.#swapIn(ready, spot, entry), [OTHER_DISK]) !== null) return made;
+    const near = this.#options.displaced.temporaryBeside(spot.path, spot.where);
+    copyFileSync(ready, near, constants.COPYFILE_EXCL);
+    rmSync(ready);
+    const copied = this.#finish(openSync(near, constants.O_RDONLY | constants.O_NOFOLLOW), spot, entry, null);
+    this.#swapIn(near, { ...spot, stat: lstatSync(spot.where, { throwIfNoEntry: false }) }, entry);
+    return copied;
+  }
+
+  /**
+   * Each way has a flaw for an instant. Where people edit, the old file is moved away and the new one linked in: a
+   * reader may find no file, but a save by rename is never lost. Elsewhere the new file is renamed over the old one,
+   * so that a running build always finds a file.
+   */
+  #swapIn(ready: string | Buffer, spot: Spot, entry: FileEntry): void {
+    const { side, displaced, isQuiet } = this.#options;
+    const { path, where, stat, seen } = spot;
+    if (stat?.isFile() === true && (side === 'there' || entry.top !== undefined)) {
+      if (!isQuiet) displaced.link(path, where, stat, hashOfEntry(seen));
+      return renameSync(ready, where);
+    }
+    const replaced = this.#makeRoom(spot, true);
+    if (ifThere(() => linkSync(ready, where), NO_LINKS) === null) renameSync(ready, where);
+    else unlinkSync(ready);
+    replaced();
+  }
+
+  /** Appends in place, so that `tail -f` goes on reading. The hash is not noted: only the end has been seen. */
+  #append(spot: Spot, entry: FileEntry, tail: Uint8Array | string): Placed {
+    const fd = openSync(spot.where, APPEND);
+    const from = typeof tail === 'string' ? openSync(tail, constants.O_RDONLY) : null;
+    try {
+      if (!this.#isOwn(fstatSync(fd), spot)) return false;
+      if (from !== null) runAtOnce(hashing(from, (bytes) => writeWhole(fd, bytes)));
+      else if (typeof tail !== 'string') writeWhole(fd, tail);
+      this.#stamp(fd, entry);
+      return true;
+    } finally {
+      closeSync(fd);
+      if (from !== null) closeSync(from);
+    }
+  }
+
+  #setAttributes(spot: Spot, entry: FileEntry): Placed {
+    const open = withReadable(spot.where, spot.stat?.mode ?? 0, () => openRegular(spot.where));
+    if (open === null) return false;
+    try {
+      return this.#isOwn(open.stat, spot) && this.#note(spot.path, entry, this.#stamp(open.fd, entry));
+    } finally {
+      closeSync(open.fd);
+    }
+  }
+
+  /** A job of another account must not get this process to change a file that it only has a hard link to. */
+  #isOwn(now: Stats, { stat }: Spot): boolean {
+    const { owner } = this.#options;
+    const isUnchanged = now.ino === stat?.ino && now.size === stat.size && now.mtimeMs === stat.mtimeMs;
+    return isUnchanged && (owner === null || now.uid === owner.uid);
+  }
+
+  #isLinkedTo({ stat }: Spot, twin: string | undefined): boolean {
+    return twin !== undefined && stat !== undefined && this.#options.folders.look(twin)?.ino === stat.ino;
+  }
+
+  /** Gives the entry's twin a name among the staged files. Null if there is none, or the path is that file already. */
+  #secondNameOfTwin(path: string, entry: FileEntry): string | null {
+    const { folders, memory, staged, owner } = this.#options;
+    const where = entry.twin === undefined ? null : folders.find(entry.twin);
+    const stat = where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
+    if (entry.twin === undefined || where === null || stat?.isFile() !== true) return null;
+    if (stat.ino === folders.look(path)?.ino || (owner !== null && stat.uid !== owner.uid)) return null;
+    const isMeant =
+      hashOfEntry(memory.known(entry.twin, stat)) === entry.hash || timeUsOf(where, stat) === entry.timeUs;
+    if (!isMeant) return null;
+    const name = staged();
+    if (ifThere(() => linkSync(where, name), [...NO_LINKS, OTHER_DISK]) === null) copyFileSync(where, name);
+    return name;
+  }
+
+  /** Writes the content, gives the file its owner, bits and time, and closes it. */
+  #finish(fd: number, { where, stat }: Spot, entry: FileEntry, bytes: Uint8Array | null): Stats {
+    try {
+      if (bytes !== null) writeWhole(fd, bytes);
+      const owner = this.#ownerIn(where.toString('latin1', 0, where.lastIndexOf('/') + 1), stat);
+      if (owner !== null) ifThere(() => fchownSync(fd, owner.uid, owner.gid), ['EPERM']);
+      return this.#stamp(fd, entry);
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  /** Whom a new file belongs to, as if a command had made it in that folder; null if it is this process's own. */
+  #ownerIn(prefix: string, replaced?: Stats): TreeOwner {
+    if (this.#options.side === 'there') return this.#options.owner;
+    const folder = statSync(pathOf(prefix));
+    return ownerFor(replaced ?? folder) ?? ((folder.mode & SET_GROUP_ID) === 0 ? null : { uid: -1, gid: folder.gid });
+  }
+
+  #stamp(fd: number, { mode, timeUs, top }: FileEntry): Stats {
+    // Some file systems have no permission bits.
+    ifThere(() => fchmodSync(fd, mode), ['ENOTSUP', 'EOPNOTSUPP', 'ENOSYS']);
+    const wantedUs = Math.min(timeUs, this.#options.latestUs);
+    // Half a microsecond more, since `node:fs` cuts times off.
+    const seconds = (wantedUs + 0.5) / US_PER_SECOND;
+    futimesSync(fd, seconds, seconds);
+    let stat = fstatSync(fd);
+    // On a disk that stores whole seconds, a source must not fall into the second of an older product.
+    if (top === undefined && stat.mtimeMs % 1000 === 0 && stat.mtimeMs * 1000 < wantedUs) {
+      futimesSync(fd, Math.ceil(seconds), Math.ceil(seconds));
+      stat = fstatSync(fd);
+    }
+    this.newestMs = Math.max(this.newestMs, stat.mtimeMs);
+    return stat;
+  }
+
+  #note(path: string, { hash, timeUs }: FileEntry, stat: Stats): true {
+    if (hash !== null) this.#options.memory.note(path, { hash, timeUs }, stat);
+    return true;
+  }
+}
+
+const hashOfEntry = (entry: Entry | null | undefined): string | null => (entry?.kind === 'file' ? entry.hash : null);

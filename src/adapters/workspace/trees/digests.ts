@@ -1,0 +1,42 @@
+import { lstatSync, readlinkSync } from 'node:fs';
+import { systemCodeOf } from '../../../base/errors.ts';
+import { installPartOf } from '../../../core/workspace/package-json.ts';
+import { WHOLE_FILE_BYTES_MAX } from '../../../wire/manifest.ts';
+import { nameOf } from '../../../wire/tree-path.ts';
+import { hashFileInTurns, hashOf, readRegular, withReadable } from '../files/file-content.ts';
+import { TreeFolders } from '../files/tree-folders.ts';
+import { Turn } from '../files/turn.ts';
+
+const FOLDER_DIGEST = 'folder';
+
+/** SHA-256 of a file (package.json: its `installPartOf`) or a link's target, or FOLDER_DIGEST. Null: can't be read. */
+export async function digestsOf(tree: string, paths: readonly string[]): Promise<(string | null)[]> {
+  const folders = new TreeFolders(tree, null);
+  const turn = new Turn();
+  try {
+    const digests: (string | null)[] = [];
+    for (const path of paths) digests.push(await digestOf(folders, path, turn));
+    return digests;
+  } finally {
+    folders.close();
+  }
+}
+
+async function digestOf(folders: TreeFolders, path: string, turn: Turn): Promise<string | null> {
+  if (path === '') return FOLDER_DIGEST;
+  const where = folders.find(path);
+  const stat = where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
+  if (where === null || stat === undefined) return null;
+  if (stat.isDirectory()) return FOLDER_DIGEST;
+  if (stat.isSymbolicLink()) return hashOf(readlinkSync(where, 'buffer'));
+  try {
+    if (nameOf(path) === 'package.json' && stat.size <= WHOLE_FILE_BYTES_MAX) {
+      const content = withReadable(where, stat.mode, () => readRegular(where, WHOLE_FILE_BYTES_MAX));
+      return content === null ? null : hashOf(Buffer.from(installPartOf(content.toString('utf8'))));
+    }
+    return await hashFileInTurns(where, stat.mode, turn);
+  } catch (error) {
+    if (systemCodeOf(error) !== 'EACCES') throw error;
+    return null;
+  }
+}

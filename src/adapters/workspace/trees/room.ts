@@ -1,0 +1,134 @@
+import { lstatSync, readdirSync, statfsSync } from 'node:fs';
+import type { NodeId } from '../../../base/ids.ts';
+import { formatSize, MIB } from '../../../base/units.ts';
+import { ifThere, UNSEEN } from '../../../host/if-there.ts';
+import { TREE_PATH_BYTES_MAX } from '../../../wire/manifest.ts';
+import type { TreeFault } from '../../../wire/tree-calls.ts';
+import { below } from '../../../wire/tree-path.ts';
+import { at, TreeFolders } from '../files/tree-folders.ts';
+import { isDiskFull } from '../files/file-content.ts';
+import { Turn } from '../files/turn.ts';
+import type { Tree } from './tree.ts';
+import type { Trees } from './trees.ts';
+
+/** Files of other nodes leave this much of the disk free, or a sixteenth of a small one. */
+const FREE_BYTES_MIN = 64 * MIB;
+const FREE_SHARE_MIN = 1 / 16;
+const DAY_MS = 86_400_000;
+/** Limit for the projects of one origin, since even a small project needs folders and records. */
+const PROJECTS_MAX = 1024;
+/** The sum of an origin's trees is made again after so many bytes, and not for each call. */
+const UNCOUNTED_BYTES_MAX = 64 * MIB;
+
+/** Keeps the trees of other nodes within their limits. */
+export class Room {
+  readonly #trees: Trees;
+  readonly #quotaBytes: number;
+  /** By origin: how much more it may write before its trees are counted again. */
+  readonly #granted = new Map<NodeId, number>();
+
+  constructor(trees: Trees, quotaBytes: number) {
+    this.#trees = trees;
+    this.#quotaBytes = quotaBytes;
+  }
+
+  /** Makes room for so many bytes in a tree, by removing spare trees of its origin. @returns null, or why there is none */
+  async reserve(tree: Tree, bytes: number): Promise<TreeFault | null> {
+    const { origin } = tree;
+    let granted = this.#granted.get(origin) ?? 0;
+    if (granted < bytes)
+      granted = Math.min(await this.#shrink(origin, this.#quotaBytes - bytes, tree), UNCOUNTED_BYTES_MAX) + bytes;
+    if (granted < bytes) {
+      const message = `your projects there would take more than ${formatSize(this.#quotaBytes)} (workspaces.quota_bytes on that node)`;
+      return { code: 'quota', message };
+    }
+    if (!hasFree(tree, bytes)) await this.#shrink(origin, 0, tree);
+    if (!hasFree(tree, bytes)) return { code: 'no_space', message: 'the disk there is full' };
+    this.#granted.set(origin, granted - bytes);
+    tree.update({ bytes: tree.record.bytes + bytes, measuredMs: 0 });
+    return null;
+  }
+
+  /** Removes an origin's least recently used project if there are too many for `project`. False if none is spare. */
+  async makeRoomFor(origin: NodeId, project: string): Promise<boolean> {
+    const projects = this.#trees.projects(origin);
+    if (projects.includes(project) || projects.length < PROJECTS_MAX) return true;
+    const lastUse = (trees: readonly Tree[]): number => Math.max(0, ...trees.map(({ record }) => record.usedMs));
+    const [unused] = projects
+      .map((each) => this.#trees.of(origin, each))
+      .filter((trees) => trees.every(({ isSpare }) => isSpare))
+      .sort((one, other) => lastUse(one) - lastUse(other));
+    for (const tree of unused ?? []) await this.remove(tree);
+    return unused !== undefined;
+  }
+
+  /** Removes spare trees that were not used for `keepDays`, then more until each origin fits into its quota. */
+  async sweep(keepDays: number): Promise<void> {
+    for (const tree of this.#trees.all()) {
+      if (tree.isSpare && Date.now() - tree.record.usedMs > keepDays * DAY_MS) await this.remove(tree);
+      else if (tree.leases.size === 0) await this.bytesOf(tree);
+    }
+    for (const origin of this.#trees.origins()) {
+      for (const project of this.#trees.projects(origin))
+        await this.#trees.removeUnfinished(origin, project, new Turn());
+      await this.#shrink(origin, this.#quotaBytes, null);
+    }
+  }
+
+  /** @returns the freed bytes; 0 if the tree is in use or gone by now */
+  async remove(tree: Tree): Promise<number> {
+    if (this.#trees.find(tree.id) !== tree || tree.leases.size > 0) return 0;
+    await this.#trees.discard(tree, new Turn());
+    return tree.record.bytes;
+  }
+
+  /** The size of a tree. It is measured if it may have changed since the last time. */
+  async bytesOf(tree: Tree): Promise<number> {
+    if (tree.record.measuredMs >= tree.record.usedMs && tree.leases.size === 0) return tree.record.bytes;
+    tree.update({ bytes: await sizeOf(tree.root), measuredMs: Date.now() });
+    try {
+      if (this.#trees.find(tree.id) === tree) tree.save();
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+    }
+    return tree.record.bytes;
+  }
+
+  /** Removes spare trees, least recently used first, but not `kept`. @returns the bytes below `bytesMax`; negative if over */
+  async #shrink(origin: NodeId, bytesMax: number, kept: Tree | null): Promise<number> {
+    const rest = (): number => this.#trees.all([origin]).reduce((left, { record }) => left - record.bytes, bytesMax);
+    if (rest() < 0) for (const tree of this.#trees.all([origin])) await this.bytesOf(tree);
+    const spare = this.#trees.all([origin]).sort((a, b) => a.record.usedMs - b.record.usedMs);
+    for (const tree of spare) if (rest() < 0 && tree !== kept && tree.isSpare) await this.remove(tree);
+    return rest();
+  }
+}
+
+function hasFree({ meta }: Tree, bytes: number): boolean {
+  const { bavail, blocks, bsize } = statfsSync(meta);
+  return bavail * bsize - bytes >= Math.min(FREE_BYTES_MIN, blocks * bsize * FREE_SHARE_MIN);
+}
+
+async function sizeOf(root: string): Promise<number> {
+  // The tree is gone, or a job has replaced it by a link.
+  if (lstatSync(root, { throwIfNoEntry: false })?.isDirectory() !== true) return 0;
+  const folders = new TreeFolders(root, null);
+  const turn = new Turn();
+  let bytes = 0;
+  try {
+    const waiting = [''];
+    for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
+      if (turn.isOver()) await turn.pass();
+      const prefix = folders.enter(folder) ?? '';
+      const names = prefix === '' ? null : ifThere(() => readdirSync(at(prefix, ''), 'latin1'), UNSEEN);
+      for (const name of names ?? []) {
+        const stat = ifThere(() => lstatSync(at(prefix, name)), UNSEEN);
+        if (stat?.isDirectory() !== true) bytes += stat?.size ?? 0;
+        else if (folder.length <= TREE_PATH_BYTES_MAX) waiting.push(below(folder, name));
+      }
+    }
+  } finally {
+    folders.close();
+  }
+  return bytes;
+}

@@ -1,0 +1,32 @@
+import { realpathSync } from 'node:fs';
+import { join, relative, sep } from 'node:path';
+import { textOfBytes } from '../../../base/byte-text.ts';
+import { judgeSecret } from '../../../core/workspace/secret-files.ts';
+import { ifThere } from '../../../host/if-there.ts';
+import type { ScanRequest } from '../../../ports/workspace.ts';
+import type { Tree } from './tree.ts';
+import { Trees } from './trees.ts';
+
+/** If a command from another node itself runs `meshwork run`, secrets that were sent with it may travel on. */
+
+const NOTE = 'secrets';
+const SECRETS_MAX = 1024;
+
+/** Remembers those of the paths, which an origin has sent into a tree, that look like secrets. */
+export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
+  const secrets = paths.filter((path) => judgeSecret(path, true) !== 'plain');
+  if (secrets.length > 0)
+    tree.writeNote(NOTE, [...new Set([...notedIn(tree), ...secrets])].slice(-SECRETS_MAX).join('\0'));
+}
+
+/** Decisions for a project at `root`; none unless that lies in a tree. */
+export function sentSecrets(workspaces: string, root: string): ScanRequest['secrets'] {
+  const trees = ifThere(() => realpathSync(join(workspaces, 'for')));
+  const [origin, project, name, folder, ...above] = trees === null ? [] : relative(trees, root).split(sep);
+  const tree = folder === undefined ? null : new Trees(workspaces, null).find([origin, project, name].join('/'));
+  const prefix = above.map((part) => `${part}/`).join('');
+  const inside = (tree === null ? [] : notedIn(tree)).map(textOfBytes).filter((path) => path.startsWith(prefix));
+  return Object.fromEntries(inside.map((path) => [path.slice(prefix.length), 'send']));
+}
+
+const notedIn = (tree: Tree): string[] => tree.readNote(NOTE)?.split('\0') ?? [];

@@ -1,0 +1,191 @@
+import { randomUUID } from 'node:crypto';
+import { join } from 'node:path';
+import { unreachable } from '../../../base/assert.ts';
+import { bytesOfText } from '../../../base/byte-text.ts';
+import type { JobId } from '../../../base/ids.ts';
+import { err, ok, type Result } from '../../../base/result.ts';
+import { KIB } from '../../../base/units.ts';
+import type { Entries, Entry } from '../../../wire/entry.ts';
+import { MANIFEST_ENTRIES_MAX } from '../../../wire/manifest.ts';
+import {
+  BODY_BYTES_MAX,
+  type TreeAnswer,
+  type TreeCall,
+  type TreeCallOf,
+  type TreeFault,
+} from '../../../wire/tree-calls.ts';
+import { lookAt } from '../files/byte-files.ts';
+import type { Look, Looker } from '../look/look.ts';
+import { lookerThere, type RulesThere } from '../look/lookers.ts';
+import { GitSide } from '../repository/git-side.ts';
+import { NO_BYTES } from '../side/call-frame.ts';
+import { FolderSide } from '../side/folder-side.ts';
+import type { Room } from './room.ts';
+import { noteSentSecrets } from './sent-secrets.ts';
+import type { Tree } from './tree.ts';
+import type { Trees } from './trees.ts';
+
+/** What a file or folder costs against the quota beside its content. */
+const ENTRY_BYTES = KIB;
+const SECRET_MODE = 0o600;
+
+export interface Served {
+  readonly value: unknown;
+  readonly body: Uint8Array;
+}
+
+export interface Surroundings {
+  readonly trees: Trees;
+  readonly room: Room;
+  readonly env: Readonly<Record<string, string>>;
+}
+
+/** Answers the calls of a tree's origin. It decides nothing: the origin runs the round. */
+export class ServedTree {
+  readonly looker: Looker<RulesThere, Look>;
+  readonly side: FolderSide;
+  readonly #tree: Tree;
+  readonly #around: Surroundings;
+  readonly #git: GitSide;
+  /** The list that the origin got last. */
+  #told: { readonly version: string; readonly look: Look } | null = null;
+
+  constructor(tree: Tree, around: Surroundings) {
+    const { root, meta } = tree;
+    this.#tree = tree;
+    this.#around = around;
+    this.looker = lookerThere({ root, memory: join(meta, 'look') });
+    const isQuiet = (): boolean => tree.running.length === 0;
+    this.side = new FolderSide({
+      side: 'there',
+      root,
+      own: meta,
+      memory: this.looker,
+      owner: around.trees.owner,
+      isQuiet,
+    });
+    this.#git = new GitSide({ root, scratch: join(meta, 'git'), env: around.env, side: 'there' });
+  }
+
+  /** Calls of one tree must not overlap. */
+  async serve(call: TreeCall, body: Uint8Array): Promise<Result<Served, TreeFault>> {
+    const { side } = this;
+    const plain = (value: unknown): Result<Served, TreeFault> => ok({ value, body: NO_BYTES });
+    const bytes = bytesWrittenBy(call, body);
+    const fault = bytes === 0 ? null : await this.#around.room.reserve(this.#tree, bytes);
+    if (fault !== null) return err(fault);
+    switch (call.op) {
+      case 'look':
+        return this.#look(call);
+      case 'hash':
+        return plain(await side.hash(call.files));
+      case 'writing':
+        return plain(await side.writing(call.paths));
+      case 'read': {
+        const pieces = await side.read(call.pieces);
+        return ok({
+          value: pieces.map((piece) => piece !== null),
+          body: Buffer.concat(pieces.filter((piece) => piece !== null)),
+        });
+      }
+      case 'chunks':
+        return plain(await side.chunks(call.path));
+      case 'stage':
+        if (call.offset > this.#tree.record.bytes + BODY_BYTES_MAX)
+          return err({ code: 'refused', message: 'a piece lies beyond its file' });
+        return plain(await side.stage(call.name, call.offset, call.parts, body));
+      case 'clear':
+        await side.clear(call.paths);
+        return plain(null);
+      case 'place': {
+        const secrets = call.placings.filter(({ entry }) => entry?.kind === 'file' && entry.mode === SECRET_MODE);
+        noteSentSecrets(
+          this.#tree,
+          secrets.map(({ path }) => path),
+        );
+        return plain(await side.place(call.placings, body, call.areClocksApart));
+      }
+      case 'finish':
+        await this.#finish(call);
+        return plain(null);
+      case 'git':
+        return ok(await this.#git.serve(call.args, body));
+      default:
+        return unreachable(call);
+    }
+  }
+
+  async #look(call: TreeCallOf<'look'>): Promise<Result<Served, TreeFault>> {
+    const tree = this.#tree;
+    const nowMs = Date.now();
+    const { running, isUnsettled } = tree;
+    this.#around.trees.makeRoot(tree);
+    await this.side.finish();
+    const known = [...new Set([...call.repositories, ...(this.#told?.look.repositories ?? [])])];
+    if (isUnsettled && running.length === 0) this.#git.removeDeadLocks(known);
+    const before = this.#git.marks(known);
+    const { rules, outputs, prepared } = call;
+    const looked = await this.looker.look({ rules, outputs, prepared, filesMax: MANIFEST_ENTRIES_MAX }, call.depth);
+    if (!looked.ok) return err({ code: 'io', message: looked.error.message });
+    const look = looked.value;
+    const { identity, entries, out, repositories, foldsNames } = look;
+    const marks = this.#git.marks([...new Set([...call.repositories, ...repositories])]);
+    const told = this.#told?.version === call.version ? this.#told.look : null;
+    const version = told?.entries === entries && told.out === out ? (call.version ?? '') : randomUUID();
+    this.#told = { version, look };
+    const value: TreeAnswer<'look'> = {
+      identity,
+      version,
+      isWhole: told === null,
+      entries: told === null ? [...entries] : differenceOf(told.entries, entries),
+      out: told?.out === out ? null : [...out],
+      repositories,
+      foldsNames,
+      marks,
+      isSteady: Object.entries(marks).every(([name, { mark }]) => (before[name]?.mark ?? mark) === mark),
+      nowMs,
+      running: running.map((attempt) => attempt.split('.')[0] as JobId),
+      isUnsettled,
+      newer: identity === call.identity ? [] : this.#changedSinceRest(entries),
+    };
+    return ok({ value, body: NO_BYTES });
+  }
+
+  /** A folder counts as changed if something in it does. */
+  #changedSinceRest(entries: Entries): string[] {
+    const { restedMs } = this.#tree;
+    const root = bytesOfText(this.#tree.root);
+    if (restedMs === Number.POSITIVE_INFINITY) return [];
+    const isNewer = ([path, entry]: readonly [string, Entry]): boolean => {
+      const changedMs = lookAt(`${root}/${path}`)?.ctimeMs ?? 0;
+      // Within one tick of the disk's clock, only a file that a round has placed or read is known to be older.
+      return changedMs > restedMs || (changedMs === restedMs && entry.kind === 'file' && entry.hash === null);
+    };
+    return [...entries].filter(isNewer).map(([path]) => path);
+  }
+
+  async #finish({ isSettled, repositories }: TreeCallOf<'finish'>): Promise<void> {
+    const tree = this.#tree;
+    await this.side.finish();
+    await this.#git.refresh(repositories);
+    this.looker.flush();
+    if (isSettled && tree.running.length === 0) tree.settle();
+    tree.update({ usedMs: Date.now() });
+    tree.save();
+  }
+}
+
+function bytesWrittenBy(call: TreeCall, body: Uint8Array): number {
+  if (call.op === 'stage')
+    return call.parts.reduce<number>((sum, part) => sum + (typeof part === 'number' ? part : part.size), 0);
+  if (call.op !== 'place') return body.length;
+  return body.length + call.placings.filter(({ seen }) => seen === undefined).length * ENTRY_BYTES;
+}
+
+function differenceOf(old: Entries, now: Entries): [string, Entry | null][] {
+  const difference: [string, Entry | null][] = [];
+  if (old === now) return difference;
+  for (const [path, entry] of now) if (old.get(path) !== entry) difference.push([path, entry]);
+  for (const path of old.keys()) if (!now.has(path)) difference.push([path, null]);
+  return difference;
+}

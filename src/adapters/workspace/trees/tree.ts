@@ -1,0 +1,176 @@
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { z } from 'zod';
+import type { NodeId } from '../../../base/ids.ts';
+import { ifThere, UNSEEN } from '../../../host/if-there.ts';
+import { temporaryOf, writeTemporary } from '../../../host/replace-file.ts';
+
+export const PRIVATE_FOLDER_MODE = 0o700;
+const LEASE = 'lease-';
+/** Also matches a temporary file that a crash has left. */
+const LEASE_FILE = /^lease-([^.]+\.\d+)(?:\.tmp)?$/;
+
+const recordSchema = z.object({
+  /** The name of the tree's folder. */
+  folder: z.string().min(1),
+  usedMs: z.number(),
+  /** The tree's size at `measuredMs`, and what was written into it since. */
+  bytes: z.number(),
+  measuredMs: z.number(),
+});
+export type TreeRecord = z.infer<typeof recordSchema>;
+
+/** Earlier releases noted `wanted` until the files were in place. */
+const leaseSchema = z.object({ wanted: z.unknown().optional(), note: z.string().optional() });
+interface Lease {
+  /** The tree was filled for the command, which may be running. */
+  readonly hasBegun: boolean;
+  readonly note: string | null;
+}
+
+/**
+ * One tree of another node's project, in `for/ORIGIN/PROJECT/NAME/FOLDER`, and its records in `NAME.slot` beside it: a job
+ * that looks at `..` finds none of them.
+ */
+export class Tree {
+  readonly origin: NodeId;
+  readonly project: string;
+  readonly name: string;
+  readonly holder: string;
+  readonly meta: string;
+  #record: TreeRecord;
+  /** The commands that use the tree, by the names of their attempts. */
+  readonly #leases = new Map<string, Lease>();
+
+  constructor(projectFolder: string, key: Pick<Tree, 'origin' | 'project' | 'name'>, record: TreeRecord) {
+    ({ origin: this.origin, project: this.project, name: this.name } = key);
+    this.holder = join(projectFolder, key.name);
+    this.meta = `${this.holder}.slot`;
+    this.#record = record;
+    for (const file of ifThere(() => readdirSync(this.meta), UNSEEN) ?? []) {
+      const attempt = LEASE_FILE.exec(file)?.[1];
+      const lease = attempt === undefined ? null : readRecord(join(this.meta, LEASE + attempt), leaseSchema);
+      if (attempt !== undefined)
+        this.#leases.set(attempt, { hasBegun: (lease?.wanted ?? null) === null, note: lease?.note ?? null });
+    }
+  }
+
+  /** Null if there is no such tree, or its record is damaged. */
+  static read(projectFolder: string, key: Pick<Tree, 'origin' | 'project' | 'name'>): Tree | null {
+    const record = readRecord(join(projectFolder, `${key.name}.slot`, 'slot.json'), recordSchema);
+    return record === null ? null : new Tree(projectFolder, key, record);
+  }
+
+  get id(): string {
+    return `${this.origin}/${this.project}/${this.name}`;
+  }
+
+  get root(): string {
+    return join(this.holder, this.#record.folder);
+  }
+
+  get record(): TreeRecord {
+    return this.#record;
+  }
+
+  /** Changes the record in memory. `save` writes it. */
+  update(change: Partial<TreeRecord>): void {
+    this.#record = { ...this.#record, ...change };
+  }
+
+  save(): void {
+    mkdirSync(this.meta, { recursive: true, mode: PRIVATE_FOLDER_MODE });
+    replaceRecord(join(this.meta, 'slot.json'), JSON.stringify(this.#record));
+  }
+
+  get leases(): ReadonlyMap<string, Lease> {
+    return this.#leases;
+  }
+
+  /** The attempts whose commands may be running. */
+  get running(): string[] {
+    return [...this.#leases].flatMap(([attempt, { hasBegun }]) => (hasBegun ? [attempt] : []));
+  }
+
+  /** Keeps the tree from being removed. A lease without a command needs no file: it ends with its daemon. */
+  lease(attempt: string): void {
+    this.#leases.set(attempt, { hasBegun: false, note: null });
+  }
+
+  /** @param returns the command's changes are to go home, so the tree is kept until they have */
+  begin(attempt: string, note: string, returns: boolean): void {
+    if (!this.isUnsettled) this.#touchRested();
+    if (returns && !this.isUnsettled) writeFileSync(this.#unsettled, '');
+    writeFileSync(join(this.meta, LEASE + attempt), JSON.stringify({ note }), { mode: 0o600 });
+    this.#leases.set(attempt, { hasBegun: true, note });
+  }
+
+  release(attempt: string): void {
+    this.#leases.delete(attempt);
+    for (const file of [temporaryOf(LEASE + attempt), LEASE + attempt]) rmSync(join(this.meta, file), { force: true });
+  }
+
+  /** The tree may hold changes of a job that its origin lacks. */
+  get isUnsettled(): boolean {
+    return existsSync(this.#unsettled);
+  }
+
+  get isSpare(): boolean {
+    return this.#leases.size === 0 && !this.isUnsettled;
+  }
+
+  /** Notes that the origin has all that jobs changed. */
+  settle(): void {
+    this.#touchRested();
+    rmSync(this.#unsettled, { force: true });
+  }
+
+  /** Files that have not changed since this moment are as the origin sent or took them. */
+  get restedMs(): number {
+    const rested = statSync(join(this.meta, 'rested'), { throwIfNoEntry: false })?.mtimeMs;
+    return rested ?? (this.isUnsettled || this.running.length > 0 ? 0 : Number.POSITIVE_INFINITY);
+  }
+
+  readNote(name: string): string | null {
+    return ifThere(() => readFileSync(this.#noteFile(name), 'utf8'));
+  }
+
+  writeNote(name: string, text: string): void {
+    if (this.readNote(name) === text) return;
+    mkdirSync(join(this.meta, 'notes'), { recursive: true, mode: PRIVATE_FOLDER_MODE });
+    replaceRecord(this.#noteFile(name), text);
+  }
+
+  /** The file is empty, so that it can be made even if the disk is full. */
+  get #unsettled(): string {
+    return join(this.meta, 'uncollected');
+  }
+
+  #touchRested(): void {
+    writeFileSync(join(this.meta, 'rested'), '');
+  }
+
+  /** Names of notes may contain any characters, so their files are named by a hash. */
+  #noteFile(name: string): string {
+    return join(this.meta, 'notes', createHash('sha256').update(name).digest('hex').slice(0, 32));
+  }
+}
+
+/** Deletes the old file first: renaming over it makes ext4 flush the new one for milliseconds (auto_da_alloc). */
+export function replaceRecord(path: string, content: string): void {
+  writeTemporary(path, content);
+  rmSync(path, { force: true });
+  renameSync(temporaryOf(path), path);
+}
+
+/** Null if the record is missing or damaged. After a crash in `replaceRecord`, only the temporary file is there. */
+export function readRecord<T>(path: string, schema: z.ZodType<T>): T | null {
+  const read = (file: string): string | null => ifThere(() => readFileSync(file, 'utf8'), UNSEEN);
+  try {
+    return schema.safeParse(JSON.parse(read(path) ?? read(temporaryOf(path)) ?? 'null')).data ?? null;
+  } catch (error) {
+    if (error instanceof SyntaxError) return null;
+    throw error;
+  }
+}

@@ -1,0 +1,19 @@
+import { escapeControls } from './escape.ts';
+
+const NAMES_SHOWN_MAX = 8;
+const NAME_CHARS_MAX = 160;
+
+/** Names for one line of text, such as `a.c, b.c and 3 more`, with control characters escaped. */
+export function namesOf(names: readonly string[], count = names.length, shownMax = NAMES_SHOWN_MAX): string {
+  const shown = names.slice(0, shownMax).map(shownName);
+  const rest = count - shown.length;
+  return rest > 0 ? `${shown.join(', ')} and ${rest} more` : shown.join(', ');
+}
+
+/** Escapes control characters, and cuts out the middle of a long name. */
+function shownName(name: string): string {
+  const text = escapeControls(name);
+  if (text.length <= NAME_CHARS_MAX) return text;
+  const half = Math.floor(NAME_CHARS_MAX / 2);
+  return `${text.slice(0, half)}…${text.slice(-half)}`;
+}

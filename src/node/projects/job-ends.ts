@@ -1,0 +1,199 @@
+import { MeshError } from '../../base/errors.ts';
+import type { AttemptKey, JobId, NodeId } from '../../base/ids.ts';
+import { namesOf } from '../../base/names.ts';
+import { ownCommand } from '../../base/own-command.ts';
+import { pause } from '../../host/pause.ts';
+import type { RoundOutcome } from '../../ports/rounds.ts';
+import { type Changes, NO_CHANGES } from '../../wire/changes.ts';
+import { type Ended, endedByItself, type Outcome } from '../../wire/jobs.ts';
+import { nowMs } from '../runtime/core-loop.ts';
+import { sendCommand } from './consented-paths.ts';
+import { fromOwnFolder } from './parts.ts';
+import type { Rounds } from './rounds.ts';
+import type { TreeJob, TreeJobs, TreeTerms } from './tree-jobs.ts';
+
+/** How long the answer to a job waits for an executor that went away with the job's changes. */
+const PATIENCE_MS = 30_000;
+/** The same for `meshwork apply`, which can be repeated. */
+const APPLY_PATIENCE_MS = 5000;
+const LOOK_AGAIN_MS = 200;
+const WITHHELD_NAMES_MAX = 4;
+
+export interface Returned {
+  readonly changes: Changes;
+  readonly notices: readonly string[];
+  /** Why changes are missing although the command ended by itself. Null if all arrived, or if a rule held them back. */
+  readonly missing: string | null;
+}
+
+/** Has a round follow the end of each job in a tree, and says what came of it. */
+export class JobEnds {
+  readonly #rounds: Rounds;
+  readonly #jobs: TreeJobs;
+  readonly #waiting = new Map<JobId, AbortController>();
+
+  constructor(rounds: Rounds, jobs: TreeJobs) {
+    this.#rounds = rounds;
+    this.#jobs = jobs;
+  }
+
+  /** The node in whose tree the attempt was started; null if it had no tree. */
+  nodeOf(key: AttemptKey): NodeId | null {
+    return this.#jobs.get(key)?.node ?? null;
+  }
+
+  /** An attempt that never ran has left no changes. */
+  notStarted(key: AttemptKey): void {
+    this.#jobs.forget(key);
+  }
+
+  /** Stops waiting for a job's changes; they stay on its node until `meshwork apply` or the next command there. */
+  giveUp(job: JobId): void {
+    this.#waiting.get(job)?.abort();
+  }
+
+  /** Brings home the changes of a job that has ended. Waits PATIENCE_MS for a lost node. Never throws. */
+  async bringBack({ outcome, ...key }: Pick<Ended, 'job' | 'attempt' | 'outcome'>): Promise<Returned> {
+    const begun = this.#jobs.get(key);
+    if (begun === null) return { changes: NO_CHANGES, notices: [], missing: null };
+    const { terms, returns } = begun;
+    const isWhole = endedByItself(outcome);
+    const isOver = begun.stage === 'home' || begun.stage === 'owed';
+    if (!isOver)
+      this.#jobs.update(
+        key,
+        { stage: !returns ? 'home' : isWhole ? 'done' : 'cut', whyCut: isWhole ? null : whyCut(outcome) },
+        false,
+      );
+    const why = terms.isSecondCopy && !isWhole ? 'discard' : 'end';
+    const round = returns && !isOver ? await this.#roundFor(key.job, terms, why, PATIENCE_MS) : null;
+    const job = this.#jobs.get(key) ?? begun;
+    const notices = [...lackedNotices(job, outcome), ...job.notices];
+    const { changes } = job;
+    // Another round may have brought them since this one failed.
+    if (round === null || round.fault === null || job.stage === 'home')
+      return { changes, notices, missing: this.#missingOf(job, round) };
+    const { code, message } = round.fault;
+    const { nodeName } = terms;
+    if (code === 'gone') this.#jobs.update(key, { stage: 'home' });
+    else this.#jobs.update(key, {});
+    if (code === 'gone') return { changes, notices, missing: `what it changed on ${nodeName} is lost: ${message}` };
+    if (code === 'rests')
+      return {
+        changes,
+        notices: [...notices, `what it changed stays on ${nodeName} for now, since ${message}`],
+        missing: null,
+      };
+    const because =
+      code === 'away' ? `${nodeName}, where they are, is out of reach` : `it could not be brought here (${message})`;
+    return { changes, notices, missing: heldNotice(job, because) };
+  }
+
+  #missingOf(job: TreeJob, round: RoundOutcome | null): string | null {
+    return round?.missing == null ? null : heldNotice(job, round.missing);
+  }
+
+  /** Called when the job's end is in the journal. */
+  finished(job: JobId): void {
+    for (const one of this.#jobs.attemptsOf(job)) {
+      if (one.stage === 'home' || !one.returns) this.#jobs.forget(one);
+      else if (one.stage === 'running') this.#jobs.update(one, { stage: 'lost' });
+    }
+  }
+
+  /** Called when the fate of a job is unknown. @returns notices for people, if it ran in a tree of that node */
+  lost(job: JobId, node: NodeId): readonly string[] {
+    const known = this.#jobs.attemptsOf(job).findLast((one) => one.node === node && one.returns);
+    if (known === undefined) return [];
+    const name = known.terms.nodeName;
+    return [
+      `what it may have changed on ${name} stays there; once ${name} is back, \`${ownCommand(`apply ${job}`)}\` applies it`,
+    ];
+  }
+
+  /** Shelves the changes of an attempt that ended after it had been given up. @returns a notice; null if it had no tree */
+  hold(key: AttemptKey): string | null {
+    const job = this.#jobs.get(key);
+    if (job === null || job.stage === 'home' || job.stage === 'owed') return null;
+    this.#jobs.update(key, { stage: 'cut', whyCut: 'its end came late' });
+    void this.#rounds.run({ terms: job.terms, why: 'end' });
+    const then = `\`${ownCommand(`diff ${job.job}`)}\` shows it, and \`${ownCommand(`apply ${job.job}`)}\` applies it here`;
+    return job.isLive
+      ? null
+      : `what it may have changed on ${job.terms.nodeName} is held, since its end came late: ${then}`;
+  }
+
+  /**
+   * Runs the round that a finished job still lacks, before its changes are applied or shown.
+   * @returns what came home by it; null if it lacks none @throws MeshError `job_unreachable`, `io`
+   */
+  async catchUp(job: JobId): Promise<Returned | null> {
+    const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage !== 'home');
+    if (due === undefined) return null;
+    const { nodeName } = due.terms;
+    const { fault, changes, notices, missing, running } = await this.#roundFor(
+      job,
+      due.terms,
+      'end',
+      APPLY_PATIENCE_MS,
+    );
+    if (fault?.code === 'gone') this.#jobs.forget(due);
+    if (this.#jobs.get(due)?.stage === 'home') this.#jobs.forget(due);
+    if (fault === null && missing === null) {
+      return {
+        changes,
+        notices: running.includes(job) ? [...notices, `job ${job} still runs on ${nodeName}`] : notices,
+        missing,
+      };
+    }
+    if (fault?.code !== 'away')
+      throw new MeshError('io', `what job ${job} changed on ${nodeName} is not here: ${missing ?? fault?.message}`);
+    throw new MeshError(
+      'job_unreachable',
+      `what job ${job} changed is on ${nodeName}, which is out of reach; nothing was changed`,
+    );
+  }
+
+  /** Forgets jobs whose trees would be gone by now. */
+  sweep(beforeMs: number): void {
+    for (const job of this.#jobs.all) if (job.sinceMs < beforeMs && job.stage !== 'running') this.#jobs.forget(job);
+  }
+
+  /** Tries again while the node is out of reach, until it has brought nothing for `patienceMs`. */
+  async #roundFor(job: JobId, terms: TreeTerms, why: 'end' | 'discard', patienceMs: number): Promise<RoundOutcome> {
+    const control = new AbortController();
+    this.#waiting.set(job, control);
+    try {
+      for (let awaySinceMs: number | null = null; ; await pause(LOOK_AGAIN_MS, control.signal)) {
+        const outcome = await this.#rounds.run({ terms, why, signal: control.signal });
+        awaySinceMs ??= nowMs();
+        if (outcome.fault?.code !== 'away' || control.signal.aborted || nowMs() - awaySinceMs > patienceMs)
+          return outcome;
+      }
+    } finally {
+      this.#waiting.delete(job);
+    }
+  }
+}
+
+function whyCut({ kind }: Outcome): string {
+  return kind === 'timeout' ? 'it timed out' : kind === 'cancelled' ? 'it was cancelled' : 'how it ended is not known';
+}
+
+function heldNotice({ job, terms }: TreeJob, why: string): string {
+  return `what it changed on ${terms.nodeName} is held, since ${why}: \`${ownCommand(`apply ${job}`)}\` applies it here`;
+}
+
+/** Says which secrets the command did without and how to send them, and after a failure which builds it lacked. */
+function lackedNotices({ withheld, boundHere, terms }: TreeJob, outcome: Outcome): string[] {
+  const hasFailed = outcome.kind !== 'exited' || outcome.code !== 0;
+  const names = withheld.map((path) => fromOwnFolder(terms.scan.project, path));
+  const shown = names.slice(0, WITHHELD_NAMES_MAX);
+  const [verb, pronoun] = names.length === 1 ? ['was', 'it'] : ['were', 'them'];
+  const secrets = `${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun}`;
+  const builds = `${namesOf(boundHere, boundHere.length, WITHHELD_NAMES_MAX)} did not go along, since ${terms.nodeName} has another platform or shows the project at another path: it needs a build of its own`;
+  return [
+    ...(names.length === 0 ? [] : [hasFailed ? `the command failed, and ${secrets}` : secrets]),
+    ...(boundHere.length > 0 && hasFailed && outcome.kind === 'exited' ? [builds] : []),
+  ];
+}

@@ -1,0 +1,340 @@
+import { basename } from 'node:path';
+import { unreachable } from '../../base/assert.ts';
+import { bytesOfText } from '../../base/byte-text.ts';
+import { MeshError, messageOf } from '../../base/errors.ts';
+import type { JobId, NodeId } from '../../base/ids.ts';
+import type { Logger } from '../../base/log.ts';
+import { formatDuration, MS_PER_SECOND } from '../../base/units.ts';
+import type { AttemptPlace, SyncInput, SyncKey } from '../../core/scheduling/origin-job.ts';
+import { reasonOf } from '../../core/scheduling/reason.ts';
+import type { RoundFault, RoundOutcome, RoundProgress } from '../../ports/rounds.ts';
+import { NO_CHANGES } from '../../wire/changes.ts';
+import type { JobSpec } from '../../wire/job-spec.ts';
+import { GONE_MAX, SHARED_TREE, type TreeWish, type WorkspaceMessageOf } from '../../wire/workspace.ts';
+import { nowMs } from '../runtime/core-loop.ts';
+import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
+import type { ProjectBook } from './book.ts';
+import { consentedPaths, withheldFrom } from './consented-paths.ts';
+import { missingBuilds } from './missing-builds.ts';
+import { rootsOf } from './parts.ts';
+import { repositoryKeyOf, sharedGitOf } from './repositories.ts';
+import type { Rounds } from './rounds.ts';
+import type { JobProject, ProjectService } from './service.ts';
+import { StandingNotices } from './standing-notices.ts';
+import type { TreeJobs, TreeTerms } from './tree-jobs.ts';
+
+const WITHHELD_MAX = 64;
+const LABEL_CHARS_MAX = 255;
+/** How long a preparation may go on without a new line: as long as executors let a step run. */
+const STILL_PREPARING_MS_MAX = 35 * 60_000;
+/** Minimum time between two messages about progress that are passed on. */
+const PROGRESS_MS_MIN = 200;
+
+export type StartMessage = WorkspaceMessageOf<'ws.taken' | 'ws.progress' | 'ws.ready' | 'ws.failed'>;
+
+/** Files that the executor lacked, and their bytes. */
+export type SentFiles = RoundOutcome['sent'];
+
+export interface JobStartsOptions {
+  readonly projects: ProjectService;
+  readonly rounds: Rounds;
+  readonly jobs: TreeJobs;
+  readonly book: ProjectBook;
+  readonly log: Logger;
+  readonly link: (node: NodeId) => WorkspaceLink | null;
+  readonly hasThisPlatform: (node: NodeId) => boolean;
+  readonly post: (input: SyncInput) => void;
+  /** The path by which the job's submitter knows a path of this machine. */
+  readonly shownAs: (job: JobId, path: string) => string;
+  readonly notify: (job: JobId, notices: readonly string[], sent: SentFiles) => void;
+  readonly onStarted: () => void;
+}
+
+/** A job on its way: `looking` at its project, waiting for a tree to be `taken`, `filling` it, then waiting for `ready`. */
+interface Start {
+  readonly key: SyncKey;
+  readonly spec: JobSpec;
+  readonly node: NodeId;
+  readonly name: string;
+  readonly link: WorkspaceLink;
+  readonly startedAtMs: number;
+  readonly over: AbortController;
+  stage: 'looking' | 'taken' | 'filling' | 'ready';
+  project: JobProject | null;
+  notices: readonly string[];
+  sent: SentFiles;
+  /** What was last passed on as progress, when, and since when it has been the same. */
+  told: { readonly detail: string; readonly atMs: number; readonly sinceMs: number };
+}
+
+/** Gets a tree ready for each job that an executor has granted a slot. It carries out the scheduler's `sync` effects. */
+export class JobStarts {
+  readonly #options: JobStartsOptions;
+  readonly #starts = new Map<JobId, Start>();
+  readonly #standing = new StandingNotices();
+
+  constructor(options: JobStartsOptions) {
+    this.#options = options;
+  }
+
+  /** Without a link nothing happens: the scheduler learns of that by itself. */
+  begin(job: JobId, attempt: number, { node, name, lease }: AttemptPlace, spec: JobSpec): void {
+    const { jobs } = this.#options;
+    const link = this.#options.link(node);
+    if (link === null) return;
+    for (const earlier of jobs.attemptsOf(job)) {
+      if (earlier.attempt === attempt) jobs.forget(earlier);
+      else if (earlier.stage === 'running') jobs.update(earlier, { stage: 'lost' });
+    }
+    const startedAtMs = nowMs();
+    const start: Start = {
+      ...{ key: { job, attempt, lease }, spec, node, name, link, startedAtMs, over: new AbortController() },
+      ...{ stage: 'looking', project: null, notices: [], sent: { files: 0, bytes: 0 } },
+      told: { detail: '', atMs: startedAtMs, sinceMs: startedAtMs },
+    };
+    this.#starts.get(job)?.over.abort();
+    this.#starts.set(job, start);
+    void this.#failOnError(start, () => this.#askForTree(start));
+  }
+
+  /** Gives the start up, unless it is for another lease. */
+  abort({ job, lease }: SyncKey): void {
+    const start = this.#starts.get(job);
+    if (start?.key.lease === lease) this.#giveUp(start);
+  }
+
+  receive(from: NodeId, message: StartMessage): void {
+    const start = this.#starts.get(message.job);
+    if (start?.node !== from || start.key.attempt !== message.attempt) return;
+    switch (message.t) {
+      case 'ws.taken':
+        return void this.#failOnError(start, () => this.#fill(start, message));
+      case 'ws.progress':
+        return this.#progress(
+          start,
+          message.phase === 'preparing' ? 'preparing' : 'syncing',
+          message.phase === 'preparing' ? message.line : null,
+        );
+      case 'ws.ready':
+        return this.#onReady(start, message);
+      case 'ws.failed':
+        return this.#fail(start, message);
+      default:
+        return unreachable(message);
+    }
+  }
+
+  async #askForTree(start: Start): Promise<void> {
+    const { key, spec, link } = start;
+    const looked = await this.#options.projects.fresh(key.job, spec);
+    if (start.over.signal.aborted) return;
+    if (looked === null) return this.#fail(start, { code: 'busy', message: 'its project is not known any more' });
+    if (!looked.ok) return this.#fail(start, looked.error);
+    start.project = looked.value;
+    start.stage = 'taken';
+    link.send({ t: 'ws.tree', ...this.#wishOf(start, looked.value), is_private: isPrivate(spec, looked.value) });
+  }
+
+  #wishOf({ key, spec }: Start, { project, survey, folder, prepare, sync }: JobProject): TreeWish {
+    const { shownAs } = this.#options;
+    const git = sharedGitOf(project);
+    const builds = git === null || sync.clean ? [] : missingBuilds(spec.command, folder, survey);
+    return {
+      ...key,
+      project: project.key,
+      label: basename(rootsOf(project)[0] ?? project.root).slice(0, LABEL_CHARS_MAX),
+      root: shownAs(key.job, project.root),
+      ...(git === null ? {} : { repository: repositoryKeyOf(git) }),
+      folder,
+      typed: shownAs(key.job, spec.cwd),
+      ...(project.parts === undefined ? {} : { parts: project.parts.map((part) => bytesOfText(part.folder)) }),
+      ...(survey.buildTree === null || survey.isBuildTreeBound ? {} : { build_tree: survey.buildTree }),
+      prepare: [...prepare],
+      ...(builds.length === 0 ? {} : { builds }),
+      env: spec.env,
+      umask: spec.umask,
+      returns: sync.returns,
+    };
+  }
+
+  /** Runs a round with every other node that works on the project, and then the job's own. */
+  async #fill(start: Start, taken: WorkspaceMessageOf<'ws.taken'>): Promise<void> {
+    const { rounds, hasThisPlatform } = this.#options;
+    const { key, node, name, project, spec, over } = start;
+    if (start.stage !== 'taken' || project === null || (taken.tree !== SHARED_TREE) !== isPrivate(spec, project)) {
+      return this.#fail(start, { code: 'refused', message: `${name} offered a tree that was not asked for` });
+    }
+    start.stage = 'filling';
+    const terms: TreeTerms = {
+      key: { project: project.project.key, node, tree: taken.tree },
+      scan: project.scan,
+      nodeName: name,
+      isSamePlace: taken.is_own_path && hasThisPlatform(node),
+      budget: project.budget,
+      prepared: project.prepare.flatMap(({ makes }) => makes),
+      isSecondCopy: isSecondCopy(spec),
+    };
+    start.notices = await this.#roundsBeside(terms);
+    const onProgress = (progress: RoundProgress): void =>
+      this.#progress(start, 'syncing', progressText(progress, nowMs() - start.startedAtMs));
+    const onFilled = (outcome: RoundOutcome): void =>
+      void this.#failOnError(start, async () => this.#onFilled(start, project, terms, outcome));
+    const { fault } = await rounds.run({
+      terms,
+      why: 'start',
+      starting: { job: key.job, onProgress, onFilled },
+      signal: over.signal,
+    });
+    if (fault !== null && start.stage === 'filling') this.#fail(start, fault);
+  }
+
+  /** @returns notices about nodes whose changes the job may lack */
+  async #roundsBeside({ key }: TreeTerms): Promise<string[]> {
+    const { rounds, jobs } = this.#options;
+    const isBeside = ({ project, node, tree }: TreeTerms['key']): boolean =>
+      project === key.project && tree === SHARED_TREE && (node !== key.node || key.tree !== SHARED_TREE);
+    const others = jobs.all.filter(({ terms, stage }) => isBeside(terms.key) && stage !== 'home');
+    const trees = [...new Map(others.map(({ node, terms }) => [node, terms])).values()];
+    const notices = trees.map(async (terms) => {
+      const isBusy = others.some(({ node, stage }) => node === terms.key.node && stage === 'running');
+      const { fault } = await rounds.run({ terms, why: 'beside' });
+      const what = `what commands on ${terms.nodeName} have written lately may be missing`;
+      return fault === null || !isBusy
+        ? []
+        : [`${what}: ${fault.code === 'away' ? 'that node does not answer' : fault.message}`];
+    });
+    return (await Promise.all(notices)).flat();
+  }
+
+  /** Stores what later rounds need of the job, and has the executor prepare the tree. */
+  #onFilled(start: Start, looked: JobProject, terms: TreeTerms, outcome: RoundOutcome): void {
+    const { key, spec, node, name } = start;
+    const { fault, atMs, boundHere } = outcome;
+    if (fault !== null && fault.code !== 'rests') return;
+    const { project, folder, survey, sync, settings, outputs, isLive } = looked;
+    const isAlone = this.#options.rounds.jobsIn(terms).length === 0;
+    const old = fault === null ? [] : [`the files on ${name} are older than those here, since ${fault.message}`];
+    start.notices = [...start.notices, ...old, ...outcome.startNotices, ...(isAlone ? outcome.notices : [])];
+    start.sent = outcome.sent;
+    const { job, attempt } = key;
+    const withheld = withheldFrom(survey, spec.command, project.root, folder).slice(0, WITHHELD_MAX);
+    const record = {
+      ...{ job, attempt, node, terms, isLive, withheld, boundHere, outputs, returns: sync.returns },
+      ...{ stage: 'running' as const, whyCut: null, sinceMs: atMs, changes: NO_CHANGES, notices: [] },
+      ...consentedPaths(spec.command, project.root, folder),
+      asked: outputs.slice(settings.outputs.length),
+    } as const;
+    try {
+      this.#options.jobs.add(record, spec.durable);
+    } catch (error) {
+      const message = `this node's disk does not take what is needed to bring changes back (${messageOf(error)})`;
+      return this.#fail(start, { code: 'refused', message });
+    }
+    start.stage = 'ready';
+    start.link.send({ t: 'ws.filled', job, attempt });
+    this.#options.onStarted();
+  }
+
+  /** Passes progress on, at a limited rate. @param detail null: nothing new, but the executor is still there */
+  #progress(start: Start, phase: 'syncing' | 'preparing', detail: string | null): void {
+    const { told } = start;
+    const atMs = nowMs();
+    if (phase === 'syncing' && atMs - told.atMs < PROGRESS_MS_MIN) return;
+    start.told = {
+      detail: detail ?? told.detail,
+      atMs,
+      sinceMs: (detail ?? told.detail) === told.detail ? told.sinceMs : atMs,
+    };
+    if (start.stage !== 'filling' && atMs - start.told.sinceMs > STILL_PREPARING_MS_MAX) {
+      return this.#fail(start, {
+        code: 'busy',
+        message: `nothing has moved there for ${formatDuration(STILL_PREPARING_MS_MAX)}`,
+      });
+    }
+    this.#options.post({ kind: 'sync_progress', ...start.key, phase, detail: start.told.detail || 'compares files' });
+  }
+
+  /** The tree is ready: the scheduler may start the command. */
+  #onReady(start: Start, { cwd, notices }: WorkspaceMessageOf<'ws.ready'>): void {
+    const { key, node, spec, link } = start;
+    const { book, log, notify, post } = this.#options;
+    if (start.stage !== 'ready' || start.project === null) return;
+    const { project, survey } = start.project;
+    this.#starts.delete(key.job);
+    log.info('project sent', { job: key.job, node, ms: Math.round(nowMs() - start.startedAtMs) });
+    const standing = this.#standing.dueFor(key.job, spec.command, project.key, survey.standing, nowMs());
+    notify(key.job, [...survey.notices, ...standing, ...start.notices, ...notices], start.sent);
+    post({ kind: 'synced', ...key, cwd });
+    // Written last: it only speeds up the next job, and the command should not wait for the disk.
+    const git = sharedGitOf(project);
+    book.sentTo(project, node, git?.isLinked === true ? git.folder : undefined);
+    // Trees of work trees that were removed here can go there, too.
+    const projects = link.protocol === 1 ? [] : book.removedWorkTreesAt(node).slice(0, GONE_MAX);
+    if (projects.length > 0 && link.send({ t: 'ws.gone', projects })) book.treesRemoved(node, projects);
+  }
+
+  #giveUp(start: Start): void {
+    const { job, attempt } = start.key;
+    start.over.abort();
+    this.#starts.delete(job);
+    this.#options.jobs.forget(start.key);
+    start.link.send({ t: 'ws.close', job, attempt });
+  }
+
+  /** Ends the start and tells the scheduler, which may try this node again if the code is one of PASSING. */
+  #fail(start: Start, { code, message }: RoundFault): void {
+    if (this.#starts.get(start.key.job) !== start) return;
+    this.#giveUp(start);
+    this.#options.log.info('files were not sent', { job: start.key.job, node: start.node, code, why: message });
+    // The output of a package manager is shown whole. The message that brought it bounds its size.
+    const reason =
+      code === 'prepare_failed'
+        ? ({ code: 'sync', text: message } as const)
+        : reasonOf(code === 'needs_prepare' ? 'needs_prepare' : 'sync', message);
+    this.#options.post({ kind: 'sync_failed', ...start.key, reason, final: !PASSING.has(code) });
+  }
+
+  async #failOnError(start: Start, step: () => Promise<void>): Promise<void> {
+    try {
+      await step();
+    } catch (error) {
+      if (!(error instanceof MeshError)) this.#options.log.error('files cannot be sent', { error: messageOf(error) });
+      this.#fail(start, { code: 'busy', message: messageOf(error) });
+    }
+  }
+}
+
+/** A batch gives a slow job that may be repeated a second copy, which avoids the node of the first. */
+const isSecondCopy = ({ idempotent, avoid }: JobSpec): boolean => idempotent && avoid.length > 0;
+const isPrivate = (spec: JobSpec, { sync }: JobProject): boolean => sync.clean || !sync.returns || isSecondCopy(spec);
+
+/** Failures that may be gone at another try. */
+const PASSING: ReadonlySet<RoundFault['code']> = new Set([
+  'busy',
+  'io',
+  'expired',
+  'unknown',
+  'away',
+  'gone',
+  'unstable',
+]);
+
+const MEGABYTE = 1_000_000;
+/** An estimate of the time left would jump before this much time has passed. */
+const ESTIMATE_MS_MIN = 1000;
+
+/** Such as `2,310 of 7,500 files, 18 of 58 MB, 3 s left`. */
+export function progressText({ files, bytes, filesInAll, bytesInAll }: RoundProgress, spentMs: number): string {
+  const parts = [
+    `${grouped(files)} of ${grouped(filesInAll)} files`,
+    `${megabytes(bytes)} of ${megabytes(bytesInAll)} MB`,
+  ];
+  if (spentMs >= ESTIMATE_MS_MIN && bytes > 0 && bytesInAll > bytes) {
+    parts.push(`${Math.ceil(((bytesInAll - bytes) / bytes) * (spentMs / MS_PER_SECOND))} s left`);
+  }
+  return parts.join(', ');
+}
+
+const grouped = (count: number): string => count.toLocaleString('en-US');
+const megabytes = (bytes: number): string =>
+  grouped(bytes < 10 * MEGABYTE ? Math.round((bytes / MEGABYTE) * 10) / 10 : Math.round(bytes / MEGABYTE));

@@ -1,0 +1,245 @@
+import { bytesOfText } from '../../base/byte-text.ts';
+import { MeshError, messageOf } from '../../base/errors.ts';
+import type { JobId, NodeId } from '../../base/ids.ts';
+import type { Logger } from '../../base/log.ts';
+import { namesOf } from '../../base/names.ts';
+import { bindsProject } from '../../core/workspace/newest-products.ts';
+import type { Ask, ProjectFiles, RoundFault, RoundOutcome, RoundProgress, RoundRequest } from '../../ports/rounds.ts';
+import type { Project, ScanRequest } from '../../ports/workspace.ts';
+import { isUnchanged, joinedChanges, NO_CHANGES } from '../../wire/changes.ts';
+import { SHARED_TREE } from '../../wire/workspace.ts';
+import type { Config } from '../runtime/config-schema.ts';
+import { TreeChannel, type WorkspaceLink } from '../workspaces/tree-channel.ts';
+import type { ProjectBook } from './book.ts';
+import { decisionsOf } from './parts.ts';
+import type { SecretDecisions } from './secret-decisions.ts';
+import { isSameTree, type TreeJob, type TreeJobs, type TreeTerms } from './tree-jobs.ts';
+
+/** How long a node may be silent in a round that a job needs, and in one that can be done without. */
+const PATIENCE_MS = 30_000;
+const SHORT_PATIENCE_MS = 2000;
+/** A job that ends sooner than this among others of its project is taken for one of a batch. */
+const SHORT_JOB_MS = 1000;
+const NOTICES_MAX = 16;
+const LEFT_NAMES_MAX = 3;
+
+export interface RoundsOptions {
+  readonly files: Pick<ProjectFiles, 'round'>;
+  readonly jobs: TreeJobs;
+  readonly book: ProjectBook;
+  readonly secrets: SecretDecisions;
+  readonly config: Pick<Config, 'workspaces'>;
+  readonly conflicts: string;
+  readonly log: Logger;
+  readonly link: (node: NodeId) => WorkspaceLink | null;
+  /** How many jobs of the project are under way, wherever they are. */
+  readonly jobsOf: (project: Project) => number;
+  readonly noteApplied: (project: Project) => void;
+}
+
+/** Somebody's wish for a round with a tree. All wishes that wait for the same tree share one round. */
+export interface Wish {
+  readonly terms: TreeTerms;
+  /**
+   * `start`: a job is about to start. `end`: somebody waits for changes. `beside`: a job is about to start elsewhere.
+   * `tick`: jobs run. `closing`: the last round of a batch relied on reports of changes. `discard`: a second copy lost.
+   */
+  readonly why: 'start' | 'end' | 'beside' | 'tick' | 'closing' | 'discard';
+  readonly starting?: {
+    readonly job: JobId;
+    readonly onProgress: (progress: RoundProgress) => void;
+    /** Called before the project's next round begins, so that this one knows of the job. */
+    readonly onFilled: (outcome: RoundOutcome) => void;
+  };
+  /** Ends the round if no other wish shares it. */
+  readonly signal?: AbortSignal;
+}
+
+interface Waiting extends Wish {
+  readonly resolve: (outcome: RoundOutcome) => void;
+}
+
+/** The queues of rounds, one for each project. No other code moves a project's files between nodes. */
+export class Rounds {
+  /** Trees that may hold more of a batch than its last round saw. */
+  readonly unclosed = new Map<string, TreeTerms>();
+  readonly #options: RoundsOptions;
+  readonly #queues = new Map<string, Waiting[]>();
+  readonly #channels = new WeakMap<WorkspaceLink['mux'], TreeChannel>();
+
+  constructor(options: RoundsOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves after a round that began after this call. Never rejects. */
+  run(wish: Wish): Promise<RoundOutcome> {
+    const { project } = wish.terms.key;
+    return new Promise((resolve) => {
+      const queue = this.#queues.get(project);
+      if (queue !== undefined) return void queue.push({ ...wish, resolve });
+      this.#queues.set(project, [{ ...wish, resolve }]);
+      void this.#work(project);
+    });
+  }
+
+  /** The jobs whose changes no full round has brought yet, the oldest first. */
+  jobsIn({ key }: TreeTerms): TreeJob[] {
+    const isDue = ({ stage, returns }: TreeJob): boolean => returns && stage !== 'home' && stage !== 'owed';
+    return this.#options.jobs.all.filter((job) => isSameTree(job.terms.key, key) && isDue(job));
+  }
+
+  async #work(project: string): Promise<void> {
+    for (let queue = this.#queues.get(project) ?? []; queue[0] !== undefined; queue = this.#queues.get(project) ?? []) {
+      const { key } = queue[0].terms;
+      const wishes = queue.filter(({ terms }) => isSameTree(terms.key, key));
+      this.#queues.set(
+        project,
+        queue.filter((wish) => !wishes.includes(wish)),
+      );
+      const wanted = wishes.filter(({ signal }) => signal?.aborted !== true);
+      const outcome = await this.#round(wanted).catch((error: unknown) => {
+        if (!(error instanceof MeshError)) this.#options.log.error('a round failed', { error: messageOf(error) });
+        return failed({ code: 'io', message: messageOf(error) });
+      });
+      for (const { resolve } of wishes) resolve(outcome);
+    }
+    this.#queues.delete(project);
+  }
+
+  async #round(wishes: readonly Wish[]): Promise<RoundOutcome> {
+    const terms = (wishes.findLast(({ why }) => why === 'start') ?? wishes.at(-1))?.terms;
+    if (terms === undefined) return failed({ code: 'away', message: 'it was given up' });
+    const link = this.#options.link(terms.key.node);
+    if (link === null) return failed({ code: 'away', message: 'the link is down' });
+    const isNeeded = wishes.some(({ why }) => why === 'start' || why === 'end');
+    const channel = this.#channelOf(link);
+    if (!isNeeded && channel.isSilent) return failed({ code: 'away', message: 'it does not answer' });
+    const jobs = this.jobsIn(terms);
+    const request = this.#requestOf(terms, wishes, jobs, link);
+    const ask: Ask = async (call, progress) => {
+      if (wishes.every(({ signal }) => signal?.aborted === true))
+        throw new MeshError('job_unreachable', 'it was given up');
+      if (progress !== null) for (const { starting } of wishes) starting?.onProgress(progress);
+      return channel.call(call, isNeeded ? PATIENCE_MS : SHORT_PATIENCE_MS);
+    };
+    const outcome = await this.#options.files.round(request, ask);
+    this.#note(terms, request, jobs, outcome);
+    for (const { starting, signal } of wishes) if (signal?.aborted !== true) starting?.onFilled(outcome);
+    return outcome;
+  }
+
+  #channelOf(link: WorkspaceLink): TreeChannel {
+    const known = this.#channels.get(link.mux);
+    const channel = known === undefined || known.isClosed ? new TreeChannel(link) : known;
+    this.#channels.set(link.mux, channel);
+    return channel;
+  }
+
+  #requestOf(terms: TreeTerms, wishes: readonly Wish[], jobs: readonly TreeJob[], link: WorkspaceLink): RoundRequest {
+    const { config, conflicts, secrets, book, jobsOf } = this.#options;
+    const { key, scan } = terms;
+    const has = (wanted: Wish['why']): boolean => wishes.some(({ why }) => why === wanted);
+    const all = [...jobs, ...wishes].map((one) => one.terms);
+    const ended = jobs.filter(({ stage }) => stage === 'done' || stage === 'cut');
+    const isTick = wishes.every(({ why }) => why === 'tick');
+    const isOverwritten = key.tree !== SHARED_TREE && (has('start') || has('discard'));
+    const isOutward = isTick && ended.length === 0 && !jobs.some(({ isLive }) => isLive);
+    const isBatch = jobsOf(scan.project) > 1 && ended.every(({ sinceMs }) => Date.now() - sinceMs < SHORT_JOB_MS);
+    const budgets = all.flatMap(({ budget }) => budget ?? []).sort((one, other) => other.bytesMax - one.bytesMax);
+    const products = book.productsAt(scan.project);
+    return {
+      ...terms,
+      ...key,
+      scan: { ...joinedScan(scan, all), secrets: decisionsOf(scan.project, secrets) },
+      isFar: !link.isHere,
+      kind: isOverwritten ? 'overwrite' : isOutward ? 'outward' : 'full',
+      isTick,
+      isThorough: has('closing') || isOverwritten || (ended.length > 0 && !(isBatch && key.tree === SHARED_TREE)),
+      jobs: isOverwritten ? [] : jobs.map(roundJobOf),
+      starting: wishes.flatMap(({ starting }) => starting?.job ?? []),
+      budget: budgets[0] ?? null,
+      prepared: [...new Set(all.flatMap(({ prepared }) => prepared))],
+      newerThere: products?.node === key.node ? products.paths.map(bytesOfText) : [],
+      bytesMax: config.workspaces.quota_bytes,
+      shelfBytesMax: config.workspaces.shelf_bytes_max,
+      conflicts,
+    };
+  }
+
+  /** Tells each job of the tree what the round has brought, and lets go of those that are home now. */
+  #note(terms: TreeTerms, request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
+    const { jobs: store, noteApplied } = this.#options;
+    const { changes, notices, fault } = outcome;
+    const isFull = request.kind !== 'outward' && fault === null;
+    const hasNews = !isUnchanged(changes) || notices.length > 0;
+    if (hasNews) noteApplied(terms.scan.project);
+    for (const job of jobs) {
+      // The job may have ended during the round. A later one has to follow that.
+      const isOver = isFull && job.stage !== 'running' && !outcome.running.includes(job.job);
+      const own = isOver ? changes : { ...changes, left_there: [] };
+      const unmatched = isOver ? unmatchedNotices(job, outcome) : [];
+      const told = [...new Set([...job.notices, ...notices, ...unmatched])].slice(0, NOTICES_MAX);
+      const stage = isOver ? ({ stage: outcome.owes ? 'owed' : 'home' } as const) : {};
+      if (hasNews || isOver)
+        store.update(
+          job,
+          { changes: joinedChanges(job.changes, own), notices: told, ...stage },
+          hasNews || outcome.owes,
+        );
+    }
+    if (!isFull) return;
+    const name = JSON.stringify(terms.key);
+    if (request.isThorough) this.unclosed.delete(name);
+    else if (jobs.length > 0) this.unclosed.set(name, terms);
+    const paid = outcome.owes
+      ? []
+      : store.all.filter((job) => job.stage === 'owed' && isSameTree(job.terms.key, terms.key));
+    for (const job of paid) store.update(job, { stage: 'home' });
+    if (request.kind === 'full' && request.budget !== null && terms.key.tree === SHARED_TREE)
+      this.#noteProducts(terms, outcome);
+  }
+
+  /** Notes which products stay on the node for their size, so that automatic routing follows them. */
+  #noteProducts({ key: { node }, nodeName, scan: { project } }: TreeTerms, { overBudget }: RoundOutcome): void {
+    const { book } = this.#options;
+    const paths = overBudget.filter(bindsProject).map(({ path }) => path);
+    const known = book.productsAt(project);
+    if (paths.length === 0 ? known?.node !== node : known?.node === node && known.paths.join() === paths.join()) return;
+    const what = `${namesOf(paths, paths.length, LEFT_NAMES_MAX)} on ${nodeName}`;
+    book.setProductsAt(project, paths.length === 0 ? null : { node, what, paths });
+  }
+}
+
+const roundJobOf = ({ job, stage, isLive, whyCut, sinceMs, named, removed, cleared, outputs }: TreeJob) => ({
+  ...{ job, isLive, whyCut, sinceMs, named, removed, cleared, outputs },
+  stage: stage === 'home' || stage === 'owed' ? 'done' : stage,
+});
+
+/** Jobs that share a tree get what any of them includes, and lack only what all of them exclude. */
+function joinedScan(scan: ScanRequest, all: readonly TreeTerms[]): ScanRequest {
+  const scans = all.map((terms) => terms.scan);
+  const typedInclude = [...new Set(scans.flatMap((one) => one.typedInclude ?? []))];
+  const isWanted = (glob: string): boolean =>
+    scan.typedExclude?.includes(glob) === true && scans.some((one) => one.typedExclude?.includes(glob) !== true);
+  const kept = (globs: readonly string[] = []): string[] => globs.filter((glob) => !isWanted(glob));
+  const more = typedInclude.filter((glob) => !scan.ship.include.includes(glob));
+  const ship = { ...scan.ship, include: [...scan.ship.include, ...more], exclude: kept(scan.ship.exclude) };
+  return { ...scan, ship, typedInclude, typedExclude: kept(scan.typedExclude) };
+}
+
+/** Names outputs that matched no file. Only this job's own globs count: not every job makes what the settings name. */
+function unmatchedNotices({ asked, terms }: TreeJob, { unmatched }: RoundOutcome): string[] {
+  const globs = asked.filter((glob) => unmatched.includes(glob)).map((glob) => `'${glob}'`);
+  const text = `no file on ${terms.nodeName} matched the output ${namesOf(globs, globs.length, 4)}, from the project's root, when the job ended`;
+  return globs.length === 0 ? [] : [text];
+}
+
+const failed = (fault: RoundFault): RoundOutcome => ({
+  fault,
+  atMs: Date.now(),
+  changes: NO_CHANGES,
+  missing: null,
+  owes: false,
+  sent: { files: 0, bytes: 0 },
+  ...{ notices: [], startNotices: [], boundHere: [], overBudget: [], unmatched: [], running: [] },
+});

@@ -1,0 +1,84 @@
+import type { JobId } from '../../base/ids.ts';
+import { isUnchanged } from '../../wire/changes.ts';
+import { nowMs } from '../runtime/core-loop.ts';
+import type { Rounds } from './rounds.ts';
+import type { TreeJobs, TreeTerms } from './tree-jobs.ts';
+
+const TICK_MS = 1000;
+const LOOK_MS = 200;
+/** Where looks are slow, the pause between two rounds is this many times what a round without changes takes. */
+const PAUSE_PER_DURATION = 30;
+const PAUSE_MS_MAX = 30_000;
+/** The quickest of so many rounds counts, since a busy machine or a thorough look makes single ones slow. */
+const DURATIONS_KEPT = 3;
+
+export interface TickerOptions {
+  readonly rounds: Rounds;
+  readonly jobs: TreeJobs;
+  /** Whether the job has not finished, as far as this node knows. */
+  readonly isOpen: (job: JobId) => boolean;
+}
+
+interface Ticked {
+  dueAtMs: number;
+  durationsMs: number[];
+}
+
+/** Asks for a round every second with each tree in which jobs run, and for a last one after a batch. */
+export class Ticker {
+  readonly #options: TickerOptions;
+  readonly #trees = new Map<string, Ticked>();
+  #timer: NodeJS.Timeout | null = null;
+  #isStopped = false;
+
+  constructor(options: TickerOptions) {
+    this.#options = options;
+  }
+
+  /** Called when a job may have begun to run. An idle daemon has no timer. */
+  wake(): void {
+    if (!this.#isStopped) this.#timer ??= setInterval(() => this.#look(), LOOK_MS).unref();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#sleep();
+  }
+
+  #sleep(): void {
+    if (this.#timer !== null) clearInterval(this.#timer);
+    this.#timer = null;
+  }
+
+  #look(): void {
+    const { rounds, jobs, isOpen } = this.#options;
+    const busy = new Map<string, TreeTerms>();
+    for (const job of jobs.all) {
+      const { stage, terms, returns } = job;
+      if (stage === 'home' && !isOpen(job.job)) jobs.forget(job);
+      if (stage === 'running' && !isOpen(job.job)) jobs.update(job, { stage: 'lost' });
+      const isRunning = (stage === 'running' || stage === 'lost') && isOpen(job.job);
+      if (isRunning && returns && !terms.isSecondCopy) busy.set(JSON.stringify(terms.key), terms);
+    }
+    const wanted = new Map([...rounds.unclosed, ...busy]);
+    for (const name of this.#trees.keys()) if (!wanted.has(name)) this.#trees.delete(name);
+    for (const [name, terms] of wanted) {
+      const ticked = this.#trees.get(name) ?? { dueAtMs: nowMs() + TICK_MS - LOOK_MS, durationsMs: [] };
+      this.#trees.set(name, ticked);
+      if (ticked.dueAtMs > nowMs()) continue;
+      if (!busy.has(name)) rounds.unclosed.delete(name);
+      void this.#tick(terms, ticked, busy.has(name) ? 'tick' : 'closing');
+    }
+    if (wanted.size === 0 && jobs.all.every(({ stage }) => stage !== 'running' && stage !== 'home')) this.#sleep();
+  }
+
+  async #tick(terms: TreeTerms, ticked: Ticked, why: 'tick' | 'closing'): Promise<void> {
+    const beganMs = nowMs();
+    ticked.dueAtMs = Number.POSITIVE_INFINITY;
+    const { fault, changes, sent } = await this.#options.rounds.run({ terms, why });
+    const wasIdle = fault === null && isUnchanged(changes) && sent.files === 0;
+    if (wasIdle) ticked.durationsMs = [...ticked.durationsMs, nowMs() - beganMs].slice(-DURATIONS_KEPT);
+    const usualMs = ticked.durationsMs.length < DURATIONS_KEPT ? 0 : Math.min(...ticked.durationsMs);
+    ticked.dueAtMs = nowMs() + Math.min(Math.max(TICK_MS - LOOK_MS, PAUSE_PER_DURATION * usualMs), PAUSE_MS_MAX);
+  }
+}

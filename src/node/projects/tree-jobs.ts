@@ -1,0 +1,115 @@
+import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { messageOf } from '../../base/errors.ts';
+import { type AttemptKey, attemptName, type JobId, type NodeId } from '../../base/ids.ts';
+import type { Logger } from '../../base/log.ts';
+import { replaceFile } from '../../host/replace-file.ts';
+import type { RoundJob, RoundRequest } from '../../ports/rounds.ts';
+import type { Changes } from '../../wire/changes.ts';
+
+/** How many files of the folder are read at a start: as many as jobs are kept (jobs.keep_max). */
+const JOBS_MAX = 10_000;
+
+/** A tree of a project on another node. */
+export interface TreeKey {
+  readonly project: string;
+  readonly node: NodeId;
+  readonly tree: string;
+}
+
+/** What a job asks of the rounds of its tree. */
+export interface TreeTerms extends Pick<
+  RoundRequest,
+  'scan' | 'nodeName' | 'isSamePlace' | 'budget' | 'prepared' | 'isSecondCopy'
+> {
+  readonly key: TreeKey;
+}
+
+/** An attempt that was started in a tree, with all that rounds need of it and have brought for it. */
+export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
+  readonly node: NodeId;
+  readonly terms: TreeTerms;
+  /** `home`: a full round has followed its end. `owed`: that round had to leave some of its changes for a later one. */
+  readonly stage: RoundJob['stage'] | 'home' | 'owed';
+  /** False with `--no-return`: no round follows its start. */
+  readonly returns: boolean;
+  /** Those of `outputs` that the job itself named. The others are in the settings, and not every job makes them. */
+  readonly asked: readonly string[];
+  /** Untracked secrets and build folders that it did not get, for people. */
+  readonly withheld: readonly string[];
+  readonly boundHere: readonly string[];
+  /** All that came home while it ran, and what rounds had to say. */
+  readonly changes: Changes;
+  readonly notices: readonly string[];
+}
+
+export const isSameTree = (one: TreeKey, other: TreeKey): boolean =>
+  one.project === other.project && one.node === other.node && one.tree === other.tree;
+
+/** Keeps a file in `MESHWORK_HOME/workspaces/jobs` for each attempt in a tree, from before its start until all of it is home. */
+export class TreeJobs {
+  readonly #folder: string;
+  readonly #log: Logger;
+  readonly #jobs = new Map<string, TreeJob>();
+
+  constructor(folder: string, log: Logger) {
+    this.#folder = folder;
+    this.#log = log;
+    mkdirSync(folder, { recursive: true, mode: 0o700 });
+    const names = readdirSync(folder).filter((name) => name.endsWith('.json'));
+    for (const name of names.sort().slice(-JOBS_MAX)) this.#loadOrLog(join(folder, name));
+  }
+
+  /** The oldest first. */
+  get all(): readonly TreeJob[] {
+    return [...this.#jobs.values()];
+  }
+
+  get(key: AttemptKey): TreeJob | null {
+    return this.#jobs.get(attemptName(key)) ?? null;
+  }
+
+  attemptsOf(job: JobId): TreeJob[] {
+    return this.all.filter((one) => one.job === job);
+  }
+
+  /** @throws the system's error; the job is then not kept */
+  add(job: TreeJob, durably: boolean): void {
+    replaceFile(this.#pathOf(job), JSON.stringify(job), { flush: durably });
+    this.#jobs.set(attemptName(job), job);
+  }
+
+  /**
+   * Changes a job, unless it is forgotten.
+   * @param isWritten false for a change that a daemon after a restart would make again by itself
+   */
+  update(key: AttemptKey, change: Partial<TreeJob>, isWritten = true): void {
+    const known = this.get(key);
+    if (known === null) return;
+    const job = { ...known, ...change };
+    this.#jobs.set(attemptName(key), job);
+    try {
+      if (isWritten) replaceFile(this.#pathOf(key), JSON.stringify(job));
+    } catch (error) {
+      this.#log.warn('what is known of a job in a tree cannot be written', { job: key.job, error: messageOf(error) });
+    }
+  }
+
+  forget(key: AttemptKey): void {
+    if (this.#jobs.delete(attemptName(key))) rmSync(this.#pathOf(key), { force: true });
+  }
+
+  #pathOf(key: AttemptKey): string {
+    return join(this.#folder, `${attemptName(key)}.json`);
+  }
+
+  #loadOrLog(path: string): void {
+    try {
+      const job = JSON.parse(readFileSync(path, 'utf8')) as TreeJob;
+      if (path !== this.#pathOf(job) || job.terms.key.node !== job.node) throw new Error('it describes another job');
+      this.#jobs.set(attemptName(job), job);
+    } catch (error) {
+      this.#log.error('what is known of a job in a tree cannot be read', { path, error: messageOf(error) });
+    }
+  }
+}

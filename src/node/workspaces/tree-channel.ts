@@ -1,0 +1,209 @@
+import { MeshError, messageOf } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import { formatDuration, MIB } from '../../base/units.ts';
+import {
+  type IncomingStream,
+  type OutgoingStream,
+  STREAM_CREDIT_BYTES_MAX,
+  type StreamMux,
+} from '../../wire/stream-mux.ts';
+import { CALL_BYTES_MAX } from '../../wire/tree-calls.ts';
+import type { WorkspaceMessage, WorkspaceMessageOf } from '../../wire/workspace.ts';
+import { nowMs } from '../runtime/core-loop.ts';
+
+/**
+ * Two streams of a link that carry an origin's calls to an executor, and the answers back. Each frame is
+ * `u32 number | u32 length (big endian) | bytes`; the daemons pass the bytes to their workspace threads unread. While
+ * calls are open, the executor sends empty frames with the number 0, so that slow work is not taken for silence.
+ */
+
+export interface WorkspaceLink {
+  readonly mux: StreamMux;
+  readonly protocol: number;
+  readonly isHere: boolean;
+  readonly ownPaths: boolean;
+  /** Returns false, without writing anything, if the link is gone or too slow. */
+  send(message: WorkspaceMessage): boolean;
+}
+
+const HEAD_BYTES = 8;
+const SIGN_MS = 400;
+/** An executor that only says that it is at work is given up after this time. */
+const CALL_MS_MAX = 10 * 60_000;
+/** An executor reads no further calls while so many are open, or while they and unsent answers have so many bytes. */
+const OPEN_CALLS_MAX = 64;
+const OPEN_BYTES_MAX = 32 * MIB;
+
+function writeFrame(stream: OutgoingStream, number: number, bytes: Uint8Array): void {
+  const head = Buffer.allocUnsafe(HEAD_BYTES);
+  head.writeUInt32BE(number, 0);
+  head.writeUInt32BE(bytes.length, 4);
+  stream.write(head);
+  stream.write(bytes);
+}
+
+/** Puts frames together as bytes arrive. Each gets a buffer of its own, which can be handed to another thread. */
+class FrameReader {
+  readonly #head = Buffer.alloc(HEAD_BYTES);
+  #frame: Buffer | null = null;
+  #filled = 0;
+
+  /** @returns false if a frame is too large; nothing can be read after that */
+  push(chunk: Uint8Array, onFrame: (number: number, bytes: Uint8Array) => void): boolean {
+    for (let at = 0; at < chunk.length;) {
+      const into = this.#frame ?? this.#head;
+      const part = chunk.subarray(at, at + into.length - this.#filled);
+      into.set(part, this.#filled);
+      at += part.length;
+      this.#filled += part.length;
+      if (this.#filled < into.length) break;
+      this.#filled = 0;
+      const length = this.#head.readUInt32BE(4);
+      if (length > CALL_BYTES_MAX) return false;
+      const isWhole = this.#frame !== null || length === 0;
+      const frame = this.#frame ?? Buffer.allocUnsafeSlow(length);
+      this.#frame = isWhole ? null : frame;
+      if (isWhole) onFrame(this.#head.readUInt32BE(0), frame);
+    }
+    return true;
+  }
+}
+
+interface OpenCall {
+  readonly resolve: (answer: Uint8Array) => void;
+  readonly reject: (error: MeshError) => void;
+  readonly sentAtMs: number;
+  readonly patienceMs: number;
+}
+
+/** The origin's end. It lasts as long as its link. */
+export class TreeChannel {
+  readonly #calls = new Map<number, OpenCall>();
+  readonly #up: OutgoingStream;
+  readonly #down: IncomingStream;
+  #lastNumber = 0;
+  #heardAtMs = 0;
+  /** A call was given up, and nothing has been heard since. */
+  #isSilent = false;
+  #isClosed = false;
+  #watch: NodeJS.Timeout | null = null;
+
+  constructor(link: WorkspaceLink) {
+    const { mux } = link;
+    const reader = new FrameReader();
+    // A stream of a closed link is aborted while it is opened.
+    const onAbort = (): void => queueMicrotask(() => this.#close());
+    this.#up = mux.openOutgoing(mux.nextId(), 0, { onAbort, onSent: () => (this.#heardAtMs = nowMs()) });
+    this.#down = mux.openIncoming(mux.nextId(), STREAM_CREDIT_BYTES_MAX, {
+      onData: (chunk) => {
+        [this.#heardAtMs, this.#isSilent] = [nowMs(), false];
+        if (reader.push(chunk, (number, bytes) => this.#take(number)?.resolve(bytes)))
+          this.#down.consumed(chunk.length);
+        else this.#close();
+      },
+      onEnd: onAbort,
+      onAbort,
+    });
+    if (!link.send({ t: 'ws.channel', up: this.#up.id, down: this.#down.id })) this.#close();
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  get isSilent(): boolean {
+    return this.#isSilent;
+  }
+
+  /** @param patienceMs how long the node may be silent @throws MeshError `job_unreachable` */
+  call(bytes: Uint8Array, patienceMs: number): Promise<Uint8Array> {
+    if (this.#isClosed) return Promise.reject(new MeshError('job_unreachable', 'the link is down'));
+    const number = ++this.#lastNumber;
+    this.#watch ??= setInterval(() => this.#giveUpSilent(), SIGN_MS).unref();
+    return new Promise((resolve, reject) => {
+      this.#calls.set(number, { resolve, reject, sentAtMs: nowMs(), patienceMs });
+      writeFrame(this.#up, number, bytes);
+    });
+  }
+
+  #take(number: number): OpenCall | undefined {
+    const call = this.#calls.get(number);
+    this.#calls.delete(number);
+    return call;
+  }
+
+  #giveUpSilent(): void {
+    for (const [number, { sentAtMs, patienceMs }] of this.#calls) {
+      const isSilent = nowMs() - Math.max(sentAtMs, this.#heardAtMs) > patienceMs;
+      if (!isSilent && nowMs() - sentAtMs <= CALL_MS_MAX) continue;
+      this.#isSilent ||= isSilent;
+      const why = `it has not answered for ${formatDuration(isSilent ? patienceMs : CALL_MS_MAX)}`;
+      this.#take(number)?.reject(new MeshError('job_unreachable', why));
+    }
+    if (this.#calls.size > 0 || this.#watch === null) return;
+    clearInterval(this.#watch);
+    this.#watch = null;
+  }
+
+  #close(): void {
+    this.#isClosed = true;
+    this.#up.abort();
+    this.#down.abort();
+    for (const number of this.#calls.keys())
+      this.#take(number)?.reject(new MeshError('job_unreachable', 'the link is down'));
+  }
+}
+
+/** The executor's end. @returns what closes it */
+export function serveChannel(
+  mux: StreamMux,
+  { up, down }: WorkspaceMessageOf<'ws.channel'>,
+  serve: (call: Uint8Array) => Promise<Uint8Array>,
+  log: Logger,
+): () => void {
+  const reader = new FrameReader();
+  const open = { calls: 0, bytes: 0, unconsumed: 0 };
+  let sign: NodeJS.Timeout | undefined;
+  const close = (): void => {
+    clearInterval(sign);
+    incoming.abort();
+    outgoing.abort();
+  };
+  const readOn = (): void => {
+    if (open.calls >= OPEN_CALLS_MAX || open.bytes + outgoing.queuedBytes >= OPEN_BYTES_MAX) return;
+    incoming.consumed(open.unconsumed);
+    open.unconsumed = 0;
+  };
+  const answer = async (number: number, call: Uint8Array): Promise<void> => {
+    const bytes = call.length;
+    [open.calls, open.bytes] = [open.calls + 1, open.bytes + bytes];
+    if (open.calls === 1) sign = setInterval(() => writeFrame(outgoing, 0, new Uint8Array(0)), SIGN_MS);
+    try {
+      writeFrame(outgoing, number, await serve(call));
+    } catch (error) {
+      log.warn('a call about a tree was not answered', { error: messageOf(error) });
+      close();
+    }
+    [open.calls, open.bytes] = [open.calls - 1, open.bytes - bytes];
+    if (open.calls === 0) clearInterval(sign);
+    readOn();
+  };
+  const onAbort = (): void => queueMicrotask(close);
+  const outgoing = mux.openOutgoing(down, STREAM_CREDIT_BYTES_MAX, { onAbort, onSent: () => queueMicrotask(readOn) });
+  const incoming = mux.openIncoming(up, 0, {
+    onData: (chunk) => {
+      open.unconsumed += chunk.length;
+      const isSound = reader.push(chunk, (number, call) => {
+        // Tiny calls cost no credit to speak of, so their number is bounded, too.
+        if (open.calls < OPEN_CALLS_MAX * OPEN_CALLS_MAX) void answer(number, call);
+        else close();
+      });
+      if (isSound) readOn();
+      else close();
+    },
+    onEnd: onAbort,
+    onAbort,
+  });
+  incoming.grant(STREAM_CREDIT_BYTES_MAX);
+  return close;
+}

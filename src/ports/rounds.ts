@@ -1,0 +1,169 @@
+import type { JobId, NodeId } from '../base/ids.ts';
+import type { Result } from '../base/result.ts';
+import type { Budget } from '../core/workspace/rounds/scope.ts';
+import type { JobInTree } from '../core/workspace/rounds/waiting.ts';
+import type { DiffReport } from '../wire/api.ts';
+import type { Changes, LeftThere } from '../wire/changes.ts';
+import type { WsFailure } from '../wire/workspace.ts';
+import type { Project, ProjectFacts, ScanRefusal, ScanRequest } from './workspace.ts';
+
+/** The work on this node's own projects, in the workspace thread. Methods reject as those of `WorkspaceFiles` do. */
+export interface ProjectFiles {
+  /** Finds the project that `--sync` names (`named`, absolute) or in which `cwd` lies. Null if there is none. */
+  findProject(cwd: string, named: string | null): Promise<Result<Project | null, ScanRefusal>>;
+  /** Looks at a project, for the choice of a node. Nothing is read or sent. */
+  survey(request: SurveyRequest): Promise<Result<Survey, ScanRefusal>>;
+  /** Runs one round between a project and a tree. Rounds, `take` and `sweepProjects` of a project wait for each other. */
+  round(request: RoundRequest, ask: Ask): Promise<RoundOutcome>;
+  /** Finds jobs with sets on the shelf, by the beginning of their id; without one, the project's last that changed sources. */
+  findShelved(wanted: { readonly prefix: string } | { readonly root: string }): Promise<readonly ShelvedJob[]>;
+  /** Applies or undoes what the shelf holds of a job. */
+  take(request: TakeRequest): Promise<Result<Taken, ScanRefusal>>;
+  /** @param offset the index of the first file */
+  diff(shelved: ShelvedJob, offset: number): Promise<DiffReport>;
+  /** Lets go of what is too old. @returns lines for the log about what was let go of the shelf */
+  sweepProjects(keep: { readonly shelfDays: number; readonly stateDays: number }): Promise<readonly string[]>;
+}
+
+export interface SurveyRequest {
+  readonly scan: ScanRequest;
+  /** Other jobs of the project are under way, so that the look may rely on what the system reports as changed. */
+  readonly isBusy: boolean;
+  /** Null: no ignored files travel. */
+  readonly budget: Budget | null;
+  /** The nodes that have a tree of the project. */
+  readonly warm: readonly NodeId[];
+}
+
+/** What would have to be sent to a node. */
+export interface Lack {
+  readonly bytes: number;
+  /** Ignored files beyond the budget that a command may miss. Paths are bytes. */
+  readonly missed: readonly LeftThere[];
+}
+
+/** For a node of the same place, and for one to which no build folder passes. */
+export interface Lacks extends Readonly<Record<'alike' | 'unlike', Lack>> {
+  /** Why the node's tree takes no files now, for people; null if it does. */
+  readonly rests: string | null;
+}
+
+export interface Survey extends ProjectFacts {
+  /** The topmost ignored folders, as bytes. */
+  readonly ignoredFolders: readonly string[];
+  /** Whether `buildTree` lies in a build folder, which passes to no node with other paths. */
+  readonly isBuildTreeBound: boolean;
+  /** For a node without a tree, and for each of `warm`. */
+  readonly cold: Lacks;
+  readonly warm: readonly Lacks[];
+}
+
+/** Files and bytes that a round has sent, and of how many. */
+export interface RoundProgress {
+  readonly files: number;
+  readonly bytes: number;
+  readonly filesInAll: number;
+  readonly bytesInAll: number;
+}
+
+/** Carries a call to the tree's node, and its answer back. It rejects if the node is out of reach. */
+export type Ask = (call: Uint8Array, progress: RoundProgress | null) => Promise<Uint8Array>;
+
+/** A job that has run in the tree since its last full round. */
+export interface RoundJob extends Omit<JobInTree, 'stage'> {
+  readonly job: JobId;
+  /** `lost`: nobody knows whether it still runs. The tree's node tells the round. */
+  readonly stage: JobInTree['stage'] | 'lost';
+  /** For people, such as `it timed out`; null unless it was cut off. */
+  readonly whyCut: string | null;
+  /** `atMs` of the round before its start. */
+  readonly sinceMs: number;
+  /** As in ConsentedPaths. */
+  readonly named: readonly string[];
+  readonly removed: readonly string[];
+  readonly cleared: readonly string[];
+  /** Globs of ignored files that come home at its end, whatever their size and place. */
+  readonly outputs: readonly string[];
+}
+
+export interface RoundRequest {
+  readonly scan: ScanRequest;
+  readonly node: NodeId;
+  readonly nodeName: string;
+  /** The tree's name at its node. */
+  readonly tree: string;
+  /** The node is another machine, so that compressing pays. */
+  readonly isFar: boolean;
+  /** `overwrite`: a private tree is made like here, and nothing comes home. */
+  readonly kind: 'full' | 'outward' | 'overwrite';
+  /** Nobody waits for it, so it gives way to git and relies on what the systems report as changed. */
+  readonly isTick: boolean;
+  /** The tree is looked at file by file. */
+  readonly isThorough: boolean;
+  readonly jobs: readonly RoundJob[];
+  /** The jobs that start after it. */
+  readonly starting: readonly JobId[];
+  readonly isSamePlace: boolean;
+  /** Null: no ignored file travels, and `overwrite` removes all of them there. */
+  readonly budget: Budget | null;
+  /** What preparation makes there, as bytes. */
+  readonly prepared: readonly string[];
+  /** Ignored folders, as bytes, of which the node is known to have the newest version. */
+  readonly newerThere: readonly string[];
+  /** The job is the second copy of another one. Its files replace whatever the first one leaves. */
+  readonly isSecondCopy: boolean;
+  /** Limits for what one round takes from a node, and for the project's shelf. */
+  readonly bytesMax: number;
+  readonly shelfBytesMax: number;
+  /** MESHWORK_HOME/conflicts. */
+  readonly conflicts: string;
+}
+
+export interface RoundFault {
+  /** `away`: the node is out of reach. `rests`: a round is not possible now, see the message. */
+  readonly code: WsFailure | ScanRefusal['code'] | 'away' | 'rests' | 'gone';
+  readonly message: string;
+}
+
+export interface RoundOutcome {
+  /** Why the round did not come to its end. What it had done until then holds, and is told below. */
+  readonly fault: RoundFault | null;
+  /** When it began, in ms since 1970. Later rounds of the tree have later times. */
+  readonly atMs: number;
+  readonly changes: Changes;
+  readonly notices: readonly string[];
+  /** Notices for starting jobs, about what they do not get. */
+  readonly startNotices: readonly string[];
+  /** Build folders here that the tree lacks since they are bound to this place. For people. */
+  readonly boundHere: readonly string[];
+  /** Changes that can't be placed here, for people; null if there are none. */
+  readonly missing: string | null;
+  /** What stays there since it is over the budget. Paths are text. */
+  readonly overBudget: readonly LeftThere[];
+  /** Globs of the ended jobs' outputs that match no file. */
+  readonly unmatched: readonly string[];
+  /** Changes of jobs are left there for a later round. */
+  readonly owes: boolean;
+  /** Those of the jobs that the round took for running. */
+  readonly running: readonly JobId[];
+  readonly sent: { readonly files: number; readonly bytes: number };
+}
+
+export interface ShelvedJob {
+  readonly job: string;
+  readonly project: Project;
+}
+
+export interface TakeRequest {
+  readonly scan: ScanRequest;
+  readonly job: string;
+  readonly direction: 'apply' | 'undo';
+  /** Files and folders below the root, as bytes; null: all but the losers of conflicts. */
+  readonly paths: readonly string[] | null;
+}
+
+export interface Taken {
+  /** `conflicts` is what stays on the shelf, since it was changed here meanwhile. */
+  readonly changes: Changes;
+  readonly notices: readonly string[];
+}

@@ -1,0 +1,141 @@
+import { z } from 'zod';
+import { MIB } from '../base/units.ts';
+import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from './changes.ts';
+import { contentHashSchema, entrySchema, filePathSchema, OUT_REASONS } from './entry.ts';
+import { gitMarksSchema } from './git-calls.ts';
+import { jobIdSchema } from './jobs.ts';
+import { CHUNKS_PER_FILE_MAX, MANIFEST_ENTRIES_MAX, TREE_PATH_BYTES_MAX } from './manifest.ts';
+import { treeRulesSchema } from './tree-rules.ts';
+import { projectKeySchema, treeNameSchema } from './workspace.ts';
+
+/**
+ * The calls by which an origin works on its tree at an executor during a round. A call and its answer are JSON with a
+ * body of bytes beside it (`side/call-frame.ts`). The executor decides nothing, and the origin trusts no answer.
+ */
+
+/** Limit for a call or an answer. The largest is the first list of a tree, with about 200 bytes for each file. */
+export const CALL_BYTES_MAX = 128 * MIB;
+/** Limit for the contents that one call or answer carries. */
+export const BODY_BYTES_MAX = 8 * MIB;
+export const PATHS_PER_CALL_MAX = 4096;
+const REPOSITORIES_MAX = 4096;
+export const FAULT_CHARS_MAX = 2000;
+
+const count = z.int().nonnegative();
+/** Also one that can't travel, for its name or its length. */
+const anyPath = z.string().max(2 * TREE_PATH_BYTES_MAX);
+const some = <T extends z.ZodType>(item: T) => z.array(item).max(PATHS_PER_CALL_MAX).readonly();
+const many = <T extends z.ZodType>(item: T) => z.array(item).max(MANIFEST_ENTRIES_MAX).readonly();
+const repositories = z
+  .array(z.union([z.literal(''), filePathSchema]))
+  .max(REPOSITORIES_MAX)
+  .readonly();
+/** Names a file in the side's private folder, in which a content is put together before it is placed. */
+const stagedName = z.string().regex(/^[0-9a-z-]{1,64}$/);
+
+const pieceSchema = z.object({ path: filePathSchema, offset: count, size: count });
+/** Bytes of a file of the project. */
+export type Piece = z.infer<typeof pieceSchema>;
+
+const placingSchema = z.object({
+  path: filePathSchema,
+  /** What the round saw at the path. If something else lies there by now, nothing is placed. */
+  seen: entrySchema.optional(),
+  /** Absent: the path is deleted. */
+  entry: entrySchema.optional(),
+  /** The content: so many bytes of the body, or a staged file. Absent: the file has it already, or its twin has. */
+  content: z.union([count, stagedName]).optional(),
+  /** The content is only what the file has gained at its end. */
+  appends: z.literal(true).optional(),
+});
+export type Placing = z.infer<typeof placingSchema>;
+/** True: done. False: the path was not as seen. A text: the system's code for why it can't be done. */
+export type Placed = boolean | string;
+
+const toHashSchema = z.object({ path: filePathSchema, size: count, timeUs: count, prefixBytes: count });
+/** A file as a look saw it. Its first `prefixBytes` are hashed apart, which tells whether it only grew. */
+export type ToHash = z.infer<typeof toHashSchema>;
+const hashedSchema = z.object({
+  hash: contentHashSchema,
+  prefixHash: contentHashSchema,
+  /** False if the file has changed since the look. The hash is then that of as many bytes as it had. */
+  isSteady: z.boolean(),
+});
+export type Hashed = z.infer<typeof hashedSchema>;
+
+export const treeCallSchema = z.discriminatedUnion('op', [
+  z.object({
+    op: z.literal('look'),
+    rules: treeRulesSchema,
+    outputs: z.array(z.string().min(1).max(GLOB_CHARS_MAX)).max(OUTPUT_GLOBS_MAX).readonly(),
+    prepared: some(anyPath),
+    /** Folders of which the origin wants git's marks, beside those that the look finds. */
+    repositories,
+    depth: z.enum(['thorough', 'watched', 'hinted']),
+    /** The list that the origin has, so that a difference suffices. */
+    version: z.string().max(64).nullable(),
+    /** The tree with which the origin has an agreed state. */
+    identity: z.string().max(256).nullable(),
+  }),
+  z.object({ op: z.literal('hash'), files: some(toHashSchema) }),
+  z.object({ op: z.literal('writing'), paths: many(filePathSchema) }),
+  z.object({ op: z.literal('read'), pieces: some(pieceSchema) }),
+  z.object({ op: z.literal('chunks'), path: filePathSchema }),
+  /** Adds to a staged file: so many bytes of the body, or pieces of files that the side has. */
+  z.object({ op: z.literal('stage'), name: stagedName, offset: count, parts: some(z.union([count, pieceSchema])) }),
+  /** Removes these paths with all that is in them. */
+  z.object({ op: z.literal('clear'), paths: many(filePathSchema) }),
+  z.object({ op: z.literal('place'), placings: some(placingSchema), areClocksApart: z.boolean() }),
+  /** Ends a round. `isSettled`: all that the jobs which have ended changed in the tree is at the origin. */
+  z.object({ op: z.literal('finish'), isSettled: z.boolean(), repositories }),
+  z.object({ op: z.literal('git'), args: z.unknown() }),
+]);
+export type TreeCall = z.infer<typeof treeCallSchema>;
+export type TreeCallOf<Op extends TreeCall['op']> = Extract<TreeCall, { op: Op }>;
+
+export const addressedCallSchema = z.object({ project: projectKeySchema, tree: treeNameSchema, call: treeCallSchema });
+
+export const TREE_ANSWERS = {
+  look: z.object({
+    identity: z.string().max(256),
+    version: z.string().max(64),
+    /** False: `entries` is the difference from the list that the origin has, with null for what is gone. */
+    isWhole: z.boolean(),
+    entries: many(z.tuple([filePathSchema, entrySchema.nullable()])),
+    /** Null: as in the list that the origin has. */
+    out: many(z.tuple([anyPath, z.enum(OUT_REASONS)])).nullable(),
+    repositories,
+    foldsNames: z.boolean(),
+    marks: gitMarksSchema,
+    /** False if git's state changed during the look. */
+    isSteady: z.boolean(),
+    nowMs: count,
+    /** The jobs that use the tree. */
+    running: some(jobIdSchema),
+    /** A job has run in the tree, and no round has brought all of its changes home since. */
+    isUnsettled: z.boolean(),
+    /** Only if the origin has no agreed state with this tree: what was changed since a round last left it in order. */
+    newer: many(filePathSchema),
+  }),
+  hash: some(hashedSchema.nullable()),
+  writing: many(filePathSchema),
+  /** For each piece, whether it is in the body. */
+  read: some(z.boolean()),
+  chunks: z
+    .array(z.object({ hash: contentHashSchema, size: count }))
+    .max(CHUNKS_PER_FILE_MAX)
+    .readonly(),
+  stage: z.boolean(),
+  clear: z.null(),
+  place: some(z.union([z.boolean(), z.string().max(32)])),
+  finish: z.null(),
+  git: z.unknown(),
+} as const satisfies Record<TreeCall['op'], z.ZodType>;
+export type TreeAnswer<Op extends TreeCall['op']> = z.infer<(typeof TREE_ANSWERS)[Op]>;
+
+export const treeFaultSchema = z.object({
+  code: z.enum(['no_space', 'quota', 'refused', 'io', 'gone']),
+  message: z.string().max(FAULT_CHARS_MAX),
+});
+export type TreeFault = z.infer<typeof treeFaultSchema>;
+export const answerSchema = z.union([z.object({ fault: treeFaultSchema }), z.object({ value: z.unknown() })]);
