@@ -1,0 +1,964 @@
+/** Each rule of rounds, shown by the shortest sequence that goes wrong without it. */
+import { createHash } from 'node:crypto';
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { contentsOf, namesIn } from '../fixtures/folder-state.ts';
+import { until } from '../fixtures/nodes.ts';
+import { LIVE, type DrivenJob, type PlayedProject } from '../fixtures/played-project.ts';
+import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { BUILT, expectFreshBuilds, LETTERS, rowsAt, Sqlite, VERSIONED } from '../fixtures/small-projects.ts';
+import { sized, someOf } from '../fixtures/soak.ts';
+
+const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
+
+const sortedLines = (text: string | null): string[] => (text ?? '').split('\n').slice(0, -1).toSorted();
+
+/** A long command begins, a short one begins and ends in the same tree, and the long one goes on and ends. */
+async function meanwhile(p: PlayedProject, long: readonly string[], short: string): Promise<void> {
+  const job = await p.start('n1');
+  await p.run('n1', short);
+  for (const line of long) await job.line(line);
+  await job.end();
+}
+
+async function onBothNodes(p: PlayedProject): Promise<[DrivenJob, DrivenJob]> {
+  return [await p.start('n1'), await p.start('n2')];
+}
+
+function jobToApply(p: PlayedProject): string {
+  expect(p.jobsToApply, 'notices that name `apply`').toHaveLength(1);
+  return p.jobsToApply[0] ?? '';
+}
+
+describe('`make` here builds the new version', () => {
+  async function expectNewVersion(p: PlayedProject): Promise<void> {
+    expect(await p.here.only('make -s; cat app')).toBe('2\nmain\n');
+  }
+
+  it('after a long command changed and built it, and a short one had built the old one in the same tree', async () => {
+    const p = await mesh.project(VERSIONED);
+    await meanwhile(p, ['echo 2 > version.c', 'make -s'], 'make -s');
+    await expectNewVersion(p);
+  });
+
+  it('after one node changed and built it, and another node built the old one later', async () => {
+    const p = await mesh.project(VERSIONED);
+    const [slow, quick] = await onBothNodes(p);
+    await quick.line('echo 2 > version.c; make -s');
+    await quick.end();
+    await slow.line('make -s');
+    await slow.end();
+    await expectNewVersion(p);
+  });
+
+  it('after a command changed it twice, with a build here and then one in its own tree before its end', async () => {
+    const p = await mesh.project(VERSIONED);
+    const first = await p.start('n1');
+    await first.line('echo 1 > version.c');
+    await p.here.line('touch main.c; make -s');
+    await first.end();
+    const second = await p.start('n1');
+    await second.line('echo 2 > version.c');
+    await p.run('n1', 'touch main.c; make -s');
+    await second.end();
+    await expectNewVersion(p);
+  });
+
+  it('after a command changed it, and the old one was built here before the command ended', async () => {
+    const p = await mesh.project(VERSIONED);
+    const job = await p.start('n1');
+    await job.line('echo 2 > version.c');
+    await p.here.line('touch main.c; make -s');
+    await job.end();
+    await expectNewVersion(p);
+  });
+
+  it('after a command changed it, and another node built the old one before the command ended', async () => {
+    const p = await mesh.project(VERSIONED);
+    const [editing, building] = await onBothNodes(p);
+    await editing.line('echo 2 > version.c');
+    await building.line('touch main.c; make -s');
+    await building.end();
+    await editing.end();
+    await expectNewVersion(p);
+  });
+
+  it('after the old one was built here, and a command that was running changed and built it', async () => {
+    const p = await mesh.project(VERSIONED);
+    const job = await p.start('n1');
+    await p.here.line('touch main.c; make -s');
+    await job.line('echo 2 > version.c; make -s');
+    await job.end();
+    await expectNewVersion(p);
+  });
+
+  it('after a compiler there read the old one, the edit arrived, and the compiler wrote its product', async () => {
+    const p = await mesh.project(VERSIONED);
+    const job = await p.start('n1');
+    await job.line('cat version.c main.c > $KEEP');
+    await p.here.line('echo 2 > version.c');
+    await until('the edit is there', () => job.text('version.c') === '2\n');
+    await job.line('cat $KEEP > app');
+    await job.end();
+    await expectNewVersion(p);
+  });
+});
+
+describe('commands at the same time', () => {
+  it('leave what one folder does if a long and a short one share a tree', async () => {
+    const p = await mesh.project(LETTERS);
+    const pairs = [
+      ['echo long >> results.txt', 'echo short >> results.txt'],
+      ['echo long > results.txt', 'echo short > results.txt'],
+      ['mkdir -p build; echo long > build/report', 'mkdir -p build; echo short > build/report'],
+      ['echo more >> a; make -s', 'make -s'],
+      ['echo long > results.txt', 'rm results.txt'],
+      ["sed -i 's/$/;/' a b", "sed -i 's/^/ /' a"],
+      ['echo 2 >> b; git add b', 'echo 1 >> a; git add a'],
+    ] as const;
+    for (const [long, short] of pairs) await meanwhile(p, [long], short);
+    await p.expectOneFolder();
+  });
+
+  it('both keep their change if they change different lines of a file on two nodes', async () => {
+    const p = await mesh.project(LETTERS);
+    const [first, second] = await onBothNodes(p);
+    await first.line("sed -i 's/^1$/first/' lines.txt");
+    await second.line("sed -i 's/^9$/second/' lines.txt");
+    await first.end();
+    expect((await second.end()).changes.returned).toEqual(['lines.txt']);
+    await p.expectOneFolder();
+  });
+
+  it('keep every line that they append to a new file on two nodes', async () => {
+    const p = await mesh.project(LETTERS);
+    const lines: string[] = [];
+    for (let batch = 0; batch < sized(3, 2); batch += 1) {
+      const jobs = [...(await onBothNodes(p)), ...(await onBothNodes(p))];
+      for (const job of jobs) {
+        lines.push(`line${lines.length}`);
+        await job.line(`echo ${lines.at(-1)} >> new.txt`);
+      }
+      for (const job of jobs) await job.end();
+    }
+    expect(sortedLines(p.text('new.txt'))).toEqual(lines.toSorted());
+  });
+
+  it('see at their start what a command that still runs on another node has written and staged', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line('echo new > a; git add a');
+    const { stdout, alone } = await p.run('n2', 'cat a; git diff --cached --stat');
+    expect(stdout).toBe(alone.stdout);
+    await job.end();
+    await p.expectOneFolder();
+  });
+
+  it('lose against an edit made here, and of two nodes the later one wins; the losers are shown', async () => {
+    const p = await mesh.project(LETTERS);
+    const [first, second] = await onBothNodes(p);
+    await first.line(String.raw`echo theirs > a; printf 'x\0' > c`);
+    await second.line('echo earlier > b');
+    await p.here.line(String.raw`echo mine > a; printf 'y\0' > c`);
+    await first.line('echo last > b');
+    await second.end();
+    const { changes } = await first.end();
+    expect([p.text('a'), p.text('b'), p.text('c')]).toEqual(['mine\n', 'last\n', 'y\0']);
+    expect(changes.conflicts.toSorted()).toEqual(['a', 'b', 'c']);
+    const shown = (await p.must('diff', first.id)) + (await p.must('diff', second.id));
+    expect(shown).toContain('+theirs');
+    expect(shown).toContain('+earlier');
+    await p.must('apply', first.id, 'c');
+    expect(p.text('c')).toBe('x\0');
+  });
+});
+
+describe('times, links and folders', () => {
+  it('keeps old times that `touch` and `cp -p` gave here while a command ran', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line('echo 2 > a');
+    await p.here.line('echo old > $KEEP; touch -d @1557014400 b $KEEP; cp -p $KEEP c');
+    await job.end();
+    const times = 'stat -c %Y b c';
+    expect([await p.here.only(times), (await p.run('n2', times)).stdout]).toEqual([
+      '1557014400\n1557014400\n',
+      '1557014400\n1557014400\n',
+    ]);
+  });
+
+  it('follows a folder that becomes a link and a folder again, with new modes', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line('mkdir -p d/e; echo 1 > d/e/f; chmod 750 d/e/f');
+    await p.run('n1', 'mv d x; ln -s x d');
+    expect((await p.run('n2', 'cat d/e/f; rm d; mkdir d; mv x/e d; chmod 700 d/e/f; rmdir x')).stdout).toBe('1\n');
+    const { stdout, alone } = await p.run('n1', 'find d x | sort; stat -c %a d/e/f');
+    expect(stdout).toBe(alone.stdout);
+    await p.expectOneFolder();
+  });
+
+  it('keeps a file made here in a folder that a command replaces by a file, and shelves that file', async () => {
+    const p = await mesh.project({ ...LETTERS, 'd/f': '1\n' });
+    const job = await p.start('n1');
+    await job.only('rm -r d; echo theirs > d');
+    await p.here.only('echo mine > d/g');
+    expect((await job.end()).changes.conflicts).toEqual(['d']);
+    expect(p.text('d/g')).toBe('mine\n');
+    expect(await p.must('diff', job.id)).toContain('+theirs');
+    await p.expectAlike();
+  });
+
+  it('keeps a secret whose folder a command deletes, and does not bring the folder back there', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line('mkdir d; echo x > d/x');
+    await p.here.only('echo S=1 > d/.env');
+    expect((await p.run('n1', 'ls -A d')).stdout).toBe('x\n');
+    await p.run('n1', 'rm -r d');
+    const { stdout, alone } = await p.run('n1', 'ls');
+    expect([p.text('d/.env'), p.text('d/x'), stdout]).toEqual(['S=1\n', null, alone.stdout]);
+  });
+
+  it('deletes on no side what a command, and later the user, lists in .meshworkignore', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.run('n1', 'echo a > .meshworkignore');
+    await p.here.line('echo b > .meshworkignore');
+    expect((await p.run('n1', 'cat b')).stdout).toBe('1\n');
+    expect(p.text('a')).toBe('1\n');
+    await p.expectOneFolder();
+  });
+});
+
+describe('while a command runs', () => {
+  it('a live one gets an edit made here, and what it writes comes home', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1', LIVE);
+    await p.here.line('echo edit > a');
+    await until('the edit is there', () => job.text('a') === 'edit\n');
+    await job.line('cp a b');
+    await until('the copy is here', () => p.text('b') === 'edit\n');
+    expect((await job.end()).changes.returned).toEqual(['b']);
+    await p.expectOneFolder();
+  });
+
+  it('edits go there and its log comes home, but a source that it breaks for a moment does not', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line('echo broken > a; echo one >> run.log');
+    await p.here.line('echo edit > b');
+    await job.round();
+    expect([p.text('a'), p.text('run.log'), job.text('b')]).toEqual(['1\n', 'one\n', 'edit\n']);
+    await job.line('echo 1 > a; echo 2 > c');
+    await job.end();
+    await p.expectOneFolder();
+  });
+
+  it("the user's edits stay here although it stashes them for a while", async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line('echo mine >> a; echo new > u');
+    const job = await p.start('n1');
+    await job.line('git stash -uq');
+    await job.round();
+    expect([p.text('a'), p.text('u')]).toEqual(['1\nmine\n', 'new\n']);
+    await job.line('git stash pop -q');
+    await job.end();
+    await p.expectOneFolder();
+  });
+});
+
+describe('files that are open for writing', () => {
+  it('a half-written product waits for its end, and a log comes as it grows', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1', LIVE);
+    await job.hold('build/x', 'half');
+    await job.hold('run.log', 'one\n');
+    await job.round();
+    expect([p.text('build/x'), p.text('run.log')]).toEqual([null, 'one\n']);
+    await job.hold('run.log', 'two\n');
+    await job.end();
+    expect([p.text('build/x'), p.text('run.log')]).toEqual(['half', 'one\ntwo\n']);
+    await p.expectOneFolder();
+  });
+
+  it('a file that is closed only after the last job has ended still comes home', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line('mkdir build');
+    // What a job leaves running is ended with it, so the writer is this process.
+    const descriptor = openSync(join(job.folder, 'build/x'), 'a');
+    writeSync(descriptor, 'half');
+    await job.end();
+    writeSync(descriptor, ' and more');
+    closeSync(descriptor);
+    await p.inFolder(p.one, "printf 'half and more' > build/x");
+    await p.expectOneFolder();
+  });
+
+  it('a source that a live job has emptied by opening it comes home once it is closed', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line('echo uncommitted >> a');
+    const job = await p.start('n1', LIVE);
+    await job.hold('a', '');
+    await job.line(': > a');
+    await job.round();
+    expect(p.text('a')).toBe('1\nuncommitted\n');
+    await job.hold('a', 'new\n');
+    await job.close('a');
+    await job.end();
+    await p.expectOneFolder();
+  });
+
+  it('an ignored file that a program here keeps open is there for a command', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.run('n1', 'true');
+    await p.here.hold('build/db', 'x');
+    expect((await p.run('n1', 'cat build/db')).stdout).toBe('x');
+  });
+
+  it('a file that is open there is not replaced under its writer', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.hold('a', '');
+    await p.here.line('echo here >> a');
+    await job.round();
+    await job.hold('a', 'there\n');
+    await job.close('a');
+    await job.end();
+    await p.expectOneFolder();
+  });
+
+  it('a database that a live job keeps open loses whole against the one here, and `apply` brings it whole', async () => {
+    const p = await mesh.project(LETTERS);
+    await (await Sqlite.open(p.here)).close();
+    const job = await p.start('n1', LIVE);
+    const there = await (await Sqlite.open(job)).add(3);
+    await (await (await Sqlite.open(p.here)).add(300)).close();
+    await job.round();
+    expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([300, 3]);
+    await there.kill();
+    await job.end();
+    expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([300, 300]);
+    await p.must('apply', job.id, 'dev.db');
+    expect(await rowsAt(p, p.here)).toBe(3);
+  });
+
+  it('a database that a server here keeps open goes there with its -wal, and is not replaced under the server', async () => {
+    const p = await mesh.project(LETTERS);
+    const server = await (await Sqlite.open(p.here)).add(5);
+    const job = await p.start('n1');
+    expect(await rowsAt(p, job)).toBe(5);
+    await (await (await Sqlite.open(job)).add(200)).close();
+    await job.end();
+    expect(await rowsAt(p, p.here)).toBe(5);
+    await (await server.add(2)).close();
+    await p.settle();
+    expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([7, 7]);
+    await p.must('apply', job.id, 'dev.db');
+    expect(await rowsAt(p, p.here)).toBe(205);
+  });
+
+  it('the -journal of a transaction that died there does not roll back what was written here', async () => {
+    const p = await mesh.project(LETTERS);
+    await (await (await Sqlite.open(p.here, 'delete')).add(50)).close();
+    const job = await p.start('n1');
+    const there = await Sqlite.open(job, 'delete');
+    await (await there.run('pragma cache_size=1; begin; update t set x = x || x || x')).kill();
+    await (await (await Sqlite.open(p.here, 'delete')).add(300)).close();
+    expect(job.text('dev.db-journal')).not.toBeNull();
+    await job.end();
+    expect([await rowsAt(p, p.here), await rowsAt(p, job)]).toEqual([350, 350]);
+  });
+});
+
+describe('the shelf', () => {
+  it('holds a file that makes programs run things until `apply`, and the rest comes at once', async () => {
+    const p = await mesh.project(LETTERS);
+    const { job_id: id, changes } = await p.run('n1', 'mkdir .vscode; echo run > .vscode/tasks.json; echo 2 > a');
+    expect([p.text('.vscode/tasks.json'), p.text('a')]).toEqual([null, '2\n']);
+    expect(changes.held_back).toContain('.vscode/tasks.json');
+    await p.must('apply', id);
+    await p.expectOneFolder();
+  });
+
+  it('holds the edit, the commit and the stash of a cancelled job, whose log comes home', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line('echo half > a; git commit -qam half; echo s > b; git stash -q; echo x > x; echo one > run.log');
+    await job.round();
+    expect((await job.cancel()).changes.held_back).toEqual(expect.arrayContaining(['a', 'x']));
+    expect([p.text('a'), job.text('a'), p.text('x'), p.text('run.log')]).toEqual(['1\n', '1\n', null, 'one\n']);
+    expect([await p.log(), await p.here.only('git stash list')]).toEqual([['start'], '']);
+    await p.expectAlike();
+    await p.must('apply', job.id);
+    await p.expectOneFolder();
+  });
+
+  it('holds nothing of a cancelled job that shared its tree with another one, or was live', async () => {
+    const p = await mesh.project(LETTERS);
+    const [cancelled, other] = [await p.start('n1'), await p.start('n1')];
+    await cancelled.line('echo 2 > a');
+    await other.line('echo 2 > b');
+    expect((await cancelled.cancel()).notices).not.toEqual([]);
+    await other.end();
+    await p.runCancelled('n1', 'echo 2 > c', LIVE);
+    await p.expectOneFolder();
+  });
+
+  it('overwrites and deletes nothing newer when a cancelled job is applied after the next one', async () => {
+    const p = await mesh.project(LETTERS);
+    const { job_id: id } = await p.runCancelled('n1', 'echo first >> results.txt; rm old.txt');
+    await p.run('n1', 'echo second >> results.txt; echo second >> old.txt');
+    await p.cli('apply', id);
+    expect([p.text('results.txt'), p.text('old.txt')]).toEqual(['0\nsecond\nfirst\n', '0\nsecond\n']);
+  });
+
+  it('has `make` build again what cancelled jobs built from sources that wait, and again after `apply`', async () => {
+    const p = await mesh.project(BUILT);
+    const { job_id: id } = await p.runCancelled('n1', 'echo half >> src/a.txt; make -s');
+    expect(p.text('build/app')).toContain('half');
+    await expectFreshBuilds(p, 'here');
+    await p.runCancelled('n1', 'echo new > src/n.txt; make -s');
+    await expectFreshBuilds(p, 'here');
+    await p.cli('apply', id);
+    await expectFreshBuilds(p, 'here');
+    expect(p.text('build/app')).toContain('half');
+  });
+
+  it('holds the deletion of most sources, but not of what a command moves or names', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line('rm a b c old.txt lines.txt; echo 2 > results.txt');
+    expect((await job.end()).changes.held_back.toSorted()).toEqual(['a', 'b', 'c', 'lines.txt', 'old.txt']);
+    expect([p.text('a'), job.text('a'), p.text('results.txt')]).toEqual(['1\n', '1\n', '2\n']);
+    await p.must('apply', job.id);
+    await p.expectOneFolder();
+    await p.here.line('mkdir d; for i in 1 2 3 4 5 6 7; do echo d$i > d/$i; done');
+    await p.run('n1', 'mv d e');
+    await p.run('n1', 'rm -rf e');
+    await p.expectOneFolder();
+  });
+
+  it('holds the deletions of a live job once they add up to most sources, and `undo` brings back the first ones', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1', LIVE);
+    for (const names of [
+      ['a', 'b'],
+      ['c', 'old.txt'],
+    ]) {
+      await job.only(`rm ${names.join(' ')}`);
+      await until(`${names} are gone here`, () => names.every((name) => p.text(name) === null));
+    }
+    await job.only('rm lines.txt');
+    await job.round();
+    await job.only('rm results.txt');
+    await job.end();
+    expect([p.text('lines.txt'), p.text('results.txt')]).toEqual([LETTERS['lines.txt'], '0\n']);
+    await p.must('undo', job.id);
+    expect(contentsOf(p.root)).toEqual(contentsOf(p.one));
+  });
+
+  it('lets `undo` bring back overwritten work and keep a later edit, and `apply` do it again, past `git gc`', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line("sed -i 's/^5$/mine/' lines.txt; echo new > u");
+    const line = 'git checkout -q lines.txt; rm u; echo 2 > a; echo x > x; git commit -qam there';
+    const { job_id: id } = await p.run('n1', line);
+    await p.here.line("sed -i 's/^1$/later/' lines.txt; git gc -q --prune=now");
+    await p.must('undo', id);
+    expect(sortedLines(p.text('lines.txt'))).toEqual(expect.arrayContaining(['later', 'mine']));
+    expect([p.text('u'), p.text('a'), p.text('x'), await p.log()]).toEqual(['new\n', '1\n', null, ['start']]);
+    await p.expectAlike();
+    await p.here.line('git gc -q --prune=now');
+    await p.must('apply', id);
+    await p.expectOneFolder();
+  });
+
+  it('gives the loser of a conflict only if `apply` names its path, and `undo` turns that back', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line('echo theirs > a');
+    await p.here.line('echo mine > a');
+    expect((await job.end()).notices.join('\n')).toMatch(/\ba\b/);
+    await p.cli('apply', job.id);
+    expect(p.text('a')).toBe('mine\n');
+    await p.must('apply', job.id, 'a');
+    expect(p.text('a')).toBe('theirs\n');
+    await p.must('undo', job.id);
+    expect(p.text('a')).toBe('mine\n');
+  });
+});
+
+describe('a tree that changes without a job', () => {
+  it('is made whole again after a cleaner deleted its files, and nothing is deleted here', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line('echo precious > untracked; echo edit >> a');
+    await p.run('n1', 'true');
+    await p.stranger('n1', 'find . -path ./.git -prune -o -type f -print0 | xargs -0 rm');
+    expect((await p.run('n1', 'cat untracked')).stdout).toBe('precious\n');
+    expect(contentsOf(p.root)).toEqual(contentsOf(p.one));
+    await p.expectAlike();
+    expect(p.notices).toHaveLength(1);
+  });
+
+  it('has its edits and commits named once; they outlast `git gc`, and come with `apply`', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.run('n1', 'true');
+    const line = 'echo "# planted" >> Makefile; git commit -qam planted; echo x > x.log';
+    await p.stranger('n1', line);
+    expect((await p.run('n1', 'cat Makefile; git gc -q --prune=now')).stdout).not.toContain('planted');
+    expect(await p.here.only('git gc -q --prune=now; cat Makefile; git log --all')).not.toContain('planted');
+    await p.settle();
+    await p.must('apply', jobToApply(p));
+    await p.inFolder(p.one, line);
+    await p.expectOneFolder();
+  });
+
+  it('deletes nothing here if it is gone before a command', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.run('n1', 'echo 2 > a');
+    rmSync(p.treeOn('n1'), { recursive: true });
+    await p.run('n1', 'echo 3 > b; cat a');
+    await p.expectOneFolder();
+  });
+
+  it('deletes nothing here if an empty folder takes its place during a command', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    const tree = job.folder;
+    renameSync(tree, join(p.one, '../moved-tree'));
+    mkdirSync(tree);
+    await job.end();
+    await p.expectOneFolder();
+    await p.expectAlike();
+  });
+});
+
+describe('faults', () => {
+  it('nothing is deleted there while the folder here is missing, or an empty one is in its place', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    const away = `${p.root}.away`;
+    renameSync(p.root, away);
+    await mesh.roundsPass();
+    mkdirSync(p.root);
+    await mesh.roundsPass();
+    expect([job.text('a'), namesIn(p.root)]).toEqual(['1\n', []]);
+    rmSync(p.root, { recursive: true });
+    renameSync(away, p.root);
+    await job.line('echo 2 >> a');
+    expect((await job.end()).notices).not.toEqual([]);
+    await p.expectOneFolder();
+  });
+
+  it('a busy node that is silent delays no command elsewhere, and is named', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    mesh.freeze('n1');
+    const { notices } = await p.run('n2', 'echo 2 > b');
+    expect([p.text('b'), notices.join('\n')]).toEqual(['2\n', expect.stringContaining('n1')]);
+    await mesh.mend();
+    await job.end();
+    await p.expectOneFolder();
+  });
+
+  it('a node that comes back with older results replaces no newer ones', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    mesh.freeze('n1');
+    await job.line('echo older >> results.txt; make -s');
+    await p.run('n2', 'echo newer >> results.txt; echo 2 > a; make -s');
+    await mesh.mend();
+    await job.end();
+    expect([sortedLines(p.text('results.txt')), p.text('app')]).toEqual([['0', 'newer', 'older'], '2\n1\n']);
+  });
+
+  /** So many files take a round long enough to be killed in the middle of them. */
+  const MANY = 150;
+  const eachFile = (line: string): string => `for i in {1..${MANY}}; do ${line}; done`;
+
+  it.each(someOf(['here', 'n1'] as const, 1))(
+    'every line is there once if the daemon %s is killed while a round merges files, and work goes on',
+    async (killed) => {
+      const p = await mesh.project(LETTERS);
+      await p.here.line(`mkdir d; ${eachFile('echo 0 > d/$i')}`);
+      const job = await p.start('n1');
+      await job.line(`${eachFile('echo there >> d/$i')}; echo there > x`);
+      await p.here.line(`${eachFile('echo here >> d/$i')}; echo here > y; rm c`);
+      const folder = join(killed === 'here' ? p.root : job.folder, 'd');
+      const before = statSync(folder).mtimeMs;
+      const ended = job.end();
+      // A look without a pause: `until` would let the round finish.
+      await expect.poll(() => statSync(folder).mtimeMs, { interval: 1 }).not.toBe(before);
+      await mesh.restart(killed, 'killed');
+      await ended;
+      await p.run('n1', eachFile('echo later >> d/$i'));
+      await p.settle();
+      const lines = (root: string): Record<string, string[]> =>
+        Object.fromEntries(Object.entries(contentsOf(root)).map(([path, text]) => [path, sortedLines(text)]));
+      expect(lines(p.root)).toEqual(lines(p.one));
+      expect(p.results.flatMap(({ changes }) => [...changes.conflicts, ...changes.held_back])).toEqual([]);
+    },
+  );
+
+  it('an edit here and a result there both stay if the agreed state is lost during a command', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line('echo result > r');
+    await mesh.node('here').crash();
+    await p.here.line('echo 2 > a');
+    rmSync(join(mesh.node('here').home, 'workspaces/projects'), { recursive: true });
+    await mesh.mend();
+    await job.end();
+    await p.settle();
+    // With the state, the origin may have forgotten that a job ran in the tree.
+    if (p.text('r') === null) await p.must('apply', jobToApply(p));
+    expect([p.text('a'), p.text('r'), p.text('b')]).toEqual(['2\n', 'result\n', '1\n']);
+    await p.expectAlike();
+  });
+
+  it("a live job's stash is here before the edits that it took away are gone here", async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line('echo mine >> a; echo new > u');
+    const job = await p.start('n1', LIVE);
+    await job.line('git stash -uq');
+    await expect.poll(() => p.text('u'), { interval: 1 }).toBeNull();
+    await mesh.node('here').crash();
+    expect(await p.here.only('git show stash^3:u')).toBe('new\n');
+  });
+});
+
+describe('commits and stashes', () => {
+  it('two commits, one after the other, are both in the branch', async () => {
+    const p = await mesh.project(LETTERS);
+    for (const file of ['a', 'b']) await p.run('n1', `echo 2 >> ${file} && git commit -qm "change ${file}" ${file}`);
+    expect(await p.log()).toEqual(['change b', 'change a', 'start']);
+    await p.expectOneFolder();
+  });
+
+  it('a commit there leaves an index here that knows its files as unchanged', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.run('n1', 'echo 2 >> a; git commit -qam two');
+    await p.here.only('git diff-index --quiet HEAD');
+    await p.expectOneFolder();
+  });
+
+  it('a commit there is not reverted by `git add` here meanwhile and a commit afterwards', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line('echo 2 >> a; git commit -qam fix');
+    await p.here.line('echo new > d; git add d');
+    await job.end();
+    await p.here.line("git commit -qm 'add d'");
+    expect(await p.log()).toEqual(['add d', 'fix', 'start']);
+    await p.expectOneFolder();
+  });
+
+  it('a commit there comes home after `git gc` here', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.line('echo 2 >> a; git commit -qam fix');
+    await p.here.line('git gc -q');
+    await job.end();
+    expect(await p.log()).toEqual(['fix', 'start']);
+    await p.expectOneFolder();
+  });
+
+  it('a file that a commit there removed can be made anew here', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.run('n1', "git rm -q b; git commit -qm 'without b'");
+    await p.here.line('echo new > b');
+    await p.expectOneFolder();
+    expect([await p.log(), p.notices]).toEqual([['without b', 'start'], []]);
+  });
+
+  it('commits made at once on two nodes end in one line, and the new hash is told', async () => {
+    const p = await mesh.project(LETTERS);
+    const [first, second] = await onBothNodes(p);
+    await first.line('echo 2 >> a; git commit -qam one');
+    await second.line('echo 2 >> b; git commit -qam two');
+    const old = await second.only('git rev-parse HEAD');
+    await first.end();
+    const told = (await second.end()).notices.join('\n');
+    expect(await p.log()).toEqual(['two', 'one', 'start']);
+    for (const hash of [old, await p.here.only('git rev-parse HEAD')]) expect(told).toContain(hash.slice(0, 7));
+    await p.expectOneFolder();
+  });
+
+  it("of two commits that don't fit, the second gets a branch with its node's name", async () => {
+    const p = await mesh.project(LETTERS);
+    const [first, second] = await onBothNodes(p);
+    await first.line('echo x > a; git commit -qam one');
+    await second.line('echo y > a; git commit -qam two');
+    await first.end();
+    expect((await second.end()).notices.join('\n')).toContain('main.n2');
+    expect([await p.log(), await p.here.only('git log -1 --format=%s main.n2')]).toEqual([['one', 'start'], 'two\n']);
+  });
+
+  it('a signed commit is not made anew but gets a branch, which a second one does not overwrite', async () => {
+    const p = await mesh.project(LETTERS);
+    const signed =
+      "git cat-file commit HEAD | sed '/^committer/a gpgsig made-up' | git hash-object -w -t commit --stdin";
+    let made = '';
+    for (const text of [2, 3]) {
+      const job = await p.start('n1');
+      made += await job.only(
+        `echo ${text} > a; git commit -qm there a; git update-ref HEAD $(${signed}); git rev-parse HEAD`,
+      );
+      await p.here.only(`echo ${text} > b; git commit -qm here b`);
+      await job.end();
+    }
+    expect([await p.here.only('git rev-parse main.n1 main.n1.2'), await p.log()]).toEqual([
+      made,
+      ['here', 'here', 'start'],
+    ]);
+  });
+
+  it('stashes made at once on two nodes are both in the list', async () => {
+    const p = await mesh.project(LETTERS);
+    const [first, second] = await onBothNodes(p);
+    await first.line('echo first >> a; git stash -q');
+    await second.line('echo second >> b; git stash -q');
+    await first.end();
+    await second.end();
+    const shown = await p.here.only('for i in 0 1; do git stash show -p stash@{$i}; done');
+    expect(shown.match(/^\+[a-z]+$/gm)).toEqual(['+second', '+first']);
+    await p.expectOneFolder();
+  });
+
+  it('stashes made at once here and there are both in the list, that from there on top', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    const line = 'echo there >> a; git stash -q';
+    await job.only(line);
+    await p.here.line('echo here >> b; git stash -q');
+    await p.inFolder(p.one, line);
+    await job.end();
+    await p.expectOneFolder();
+    expect(p.notices).toEqual([]);
+  });
+
+  it('tags, packed refs, and a branch whose name becomes a folder follow from node to node', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.run('n1', 'git tag -a -m t v1; git branch x; git pack-refs --all');
+    await p.run('n2', 'git branch -d x; git branch x/y; git checkout -q x/y');
+    await p.expectOneFolder();
+  });
+
+  it('a commit in a submodule comes home with the commit that takes it in', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line('mkdir ../lib; cd ../lib; git init -q -b main; echo 1 > x; git add x; git commit -qm lib');
+    await p.here.line('git -c protocol.file.allow=always submodule --quiet add ../lib sub; git commit -qm sub');
+    await p.run('n1', 'cd sub; echo 2 > x; git commit -qam two; cd ..; git add sub; git commit -qm newer');
+    await p.expectOneFolder();
+    const { stdout, alone } = await p.here.line('git -C sub log --format=%s; git status --short; git submodule status');
+    expect(stdout).toBe(alone.stdout);
+    expect(stdout).toContain('two');
+  });
+
+  it('entries of the index there that name files of .git or above the project do not come home', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    const add = 'git update-index --add --cacheinfo 100755,$(git rev-parse :a),$name';
+    await job.only(`for name in .-/x .gis/hooks/post-checkout; do ${add}; done; echo new > d; git add d`);
+    // Git refuses to write such names, so they replace harmless ones that sort at the same place.
+    const index = join(job.folder, '.git/index');
+    const entries = readFileSync(index, 'latin1').slice(0, -20).replace('.-/x', '../x').replace('.gis/', '.git/');
+    const bytes = Buffer.from(entries, 'latin1');
+    writeFileSync(index, Buffer.concat([bytes, createHash('sha1').update(bytes).digest()]));
+    await job.end();
+    expect(sortedLines(await p.here.only('git ls-files; git restore .'))).toEqual(
+      [...Object.keys(LETTERS), 'd'].toSorted(),
+    );
+    expect(['.git/hooks/post-checkout', '../x'].filter((path) => existsSync(join(p.root, path)))).toEqual([]);
+  });
+});
+
+describe('branches and work trees', () => {
+  it('`git checkout -` goes back to the branch that was left on the other side', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.run('n1', 'git checkout -q -b side; echo 2 > a; git commit -qam two');
+    await p.here.line('git checkout -q -');
+    const { stdout, alone } = await p.run(
+      'n1',
+      'git checkout -q -; git branch --show-current; git checkout -q --detach; git status',
+    );
+    expect(stdout).toBe(alone.stdout);
+    await p.expectOneFolder();
+  });
+
+  it('a branch that another work tree here has checked out is not moved under it', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.only('git worktree add -q -b side ../other');
+    const job = await p.start('n1');
+    await job.only('git checkout -q side; echo 2 > a; git commit -qam there');
+    expect((await job.end()).notices.join('\n')).toContain('side.n1');
+    const line =
+      'git log --format=%s side.n1; git log --format=%s side; git branch --show-current; git -C ../other status -s';
+    expect(await p.here.only(line)).toBe('there\nstart\nstart\nmain\n');
+  });
+
+  it('commits come home to a project that is itself a linked work tree', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.only('git worktree add -q -b side ../linked');
+    const line = 'git commit -q --allow-empty -m x; echo 2 > a; git commit -qam there';
+    const { notices } = await p.run('n1', line, { cwd: join(p.root, '../linked') });
+    const state = await p.here.only('cd ../linked; git log --format=%s; git status --short; git branch --show-current');
+    expect([state, notices, await p.log()]).toEqual(['there\nx\nstart\nside\n', [], ['start']]);
+  });
+
+  it('a commit on main goes to main, and the rest waits, if the user has gone to another branch', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.only('git branch other');
+    const job = await p.start('n1');
+    await job.only('echo 2 > a; git commit -qam there; echo 3 >> a; echo x > x; git add x');
+    await p.here.only('git checkout -q other');
+    await mesh.roundsPass();
+    await job.end();
+    expect(await p.here.only('git status -sb; cat a; git log -1 --format=%s main')).toBe('## other\n1\nthere\n');
+    await p.expectAlike();
+    await p.here.only('git checkout -q main');
+    await p.must('apply', job.id);
+    expect(await p.here.only('git status -s; cat a')).toBe(' M a\nA  x\n2\n3\n');
+  });
+
+  it("a formatter's changes wait if the user has gone to another commit, but not for a new branch", async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.only(
+      'git checkout -qb other; sed -i s/^1$/other/ lines.txt; git rm -q c; git commit -qam o; git checkout -q main',
+    );
+    const job = await p.start('n1');
+    await job.only('sed -i s/^9$/fmt/ lines.txt; echo fmt > c');
+    await p.here.only('git checkout -q other');
+    await mesh.roundsPass();
+    await job.end();
+    expect(await p.here.only('git status -sb; git checkout -q main')).toBe('## other\n');
+    await p.must('apply', job.id);
+    expect(p.text('c')).toBe('fmt\n');
+    const next = await p.start('n1');
+    await next.only('echo fmt > b');
+    await p.here.only('git checkout -qb new');
+    await next.end();
+    expect(p.text('b')).toBe('fmt\n');
+  });
+});
+
+describe('git at work', () => {
+  const CLASH =
+    'git checkout -qb side; echo side > a; git commit -qam side; git checkout -q main; echo main | tee a > b; git commit -qam main';
+
+  it('a merge that stopped on a node is finished here', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line(CLASH);
+    await p.run('n1', 'git merge side');
+    await p.here.line('echo both > a; git add a; git commit -qm merged');
+    expect(await p.here.only('git log -1 --format=%s HEAD^2')).toBe('side\n');
+    await p.expectOneFolder();
+  });
+
+  it('a rebase that stopped stays on its node, with a notice, and comes home when it is done', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line(CLASH);
+    expect((await p.run('n1', 'git rebase side')).notices.join('\n')).toContain('rebase');
+    await p.run('n1', 'echo both > a; git add a; git rebase --continue');
+    expect(await p.log()).toEqual(['main', 'side', 'start']);
+    await p.expectOneFolder();
+  });
+
+  it('a rebase that stopped there brings no conflict marks here, and can be aborted there', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line(`${CLASH}; git checkout -q side`);
+    await p.run('n1', 'git rebase main');
+    expect(await p.here.only('git status -sb; cat a')).toBe('## side\nside\n');
+    await p.run('n1', 'git rebase --abort');
+    await p.expectOneFolder();
+  });
+
+  it('during a rebase here, commands get the files and their results come home', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line(`${CLASH}; git checkout -q side`);
+    await p.run('n1', 'true');
+    await p.here.line('git rebase main');
+    await p.here.line('echo both > a');
+    await p.run('n1', 'cat a b > x');
+    expect(p.text('x')).toBe('both\nmain\n');
+    await p.here.line('git add a; git rebase --continue');
+    await p.expectOneFolder();
+    await p.expectAlike();
+  });
+
+  it('no half of a checkout comes home from a live job while index.lock exists', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.here.line('git checkout -qb other; echo 2 > a; echo 2 > b; git commit -qam o; git checkout -q main');
+    const job = await p.start('n1', LIVE);
+    await job.only('touch .git/index.lock; echo 2 > a');
+    await mesh.roundsPass();
+    expect(p.text('a')).toBe('1\n');
+    await job.only('echo 1 > a; rm .git/index.lock');
+    await job.line('git checkout -q other');
+    await job.end();
+    await p.expectOneFolder();
+  });
+
+  it('an index.lock that a cancelled job left keeps no files from the next one', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.only('touch .git/index.lock');
+    await job.cancel();
+    await p.here.line('echo 2 > a');
+    await p.run('n1', 'git commit -qam two');
+    await p.expectOneFolder();
+  });
+});
+
+describe('build folders', () => {
+  it('stay with their platform, also if one is deleted, while reports and logs travel', async () => {
+    const p = await mesh.project(BUILT);
+    await p.here.line('make -s');
+    const line = 'echo 2 >> src/a.txt; make -s; mkdir gen; echo r > gen/report; echo l > run.log';
+    const { changes, notices } = await p.run('mac', line);
+    expect([p.text('gen/report'), p.text('run.log')]).toEqual(['r\n', 'l\n']);
+    expect([changes.left_there.map(({ path }) => path), notices.join('\n')]).toEqual([
+      ['build'],
+      expect.stringContaining('build'),
+    ]);
+    await expectFreshBuilds(p, 'here', 'mac');
+    await p.run('mac', 'rm -rf build');
+    expect(p.text('build/app')).toContain('CODE linux');
+    expect(p.results.flatMap((result) => result.changes.held_back)).toEqual([]);
+  });
+
+  it('are stale on no side after sources were edited, moved and deleted on the other one', async () => {
+    const p = await mesh.project(BUILT);
+    const job = await p.start('mac');
+    await job.line('echo 2 >> src/a.txt');
+    await p.here.line('make -s');
+    await job.end();
+    await expectFreshBuilds(p, 'here', 'mac');
+    await p.run('mac', 'mv notes/n1 src/b.txt; make -s clean; make -s');
+    await expectFreshBuilds(p, 'here', 'mac');
+    await p.here.line('rm src/c.txt; make -s clean; make -s');
+    await expectFreshBuilds(p, 'here', 'mac');
+  });
+
+  it('are won whole by one side if both built, while a folder of reports gets those of both', async () => {
+    const p = await mesh.project(BUILT);
+    await p.here.line('make -s');
+    const job = await p.start('n1');
+    await job.line('echo 2 >> src/a.txt; make -s; mkdir gen; echo t > gen/t');
+    await p.here.line('echo 2 >> src/b.txt; make -s; mkdir -p gen; echo h > gen/h');
+    const before = contentsOf(join(p.root, 'build'));
+    await job.end();
+    expect([contentsOf(join(p.root, 'build')), p.text('gen/t'), p.text('gen/h')]).toEqual([before, 't\n', 'h\n']);
+    await expectFreshBuilds(p, 'here');
+  });
+});
