@@ -2,6 +2,8 @@
 const FILES = [
   'test/mesh/workspace',
   'test/e2e/cli-workspaces',
+  'test/e2e/one-folder',
+  'test/e2e/rounds-',
   'test/e2e/preparation',
   'test/contract/hostile-workspaces',
 ];
@@ -14,6 +16,7 @@ const TOUCHED = [
   [/^src\/front\/(cli|batch)\//, ['test/e2e/cli-']],
   [/^src\/front\/(mcp|batch)\//, ['test/e2e/mcp-', 'test/contract/mcp-tools']],
   [/^src\/(core\/workspace|adapters\/workspace|node\/projects|node\/workspaces)\//, FILES],
+  [/^src\/(node\/(local-projects|project-requests)|ports\/rounds|wire\/(tree|git)-calls)\.ts$/, FILES],
   [/^src\/(core\/(jobs|scheduling|history)|adapters\/journal|node\/(origin|executor|directory))\//, JOBS],
   [/^src\/(core\/(trust|membership)|adapters\/(ws|tls)|node\/mesh)\//, LINKS],
   [/^src\/(runner|adapters\/process)\//, PROCESSES],

@@ -44,7 +44,7 @@ const APPLIED_MAX = 256;
 const NAMES_SHOWN_MAX = 5;
 
 export interface ProjectServiceOptions {
-  readonly files: ProjectFiles;
+  readonly files: Pick<ProjectFiles, 'findProject' | 'survey'>;
   readonly book: ProjectBook;
   readonly secrets: SecretDecisions;
   readonly config: Pick<Config, 'workspaces' | 'sync'>;

@@ -2,7 +2,8 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { CALLS_OPEN_MAX, WorkspaceThread } from '../../../../src/adapters/workspace/workspace-thread.ts';
 import { detachable } from '../../../../src/adapters/workspace/thread-messages.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import type { ManifestHash } from '../../../../src/wire/manifest.ts';
+import type { NodeId } from '../../../../src/base/ids.ts';
+import type { RoundRequest } from '../../../../src/ports/rounds.ts';
 
 /** A thread that answers as `code` says; `reply(value)` and `message` are there. */
 const threadOf = (code: string): URL =>
@@ -24,6 +25,7 @@ function threadWith(code: string, idleMs?: number): WorkspaceThread {
     home: '/nowhere',
     env: {},
     user: null,
+    quotaBytes: 1,
     heapMb: 32,
     log: silentLogger,
     ...(idleMs === undefined ? {} : { idleMs }),
@@ -33,7 +35,9 @@ function threadWith(code: string, idleMs?: number): WorkspaceThread {
 }
 
 const IDLE_MS = 1000;
-const HASH = 'a'.repeat(64) as ManifestHash;
+const ORIGIN = 'a'.repeat(52) as NodeId;
+/** The threads of these tests do not read it. */
+const ROUND = {} as RoundRequest;
 
 describe('WorkspaceThread', () => {
   afterEach(async () => {
@@ -45,29 +49,30 @@ describe('WorkspaceThread', () => {
     const thread = threadWith(`reply({ ok: true, value: message.args })`);
     const big = new Uint8Array(1000).map((_, index) => index);
     const slice = big.subarray(10, 20);
-    const answer: unknown = await thread.takeManifest('here', slice);
-    expect(answer).toEqual({ ok: true, value: ['here', slice] });
+    const answer: unknown = await thread.serve(ORIGIN, slice);
+    expect(answer).toEqual({ ok: true, value: [ORIGIN, slice] });
     expect(slice.length).toBe(10);
   });
 
-  it('hands a pack over with all of its memory, and memory back, without a copy', async () => {
-    const thread = threadWith(`reply({ ok: true, value: [message.args[1], message.args[1].buffer?.byteLength] })`);
-    const pack = new Uint8Array(new ArrayBuffer(1000), 0, 10).fill(7);
-    const answer: unknown = await thread.takePack('here', pack);
-    expect(answer).toEqual({ ok: true, value: [new Uint8Array(10).fill(7), 1000] });
-    expect(pack.buffer.byteLength).toBe(0);
-    const spent = new ArrayBuffer(500);
-    await thread.nextPack(1, spent);
-    expect(spent.byteLength).toBe(0);
+  it('hands a call over without a copy if it has its memory to itself', async () => {
+    const thread = threadWith(`reply(message.args[1])`);
+    const call = new Uint8Array(10).fill(7);
+    expect(await thread.serve(ORIGIN, call)).toEqual(new Uint8Array(10).fill(7));
+    expect(call.buffer.byteLength).toBe(0);
   });
 
-  it('tells progress by the function that was given', async () => {
-    const thread = threadWith(
-      `for (const value of [1, 2, 3]) parentPort.postMessage({ t: 'progress', id: message.id, value }); reply(message.args)`,
-    );
-    const told: number[] = [];
-    expect(await thread.place('here', (files) => told.push(files))).toEqual(['here', null]);
-    expect(told).toEqual([1, 2, 3]);
+  it('calls the function that was given, and tells the thread its result or its error', async () => {
+    const thread = threadWith(`
+      if (message.t === 'call') parentPort.postMessage({ t: 'ask', id: message.id, ask: message.id, args: [Uint8Array.of(1), null] });
+      else parentPort.postMessage({ t: 'done', id: message.ask, value: message.answer });`);
+    expect(await thread.round(ROUND, async (call) => Uint8Array.of(...call, 2))).toEqual({
+      ok: true,
+      value: Uint8Array.of(1, 2),
+    });
+    expect(await thread.round(ROUND, () => Promise.reject(new Error('the link is down')))).toEqual({
+      ok: false,
+      error: 'the link is down',
+    });
   });
 
   it('rejects with the code and the text of the thread', async () => {
@@ -92,22 +97,21 @@ describe('WorkspaceThread', () => {
     expect(await thread.readNote('here', 'a')).toBe('x');
   });
 
-  it('ends when idle, not while a source of packs is open, and starts again', async () => {
+  it('ends when idle, not while a call is open, and starts again', async () => {
     // Of the timers alone: when the thread's own has fired is no question of how fast this machine is.
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-    const thread = threadWith(`reply(threadId)`, IDLE_MS);
-    const id = async (): Promise<unknown> => thread.cost(HASH, null);
+    const thread = threadWith(`if (message.op !== 'close') reply(threadId)`, IDLE_MS);
+    const id = async (): Promise<unknown> => thread.list();
     const first = await id();
     vi.advanceTimersByTime(IDLE_MS);
     expect(await id()).not.toBe(first);
-    const source = await thread.openPacks({ root: '/', key: '', kind: 'plain' }, HASH, new Uint8Array());
-    for (let round = 0; round < 3; round++) {
-      vi.advanceTimersByTime(2 * IDLE_MS);
-      expect(await id()).toBe(source);
-    }
-    await thread.closePacks(source ?? 0);
-    vi.advanceTimersByTime(IDLE_MS);
-    expect(await id()).not.toBe(source);
+    const open = expect(thread.close('here')).rejects.toMatchObject({ code: 'internal' });
+    const second = await id();
+    vi.advanceTimersByTime(2 * IDLE_MS);
+    expect(await id()).toBe(second);
+    vi.useRealTimers();
+    await thread.stop();
+    await open;
   });
 
   it('bounds the calls that are open', async () => {
@@ -132,7 +136,7 @@ describe('detachable', () => {
   it('copies slices, and takes whole buffers where they are given away', () => {
     const whole = new Uint8Array([1, 2, 3]);
     const transfer: ArrayBuffer[] = [];
-    const value = detachable({ ok: true, value: { want: whole, part: whole.subarray(1) } }, transfer, true);
+    const value = detachable({ ok: true, value: { want: whole, part: whole.subarray(1) } }, transfer);
     expect(value).toEqual({ ok: true, value: { want: whole, part: new Uint8Array([2, 3]) } });
     expect(transfer[0]).toBe(whole.buffer);
     expect(transfer).toHaveLength(2);

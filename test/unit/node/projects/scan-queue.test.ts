@@ -1,21 +1,27 @@
 import { expect, test } from 'vitest';
 import { ok } from '../../../../src/base/result.ts';
-import type { Project, Scan, ScanRequest } from '../../../../src/ports/workspace.ts';
+import type { SurveyRequest } from '../../../../src/ports/rounds.ts';
 import { ScanQueue } from '../../../../src/node/projects/service.ts';
+import { SURVEY } from './plain-survey.ts';
 
-const request = (root: string): ScanRequest => ({
-  project: { root, key: '0'.repeat(32), kind: 'git' } satisfies Project,
-  ship: { include: [], exclude: [], ignored: [], git: true },
-  secrets: {},
-  filesMax: 10,
-  bytesMax: 10,
+const request = (root: string): SurveyRequest => ({
+  isBusy: false,
+  budget: null,
+  warm: [],
+  scan: {
+    project: { root, key: '0'.repeat(32), kind: 'git' },
+    ship: { include: [], exclude: [], ignored: [], git: true },
+    secrets: {},
+    filesMax: 10,
+    bytesMax: 10,
+  },
 });
 
 test('who asks while a scan is under way shares the next one; other projects do not wait', async () => {
   const begun: { readonly root: string; readonly finish: () => void }[] = [];
   const queue = new ScanQueue({
-    scan: ({ project: { root } }) =>
-      new Promise((resolve) => begun.push({ root, finish: () => resolve(ok({ files: begun.length } as Scan)) })),
+    survey: ({ scan: { project } }) =>
+      new Promise((resolve) => begun.push({ root: project.root, finish: () => resolve(ok(SURVEY)) })),
   });
   const first = queue.scan(request('/p'));
   const second = queue.scan(request('/p'));
@@ -37,7 +43,7 @@ test('who asks while a scan is under way shares the next one; other projects do 
 test('a scan that fails is told to those who wait for it, not to those after it', async () => {
   let fails = true;
   const queue = new ScanQueue({
-    scan: () => (fails ? Promise.reject(new Error('broken')) : Promise.resolve(ok({ files: 1 } as Scan))),
+    survey: () => (fails ? Promise.reject(new Error('broken')) : Promise.resolve(ok(SURVEY))),
   });
   const first = queue.scan(request('/p'));
   const second = queue.scan(request('/p'));

@@ -7,12 +7,13 @@ import { err, ok, type Result } from '../../../../src/base/result.ts';
 import { ProjectBook } from '../../../../src/node/projects/book.ts';
 import { namedPaths, ProjectService } from '../../../../src/node/projects/service.ts';
 import { SecretDecisions } from '../../../../src/node/projects/secret-decisions.ts';
-import type { Project, Scan, ScanRefusal, ScanRequest } from '../../../../src/ports/workspace.ts';
+import type { Survey } from '../../../../src/ports/rounds.ts';
+import type { Project, ScanRefusal, ScanRequest } from '../../../../src/ports/workspace.ts';
 import type { JobSpec, SyncSpec } from '../../../../src/wire/job-spec.ts';
 import { SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { MemoryProject, SCAN } from '../workspaces/memory-workspaces.ts';
 import { specOf } from '../origin/origin-rig.ts';
+import { lacking, SURVEY } from './plain-survey.ts';
 
 const folder = temporaryFolders();
 const nodeId = (number: number): NodeId => base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;
@@ -30,17 +31,17 @@ class Rig {
   readonly scans: ScanRequest[] = [];
   readonly service: ProjectService;
   found: Result<Project | null, ScanRefusal> = ok(this.project);
-  scan: Result<Scan, ScanRefusal> = ok(SCAN);
+  scan: Result<Survey, ScanRefusal> = ok(SURVEY);
   scanMs = 0;
   isAlone = false;
+  isAlike = true;
 
   constructor() {
     this.service = new ProjectService({
       files: {
-        ...new MemoryProject().files,
         findProject: async () => this.found,
-        scan: async (request) => {
-          this.scans.push(request);
+        survey: async ({ scan }) => {
+          this.scans.push(scan);
           if (this.scanMs > 0) vi.advanceTimersByTime(this.scanMs);
           return this.scan;
         },
@@ -49,20 +50,20 @@ class Rig {
       secrets: this.secrets,
       config: {
         sync: { ignored_bytes_max: 1e9, ignored_files_max: 1e5 },
-        workspaces: { files_max: 100, project_bytes_max: 1000, quota_bytes: 1, keep_days: 1 },
+        workspaces: { files_max: 100, project_bytes_max: 1000, quota_bytes: 1, shelf_bytes_max: 1, keep_days: 1 },
       },
       self: () => ({ id: SELF, name: 'here' }),
       isAlone: () => this.isAlone,
+      isAlike: () => this.isAlike,
     });
   }
 
   terms(more: Partial<JobSpec> = {}, jobClass: 'bound' | 'heavy' | 'light' = 'heavy', sync: Partial<SyncSpec> = {}) {
     const target = { kind: 'any' } as const;
-    return this.service.terms(
-      JOB,
-      specOf({ cwd: this.root, target, sync: { ...SHIPPED, ...sync }, ...more }),
-      jobClass,
-    );
+    return this.service.terms(JOB, specOf({ cwd: this.root, target, sync: { ...SHIPPED, ...sync }, ...more }), {
+      class: jobClass,
+      servesOrWatches: false,
+    });
   }
 }
 
@@ -102,7 +103,7 @@ test.each(['make -C $ROOT', 'make > $ROOT/log', 'OUT=$ROOT/out make', 'for f in 
 test('automatic routing stays with ignored files that are too large to be sent unasked', async () => {
   const rig = new Rig();
   const data = { path: 'data', files: 2, bytes: 3 * 2 ** 30 };
-  rig.scan = ok({ ...SCAN, ignored: { ...SCAN.ignored, apart: ['data', 'odd'], missed: [data] } });
+  rig.scan = ok({ ...SURVEY, cold: lacking(3000, [data]) });
   const terms = await rig.terms();
   expect(terms?.staysHere).toMatchObject({ code: 'products', text: expect.stringMatching(/^data \(3\.0 GiB\) is /) });
   expect(terms?.lackedBy(COLD)).toBe(terms?.staysHere?.text);
@@ -111,12 +112,30 @@ test('automatic routing stays with ignored files that are too large to be sent u
   expect((await rig.terms())?.staysHere).toBeNull();
 });
 
+test('a large build folder counts only for nodes to which it passes, and a resting tree says why', async () => {
+  const rig = new Rig();
+  rig.book.sentTo(rig.project, WARM);
+  const alike = { bytes: 5000, missed: [{ path: 'target', files: 2, bytes: 3 * 2 ** 30 }] };
+  rig.scan = ok({
+    ...SURVEY,
+    cold: { ...SURVEY.cold, alike },
+    warm: [{ ...lacking(7), rests: 'a rebase is under way' }],
+  });
+  const terms = await rig.terms();
+  expect(terms?.staysHere).toBeNull();
+  expect(terms?.lackedBy(WARM)).toBe('a rebase is under way');
+  expect([terms?.bytesTo(COLD), terms?.lackedBy(COLD)]).toEqual([5000, expect.stringMatching(/^target /)]);
+  rig.isAlike = false;
+  expect([terms?.bytesTo(COLD), terms?.lackedBy(COLD)]).toEqual([3000, null]);
+});
+
 test('bytes are those that a node lacks; where products are is told', async () => {
   const rig = new Rig();
-  rig.book.sentTo(rig.project, WARM, 'b'.repeat(64) as Scan['manifest']);
+  rig.scan = ok({ ...SURVEY, warm: [lacking(7)] });
+  rig.book.sentTo(rig.project, WARM);
   rig.book.setProductsAt(rig.project, { node: WARM, what: 'dist', paths: ['dist'] });
   const terms = await rig.terms();
-  expect([terms?.bytesTo(WARM), terms?.bytesTo(COLD)]).toEqual([7, SCAN.bytes]);
+  expect([terms?.bytesTo(WARM), terms?.bytesTo(COLD)]).toEqual([7, SURVEY.bytes]);
   expect(terms?.productsAt).toEqual({ node: WARM, what: 'dist', paths: ['dist'] });
   const again = new ProjectBook(join(rig.home, 'projects.json'), silentLogger);
   expect(again.warm(rig.project)).toEqual(rig.book.warm(rig.project));
@@ -159,7 +178,9 @@ test('what a job needs outside of its project keeps it here before any file is l
   const outside = { code: 'files', text: 'it names ../x, outside the project' } as const;
   const termsFor = (target: JobSpec['target']) => {
     const spec = specOf({ cwd: rig.root, target, sync: SHIPPED });
-    return rig.service.terms(JOB, spec, 'heavy', async ([root]) => (root === rig.root ? outside : null));
+    return rig.service.terms(JOB, spec, { class: 'heavy', servesOrWatches: false }, async ([root]) =>
+      root === rig.root ? outside : null,
+    );
   };
   expect(await termsFor({ kind: 'any' })).toMatchObject({ staysHere: outside, refused: null });
   expect(rig.scans).toEqual([]);
@@ -167,23 +188,17 @@ test('what a job needs outside of its project keeps it here before any file is l
   expect(rig.scans).toHaveLength(1);
 });
 
-test('a scan that is a moment old is sent, one that was found wrong or lacks applied changes is made again; an unstable one twice', async () => {
+test('a scan that is a moment old is sent, and one that lacks applied changes is made again', async () => {
   const rig = new Rig();
   await rig.terms();
   const spec = specOf({ cwd: rig.root, target: { kind: 'any' }, sync: SHIPPED });
   expect(await rig.service.fresh(JOB, spec)).toMatchObject({ ok: true });
   expect(rig.scans).toHaveLength(1);
-  rig.service.markOutdated(JOB);
-  expect(await rig.service.fresh(JOB, spec)).toMatchObject({ ok: true });
-  expect(rig.scans).toHaveLength(2);
   const looked = await rig.service.fresh(JOB, spec);
   if (looked?.ok === true) rig.service.noteApplied(looked.value.project);
   await rig.service.fresh(JOB, spec);
   await rig.service.fresh(JOB, spec);
-  expect(rig.scans).toHaveLength(3);
-  rig.scan = err({ code: 'unstable', message: 'a changes' });
-  await rig.terms();
-  expect(rig.scans).toHaveLength(5);
+  expect(rig.scans).toHaveLength(2);
 });
 
 test('a scan that took long is sent, since each later one would outlast the lease of a slot as well', async () => {
@@ -202,13 +217,13 @@ test('a scan that took long is sent, since each later one would outlast the leas
 
 test('undecided secrets keep it here and say how to decide; what cannot be sent refuses every other node', async () => {
   const rig = new Rig();
-  rig.scan = ok({ ...SCAN, undecided: ['.env'] });
+  rig.scan = ok({ ...SURVEY, undecided: ['.env'] });
   const undecided = await rig.terms();
   expect(undecided).toMatchObject({ staysHere: { code: 'secrets' }, refused: null });
   expect(undecided?.staysHere?.text).toContain('meshwork secrets send .env');
-  rig.scan = ok({ ...SCAN, undecided: ['sp dir/.env', '-x.key'] });
+  rig.scan = ok({ ...SURVEY, undecided: ['sp dir/.env', '-x.key'] });
   expect((await rig.terms())?.staysHere?.text).toContain("secrets send 'sp dir/.env' ./-x.key`");
-  rig.scan = ok({ ...SCAN, outward: ['data'] });
+  rig.scan = ok({ ...SURVEY, outward: ['data'] });
   const outward = await rig.terms();
   expect(outward).toMatchObject({ staysHere: { code: 'sync' }, refused: null });
   expect(outward?.staysHere?.text).toMatch(/^data leads out of the project.*\.meshworkignore/);
@@ -217,7 +232,7 @@ test('undecided secrets keep it here and say how to decide; what cannot be sent 
   expect(await rig.terms()).toMatchObject({ staysHere: reason, refused: reason });
   rig.scan = err({ code: 'unstable', message: 'a changes' });
   expect(await rig.terms()).toMatchObject({ refused: { code: 'sync', text: 'a changes' } });
-  rig.scan = ok({ ...SCAN, dependencies: [{ folder: 'vendor' }] });
+  rig.scan = ok({ ...SURVEY, dependencies: [{ folder: 'vendor' }] });
   expect(await rig.terms()).toMatchObject({ refused: { code: 'needs_prepare' } });
 });
 
@@ -300,7 +315,7 @@ test('a glob of outputs that is too long below the directory is refused: no node
 
 test('names of products that are too long to be kept cost nothing else that is known', () => {
   const rig = new Rig();
-  rig.book.sentTo(rig.project, WARM, 'b'.repeat(64) as Scan['manifest']);
+  rig.book.sentTo(rig.project, WARM);
   rig.book.setProductsAt(rig.project, { node: WARM, what: 'dist', paths: ['x'.repeat(8000), 'dist'] });
   const again = new ProjectBook(join(rig.home, 'projects.json'), silentLogger);
   expect(again.warm(rig.project)).toHaveLength(1);

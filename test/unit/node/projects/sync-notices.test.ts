@@ -1,10 +1,9 @@
 import { expect, test } from 'vitest';
 import type { LeaseId } from '../../../../src/base/ids.ts';
 import type { ProjectCarrier } from '../../../../src/node/origin/kept-job.ts';
-import type { ShippedJob } from '../../../../src/node/projects/shipped-jobs.ts';
+import { progressText } from '../../../../src/node/projects/job-starts.ts';
 import { StandingNotices } from '../../../../src/node/projects/standing-notices.ts';
-import { syncProgress } from '../../../../src/node/projects/workspace-sync.ts';
-import { NO_CHANGES } from '../../../../src/node/api/run-object.ts';
+import { NO_CHANGES } from '../../../../src/wire/changes.ts';
 import type { Command } from '../../../../src/wire/job-spec.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { LOAD } from '../../core/scheduling/nodes.ts';
@@ -17,8 +16,8 @@ function carrier(isShipped: boolean, notStarted: string[] = []): ProjectCarrier 
   return {
     sync: { begin: ignore, abort: ignore },
     returns: {
-      shippedAs: () => (isShipped ? ({ node: BETA } as ShippedJob) : null),
-      notStarted: (job, attempt) => void notStarted.push(`${job}/${attempt}`),
+      nodeOf: () => (isShipped ? BETA : null),
+      notStarted: ({ job, attempt }) => void notStarted.push(`${job}/${attempt}`),
       bringBack: async () => ({ changes: NO_CHANGES, notices: [], missing: null }),
       hold: () => null,
       lost: () => [],
@@ -65,26 +64,13 @@ test('an attempt that was not started leaves nothing to bring back', async () =>
   expect(notStarted).toEqual([`${job}/1`]);
 });
 
-const message = { t: 'ws.progress', job: '', attempt: 1, phase: 'receiving', bytes: 0, line: '' } as const;
-const told = (files: number, filesAfter: readonly number[] | null): string =>
-  syncProgress(
-    { ...message, files } as unknown as Parameters<typeof syncProgress>[0],
-    { objects: 6, bytes: 5_000_000, atMs: 0, filesAfter },
-    0,
+test('progress counts files and megabytes, and estimates the time left only after a second', () => {
+  const progress = { files: 2310, filesInAll: 7500, bytes: 18_000_000, bytesInAll: 58_000_000 };
+  expect(progressText(progress, 999)).toBe('2,310 of 7,500 files, 18 of 58 MB');
+  expect(progressText(progress, 1000)).toBe('2,310 of 7,500 files, 18 of 58 MB, 3 s left');
+  expect(progressText({ files: 2, filesInAll: 6, bytes: 0, bytesInAll: 5_000_000 }, 5000)).toBe(
+    '2 of 6 files, 0 of 5 MB',
   );
-
-test('files are counted, not the parts of large ones', () => {
-  expect(told(2, null)).toBe('2 of 6 files, 0 of 5 MB');
-  // A small one, one of four parts, a small one.
-  const filesAfter = [0, 1, 1, 1, 1, 2, 3];
-  expect([0, 1, 4, 5, 6, 7].map((objects) => told(objects, filesAfter).split(',')[0])).toEqual([
-    '0 of 3 files',
-    '1 of 3 files',
-    '1 of 3 files',
-    '2 of 3 files',
-    '3 of 3 files',
-    '3 of 3 files',
-  ]);
 });
 
 const MINUTE_MS = 60_000;

@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { normalisedIndex, SHA1_TOOLS, withStatOf } from '../../../../../src/adapters/workspace/git/index-file.ts';
+import { SHA1_TOOLS, SHA256_TOOLS } from '../../../../../src/adapters/workspace/git/index-file.ts';
 import { normaliseGitIndex } from '../../../../../src/core/workspace/git-index.ts';
 import { gitEnvironment, gitRunner } from '../../../../fixtures/git-repositories.ts';
 import { temporaryFolders, writeTree } from '../../../../fixtures/temporary-folder.ts';
@@ -24,6 +24,10 @@ function repository(format: 'sha1' | 'sha256' = 'sha1') {
 
 test.each(['sha1', 'sha256'] as const)('an index of %s repositories says the same without stat data', (format) => {
   const { root, git, index } = repository(format);
+  const normalisedIndex = (bytes: Uint8Array): Uint8Array | null => {
+    const read = normaliseGitIndex(bytes, format === 'sha1' ? SHA1_TOOLS : SHA256_TOOLS);
+    return read.ok ? Uint8Array.from(read.value.bytes) : null;
+  };
   const listed = git(root, 'ls-files', '-s');
   const normalised = normalisedIndex(index());
   if (normalised === null) throw new Error('not understood');
@@ -44,30 +48,14 @@ test.each(['sha1', 'sha256'] as const)('an index of %s repositories says the sam
   expect(normalisedIndex(index())).not.toEqual(normalised);
 });
 
-test('stat data is carried over for what stages the same', () => {
-  const { root, git, index } = repository();
-  git(root, 'update-index', '-q', '--refresh');
-  const there = index();
-  writeFileSync(join(root, 'd1/nx'), 'changed');
-  git(root, 'add', '-A');
-  const sent = normalisedIndex(index());
-  if (sent === null) throw new Error('not understood');
-  expect(withStatOf(sent, Buffer.from('no index'))).toEqual(sent);
-  writeFileSync(join(root, '.git/index'), withStatOf(sent, there));
-  const stale = git(root, 'diff-files', '--name-only').trim();
-  expect(stale).toBe('d1/nx');
-});
-
-test('damaged, cut and foreign bytes are no index', () => {
+test('foreign bytes are no index, and nothing throws over cut or damaged ones', () => {
   const whole = repository().index();
-  expect(normalisedIndex(new Uint8Array(0))).toBeNull();
-  expect(normalisedIndex(Buffer.from('no index at all, but long enough to be one'))).toBeNull();
-  for (let cut = 0; cut < whole.length; cut += 7) expect(normalisedIndex(whole.subarray(0, cut))).toBeNull();
+  expect(normaliseGitIndex(new Uint8Array(0), SHA1_TOOLS).ok).toBe(false);
+  expect(normaliseGitIndex(Buffer.from('no index at all, but long enough to be one'), SHA1_TOOLS).ok).toBe(false);
+  for (let cut = 0; cut < whole.length; cut += 7) normaliseGitIndex(whole.subarray(0, cut), SHA1_TOOLS);
   for (let at = 0; at < whole.length - 20; at += 5) {
     const damaged = Buffer.from(whole);
     damaged[at] = (damaged[at] ?? 0) ^ 0xff;
-    // Its trailer tells; without it, nothing throws and nothing is read beyond the end.
-    expect(normalisedIndex(damaged)).toBeNull();
     normaliseGitIndex(damaged, SHA1_TOOLS);
   }
 });

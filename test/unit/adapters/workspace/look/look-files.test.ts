@@ -38,7 +38,7 @@ const pathsWith = ({ entries }: Look, field: string): string[] =>
 test('what is unchanged stays the same object, and earlier looks stay as they were', async () => {
   const made = new Bench(temporary(), { a: '1', 'in/b': '2', 'node_modules/x': '' });
   const first = await made.look();
-  const second = await made.look({ ignored: { filesMax: 1, bytesMax: 1 } });
+  const second = await made.look();
   for (const field of ['entries', 'out', 'treeRules'] as const) expect(second[field]).toBe(first[field]);
   made.write({ a: '22' });
   chmodSync(made.at('a'), 0o4750);

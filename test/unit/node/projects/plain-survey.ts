@@ -1,0 +1,28 @@
+import type { Lack, Lacks, Survey } from '../../../../src/ports/rounds.ts';
+
+/** What a node lacks, whether or not build folders pass to it. */
+export const lacking = (bytes: number, missed: Lack['missed'] = []): Lacks => ({
+  alike: { bytes, missed },
+  unlike: { bytes, missed },
+  rests: null,
+});
+
+/** A small project about which there is nothing to say. */
+export const SURVEY: Survey = {
+  files: 3,
+  bytes: 3000,
+  withheld: [],
+  undecided: [],
+  withheldInside: [],
+  tracked: [],
+  outward: [],
+  dependencies: [],
+  lockfiles: [],
+  buildTree: null,
+  notices: [],
+  standing: [],
+  ignoredFolders: [],
+  isBuildTreeBound: false,
+  cold: lacking(3000),
+  warm: [],
+};
