@@ -1,0 +1,88 @@
+import { expect, test, vi } from 'vitest';
+import { idOf } from '../../core/scheduling/nodes.ts';
+import { jobId } from '../../core/scheduling/origin-world.ts';
+import { awaited, bringing, EXITED, roundsRigs } from './rounds-rig.ts';
+
+const newRig = roundsRigs();
+const JOB = jobId(1);
+
+test.each([
+  { outcome: EXITED, job: { stage: 'done', whyCut: null } },
+  { outcome: { kind: 'timeout', code: null, signal: null } as const, job: { stage: 'cut', whyCut: 'it timed out' } },
+])('a thorough round follows the end of a job, and knows how it ended: $outcome.kind', async ({ outcome, job }) => {
+  const rig = newRig();
+  await rig.start(1);
+  rig.tell = () => bringing('a');
+  expect(await awaited(rig.end(1, outcome))).toMatchObject({
+    changes: { returned: ['a'] },
+    notices: [],
+    missing: null,
+  });
+  expect(rig.requests.at(-1)).toMatchObject({ kind: 'full', isThorough: true, jobs: [job] });
+  expect(newRig(rig).jobs.all).toEqual([]);
+});
+
+test('the end of a job waits for a node that is away for a while', async () => {
+  const rig = newRig();
+  await rig.start(1);
+  rig.away.add('beta');
+  const ended = rig.end(1);
+  await vi.advanceTimersByTimeAsync(20_000);
+  rig.away.clear();
+  rig.tell = () => bringing('a');
+  expect(await awaited(ended)).toMatchObject({ changes: { returned: ['a'] }, missing: null });
+});
+
+test('changes on a node that stays away are named, and apply brings them later, also after a restart', async () => {
+  const rig = newRig();
+  await rig.start(1);
+  rig.away.add('beta');
+  expect((await awaited(rig.end(1))).missing).toMatch(/beta, where they are, is out of reach: `meshwork apply \w+`/);
+  await expect(awaited(rig.ends.catchUp(JOB))).rejects.toMatchObject({ code: 'job_unreachable' });
+  const next = newRig(rig);
+  next.tell = () => bringing('a');
+  expect(await awaited(next.ends.catchUp(JOB))).toMatchObject({ changes: { returned: ['a'] } });
+  expect(next.requests).toMatchObject([{ jobs: [{ job: JOB, stage: 'done' }] }]);
+  expect(await next.ends.catchUp(JOB)).toBeNull();
+});
+
+test('the next round of a tree knows of a job that was lost with its node', async () => {
+  const rig = newRig();
+  await rig.start(1);
+  expect(rig.ends.lost(JOB, idOf('beta'))).toEqual([expect.stringContaining('once beta is back')]);
+  rig.finish(1);
+  await vi.advanceTimersByTimeAsync(5000);
+  await rig.start(2);
+  expect(rig.requests.slice(1)).toMatchObject([{ starting: [jobId(2)], jobs: [{ job: JOB, stage: 'lost' }] }]);
+  expect(await rig.ends.catchUp(JOB)).toBeNull();
+});
+
+test('after a restart, a running job gets its rounds, and its end tells what came before', async () => {
+  const rig = newRig();
+  await rig.start(1, 'beta', { live: true });
+  rig.tell = () => bringing('early');
+  await vi.advanceTimersByTimeAsync(1500);
+  const next = newRig(rig);
+  next.open.add(JOB);
+  next.ticker.wake();
+  await vi.advanceTimersByTimeAsync(1500);
+  expect(next.requests).toMatchObject([{ isTick: true, kind: 'full' }]);
+  next.tell = () => bringing('late');
+  expect((await awaited(next.end(1))).changes.returned).toEqual(['early', 'late']);
+});
+
+test('a restart between the last round and the journal keeps what that round brought', async () => {
+  const rig = newRig();
+  await rig.start(1);
+  rig.tell = () => bringing('a');
+  await awaited(rig.ends.bringBack({ job: JOB, attempt: 1, outcome: EXITED }));
+  expect((await awaited(newRig(rig).end(1))).changes.returned).toEqual(['a']);
+});
+
+test('changes in a tree that is gone are said to be lost, and are not asked for again', async () => {
+  const rig = newRig();
+  await rig.start(1);
+  rig.tell = () => ({ fault: { code: 'gone', message: 'its tree was removed' } });
+  expect((await awaited(rig.end(1))).missing).toBe('what it changed on beta is lost: its tree was removed');
+  expect(rig.jobs.all).toEqual([]);
+});

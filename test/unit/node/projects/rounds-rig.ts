@@ -1,0 +1,213 @@
+import { realpathSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, vi } from 'vitest';
+import { messageOf } from '../../../../src/base/errors.ts';
+import type { JobId, LeaseId, NodeId } from '../../../../src/base/ids.ts';
+import { silentLogger as log } from '../../../../src/base/log.ts';
+import { ok } from '../../../../src/base/result.ts';
+import type { SyncInput } from '../../../../src/core/scheduling/origin-job.ts';
+import { ProjectBook } from '../../../../src/node/projects/book.ts';
+import { JobEnds, type Returned } from '../../../../src/node/projects/job-ends.ts';
+import { JobStarts } from '../../../../src/node/projects/job-starts.ts';
+import { Rounds } from '../../../../src/node/projects/rounds.ts';
+import { SecretDecisions } from '../../../../src/node/projects/secret-decisions.ts';
+import { ProjectService } from '../../../../src/node/projects/service.ts';
+import { Ticker } from '../../../../src/node/projects/ticker.ts';
+import { TreeJobs } from '../../../../src/node/projects/tree-jobs.ts';
+import type { WorkspaceLink } from '../../../../src/node/workspaces/tree-channel.ts';
+import { pause } from '../../../../src/host/pause.ts';
+import type { Ask, RoundOutcome, RoundRequest } from '../../../../src/ports/rounds.ts';
+import { NO_CHANGES } from '../../../../src/wire/changes.ts';
+import type { SyncSpec } from '../../../../src/wire/job-spec.ts';
+import type { Outcome } from '../../../../src/wire/jobs.ts';
+import { SHARED_TREE, type WorkspaceMessage } from '../../../../src/wire/workspace.ts';
+import { lineSpec, SHIPPED } from '../../../fixtures/plain-spec.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { idOf } from '../../core/scheduling/nodes.ts';
+import { jobId } from '../../core/scheduling/origin-world.ts';
+import { JoinedMuxes } from '../../wire/joined-muxes.ts';
+import { SURVEY } from './plain-survey.ts';
+
+export const LEASE = 'a'.repeat(26) as LeaseId;
+export const EXITED: Outcome = { kind: 'exited', code: 0 };
+const CONFIG = {
+  sync: { ignored_bytes_max: 1e9, ignored_files_max: 1e5 },
+  workspaces: { files_max: 100, project_bytes_max: 1000, quota_bytes: 1, shelf_bytes_max: 1, keep_days: 1 },
+};
+
+/** What a round tells that has brought these files. */
+export const bringing = (...returned: string[]): Partial<RoundOutcome> => ({ changes: { ...NO_CHANGES, returned } });
+
+/** Puts the file's tests on a virtual clock. @returns what makes a rig; with an earlier one, its daemon after a restart */
+export function roundsRigs(): (earlier?: RoundsRig) => RoundsRig {
+  const folder = temporaryFolders();
+  beforeEach(() => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'Date', 'performance'] });
+  });
+  afterEach(() => void vi.useRealTimers());
+  return (earlier) => {
+    earlier?.ticker.stop();
+    return new RoundsRig(earlier?.home ?? realpathSync(folder()));
+  };
+}
+
+/** Lets virtual time pass until the promise is settled. */
+export async function awaited<T>(promise: Promise<T>): Promise<T> {
+  const state = { isSettled: false };
+  const settle = (): void => void (state.isSettled = true);
+  promise.then(settle, settle);
+  await vi.advanceTimersByTimeAsync(0);
+  while (!state.isSettled) await vi.advanceTimersToNextTimerAsync();
+  return promise;
+}
+
+/** One project at its origin. Rounds only take time and tell what the test wants; nodes give a tree at once. */
+export class RoundsRig {
+  readonly home: string;
+  readonly jobs: TreeJobs;
+  readonly starts: JobStarts;
+  readonly ends: JobEnds;
+  readonly ticker: Ticker;
+  readonly requests: RoundRequest[] = [];
+  readonly sent: WorkspaceMessage[] = [];
+  readonly posted: SyncInput[] = [];
+  readonly notices = new Map<JobId, readonly string[]>();
+  /** The jobs that have not finished. */
+  readonly open = new Set<JobId>();
+  /** The names of nodes without a link, and of those that have one but answer no call. */
+  readonly away = new Set<string>();
+  readonly silent = new Set<string>();
+  roundMs = 10;
+  tell: (request: RoundRequest) => Partial<RoundOutcome> = () => ({});
+  /** The most rounds that have run at the same time. */
+  mostAtOnce = 0;
+  readonly #service: ProjectService;
+  readonly #links = new Map<NodeId, { readonly name: string; readonly link: WorkspaceLink }>();
+  readonly #onPosted = new Map<JobId, (input: SyncInput) => void>();
+  #running = 0;
+
+  constructor(home: string) {
+    this.home = home;
+    for (const name of ['beta', 'gamma']) this.#links.set(idOf(name), { name, link: this.#linkTo(idOf(name)) });
+    const link = (node: NodeId): WorkspaceLink | null => {
+      const known = this.#links.get(node);
+      return known === undefined || this.away.has(known.name) ? null : known.link;
+    };
+    const jobs = new TreeJobs(join(home, 'jobs'), log);
+    const book = new ProjectBook(join(home, 'projects.json'), log);
+    const shared = { jobs, book, log, link, config: CONFIG, secrets: new SecretDecisions(join(home, 'secrets.json')) };
+    const projects = new ProjectService({
+      ...shared,
+      files: {
+        findProject: async () => ok({ root: home, key: '1'.repeat(32), kind: 'plain' }),
+        survey: async () => ok(SURVEY),
+      },
+      self: () => ({ id: idOf('here'), name: 'here' }),
+      isAlone: () => false,
+      isAlike: () => true,
+    });
+    const rounds = new Rounds({
+      ...shared,
+      files: { round: (request, ask) => this.#round(request, ask) },
+      conflicts: join(home, 'conflicts'),
+      jobsOf: (project) => projects.jobsOf(project),
+      noteApplied: (project) => projects.noteApplied(project),
+    });
+    [this.jobs, this.#service] = [jobs, projects];
+    this.ticker = new Ticker({ rounds, jobs, isOpen: (job) => this.open.has(job) });
+    this.ends = new JobEnds(rounds, jobs);
+    this.starts = new JobStarts({
+      ...shared,
+      projects,
+      rounds,
+      hasThisPlatform: () => true,
+      post: (input) => {
+        this.posted.push(input);
+        if (input.kind !== 'sync_progress') this.#onPosted.get(input.job)?.(input);
+      },
+      shownAs: (_, path) => path,
+      notify: (job, notices) => void this.notices.set(job, notices),
+      onStarted: () => this.ticker.wake(),
+    });
+  }
+
+  /** Submits a job. @returns what grants it a slot, and resolves with what the scheduler hears of its files */
+  async submit(number: number, name = 'beta', sync: Partial<SyncSpec> = {}): Promise<() => Promise<SyncInput>> {
+    const job = jobId(number);
+    const spec = lineSpec('make', {
+      cwd: this.home,
+      target: { kind: 'node', node: name },
+      sync: { ...SHIPPED, ...sync },
+    });
+    this.open.add(job);
+    await this.#service.terms(job, spec, { class: 'heavy', servesOrWatches: false });
+    const place = {
+      node: idOf(name),
+      name,
+      lease: LEASE,
+      instance: 'i',
+      cwd: '/',
+      route: '',
+      tools: {},
+      reservedAtMs: 0,
+      syncMs: 0,
+    };
+    return () =>
+      new Promise((resolve) => {
+        this.#onPosted.set(job, resolve);
+        this.starts.begin(job, 1, place, spec);
+      });
+  }
+
+  async start(number: number, name = 'beta', sync: Partial<SyncSpec> = {}): Promise<SyncInput> {
+    return awaited((await this.submit(number, name, sync))());
+  }
+
+  /** The command has ended. Its changes are brought, and the job finishes. */
+  async end(number: number, outcome: Outcome = EXITED): Promise<Returned> {
+    const returned = await this.ends.bringBack({ job: jobId(number), attempt: 1, outcome });
+    this.finish(number);
+    return returned;
+  }
+
+  finish(number: number): void {
+    const job = jobId(number);
+    this.open.delete(job);
+    this.#service.forget(job);
+    this.ends.finished(job);
+  }
+
+  #linkTo(node: NodeId): WorkspaceLink {
+    const answer = (message: WorkspaceMessage): void => {
+      if (message.t !== 'ws.tree' && message.t !== 'ws.filled') return;
+      const { job, attempt } = message;
+      this.starts.receive(
+        node,
+        message.t === 'ws.tree'
+          ? { t: 'ws.taken', job, attempt, tree: message.is_private ? '2' : SHARED_TREE, is_own_path: true }
+          : { t: 'ws.ready', job, attempt, cwd: '/there', notices: [], prepare_ms: 0 },
+      );
+    };
+    const send = (message: WorkspaceMessage): boolean => {
+      queueMicrotask(() => answer(message));
+      return this.sent.push(message) > 0;
+    };
+    return { mux: new JoinedMuxes().first, protocol: 3, isHere: false, ownPaths: true, send };
+  }
+
+  async #round(request: RoundRequest, ask: Ask): Promise<RoundOutcome> {
+    const atMs = Date.now();
+    this.requests.push(request);
+    this.mostAtOnce = Math.max(this.mostAtOnce, ++this.#running);
+    const why = this.silent.has(request.nodeName) ? await ask(new Uint8Array(1), null).catch(messageOf) : null;
+    await pause(this.roundMs);
+    this.#running -= 1;
+    return {
+      ...{ atMs, changes: NO_CHANGES, missing: null, owes: false, sent: { files: 0, bytes: 0 } },
+      ...{ notices: [], startNotices: [], boundHere: [], overBudget: [], unmatched: [] },
+      fault: typeof why === 'string' ? { code: 'away', message: why } : null,
+      running: request.jobs.filter(({ stage }) => stage === 'running').map(({ job }) => job),
+      ...this.tell(request),
+    };
+  }
+}
