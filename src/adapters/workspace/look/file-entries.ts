@@ -63,9 +63,7 @@ export class FileEntries {
     const { ino, size, mtimeMs, ctimeMs } = stat;
     const before = this.#seen.get(path);
     const known = this.#memory.get(path);
-    if (known?.isDoubted === true && !mayBeSince(known.ctimeMs, this.#lookMs)) {
-      this.#memory.set(path, { ...stampOf(known), timeUs: known.timeUs, hash: null });
-    }
+    if (known?.isDoubted === true) this.#memory.set(path, { ...stampOf(known), timeUs: known.timeUs, hash: null });
     // A new mode or a new link leaves the noted time as it is.
     const timed = known?.mtimeMs === mtimeMs && known.ino === ino ? known : isSameStamp(before, stat) ? before : null;
     const timeUs = timed?.timeUs ?? timeUsOf(`${this.#root}/${path}`, stat);
@@ -111,8 +109,9 @@ export class FileEntries {
   note(path: string, { hash, timeUs }: { readonly hash: string; readonly timeUs: number }, stat: Stats): void {
     const { ino, size, mtimeMs, ctimeMs } = stat;
     const before = this.#memory.get(path);
-    // The file was read at some moment since the last look began. If its time is older, any write gives it a new one.
-    const isDoubted = mayBeSince(ctimeMs, this.#lookMs) && mayBeSince(mtimeMs, this.#lookMs);
+    // The file was read at some moment since the last look began. If its time is older, any write gives it a new one;
+    // only on a disk that stores whole seconds is there time to write and to set that old time again.
+    const isDoubted = mayBeSince(ctimeMs, this.#lookMs) && (mayBeSince(mtimeMs, this.#lookMs) || ctimeMs % 1000 === 0);
     const isCode = before?.isCode !== undefined && isSameStamp(before, stat) ? { isCode: before.isCode } : null;
     this.#memory.set(path, { ino, size, mtimeMs, ctimeMs, timeUs, hash, ...isCode, ...(isDoubted && { isDoubted }) });
     this.#noted.add(path);

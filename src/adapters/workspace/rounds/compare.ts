@@ -139,6 +139,7 @@ export async function compare(parts: RoundParts, looks: Looks): Promise<Compared
 
 const boundOf = (look: LookHere) => ({
   out: look.out,
+  repositories: look.repositories,
   foldsNames: look.foldsNames,
   topOf: look.topOf.bind(look),
   leavesOut: look.leavesOut.bind(look),

@@ -8,20 +8,16 @@ import {
   isFileOrLink,
   isLog,
   looksTheSame,
-  seemsTheSame,
 } from '../../../core/workspace/rounds/states.ts';
-import { waitingChanges } from '../../../core/workspace/rounds/waiting.ts';
-import type { Entry, FileEntry } from '../../../wire/entry.ts';
-import type { Placed } from '../../../wire/tree-calls.ts';
+import type { FileEntry } from '../../../wire/entry.ts';
 import { isWithin } from '../../../wire/tree-path.ts';
+import { lookAt } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
-import { OutputGlobs } from '../patterns/output-globs.ts';
 import type { GitRound } from '../repository/git-round.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
 import { bringHere } from './bring.ts';
 import { type RoundParts, SECRET_MODE } from './compare.ts';
 import type { Decided, Situation } from './decide.ts';
-import { Fetcher } from './fetcher.ts';
 import { namesOfPaths } from './report.ts';
 import type { Shelving } from './shelving.ts';
 import { keepHere } from './texts.ts';
@@ -29,8 +25,6 @@ import { keepHere } from './texts.ts';
 /** The steps of a round that change this machine: first the shelf, then the project's folder. */
 
 const LINK_MODE = 0o120_000;
-/** Build tools take a file with this time for older than all its sources. */
-export const OLDEST_US = 1_000_000;
 
 /** Puts on the shelf what waits, what lost, and what is about to be replaced here. What can't be kept is left alone. */
 export async function shelve(
@@ -140,11 +134,8 @@ function withRealMode({ looks: { here } }: Situation, path: string, entry: At): 
 /** Places the plan here. A path is agreed as the tree has it as soon as it is placed. @returns what was not placed */
 export async function placeHere(parts: RoundParts, situation: Situation, { plan, fetcher }: Decided, atMs: number) {
   const { store, pair, report, request } = parts;
-  const { states, looks, jobs } = situation;
-  const cleared = new Set(jobs.flatMap((job) => job.cleared));
-  const isCleared = ([path, why]: readonly [string, string]): boolean =>
-    (why === 'cache' || (why === 'dependency' && isWithin(path, cleared))) && liesInRemovedFolder(path, plan);
-  await store.side.clear([...looks.here.out].filter(isCleared).map(([path]) => path));
+  const { states, looks } = situation;
+  await clearRemovedFolders(parts, situation, plan);
   const real = (entries: ReadonlyMap<string, At>): Map<string, At> =>
     new Map([...plan.keys()].map((path) => [path, withRealMode(situation, path, entries.get(path))]));
   return bringHere(store, report, {
@@ -167,90 +158,30 @@ export async function placeHere(parts: RoundParts, situation: Situation, { plan,
   });
 }
 
-export const liesInRemovedFolder = (path: string, plan: ReadonlyMap<string, At>): boolean =>
-  foldersAbove(path).some((folder) => plan.has(folder) && plan.get(folder)?.kind !== 'folder');
-
-/**
- * Brings the files that `--out` names and that no round exchanges, since they are bound to their place, over the budget,
- * or dependencies. They replace what is here, and are not agreed.
- */
-export async function bringOutputs(parts: RoundParts, situation: Situation, shelving: Shelving) {
-  const { store, tree, report, request } = parts;
-  const { states, looks, jobs } = situation;
-  const globs = new OutputGlobs(jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)));
-  const unplaced = new Map<string, Exclude<Placed, true>>();
-  if (globs.isEmpty) return { unplaced, unmatched: [], globs };
-  const all = [...looks.there.entries].filter(([, entry]) => entry.kind !== 'folder').map(([path]) => path);
-  const secrets = new Set([...looks.here.out].flatMap(([path, why]) => (why === 'secret' ? [path] : [])));
-  const isApart = (path: string): boolean =>
-    !states.changed.has(path) &&
-    !looksTheSame(states.here.get(path), states.there.get(path)) &&
-    !isWithin(path, secrets);
-  const paths = all.filter((path) => globs.matches(path) && isApart(path));
-  const withFolders = new Set([...paths, ...paths.flatMap(foldersAbove)]);
-  const here = await store.side.entriesAt(withFolders);
-  const there = new Map<string, Entry>(
-    [...withFolders].map((path) => [path, looks.there.entries.get(path) ?? { kind: 'folder' }]),
+/** Caches go with their folder, and so do dependencies if a command names it. What else no round sees stays, and is named. */
+async function clearRemovedFolders(
+  { store, report, request }: RoundParts,
+  { looks, jobs }: Situation,
+  plan: ReadonlyMap<string, At>,
+): Promise<void> {
+  const cleared = new Set(jobs.flatMap((job) => job.cleared));
+  const sinceMs = Math.min(...jobs.map((job) => job.sinceMs));
+  const isOld = (path: string): boolean =>
+    (lookAt(`${bytesOfText(store.project.root)}/${path}`)?.ctimeMs ?? 0) <= sinceMs;
+  const inside = [...looks.here.out].filter(([path]) => liesInRemovedFolder(path, plan));
+  const goes = ([path, why]: readonly [string, string]): boolean =>
+    why === 'cache' || (why === 'dependency' && isWithin(path, cleared) && isOld(path));
+  const going = new Set(inside.filter(goes).map(([path]) => path));
+  await store.side.clear([...going]);
+  const staying = inside.map(([path]) => path).filter((path) => !going.has(path));
+  if (staying.length === 0) return;
+  report.tell(
+    `a folder was deleted on ${request.nodeName}, but what had not gone there is still here: ${namesOfPaths(staying)}`,
   );
-  const files = paths.flatMap((path) => {
-    const entry = fileOf(there.get(path));
-    return entry === undefined || seemsTheSame(entry, here.get(path)) ? [] : [{ path, entry }];
-  });
-  const hashed = await tree.hash(files.map(({ path, entry }) => ({ ...entry, path, prefixBytes: 0 })));
-  for (const [at, { path, entry }] of files.entries())
-    there.set(path, { ...entry, twin: undefined, hash: hashed[at]?.hash ?? null });
-  const changed = new Set(
-    [...withFolders].filter(
-      (path) => !hasSameContent(there.get(path), here.get(path)) && !seemsTheSame(there.get(path), here.get(path)),
-    ),
-  );
-  const { waits } = waitingChanges(
-    { ...states, agreed: here, here, there, changed },
-    {
-      ...NOTHING_WAITS,
-      root: bytesOfText(request.scan.project.root),
-      pathsThatRun: new Set(await store.git.pathsThatRun(looks.here.repositories)),
-      named: new Set(jobs.flatMap(({ named }) => named)),
-    },
-  );
-  const fetcher = new Fetcher(parts, here);
-  const wanted = [...changed].flatMap((path) => {
-    const entry = fileOf(there.get(path));
-    return entry === undefined ? [] : [{ path, entry }];
-  });
-  const open = await store.side.writing(wanted.map(({ path }) => path));
-  for (const path of [...open, ...(await fetcher.fetch(wanted))]) if (changed.delete(path)) unplaced.set(path, 'EBUSY');
-  for (const { path, entry } of wanted) if (waits.has(path)) fetcher.keep(path, entry);
-  store.contents.flush();
-  const held = [...waits.keys()].filter((path) => changed.delete(path));
-  shelving.add(
-    'runs things',
-    held.map((path) => ({ path, before: here.get(path), after: there.get(path), isApplied: false })),
-  );
-  // What was built for another place must not pass for up to date here.
-  const dated = (path: string, entry: At): At =>
-    entry?.kind === 'file' && isWithin(path, states.bound) ? { ...entry, timeUs: OLDEST_US } : entry;
-  const plan = new Map([...changed].map((path) => [path, dated(path, there.get(path))]));
-  const contentOf = (path: string) => fetcher.contentOf(path);
-  const failed = await bringHere(store, report, {
-    plan,
-    here,
-    contentOf,
-    areClocksApart: false,
-    onPlaced: () => undefined,
-  });
-  return { unplaced: new Map([...unplaced, ...failed]), unmatched: globs.unmatchedBy(all), globs };
 }
 
-const NOTHING_WAITS = {
-  verdict: null,
-  owed: new Set<string>(),
-  isSplit: false,
-  units: [],
-  removed: new Set<string>(),
-  deletedBefore: 0,
-  isOfJobs: () => false,
-} as const;
+export const liesInRemovedFolder = (path: string, plan: ReadonlyMap<string, At>): boolean =>
+  foldersAbove(path).some((folder) => plan.has(folder) && plan.get(folder)?.kind !== 'folder');
 
 /** Says that changes of jobs stay there for now, since the files are open here. */
 export function tellOfOpen({ report, request, pair }: RoundParts, paths: readonly string[]): void {

@@ -16,7 +16,7 @@ import {
   timeOf,
   unitsOf,
 } from '../../../core/workspace/rounds/states.ts';
-import { SourceTimes } from '../../../core/workspace/rounds/times.ts';
+import { OLDEST_US, SourceTimes } from '../../../core/workspace/rounds/times.ts';
 import type { Taken, TakeRequest } from '../../../ports/rounds.ts';
 import type { ScanRefusal } from '../../../ports/workspace.ts';
 import type { Entry, FileEntry } from '../../../wire/entry.ts';
@@ -25,7 +25,6 @@ import type { LookHere } from '../look/look.ts';
 import { prepareGitChange } from '../repository/git-shelf.ts';
 import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import { bringHere } from './bring.ts';
-import { OLDEST_US } from './home.ts';
 import type { ProjectStore } from './project-store.ts';
 import { namesOfPaths, Report } from './report.ts';
 import { keepHere, mergedEntry, mergeTexts, readHere } from './texts.ts';

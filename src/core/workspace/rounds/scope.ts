@@ -1,7 +1,7 @@
 import type { LeftThere } from '../../../wire/changes.ts';
 import type { Entries, Entry, OutReason } from '../../../wire/entry.ts';
 import { foldedPath, isWithin } from '../../../wire/tree-path.ts';
-import { foldersAbove, isLog, isSame, seemsTheSame, type SideName, sizeOf, type States } from './states.ts';
+import { foldersAbove, isLog, isSame, movedTo, seemsTheSame, type SideName, sizeOf, type States } from './states.ts';
 
 /** Decides which paths a round may exchange. What is out on one side is out on both, and its agreed state rests. */
 
@@ -9,6 +9,8 @@ export interface Seen {
   readonly entries: Entries;
   readonly out: ReadonlyMap<string, OutReason>;
   readonly foldsNames: boolean;
+  /** The folders that have a repository of their own. */
+  readonly repositories: readonly string[];
 }
 
 export interface SeenHere extends Seen {
@@ -64,12 +66,14 @@ export function scopeOf(agreed: Entries, here: SeenHere, there: Seen, rules: Sco
   }
   const states = { agreed, here: here.entries, there: there.entries, changed, topOf, builds };
   const overBudget = groupsOverBudget(groupsOf(states), rules.budget);
-  for (const { paths } of overBudget) for (const path of paths) changed.delete(path);
+  const tooMuch = overBudget.flatMap(({ paths }) => paths);
+  // What was moved into a folder that stays there must not just vanish here.
+  for (const path of [...tooMuch, ...movedTo(states, tooMuch).keys()]) changed.delete(path);
   const folded = here.foldsNames === there.foldsNames ? [] : foldedPaths(states, here.foldsNames ? 'here' : 'there');
   const foldedSet = new Set(folded);
   if (folded.length > 0) for (const path of changed) if (isWithin(path, foldedSet)) changed.delete(path);
   const staying = [...bound, ...folded, ...overBudget.flatMap(({ name, paths }) => (name === '' ? paths : [name]))];
-  dropHollowFolders(states, changed, [...out, ...staying]);
+  dropHollowFolders(states, changed, [...out, ...staying], new Set([...here.repositories, ...there.repositories]));
   return { ...states, bound, overBudget, folded };
 }
 
@@ -152,13 +156,18 @@ function foldedPaths(states: States, folding: SideName): string[] {
 }
 
 /** A new folder that holds nothing but what stays on its side stays there, too. So a deleted one does not come back. */
-function dropHollowFolders(states: States, changed: Set<string>, staying: readonly string[]): void {
+function dropHollowFolders(
+  states: States,
+  changed: Set<string>,
+  staying: readonly string[],
+  repositories: ReadonlySet<string>,
+): void {
   const { agreed, here, there } = states;
   const holding = new Set(staying.flatMap(foldersAbove));
   const isHollow = (path: string): boolean => {
     const entry = here.get(path) ?? there.get(path);
     const isNew = entry?.kind === 'folder' && !agreed.has(path) && here.has(path) !== there.has(path);
-    return isNew && (entry.isHollow === true || holding.has(path));
+    return isNew && !repositories.has(path) && (entry.isHollow === true || holding.has(path));
   };
   const hollow = new Set([...changed].filter(isHollow));
   for (const path of hollow.size === 0 ? [] : changed) {

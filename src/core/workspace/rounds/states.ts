@@ -62,6 +62,22 @@ export function foldersAbove(path: string): string[] {
   return folders;
 }
 
+/** The deletions there that are the other half of a move to one of these paths, with the folders that went with them. */
+export function movedTo({ agreed, there, changed }: States, paths: Iterable<string>): Map<string, string> {
+  // A move keeps size and time, and both are known before a file is read.
+  const markOf = (entry: At): string | null =>
+    entry?.kind === 'file' ? `${entry.size} ${entry.timeUs}` : entry?.kind === 'link' ? entry.target : null;
+  const targets = new Map([...paths].map((path) => [agreed.has(path) ? null : markOf(there.get(path)), path]));
+  targets.delete(null);
+  const moved = new Map<string, string>();
+  for (const path of targets.size === 0 ? [] : changed) {
+    const target = there.has(path) ? undefined : targets.get(markOf(agreed.get(path)));
+    if (target === undefined) continue;
+    for (const one of [path, ...foldersAbove(path)]) if (changed.has(one) && !there.has(one)) moved.set(one, target);
+  }
+  return moved;
+}
+
 /** Math.max would overflow the stack with the files of a large project. */
 export function largestOf(numbers: Iterable<number>): number {
   let largest = 0;

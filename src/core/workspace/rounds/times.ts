@@ -17,6 +17,9 @@ import {
  * is raised above every product that was made without it. All times are microseconds since 1970.
  */
 
+/** Build tools take a file with this time for older than all its sources. */
+export const OLDEST_US = 1_000_000;
+
 export interface TimeRules {
   /** The newest product of each side that this round does not carry; 0 if there is none. */
   readonly staying: Readonly<Record<SideName, number>>;

@@ -1,7 +1,7 @@
 import type { Entry } from '../../../wire/entry.ts';
 import { folderOf, isProtected, isWithin, nameOf } from '../../../wire/tree-path.ts';
 import { meansTheSame } from '../own-path.ts';
-import { foldersAbove, isFileOrLink, looksTheSame, type States, type Unit } from './states.ts';
+import { foldersAbove, isFileOrLink, looksTheSame, movedTo, type States, type Unit } from './states.ts';
 
 /** Decides which changes there do not come home by themselves. They wait on the shelf, and the tree is made like here. */
 
@@ -77,6 +77,9 @@ export function waitingChanges(states: States, rules: WaitRules): Waiting {
   }
   const coming = theirs.filter((path) => !waits.has(path));
   for (const path of thoseThatRunThings(states, coming, rules)) waits.set(path, 'runs things');
+  // A move waits as a whole.
+  for (const [path, target] of movedTo(states, waits.keys()))
+    waits.set(path, waits.get(path) ?? waits.get(target) ?? 'cut off');
   return { waits, deleted: isMass ? [] : deleted };
 }
 

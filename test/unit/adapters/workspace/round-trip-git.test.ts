@@ -23,8 +23,8 @@ describe('a linked work tree', () => {
     const mesh = new RoundTrips(temporaryFolder());
     const line = 'git status --porcelain; git log --format=%s; git branch --show-current';
     expect((await mesh.run(root, line)).stdout).toBe(ask(root, line));
-    const trip = await mesh.run(root, 'git add -A && git commit -qm second', { held: true });
-    expect(trip.applied?.changes).toMatchObject({ conflicts: [], held_back: [] });
+    const trip = await mesh.run(root, 'git add -A && git commit -qm second');
+    expect(trip.applied.changes).toMatchObject({ conflicts: [], held_back: [] });
     expect(ask(root, `${line}; git fsck`)).toBe('second\nfirst\ntopic\n');
     expect(ask(main, 'git log --format=%s topic; git log --format=%s; git status --porcelain')).toBe(
       'second\nfirst\nfirst\n',
@@ -51,10 +51,8 @@ describe('repositories within a repository', () => {
     const line =
       'git status --porcelain; git submodule status; git -C sub status --porcelain; git -C nested status --porcelain; git -C nested log --format=%s';
     expect((await mesh.run(root, line)).stdout).toBe(ask(root, line));
-    const trip = await mesh.run(root, 'git -C sub commit -qam s; git -C nested commit -qam n; echo x > nested/x', {
-      held: true,
-    });
-    expect(trip.applied?.changes).toMatchObject({ conflicts: [], held_back: [] });
+    const trip = await mesh.run(root, 'git -C sub commit -qam s; git -C nested commit -qam n; echo x > nested/x');
+    expect(trip.applied.changes).toMatchObject({ conflicts: [], held_back: [] });
     expect(
       ask(root, 'git -C sub log -1 --format=%s; git -C nested log -1 --format=%s; git -C sub fsck; git -C nested fsck'),
     ).toBe('s\nn\n');
@@ -76,8 +74,8 @@ describe('an index that git writes in another form', () => {
       const mesh = new RoundTrips(temporaryFolder());
       const line = 'git status --porcelain; git log --format=%s';
       expect((await mesh.run(root, line)).stdout).toBe(ask(root, line));
-      const trip = await mesh.run(root, 'git add -A && git commit -qm second', { held: true });
-      expect(trip.applied?.changes).toMatchObject({ conflicts: [], held_back: [] });
+      const trip = await mesh.run(root, 'git add -A && git commit -qm second');
+      expect(trip.applied.changes).toMatchObject({ conflicts: [], held_back: [] });
       expect(ask(root, line)).toBe('second\nfirst\n');
     },
   );
@@ -92,10 +90,10 @@ it.each([
   sh(root, before);
   const mesh = new RoundTrips(temporaryFolder());
   const more = { ignored: { filesMax: 100, bytesMax: 1e6 } };
-  const look = `${git} rev-parse --show-prefix --git-dir; ${git} status --porcelain; ${git} fsck 2>&1`;
+  const look = `${git} rev-parse --show-prefix --git-dir; ${git} status --porcelain; ${git} fsck 2>&1 | sed /^notice:/d`;
   const { tree, end } = await mesh.begin(root, more);
   const made = ask(tree, `${line}; ${look}`);
-  await end({ held: true });
+  await end();
   expect(ask(root, look)).toBe(made);
   expect((await mesh.run(root, look, more)).stdout).toBe(made);
 });
@@ -108,8 +106,8 @@ it('branches stay there after `git pack-refs` beside another command', async () 
   const running = await mesh.begin(root, more);
   await mesh.run(root, 'git pack-refs --all', more);
   const look = 'git log --format=%D; git status --porcelain';
-  expect((await mesh.run(root, look, { ...more, held: true })).stdout).toBe(ask(root, look));
-  await running.end({ held: true });
+  expect((await mesh.run(root, look, more)).stdout).toBe(ask(root, look));
+  await running.end();
   expect(ask(root, 'git for-each-ref --format="%(refname)"')).toBe('refs/heads/main\nrefs/heads/topic\n');
 });
 
@@ -125,10 +123,10 @@ describe('a sparse checkout', () => {
     const line = 'git status --porcelain; ls; echo j > in/j';
     const trip = await mesh.run(root, line);
     expect(trip.stdout).toBe('in\n');
-    expect(trip.applied?.changes).toMatchObject({ returned: ['in/j'], deleted: [], conflicts: [], held_back: [] });
+    expect(trip.applied.changes).toMatchObject({ returned: ['in/j'], deleted: [], conflicts: [], held_back: [] });
     expect(ask(root, 'git status --porcelain')).toBe('?? in/j\n');
     const whole = await mesh.run(root, 'rm in/i; mkdir out; echo 9 > out/1');
-    expect(whole.applied?.changes).toMatchObject({ conflicts: [] });
+    expect(whole.applied.changes).toMatchObject({ conflicts: [] });
     expect(ask(root, 'git ls-files -t out | head -2')).toContain('S out/');
   });
 });
@@ -139,25 +137,24 @@ describe('what git does while a job runs', () => {
     sh(root, `${REPOSITORY}; git branch b; git pack-refs --all; git commit -q --allow-empty -m second`);
     const mesh = new RoundTrips(temporaryFolder());
     const ignored = { filesMax: 100, bytesMax: 1000 };
-    expect((await mesh.run(root, 'git gc -q', { ignored })).applied).toBeNull();
+    expect((await mesh.run(root, 'git gc -q', { ignored })).applied.changes.returned).toEqual([]);
     const line = 'git log --format=%s; git branch -v; git fsck --connectivity-only; git status --porcelain';
     expect((await mesh.run(root, line, { ignored })).stdout).toBe(ask(root, line));
     const next = 'git commit -q --allow-empty -m third; git gc -q';
-    await mesh.run(root, next, { ignored, held: true });
+    await mesh.run(root, next, { ignored });
     expect(ask(root, line)).toMatch(/^third\nsecond\nfirst\n/);
     expect((await mesh.run(root, line, { ignored })).stdout).toBe(ask(root, line));
   });
 
-  it('is kept: a commit made here meanwhile, and one made there waits as a conflict', async () => {
+  it('is kept: a commit made here meanwhile, and one made there on top of it', async () => {
     const root = temporaryFolder();
     sh(root, REPOSITORY);
     const mesh = new RoundTrips(temporaryFolder());
     const trip = await mesh.run(root, 'echo t > t; git add -A; git commit -qm there', {
-      held: true,
       meanwhile: () => sh(root, 'echo h > h; git add -A; git commit -qm here'),
     });
-    expect(trip.applied?.changes.conflicts).toContain('.git/refs/heads/main');
-    expect(ask(root, 'git log --format=%s; git fsck 2>&1 | grep -v dangling')).toContain('here\nfirst\n');
+    expect(trip.applied.changes.conflicts).toEqual([]);
+    expect(ask(root, 'git log --format=%s; git fsck 2>&1 | grep -v dangling')).toContain('there\nhere\nfirst\n');
     expect(readFileSync(join(root, 'h'), 'utf8')).toBe('h\n');
   });
 });
@@ -166,7 +163,7 @@ describe('a stash', () => {
   const EDITS = 'echo edited > a; echo staged > b; git add b; echo new > c';
   const EARLIER = 'echo earlier > a; git stash -q';
   const look =
-    'git stash list; git status --porcelain; git stash show -p --include-untracked; git fsck --connectivity-only';
+    'git stash list; git status --porcelain; git stash show -p --include-untracked; git fsck --connectivity-only --no-dangling';
 
   it.each([
     ['without an earlier one', EDITS, 'git stash'],
@@ -184,7 +181,7 @@ describe('a stash', () => {
     const mesh = new RoundTrips(temporaryFolder());
     const trip = await mesh.run(there, line);
     expect({ status: trip.status, stdout: trip.stdout }).toEqual({ status: local.status, stdout: local.stdout });
-    expect(trip.applied?.changes).toMatchObject({ conflicts: [], held_back: [] });
+    expect(trip.applied.changes).toMatchObject({ conflicts: [], held_back: [] });
     expect(seenIn(there)).toEqual(seenIn(here));
     expect(ask(there, look)).toBe(ask(here, look));
     expect((await mesh.run(there, look)).stdout).toBe(sh(here, look).stdout);
@@ -202,14 +199,10 @@ describe('a stash', () => {
     return root;
   };
 
-  it('stays here until `apply` where it was used there, and its ref is packed with others', async () => {
+  it('is gone here once it was used there, although its ref is packed with others', async () => {
     const root = project(`${EARLIER}; git pack-refs --all`);
-    const trip = await new RoundTrips(temporaryFolder()).run(root, 'git stash pop');
-    expect(trip.applied?.changes.held_back).toContain('.git/packed-refs');
-    expect(ask(root, list)).toContain('+earlier');
-    const other = project(`${EARLIER}; git pack-refs --all`);
-    await new RoundTrips(temporaryFolder()).run(other, 'git stash pop', { held: true });
-    expect(ask(other, 'git stash list; cat a')).toBe('earlier\n');
+    await new RoundTrips(temporaryFolder()).run(root, 'git stash pop');
+    expect(ask(root, 'git stash list; cat a')).toBe('earlier\n');
   });
 
   it('is added to those that were made here meanwhile', async () => {
@@ -219,18 +212,6 @@ describe('a stash', () => {
     expect(ask(root, `${list}; git stash drop -q; ${list}`)).toMatch(
       /^(WIP on main: .* first\n){2}\+there\n.*\n\+here\n$/,
     );
-  });
-
-  it.each([
-    [':', 'git stash', /^WIP on main: .* first\n\+edited\n$/],
-    [EARLIER, 'git stash', /^(WIP on main: .* first\n){2}\+edited\n$/],
-    [EARLIER, 'git stash; git stash pop', /^WIP on main: .* first\n\+earlier\n$/],
-  ])('is here, and so are earlier ones, after a node of the first release: %j, %j', async (before, line, expected) => {
-    const root = project(`${before}; echo edited > a`);
-    const mesh = new RoundTrips(temporaryFolder());
-    // Such a node sends no log.
-    await mesh.run(root, `${line}; rm -r .git/logs`, { isFirstRelease: true, held: true });
-    expect(ask(root, list)).toMatch(expected);
   });
 });
 
@@ -255,7 +236,7 @@ describe('a folder with nothing but what is ignored', () => {
     const ignored = { filesMax: 100, bytesMax: 1000 };
     const trip = await mesh.run(root, 'cat obj/deep/a.o; mkdir -p new/deep; echo 2 > new/deep/b.o', { ignored });
     expect(trip.stdout).toBe('1\n');
-    expect(trip.applied?.changes.returned).toEqual(['new/deep/b.o']);
+    expect(trip.applied.changes.returned).toEqual(['new/deep/b.o']);
     expect((await mesh.run(root, 'cat obj/deep/a.o new/deep/b.o; rm -r new', { ignored })).stdout).toBe('1\n2\n');
     expect(existsSync(join(root, 'new'))).toBe(false);
     sh(root, 'mkdir -p alone/x.o/k empty/y.o; echo 3 > alone/x.o/k/z');

@@ -34,29 +34,34 @@ describe('a command that moves ignored files there', () => {
       'mv dist dist.old && mkdir dist',
       'mv dist dist.old && cp -r dist.old dist',
       'mv sub build/',
-      'mv build .cache',
       'mv sub docs; mv docs/notes.log docs/deep .; mv build dist',
     ]);
     for (const [line, root] of roots) {
       const here = temporaryFolder();
       sh(here, `${SET_UP}\n${line}`);
       const { applied } = await mesh.run(root, line, { ignored: IGNORED });
-      expect({ line, conflicts: applied?.changes.conflicts }).toEqual({ line, conflicts: [] });
+      expect({ line, conflicts: applied.changes.conflicts }).toEqual({ line, conflicts: [] });
       expect({ line, files: seenIn(root) }).toEqual({ line, files: seenIn(here) });
     }
   });
 
-  it('deletes nothing here that stays there at its new place', async () => {
+  it('deletes nothing here that stays there at its new place, since that is over the budget', async () => {
+    const { mesh, roots } = await projectsThere(['head -c 2000 /dev/zero > build/large; mv build build-old']);
+    for (const [line, root] of roots) {
+      await mesh.run(root, line, { ignored: { ...IGNORED, bytesMax: 1000 } });
+      expect(sh(root, 'cat build/x.o build/link').stdout).toBe('o\no\n');
+    }
+  });
+
+  it('keeps a way back for what went into a folder that no round looks at', async () => {
     const { mesh, roots } = await projectsThere([
-      'head -c 2000 /dev/zero > build/large; mv build build-old',
-      'mkdir node_modules; mv build node_modules/',
+      'mv build .cache',
       'mkdir node_modules; mv build/x.o build/link node_modules/',
     ]);
     for (const [line, root] of roots) {
-      await mesh.run(root, line, { ignored: { ...IGNORED, bytesMax: 1000 } });
-      const read = 'cat build/x.o build/link';
-      expect({ line, read: sh(root, read).stdout }).toEqual({ line, read: 'o\no\n' });
-      expect(await mesh.run(root, read, { ignored: IGNORED })).toMatchObject({ stdout: 'o\no\n' });
+      const { job } = await mesh.run(root, line, { ignored: IGNORED });
+      await mesh.take(root, 'undo', job);
+      expect({ line, read: sh(root, 'cat build/x.o build/link').stdout }).toEqual({ line, read: 'o\no\n' });
     }
   });
 
@@ -64,12 +69,12 @@ describe('a command that moves ignored files there', () => {
     const { mesh, roots } = await projectsThere(['mkdir .vscode; mv sub/t .vscode/', 'mv sub/notes.log notes.txt']);
     const [[protect = '', one = ''] = [], [show = '', other = ''] = []] = [...roots];
     const { applied } = await mesh.run(one, protect, { ignored: IGNORED });
-    expect(applied?.changes).toMatchObject({ deleted: [], held_back: ['.vscode/t', 'sub/t'] });
+    expect(applied.changes).toMatchObject({ deleted: [], held_back: ['.vscode/t', 'sub/t'] });
     const begun = await mesh.begin(other, { ignored: IGNORED });
     sh(begun.tree, show);
     await begun.end({ isInterrupted: true });
     expect(sh(other, 'cat sub/notes.log').stdout).toBe('my notes\n');
-    await begun.applyHeld();
+    await mesh.take(other, 'apply', begun.job);
     expect(sh(other, 'cat notes.txt; ls sub/notes.log').stdout).toBe('my notes\n');
   });
 

@@ -25,7 +25,7 @@ it.each(['rm -rf build src', 'rm -r sub', 'rm -rf sub/t; rm -rf build'])(
     const [here, there] = [newProject(), newProject()];
     sh(here, line);
     const { applied } = await new RoundTrips(temporaryFolder()).run(there, line, { ignored });
-    expect(applied?.notices).toEqual([]);
+    expect(applied.notices).toEqual([]);
     expect(seenIn(there)).toEqual(seenIn(here));
   },
 );
@@ -34,7 +34,7 @@ it('names a secret that stays in such a folder', async () => {
   const root = newProject();
   sh(root, 'echo SECRET=1 > build/.env');
   const { applied } = await new RoundTrips(temporaryFolder()).run(root, 'rm -rf build', { ignored });
-  expect(applied?.notices).toEqual([expect.stringMatching(/still here: build\/\.env$/)]);
+  expect(applied.notices).toEqual([expect.stringMatching(/still here: build\/\.env$/)]);
   expect(sh(root, 'find build').stdout).toBe('build\nbuild/.env\n');
 });
 
@@ -57,7 +57,7 @@ it('leaves dependencies that were made here while the command ran', async () => 
   };
   const { applied } = await new RoundTrips(temporaryFolder()).run(root, 'rm -rf sub', { ignored, meanwhile });
   expect(sh(root, 'cat sub/node_modules/n').stdout).toBe('n\n');
-  expect(applied?.notices).toEqual([expect.stringContaining('sub/node_modules/n')]);
+  expect(applied.notices).toEqual([expect.stringContaining('still here: sub/node_modules')]);
 });
 
 it('folders that a command made there stay deleted here while another one runs there', async () => {

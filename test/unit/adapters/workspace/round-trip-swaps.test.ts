@@ -34,7 +34,7 @@ it('what came back while its command ran is here as the command left it', async 
   await short.end();
   expect(seenIn(root)).toEqual(seenIn(long.tree));
   sh(long.tree, REPLACE_ALL);
-  expect((await long.end())?.changes).toMatchObject({ conflicts: [], held_back: [] });
+  expect((await long.end()).changes).toMatchObject({ conflicts: [], held_back: [] });
   expect(seenIn(root)).toEqual(seenIn(long.tree));
 });
 
@@ -46,7 +46,7 @@ it('what an earlier command made is here as a later one left it, although a thir
   const replacing = await mesh.begin(root, { ignored });
   sh(replacing.tree, REPLACE_ALL);
   const applied = [await running.end(), await replacing.end()];
-  expect(applied.flatMap((one) => one?.changes.conflicts ?? [])).toEqual([]);
+  expect(applied.flatMap((one) => one.changes.conflicts)).toEqual([]);
   expect(seenIn(root)).toEqual(seenIn(replacing.tree));
 });
 it('a command that begins leaves what another one replaced there', async () => {
@@ -60,6 +60,6 @@ it('a command that begins leaves what another one replaced there', async () => {
   const third = await mesh.begin(root, { ignored });
   expect(seenIn(long.tree)).toEqual(seen);
   const applied = [await third.end(), await long.end()];
-  expect(applied.flatMap((one) => one?.changes.conflicts ?? [])).toEqual([]);
+  expect(applied.flatMap((one) => one.changes.conflicts)).toEqual([]);
   expect(seenIn(root)).toEqual(seen);
 });

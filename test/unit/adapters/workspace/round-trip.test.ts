@@ -59,7 +59,7 @@ describe('a command that ran there', () => {
     const local = sh(here, line);
     const trip = await new RoundTrips(temporaryFolder()).run(there, line);
     expect({ status: trip.status, stdout: trip.stdout }).toEqual(local);
-    expect(trip.applied?.changes.conflicts ?? []).toEqual([]);
+    expect(trip.applied.changes.conflicts).toEqual([]);
     const expected = seenIn(here);
     // Ignored products stay there.
     for (const path of ['build/out.bin', 'a.o']) if (!existsSync(join(there, path))) delete expected[path];
@@ -89,29 +89,28 @@ describe('a command that ran there', () => {
     const ignored = { bytesMax: 1e8, filesMax: 1000 };
     const { status, stdout, applied } = await new RoundTrips(temporaryFolder()).run(there, line, { ignored });
     expect({ status, stdout }).toEqual(local);
-    expect(applied?.changes.conflicts ?? []).toEqual([]);
+    expect(applied.changes.conflicts).toEqual([]);
     expect(seenIn(there)).toEqual(seenIn(here));
   });
 
-  it('finds a link of an earlier one that leads out, and so is held back here', async () => {
+  it('leaves a link that leads out on the shelf, and the tree is like here again', async () => {
     const root = newProject();
     const mesh = new RoundTrips(temporaryFolder());
     const ignored = { bytesMax: 1e8, filesMax: 1000 };
     const made = await mesh.run(root, 'ln -s /srv/data build/data', { ignored });
-    expect(made.applied?.changes).toMatchObject({ returned: [], held_back: ['build/data'] });
-    expect((await mesh.run(root, 'readlink build/data', { ignored })).stdout).toBe('/srv/data\n');
+    expect(made.applied.changes).toMatchObject({ returned: [], held_back: ['build/data'] });
+    expect(sh(made.tree, 'ls build').stdout).toBe('old.bin\n');
+    await mesh.take(root, 'apply', made.job);
+    expect(sh(root, 'readlink build/data').stdout).toBe('/srv/data\n');
   });
 
-  it('brings a commit back when that is applied', async () => {
+  it('brings a commit home at once, through git', async () => {
     const root = newProject();
-    const mesh = new RoundTrips(temporaryFolder());
-    const line = 'git add -A && git commit -qm second && git tag v1';
-    const held = await mesh.run(root, line);
-    expect(held.applied?.changes.returned).toEqual([]);
-    expect(held.applied?.changes.held_back).toContain('.git/refs/heads/main');
-    expect(sh(root, 'git log --format=%s').stdout).toBe('first\n');
-    const applied = await mesh.run(root, line, { held: true });
-    expect(applied.applied?.changes).toMatchObject({ conflicts: [], held_back: [] });
+    const { applied } = await new RoundTrips(temporaryFolder()).run(
+      root,
+      'git add -A && git commit -qm second && git tag v1',
+    );
+    expect(applied.changes).toMatchObject({ returned: ['.git'], conflicts: [], held_back: [] });
     expect(sh(root, 'git log --format=%s').stdout).toBe('second\nfirst\n');
     expect(sh(root, 'git fsck --strict && git describe --tags && git status --porcelain').stdout).toBe('v1\n');
   });
@@ -120,12 +119,12 @@ describe('a command that ran there', () => {
     const root = newProject();
     const mesh = new RoundTrips(temporaryFolder());
     const first = await mesh.run(root, 'echo 1 > made; date > stamp');
-    expect(first.applied?.changes.returned).toEqual(['made', 'stamp']);
+    expect(first.applied.changes.returned).toEqual(['made', 'stamp']);
     const second = await mesh.run(root, 'echo 2 > made; cat stamp > stamp2');
-    expect(second.applied?.changes).toMatchObject({ returned: ['made', 'stamp2'], conflicts: [] });
+    expect(second.applied.changes).toMatchObject({ returned: ['made', 'stamp2'], conflicts: [] });
     expect(second.sentBytes).toBeLessThan(2000);
     const third = await mesh.run(root, 'echo 3 > made', { meanwhile: () => writeFileSync(join(root, 'made'), 'mine') });
-    expect(third.applied?.changes).toMatchObject({ returned: [], conflicts: ['made'] });
+    expect(third.applied.changes).toMatchObject({ returned: [], conflicts: ['made'] });
     expect(readFileSync(join(root, 'made'), 'utf8')).toBe('mine');
     expect((await mesh.run(root, 'cat made')).stdout).toBe('mine');
   });
@@ -137,24 +136,24 @@ describe('a command that ran there', () => {
     // One right after the other: what one brought is not taken for what somebody changed since the next one's scan.
     for (const round of ['1', '2', '3', '4', '5']) {
       const trip = await mesh.run(root, `mkdir -p build; echo ${round} > build/old.bin`, { outputs: ['build/**'] });
-      expect(trip.applied?.changes).toMatchObject({ returned: ['build/old.bin'], conflicts: [] });
+      expect(trip.applied.changes).toMatchObject({ returned: ['build/old.bin'], conflicts: [] });
       expect(readFileSync(join(root, 'build/old.bin'), 'utf8')).toBe(`${round}\n`);
     }
   });
 
-  it('brings changes of one of several names of a file, and of each of them', async () => {
+  it('finds the names of a hard link as one file, and leaves them as one file here', async () => {
     const root = newProject();
     const mesh = new RoundTrips(temporaryFolder());
+    const ignored = { bytesMax: 1e8, filesMax: 1000 };
     sh(root, 'ln a.c same.c && ln a.c last.c && ln build/old.bin build/same.bin');
-    await diskClockMovedOn(temporaryFolder());
-    const one = await mesh.run(root, 'echo 1 > a.c');
-    expect(one.applied?.changes).toMatchObject({ returned: ['a.c'], conflicts: [] });
-    expect(sh(root, 'cat a.c same.c').stdout).toBe('1\nint main(void) { return 0; }\n');
-    const line = 'echo 2 > same.c; echo 3 > last.c; mkdir -p build; echo 4 > build/old.bin; echo 5 > build/same.bin';
-    const each = await mesh.run(root, line, { outputs: ['build/**'] });
-    const returned = ['build/old.bin', 'build/same.bin', 'last.c', 'same.c'];
-    expect(each.applied?.changes).toMatchObject({ returned, conflicts: [] });
-    expect(sh(root, 'cat same.c last.c build/*').stdout).toBe('2\n3\n4\n5\n');
+    const one = await mesh.run(root, 'echo 1 > a.c; echo 2 > build/same.bin; cat same.c build/old.bin', { ignored });
+    expect(one.stdout).toBe('1\n2\n');
+    expect(sh(root, 'echo 3 >> last.c; cat a.c same.c build/old.bin').stdout).toBe('1\n3\n1\n3\n2\n');
+    const parted = await mesh.run(root, 'cat a.c; rm a.c; echo 4 > a.c; echo 5 > same.c; ln run.sh too.sh', {
+      ignored,
+    });
+    expect(parted).toMatchObject({ stdout: '1\n3\n', applied: { changes: { conflicts: [] } } });
+    expect(sh(root, 'echo 6 > too.sh; echo 7 >> same.c; cat a.c last.c run.sh').stdout).toBe('4\n5\n7\n6\n');
   });
 
   it('takes a log along that grows without a pause, as one look saw it', async () => {
@@ -169,7 +168,7 @@ describe('a command that ran there', () => {
       for (let round = 0; round < 5; round++) {
         const trip = await mesh.run(root, 'head -n 1 server.log; echo made > made');
         expect(trip).toMatchObject({ stdout: 'line\n', status: 0 });
-        expect(trip.applied?.changes.conflicts ?? []).toEqual([]);
+        expect(trip.applied.changes.conflicts).toEqual([]);
       }
     } finally {
       writer.kill('SIGKILL');
@@ -184,7 +183,7 @@ describe('a command that ran there', () => {
     await diskClockMovedOn(temporaryFolder());
     writeFileSync(join(root, 'build/old.bin'), 'made here');
     const made = await mesh.run(root, 'echo own > build/own', { outputs: ['build/**'] });
-    expect(made.applied).toMatchObject({ changes: { returned: ['build/own'], conflicts: [] }, notices: [] });
+    expect(made.applied).toMatchObject({ changes: { returned: ['build/own'], conflicts: [] } });
     expect(readFileSync(join(root, 'build/old.bin'), 'utf8')).toBe('made here');
     await diskClockMovedOn(temporaryFolder());
     const asked = await mesh.run(root, 'true', { outputs: ['build/**'] });
@@ -194,18 +193,16 @@ describe('a command that ran there', () => {
     });
     rmSync(join(root, 'build/old.bin'));
     const again = await mesh.run(root, 'true', { outputs: ['build/**'] });
-    expect(again.applied?.changes).toMatchObject({ returned: ['build/old.bin'] });
+    expect(again.applied.changes).toMatchObject({ returned: ['build/old.bin'] });
     expect(readFileSync(join(root, 'build/old.bin'), 'utf8')).toBe('1\n');
   });
 
-  it('brings nothing from the future where the clock there is ahead, and keeps the order of what was made', async () => {
+  it('leaves times as a command set them, also in the future', async () => {
     const root = newProject();
-    const mesh = new RoundTrips(temporaryFolder());
-    const make = (name: string): string => `echo > ${name}; touch -d "$(date -d '1 hour' +@%s.%N)" ${name}`;
-    await mesh.run(root, `${make('z.o')}; sleep 0.01; ${make('a.o')}`, { ignored: { bytesMax: 1000, filesMax: 10 } });
-    const [first, last] = ['z.o', 'a.o'].map((name) => statSync(join(root, name)).mtimeMs);
-    expect(first).toBeLessThan(last ?? 0);
-    expect(last).toBeLessThanOrEqual(Date.now());
+    const line = 'echo > a.o; touch -d @4000000000.25 a.o; echo > old; touch -d @1000.5 old';
+    await new RoundTrips(temporaryFolder()).run(root, line, { ignored: { bytesMax: 1000, filesMax: 10 } });
+    expect(statSync(join(root, 'a.o')).mtimeMs).toBe(4_000_000_000_250);
+    expect(statSync(join(root, 'old')).mtimeMs).toBe(1_000_500);
   });
 
   it('leaves single ignored files there as they are where those here are too much to travel', async () => {
@@ -273,8 +270,8 @@ describe('any commands, one after the other, with edits in between', () => {
         for (const { edits, job, node } of rounds) {
           for (const root of [here, there]) sh(root, edits);
           sh(here, job);
-          const trip = await mesh.run(there, job, { node, held: true, ...(ignored === undefined ? {} : { ignored }) });
-          expect(trip.applied?.changes.conflicts ?? []).toEqual([]);
+          const trip = await mesh.run(there, job, { node, ...(ignored === undefined ? {} : { ignored }) });
+          expect(trip.applied.changes.conflicts).toEqual([]);
           expect(seenIn(there)).toEqual(seenIn(here));
         }
       }),
@@ -287,7 +284,7 @@ describe('any commands, one after the other, with edits in between', () => {
     const trips = new RoundTrips(temporaryFolder());
     await trips.run(here, 'true');
     const made = 'head -c 100000 /dev/urandom > small; head -c 5000000 /dev/urandom > large; printf x >> big.bin';
-    expect((await trips.run(here, made)).applied?.changes.returned).toEqual(['big.bin', 'large', 'small']);
+    expect((await trips.run(here, made)).applied.changes.returned).toEqual(['big.bin', 'large', 'small']);
     const sum = 'sha256sum small large big.bin';
     const trip = await trips.run(here, sum);
     expect(trip.stdout).toBe(sh(here, sum).stdout);
@@ -306,10 +303,14 @@ it('what a command changes comes home with it, although another one there was in
   const whole = await mesh.begin(root, more);
   const interrupted = await mesh.begin(root, more);
   sh(whole.tree, 'echo x > fa; rm edited.txt; echo more >> a.c; echo o > build/new');
-  await interrupted.end({ isInterrupted: true });
-  expect(sh(root, 'cat fa edited.txt build/new').stdout).toBe('uncommitted\no\n');
-  const applied = await whole.end();
-  expect(applied?.changes).toMatchObject({ returned: ['a.c', 'fa'], deleted: ['edited.txt'], conflicts: [] });
+  const applied = await interrupted.end({ isInterrupted: true });
+  expect(applied.notices).toEqual([expect.stringContaining('while others ran')]);
+  await whole.end();
+  expect(applied.changes).toMatchObject({
+    returned: ['a.c', 'build/new', 'fa'],
+    deleted: ['edited.txt'],
+    conflicts: [],
+  });
   expect(sh(root, 'cat fa edited.txt; tail -1 a.c').stdout).toBe('x\nmore\n');
 });
 
@@ -324,9 +325,9 @@ it('a file that only its user changed stays as it is here, although it has a lat
   const second = await mesh.begin(root, more);
   sh(root, 'rm n; echo 3 > edited.txt');
   const applied = await first.end();
-  expect(applied?.changes).toMatchObject({ returned: ['p'], conflicts: [] });
+  expect(applied.changes.conflicts).toEqual([]);
   await second.end();
-  expect(sh(root, 'ls n; cat edited.txt').stdout).toBe('3\n');
+  expect(sh(root, 'ls n; cat p edited.txt').stdout).toBe('p\n3\n');
 });
 
 it('an edit here during a build there is newer than its product, also if the build made the same bytes again', async () => {
@@ -336,18 +337,17 @@ it('an edit here during a build there is newer than its product, also if the bui
     ignored: { bytesMax: 1e8, filesMax: 1000 },
     meanwhile: () => sh(root, 'echo edited > a.c; touch -d "1 minute ago" a.c'),
   });
-  expect(trip.applied?.changes.conflicts).toEqual([]);
+  expect(trip.applied.changes.conflicts).toEqual([]);
   expect(sh(root, 'test a.c -nt build/app; echo $?').stdout).toBe('0\n');
 });
 
 it('an edit of the second of the last commit is one for git here also after a command there', async () => {
   const root = newProject();
   sh(root, 'git add -A; git commit -qm all; echo EDITED > untracked.txt; echo v > untracked.txt');
-  const before = statSync(join(root, '.git/index')).mtimeMs;
   await new RoundTrips(temporaryFolder()).run(root, 'sleep .01; echo x > x', {
     ignored: { bytesMax: 1e8, filesMax: 1000 },
   });
-  expect(statSync(join(root, '.git/index')).mtimeMs).toBe(before);
+  expect(sh(root, 'git status --porcelain').stdout).toBe(' M untracked.txt\n?? x\n');
 });
 
 it('what a command does to files that were made here since another one began comes home, whichever ends first', async () => {
@@ -358,12 +358,12 @@ it('what a command does to files that were made here since another one began com
   sh(root, 'echo x > f; echo x > g; echo 2 > edited.txt');
   const second = await mesh.begin(root, more);
   sh(second.tree, 'rm f; echo y >> g; echo 3 >> edited.txt');
-  expect((await first.end())?.changes.conflicts).toEqual([]);
+  expect((await first.end()).changes.conflicts).toEqual([]);
   await second.end();
   expect(sh(root, 'ls f; cat g edited.txt').stdout).toBe('x\ny\n2\n3\n');
 });
 
-it('an edit here between two commands there is newer than what the first one builds, and a deletion stays', async () => {
+it('an edit here between two commands there is newer than what the first one builds, and a change beats a deletion', async () => {
   const root = newProject();
   const mesh = new RoundTrips(temporaryFolder());
   const more = { ignored: { bytesMax: 1e8, filesMax: 1000 } };
@@ -373,7 +373,7 @@ it('an edit here between two commands there is newer than what the first one bui
   const second = await mesh.begin(root, more);
   await diskClockMovedOn(root);
   sh(first.tree, 'mkdir -p build; echo old > build/app');
-  expect((await first.end())?.changes.conflicts).toEqual(['edited.txt']);
+  expect((await first.end()).changes.conflicts).toEqual([]);
   await second.end();
-  expect(sh(root, 'test a.c -nt build/app; echo $?; ls edited.txt').stdout).toBe('0\n');
+  expect(sh(root, 'test a.c -nt build/app; echo $?; cat edited.txt').stdout).toBe('0\nthere\n');
 });

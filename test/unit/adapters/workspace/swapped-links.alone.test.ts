@@ -1,7 +1,8 @@
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { FIRST_MTIME_MS, TestExecutor } from '../../../fixtures/sent-project.ts';
+import { afterEach, expect, it, vi } from 'vitest';
+import { RoundTrips, sh } from '../../../fixtures/round-trips.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 /** What outlived its job, or runs beside it, puts a link in the place of a file just after somebody looked at that. */
 const swap = vi.hoisted(() => ({
@@ -25,40 +26,40 @@ vi.mock('node:fs', async (importOriginal) => {
   return { ...real, ...Object.fromEntries((['lstatSync', 'copyFileSync', 'mkdirSync'] as const).map(watched)) };
 });
 
-let executor: TestExecutor;
-let victim: string;
-beforeEach(() => {
-  executor = new TestExecutor();
-  victim = join(executor.home, 'victim');
-  fs.writeFileSync(victim, 'victim', { mode: 0o600 });
-  fs.utimesSync(victim, 1, 1);
-});
+const temporaryFolder = temporaryFolders();
 afterEach(() => {
   swap.ends = null;
-  executor.remove();
 });
-
-const expectUntouched = (path: string): void => {
-  const { mode, mtimeMs } = fs.statSync(path);
-  expect({ mode: mode & 0o777, mtimeMs }).toEqual({ mode: 0o600, mtimeMs: 1000 });
-};
 
 it.each(['symbolic', 'hard'])(
   'a new mode and time of a file go to that file alone, not through a %s link',
   async (kind) => {
-    const first = await executor.sync({ a: '1', b: 'b' });
-    await executor.collect(first.id);
-    await executor.files.close(first.id);
-    const file = join(first.tree, 'a');
+    const [root, home] = [temporaryFolder(), temporaryFolder()];
+    const victim = join(home, 'victim');
+    fs.writeFileSync(victim, 'v', { mode: 0o600 });
+    fs.utimesSync(victim, 1, 1);
+    sh(root, 'touch .meshwork.toml; printf 1 > a');
+    const mesh = new RoundTrips(home);
+    const file = join((await mesh.run(root, 'true')).tree, 'a');
+    let swaps = 0;
     swap.put = () => {
+      swaps += 1;
       fs.rmSync(file, { force: true });
       if (kind === 'symbolic') fs.symlinkSync(victim, file);
       else fs.linkSync(victim, file);
     };
-    swap.ends = '/a';
     swap.calls = ['lstatSync'];
-    const again = { a: { text: '1', mode: 0o755, mtimeMs: FIRST_MTIME_MS + 5 }, b: 'b' };
-    await executor.sync(again);
-    expectUntouched(victim);
+    mesh.link = async (call, serve) => {
+      swap.ends = Buffer.from(call).includes('"op":"place"') && swaps === 0 ? '/a' : null;
+      return serve(call).finally(() => (swap.ends = null));
+    };
+    sh(root, 'chmod 755 a; touch a');
+    await mesh.begin(root);
+    const { mode, mtimeMs } = fs.statSync(victim);
+    expect({ mode: mode & 0o777, mtimeMs, wasSwapped: swaps > 0 }).toEqual({
+      mode: 0o600,
+      mtimeMs: 1000,
+      wasSwapped: true,
+    });
   },
 );

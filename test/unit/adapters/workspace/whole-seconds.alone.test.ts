@@ -33,7 +33,7 @@ it('sees what is rewritten within a second, with the same size, here and there',
     fs.utimesSync(join(root, 'here'), SET_MS / 1000, SET_MS / 1000);
     const trip = await mesh.run(root, `cat here; echo ${round}; printf ${round} > there`);
     expect(trip.stdout).toBe(`${round}${round}\n`);
-    expect(trip.applied?.changes).toMatchObject({ returned: ['there'], conflicts: [] });
+    expect(trip.applied.changes).toMatchObject({ returned: ['there'], conflicts: [] });
     expect(readTree(root)).toEqual({ '.meshwork.toml': '', here: `${round}`, there: `${round}`, kept: 'k' });
   }
 });

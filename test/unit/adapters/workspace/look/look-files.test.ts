@@ -87,7 +87,8 @@ test.each(['thorough', 'watched'] as const)(
     };
     await entryAfter(1);
     made.looker.note('a', NOTED, stat);
-    expect(await entryAfter(2)).toMatchObject(NOTED);
+    expect(await entryAfter(2)).toMatchObject({ ...NOTED, hash: null });
+    made.looker.note('a', NOTED, stat);
     expect(await entryAfter(3000)).toMatchObject({ ...NOTED, hash: null });
     made.looker.note('a', NOTED, stat);
     expect(await entryAfter(3001)).toMatchObject(NOTED);
