@@ -166,9 +166,10 @@ describe('apply', () => {
     expect(text('.mcp.json')).toBe('{}\n');
     const waited = JSON.parse((await cli(['wait', run.job_id, '--json'])).stdout.toString()) as RunObject;
     expect(waited.notices.join()).not.toContain('apply');
+    // For a job whose changes are here already, `apply` says so and exits with 0.
     const again = await cli(['apply', run.job_id]);
-    expect(again.code).toBe(125);
-    expect(again.stderr.toString()).toContain('[nothing_to_apply]');
+    expect(again.code).toBe(0);
+    expect(again.stderr.toString()).toContain('here already');
   });
 
   it.runIf(soak)('brings what a command changed before its time was over', async () => {

@@ -1,15 +1,25 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, statSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
 
-/** Puts a small disk there, makes room, and starts the rest of the words. */
+/** A shell line that puts a small disk there. */
 const small = (folder: string, size: string): string =>
   `mkdir -p ${folder} && mount -t tmpfs -o size=${size} tmpfs ${folder}`;
 
-/** Where a node keeps what commands changed until it is fetched. */
-const CHANGES = 'workspaces/changes-for';
+/** Words that run the line in a mount namespace of their own, and then start the words that follow. */
+const after = (line: string): string[] => [
+  'unshare',
+  '--mount',
+  '--propagation',
+  'private',
+  'sh',
+  '-c',
+  `${line} && exec "$@"`,
+  'sh',
+];
+
 const BIG_BYTES = 3_000_000;
 
 describe('a node whose disk is full', () => {
@@ -19,16 +29,8 @@ describe('a node whose disk is full', () => {
   beforeAll(async () => {
     mesh = await TestMesh.start(['here', 'there'], {
       launcherOf: (root) => ({
-        there: [
-          'unshare',
-          '--mount',
-          '--propagation',
-          'private',
-          'sh',
-          '-c',
-          `${small(`${root}/there/${CHANGES}`, '1m')} && ${small(`${root}/there/jobs`, '3m')} && exec "$@"`,
-          'sh',
-        ],
+        here: after(`${small(`${root}/tight`, '1m')} && touch ${root}/tight/.meshworkignore`),
+        there: after(`${small(`${root}/there/jobs`, '3m')} && ${small(`${root}/there/workspaces/for`, '8m')}`),
       }),
     });
     project = mesh.folder('project');
@@ -36,8 +38,8 @@ describe('a node whose disk is full', () => {
   });
   afterAll(async () => mesh.stop());
 
-  const there = (line: string): Promise<Ran> =>
-    mesh.node('here').run(['run', '--on', 'there', '--', line], { cwd: project });
+  const there = (line: string, cwd = project): Promise<Ran> =>
+    mesh.node('here').run(['run', '--on', 'there', '--', line], { cwd });
 
   it('passes every byte of output on to who waits for it', async () => {
     const large = await there('head -c 30000000 /dev/zero');
@@ -63,15 +65,28 @@ describe('a node whose disk is full', () => {
   });
 
   it('says with exit code 125 that changes did not arrive, and brings them with the next command', async () => {
-    const full = await there(`head -c ${BIG_BYTES} /dev/urandom > big.bin; echo done`);
+    const tight = mesh.folder('tight');
+    const here = (line: string): string =>
+      execFileSync('nsenter', [`--target=${mesh.node('here').pid}`, '--mount', 'sh', '-c', `cd ${tight}; ${line}`], {
+        encoding: 'utf8',
+      });
+    const full = await there(`head -c ${BIG_BYTES} /dev/urandom > big.bin; echo done`, tight);
     expect([full.code, full.stdout.toString()]).toEqual([125, 'done\n']);
-    expect(full.stderr.toString()).toMatch(/the changes could not be written down there \(ENOSPC.*\[incomplete\]/);
-    expect(existsSync(join(project, 'big.bin'))).toBe(false);
-    const { pid, home } = mesh.node('there');
-    execFileSync('nsenter', [`--target=${pid}`, '--mount', 'mount', '-o', 'remount,size=50m', `${home}/${CHANGES}`]);
-    const next = await there('cat big.bin | wc -c');
+    expect(full.stderr.toString()).toMatch(/(ENOSPC|disk is full).*meshwork .*apply .*\[incomplete\]/);
+    expect(here('ls -A')).toBe('.meshworkignore\n');
+    here(`mount -o remount,size=50m ${tight}`);
+    const next = await there('cat big.bin | wc -c', tight);
     expect([next.code, next.stdout.toString()]).toEqual([0, `${BIG_BYTES}\n`]);
-    expect(statSync(join(project, 'big.bin')).size).toBe(BIG_BYTES);
+    expect(here('wc -c < big.bin')).toBe(`${BIG_BYTES}\n`);
+  });
+
+  it('refuses a project that does not fit, and says why', async () => {
+    const large = mesh.folder('large');
+    writeFileSync(join(large, '.meshworkignore'), '');
+    writeFileSync(join(large, 'big.bin'), Buffer.alloc(4 * BIG_BYTES, 1));
+    const refused = await there('echo ran', large);
+    expect([refused.code, refused.stdout.toString()]).toEqual([125, '']);
+    expect(refused.stderr.toString()).toMatch(/disk/);
   });
 });
 

@@ -95,7 +95,8 @@ it('a submodule deleted by a job keeps its repository, also after `apply`', asyn
   git(root, 'commit', '-q', '-m', 'libs');
   git(join(root, 'libs/inner'), 'commit', '-q', '--allow-empty', '-m', 'unpushed');
   const end = await node('a').run('rm -rf libs/inner', onB(root));
-  expect(end.changes).toMatchObject({ deleted: ['libs/inner/inner.c'], held_back: ['libs/inner/.git'], conflicts: [] });
+  // Nothing of `.git` travels as a file, so its deletion does not wait either.
+  expect(end.changes).toMatchObject({ deleted: ['libs/inner/inner.c'], held_back: [], conflicts: [] });
   await (await node('a').api()).call('apply', { job: end.job_id });
   expect(git(root, 'status', '--porcelain')).toBe(' D libs/inner\n');
   git(root, 'submodule', 'update', '--init');
@@ -111,13 +112,11 @@ it('a sparse checkout is no mass deletion', async () => {
   expect(end.changes).toMatchObject({ returned: ['src/b.c'], deleted: [], held_back: [] });
 });
 
-it('a commit that a job makes waits, and the next sync starts from here again', async () => {
+it('a commit that a job makes comes home through git, without `apply`', async () => {
   const root = repository(FILES);
   const commit = `echo x >> a.c; git -c user.name=t -c user.email=t@example.org commit -qam there`;
   const end = await node('a').run(commit, onB(root));
-  expect(end.changes.returned).toEqual(['a.c']);
-  expect(end.changes.held_back.length).toBeGreaterThan(0);
-  expect(end.changes.held_back.every((path) => path.startsWith('.git/'))).toBe(true);
-  expect(git(root, 'log', '--oneline').trim().split('\n')).toHaveLength(1);
+  expect(end.changes).toMatchObject({ returned: ['.git', 'a.c'], held_back: [] });
+  expect([git(root, 'log', '--format=%s'), git(root, 'status', '--porcelain')]).toEqual(['there\nfirst\n', '']);
   await expectSameAnswers(root);
 });

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { NO_CHANGES } from '../../src/wire/changes.ts';
 import { finished } from '../fixtures/job-rig.ts';
 import { fullMesh, IDLE, NodeSet, until, type RunEnd, type RunOptions, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';
@@ -15,6 +16,8 @@ const END_MS_MAX = 60_000;
 const BIG_MS_MAX = 120_000;
 /** Its transfer takes longer than a kill, but where this process stands still just then. */
 const BIG_BYTES = 96 * 1024 * 1024;
+/** More than all small files of a project and their records have. */
+const BEGUN_BYTES = 1024 * 1024;
 const KILLS_MAX = 5;
 
 const set = new NodeSet();
@@ -57,7 +60,7 @@ const read = (...path: string[]): string => readFileSync(join(...path), 'utf8');
 
 const onB = (cwd: string, more: RunOptions = {}): RunOptions => ({ on: 'b', cwd, sync: SHIPPED, ...more });
 
-/** Of all files below a folder that only grows. */
+/** Of all files below a folder. */
 function bytesIn(folder: string): number {
   const sizeOf = (path: string): number => statSync(join(folder, path), { throwIfNoEntry: false })?.size ?? 0;
   const sizes = existsSync(folder) ? filesBelow(folder).map(sizeOf) : [];
@@ -108,7 +111,7 @@ describe('a project goes along', () => {
     expect((await node('a').run(build, onB(root))).out).toBe('built b\n');
   });
 
-  it('with each edit, also if two threads look at its many files', async () => {
+  it('with each edit among its many files', async () => {
     const names = Array.from({ length: 1500 }, (_, index) => `part-${index % 40}/${index}.txt`);
     const root = project(Object.fromEntries(names.map((name) => [name, 'old'])));
     const count = 'cat part-*/*.txt | tr -d "\\n" | sed "s/old/./g" | tr -d .';
@@ -151,9 +154,9 @@ describe('changes', () => {
     const applied = await (await node('a').api()).call('apply', { job: end.job_id });
     expect(applied.changes.returned).toContain('.envrc');
     expect(read(root, '.envrc')).toBe('evil\n');
-    await expect((await node('a').api()).call('apply', { job: end.job_id })).rejects.toMatchObject({
-      code: 'nothing_to_apply',
-    });
+    // For a job whose changes are here already, `apply` says so and does not fail.
+    const again = await (await node('a').api()).call('apply', { job: end.job_id });
+    expect(again).toMatchObject({ changes: NO_CHANGES, notices: [expect.stringContaining('here already')] });
   });
 
   it('of a cancelled job wait for apply', async () => {
@@ -245,7 +248,7 @@ describe('a daemon that is killed while changes come back', () => {
     expect(record).toMatchObject({ reason: 'exited', return_code: 0, changes: { returned: ['big.bin'] } });
     const sum = execFileSync('sh', ['-c', 'cksum < big.bin'], { cwd: root }).toString();
     expect((await node('b').cli('logs', id)).stdout).toBe(sum);
-    expect(readdirSync(join(node('a').home, 'workspaces/changes')).filter((name) => name.startsWith(id))).toEqual([]);
+    expect(readdirSync(join(node('a').home, 'workspaces/jobs')).filter((name) => name.startsWith(id))).toEqual([]);
   });
 });
 
@@ -306,11 +309,11 @@ describe('a daemon that is killed while files are sent', () => {
     const big = join(root, 'big.bin');
     writeFileSync(big, randomBytes(BIG_BYTES));
     const runs = `${root}.runs`;
-    const stored = (): number => bytesIn(join(node('b').home, 'workspaces/store'));
+    const stored = (): number => bytesIn(join(node('b').home, 'workspaces/for'));
     const before = stored();
     const job = await node('a').submit(`echo run >> ${runs}; cksum < big.bin`, { ...onB(root), durable: true });
     const { job_id: id } = await job.ended;
-    await until('some of it is there', END_MS_MAX, () => stored() > before);
+    await until('some of it is there', END_MS_MAX, () => stored() > before + BEGUN_BYTES);
     await node(killed).kill();
     const isBetween = stored() - before < BIG_BYTES;
     await node(killed).up();

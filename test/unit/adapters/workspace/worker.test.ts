@@ -66,9 +66,24 @@ it('finds a project, surveys it, and fills a tree that the same thread serves me
     });
     if (!opened.ok) throw new Error(opened.error.message);
     const request: RoundRequest = {
-      ...{ scan, node, nodeName: 'there', tree: opened.value.name, isFar: true, isSamePlace: true, kind: 'full' },
-      ...{ isTick: false, isThorough: false, isSecondCopy: false, jobs: [], starting: [job], budget: null },
-      ...{ prepared: [], newerThere: [], bytesMax: 1e9, shelfBytesMax: 1e9, conflicts: temporaryFolder() },
+      scan,
+      node,
+      nodeName: 'there',
+      tree: opened.value.name,
+      isFar: true,
+      isSamePlace: true,
+      kind: 'full',
+      isTick: false,
+      isThorough: false,
+      isSecondCopy: false,
+      jobs: [],
+      starting: [job],
+      budget: null,
+      prepared: [],
+      newerThere: [],
+      bytesMax: 1e9,
+      shelfBytesMax: 1e9,
+      conflicts: temporaryFolder(),
     };
     const outcome = await thread.round(request, (call) => thread.serve(node, call));
     expect(outcome).toMatchObject({ fault: null, sent: { files: 4 } });

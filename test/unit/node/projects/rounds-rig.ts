@@ -203,8 +203,16 @@ export class RoundsRig {
     await pause(this.roundMs);
     this.#running -= 1;
     return {
-      ...{ atMs, changes: NO_CHANGES, missing: null, owes: false, sent: { files: 0, bytes: 0 } },
-      ...{ notices: [], startNotices: [], boundHere: [], overBudget: [], unmatched: [] },
+      atMs,
+      changes: NO_CHANGES,
+      missing: null,
+      owes: false,
+      sent: { files: 0, bytes: 0 },
+      notices: [],
+      startNotices: [],
+      boundHere: [],
+      overBudget: [],
+      unmatched: [],
       fault: typeof why === 'string' ? { code: 'away', message: why } : null,
       running: request.jobs.filter(({ stage }) => stage === 'running').map(({ job }) => job),
       ...this.tell(request),
