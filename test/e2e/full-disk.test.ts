@@ -29,7 +29,7 @@ describe('a node whose disk is full', () => {
   beforeAll(async () => {
     mesh = await TestMesh.start(['here', 'there'], {
       launcherOf: (root) => ({
-        here: after(`${small(`${root}/tight`, '1m')} && touch ${root}/tight/.meshworkignore`),
+        here: after(`${small(`${root}/work/tight`, '1m')} && touch ${root}/work/tight/.meshworkignore`),
         there: after(`${small(`${root}/there/jobs`, '3m')} && ${small(`${root}/there/workspaces/for`, '8m')}`),
       }),
     });

@@ -1,7 +1,10 @@
 import { ownCommand } from '../../base/own-command.ts';
 import type { RunObject } from '../../wire/api.ts';
-import { NO_CHANGES } from '../../wire/changes.ts';
+import type { Changes } from '../../wire/changes.ts';
 import type { JobRecord } from '../../wire/job-record.ts';
+
+/** Not imported from `wire/changes.ts`: the command line would load zod with it. */
+const NO_CHANGES: Changes = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
 
 type Submitted = 'job' | 'origin_id' | 'origin' | 'command' | 'background' | 'submitted_ms';
 
