@@ -169,7 +169,7 @@ describe('apply', () => {
     // For a job whose changes are here already, `apply` says so and exits with 0.
     const again = await cli(['apply', run.job_id]);
     expect(again.code).toBe(0);
-    expect(again.stderr.toString()).toContain('here already');
+    expect(again.stdout.toString()).toContain('here already');
   });
 
   it.runIf(soak)('brings what a command changed before its time was over', async () => {
