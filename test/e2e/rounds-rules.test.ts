@@ -523,6 +523,16 @@ describe('a tree that changes without a job', () => {
     await p.expectOneFolder();
   });
 
+  it('brings nothing home after a short job, although a command on another node ran on', async () => {
+    const p = await mesh.project(LETTERS);
+    const long = await p.start('n2');
+    await p.run('n1', 'true');
+    await p.stranger('n1', 'echo planted > a');
+    await long.end();
+    await p.settle();
+    expect([p.text('a'), p.jobsToApply.length]).toEqual(['1\n', 1]);
+  });
+
   it('deletes nothing here if it is gone before a command', async () => {
     const p = await mesh.project(LETTERS);
     await p.run('n1', 'echo 2 > a');
