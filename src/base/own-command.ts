@@ -1,9 +1,12 @@
-let homeOption = '';
+let ownHome: string | null = null;
 
 /** Told once a process knows whose node it works for. `folder` is quoted; null: the usual MESHWORK_HOME. */
 export function nameOwnHome(folder: string | null): void {
-  homeOption = folder === null ? '' : ` --home ${folder}`;
+  ownHome = folder;
 }
 
+/** For another thread, which has to be told, too. */
+export const namedOwnHome = (): string | null => ownHome;
+
 /** A command to suggest to people at this node: `words` follow `meshwork`, then `--home` if it needs that. */
-export const ownCommand = (words: string): string => `meshwork ${words}${homeOption}`;
+export const ownCommand = (words: string): string => `meshwork ${words}${ownHome === null ? '' : ` --home ${ownHome}`}`;

@@ -120,8 +120,8 @@ export interface RoundRequest {
 }
 
 export interface RoundFault {
-  /** `away`: the node is out of reach. `rests`: a round is not possible now, see the message. */
-  readonly code: WsFailure | ScanRefusal['code'] | 'away' | 'rests' | 'gone';
+  /** `away`: the node is out of reach. `locked`: git is at work. `rests`: see the message. */
+  readonly code: WsFailure | ScanRefusal['code'] | 'away' | 'locked' | 'rests' | 'gone';
   readonly message: string;
 }
 
@@ -134,7 +134,7 @@ export interface RoundOutcome {
   readonly notices: readonly string[];
   /** Notices for starting jobs, about what they do not get. */
   readonly startNotices: readonly string[];
-  /** Build folders here that the tree lacks since they are bound to this place. For people. */
+  /** Build folders here that the tree lacks, or has in an older version, since they are bound to this place. For people. */
   readonly boundHere: readonly string[];
   /** Changes that can't be placed here, for people; null if there are none. */
   readonly missing: string | null;

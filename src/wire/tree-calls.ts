@@ -83,6 +83,10 @@ export const treeCallSchema = z.discriminatedUnion('op', [
   z.object({ op: z.literal('chunks'), path: filePathSchema }),
   /** Adds to a staged file: so many bytes of the body, or pieces of files that the side has. */
   z.object({ op: z.literal('stage'), name: stagedName, offset: count, parts: some(z.union([count, pieceSchema])) }),
+  /** How many bytes a staged file has, which a round that was cut off may have begun. */
+  z.object({ op: z.literal('staged'), name: stagedName }),
+  /** Counts the files at and below each of these paths, which no look lists, that were written since then. */
+  z.object({ op: z.literal('written'), paths: some(filePathSchema), sinceMs: count }),
   /** Removes these paths with all that is in them. */
   z.object({ op: z.literal('clear'), paths: many(filePathSchema) }),
   z.object({ op: z.literal('place'), placings: some(placingSchema), areClocksApart: z.boolean() }),
@@ -126,6 +130,8 @@ export const TREE_ANSWERS = {
     .max(CHUNKS_PER_FILE_MAX)
     .readonly(),
   stage: z.boolean(),
+  staged: count,
+  written: some(z.object({ files: count, bytes: count })),
   clear: z.null(),
   place: some(z.union([z.boolean(), z.string().max(32)])),
   finish: z.null(),

@@ -58,6 +58,8 @@ export interface ThreadSettings {
   readonly user: { readonly uid: number; readonly gid: number } | null;
   /** Limit for the trees of one origin. */
   readonly quotaBytes: number;
+  /** As for `nameOwnHome`. */
+  readonly namedHome?: string | null;
 }
 
 export type Operations = ProjectFiles & WorkspaceFiles;

@@ -1,5 +1,6 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert, unreachable } from '../../base/assert.ts';
+import { nameOwnHome } from '../../base/own-command.ts';
 import type { Result } from '../../base/result.ts';
 import { ExecutorOperations } from './executor-operations.ts';
 import {
@@ -20,6 +21,7 @@ import { YoungGarbage } from '../../host/young-garbage.ts';
 assert(parentPort !== null, 'this file runs as a thread of the daemon');
 const port = parentPort;
 const settings = workerData as ThreadSettings;
+nameOwnHome(settings.namedHome ?? null);
 const table = new OperationTable(
   () => new OriginOperations(settings),
   () => new ExecutorOperations(settings),

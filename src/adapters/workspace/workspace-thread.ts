@@ -1,6 +1,7 @@
 import { Worker } from 'node:worker_threads';
 import type { Readable } from 'node:stream';
 import { unreachable } from '../../base/assert.ts';
+import { namedOwnHome } from '../../base/own-command.ts';
 import { MeshError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { err, ok } from '../../base/result.ts';
@@ -127,7 +128,7 @@ export class WorkspaceThread implements ProjectFiles, WorkspaceFiles {
     const { workerUrl, folder, home, env, user, quotaBytes, heapMb = HEAP_MB_MAX } = this.#options;
     const thread = new Worker(workerUrl, {
       name: 'workspace',
-      workerData: { folder, home, env, user, quotaBytes } satisfies ThreadSettings,
+      workerData: { folder, home, env, user, quotaBytes, namedHome: namedOwnHome() } satisfies ThreadSettings,
       resourceLimits: { maxOldGenerationSizeMb: heapMb, maxYoungGenerationSizeMb: YOUNG_HEAP_MB_MAX },
       stdout: true,
       stderr: true,

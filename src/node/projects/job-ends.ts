@@ -17,6 +17,8 @@ const PATIENCE_MS = 30_000;
 /** The same for `meshwork apply`, which can be repeated. */
 const APPLY_PATIENCE_MS = 5000;
 const LOOK_AGAIN_MS = 200;
+/** A round that went on for so long has had answers, so the patience begins anew. */
+const TALKING_MS_MIN = 5000;
 const WITHHELD_NAMES_MAX = 4;
 
 export interface Returned {
@@ -159,16 +161,17 @@ export class JobEnds {
     for (const job of this.#jobs.all) if (job.sinceMs < beforeMs && job.stage !== 'running') this.#jobs.forget(job);
   }
 
-  /** Tries again while the node is out of reach, until it has brought nothing for `patienceMs`. */
+  /** Tries again while the node is out of reach or git is at work, until it has brought nothing for `patienceMs`. */
   async #roundFor(job: JobId, terms: TreeTerms, why: 'end' | 'discard', patienceMs: number): Promise<RoundOutcome> {
     const control = new AbortController();
     this.#waiting.set(job, control);
     try {
       for (let awaySinceMs: number | null = null; ; await pause(LOOK_AGAIN_MS, control.signal)) {
+        const beganMs = nowMs();
         const outcome = await this.#rounds.run({ terms, why, signal: control.signal });
-        awaySinceMs ??= nowMs();
-        if (outcome.fault?.code !== 'away' || control.signal.aborted || nowMs() - awaySinceMs > patienceMs)
-          return outcome;
+        if (awaySinceMs === null || nowMs() - beganMs > TALKING_MS_MIN) awaySinceMs = nowMs();
+        const mayPass = outcome.fault?.code === 'away' || outcome.fault?.code === 'locked';
+        if (!mayPass || control.signal.aborted || nowMs() - awaySinceMs > patienceMs) return outcome;
       }
     } finally {
       this.#waiting.delete(job);

@@ -210,7 +210,7 @@ export class JobStarts {
   #onFilled(start: Start, looked: JobProject, terms: TreeTerms, outcome: RoundOutcome): void {
     const { key, spec, node, name } = start;
     const { fault, atMs, boundHere } = outcome;
-    if (fault !== null && fault.code !== 'rests') return;
+    if (fault !== null && fault.code !== 'rests' && fault.code !== 'locked') return;
     const { project, folder, survey, sync, settings, outputs, isLive } = looked;
     const isAlone = this.#options.rounds.jobsIn(terms).length === 0;
     const old = fault === null ? [] : [`the files on ${name} are older than those here, since ${fault.message}`];

@@ -15,7 +15,7 @@ import { decisionsOf } from './parts.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import { isSameTree, type TreeJob, type TreeJobs, type TreeTerms } from './tree-jobs.ts';
 
-/** How long a node may be silent in a round that a job needs, and in one that can be done without. */
+/** How long a node may be silent in the round before a start, and in others, which are tried again. */
 const PATIENCE_MS = 30_000;
 const SHORT_PATIENCE_MS = 2000;
 /** A job that ends sooner than this among others of its project is taken for one of a batch. */
@@ -111,7 +111,7 @@ export class Rounds {
     if (terms === undefined) return failed({ code: 'away', message: 'it was given up' });
     const link = this.#options.link(terms.key.node);
     if (link === null) return failed({ code: 'away', message: 'the link is down' });
-    const isNeeded = wishes.some(({ why }) => why === 'start' || why === 'end');
+    const isNeeded = wishes.some(({ why }) => why === 'start');
     const channel = this.#channelOf(link);
     if (!isNeeded && channel.isSilent) return failed({ code: 'away', message: 'it does not answer' });
     const jobs = this.jobsIn(terms);

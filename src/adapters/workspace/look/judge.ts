@@ -137,8 +137,8 @@ export class Judge {
     if (!tracked && FINDER_FILE.test(path)) return verdict('cache');
     if (isIncluded || (scope.isSent && !isLeft)) return verdict(null, null);
     const out = scope.out ?? this.#whyOut(path, isDependency, ignored !== null, isLeft);
-    if (!isMadeAgain(out)) return verdict(out);
-    return verdict(!this.#outputs.isEmpty && this.#outputs.matches(path) ? null : out, ignored ?? path);
+    const isOutput = mayBeOutput(out) && !this.#outputs.isEmpty && this.#outputs.matches(path);
+    return isOutput || isMadeAgain(out) ? verdict(isOutput ? null : out, ignored ?? path) : verdict(out);
   }
 
   /** @param shown what the folder's own content shows: git ignores all of it, or a tool has marked it as its own */
@@ -167,7 +167,7 @@ export class Judge {
     const hasExceptions = (): boolean =>
       this.#sent.hasBelow(path) ||
       (!isLeft && tracksBelow(scope, path)) ||
-      (isMadeAgain(out) && this.#outputs.mayMatchBelow(path));
+      (mayBeOutput(out) && this.#outputs.mayMatchBelow(path));
     const isEntered = excluded === null && (mayInclude || hasExceptions());
     const top = isSource ? null : ignored;
     return { out, top, ignored, isDependency, isEntered, mayInclude, isSent, overrules: isSent && isLeft };
@@ -265,6 +265,7 @@ export class Judge {
 }
 
 const isMadeAgain = (out: OutReason | null): boolean => out === 'dependency' || out === 'cache';
+const mayBeOutput = (out: OutReason | null): boolean => isMadeAgain(out) || out === 'ignore_file';
 
 const ignoredTop = (scope: Scope, path: string, isFolder: boolean): string | null =>
   scope.ignored ?? (scope.gitignore?.match(path, isFolder) === true ? path : null);

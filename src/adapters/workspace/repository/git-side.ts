@@ -49,7 +49,7 @@ export class GitSide {
   /** Files and folders of the project that git runs or takes settings from, also if they are missing yet. */
   pathsThatRun(folders: readonly string[]): Promise<readonly string[]> {
     const root = `${this.repositories.root}/`;
-    const inside = this.#found(folders)
+    const inside = [...this.#found(folders), ...this.repositories.around()]
       .flatMap((repository) => repository.settingsFiles.pathsThatRun())
       .filter((path) => path.startsWith(root));
     const paths = new Set(inside.map((path) => path.slice(root.length)));

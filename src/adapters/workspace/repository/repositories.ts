@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { foldersAbove } from '../../../core/workspace/rounds/states.ts';
 import { bytesOfText, isUtf8, textOfBytes } from '../../../base/byte-text.ts';
 import { isRepositoryFolder, type ObjectFormat } from '../../../wire/git-calls.ts';
 import { lookAt, pathOf, resolveLinks } from '../files/byte-files.ts';
@@ -52,6 +53,14 @@ export class Repositories {
     const repository = new Repository(top, places, this.#options.env, isHere);
     this.#known.set(folder, repository);
     return repository;
+  }
+
+  /** The repositories in whose work trees the root lies. */
+  around(): Repository[] {
+    return foldersAbove(this.root ?? '').flatMap((top) => {
+      const places = gitPlacesOf(top);
+      return places === null ? [] : [new Repository(top, places, this.#options.env, true)];
+    });
   }
 
   get(folder: string): Repository {

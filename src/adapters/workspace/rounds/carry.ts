@@ -42,18 +42,20 @@ export interface LargeCopy extends Piece {
 }
 
 /**
- * Puts a large piece of a file together as a staged file on the other side. What that side has is not carried.
+ * Puts a large piece of a file together as a staged file on the other side. What that side has is not carried, also
+ * from a round that was cut off.
  * @returns null if a file changed meanwhile; else the hash of the piece, if all of it was carried
  */
 export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: string | null } | null> {
   const { from, to, name, onBytes } = copy;
-  const steps = await stepsOf(copy);
-  const sum = steps.every(({ isReused }) => !isReused) ? createHash('sha256') : null;
+  const [steps, had] = await Promise.all([stepsOf(copy), to.stagedBytes(name)]);
+  const sum = had === 0 && steps.every(({ isReused }) => !isReused) ? createHash('sha256') : null;
   const [reads, writes] = [new Pipeline(), new Pipeline()];
   let [offset, isWhole] = [0, true];
   for (const { piece, isReused } of steps) {
     const at = offset;
     offset += piece.size;
+    if (offset <= had) continue;
     await reads.add(isReused ? Promise.resolve([new Uint8Array(0)]) : from.read([piece]), async ([bytes = null]) => {
       isWhole &&= bytes !== null;
       if (bytes === null || !isWhole) return;

@@ -69,27 +69,38 @@ export async function lookAtBoth({ request, store, pair, tree }: RoundParts): Pr
       depth: isThorough ? 'thorough' : depth,
       identity,
     } as const;
-    const there = await tree.look(call, pair.list);
-    pair.list = there;
+    const seen = await tree.look(call, pair.list);
+    pair.list = seen;
+    const travels = (folder: string): boolean => mayTravel(store, here, folder);
+    const marks = Object.entries(seen.marks).filter(([folder]) => repositories.includes(folder) || travels(folder));
+    const there = { ...seen, marks: Object.fromEntries(marks) };
     const isApart = there.nowMs < askedMs - CLOCKS_APART_MS || there.nowMs > Date.now() + CLOCKS_APART_MS;
-    const marksHere = store.git.marks([...new Set([...repositories, ...there.repositories])]);
+    const marksHere = store.git.marks(here.repositories);
     const looks = { here, there, marksHere, lookedMs, skewMs: isApart ? there.nowMs - askedMs : 0 };
     const busy = (marks: GitMarks, how: string): boolean => Object.values(marks).some((one) => one.busy === how);
     const rests = kind !== 'overwrite' && busy(there.marks, 'rebase') ? rebaseText(nodeName) : null;
     if (rests !== pair.facts.rests) pair.update({ rests });
     if (rests !== null) throw new RoundError('rests', rests);
     const isBusyThere = !there.isSteady || (kind !== 'overwrite' && busy(there.marks, 'locked'));
-    const hasMoved = Object.entries(before).some(([name, { mark }]) => mark !== marksHere[name]?.mark);
+    const hasMoved = Object.entries(before).some(
+      ([name, { mark }]) => name in marksHere && mark !== marksHere[name]?.mark,
+    );
     if (!isBusyThere && !hasMoved && !busy(marksHere, 'locked')) return looks;
     if (Date.now() < untilMs) continue;
     // Files go on while git stays locked here, since a hook may be waiting for this very round.
     if (!isBusyThere && !isTick) return looks;
-    throw new RoundError('rests', `git is at work ${isBusyThere ? `on ${nodeName}` : 'here'} (index.lock)`);
+    throw new RoundError('locked', `git is at work ${isBusyThere ? `on ${nodeName}` : 'here'} (index.lock)`);
   }
 }
 
+/** Whether a repository that is new there may be made here. The rules here decide, whatever the node says. */
+function mayTravel({ git }: ProjectStore, here: LookHere, folder: string): boolean {
+  if (!here.treeRules.git || git.repositories.hasDotGit(folder)) return false;
+  return folder === '' || (!here.leavesOut(folder, true) && here.topOf(folder, true) === null);
+}
+
 const rebaseText = (node: string): string =>
-  `a rebase or bisect is under way on ${node}: finish it there, or end it with \`${ownCommand(`run --on ${node} -- git rebase --abort`)}\``;
+  `a rebase, a bisect or the like is under way on ${node}: finish or end it there, as \`${ownCommand(`run --on ${node} -- git status`)}\` says`;
 
 export interface Compared extends Scope {
   /** There was no agreed state with this tree, so nothing merges. */

@@ -23,8 +23,10 @@ import { changedThere, type Waiting, waitingChanges, type WaitRules } from '../.
 import type { RoundJob } from '../../../ports/rounds.ts';
 import type { FileEntry } from '../../../wire/entry.ts';
 import { mayBeSince } from '../files/disk-clock.ts';
+import type { LookHere } from '../look/look.ts';
 import type { Compared, Looks, RoundParts } from './compare.ts';
 import { Fetcher, type Wanted } from './fetcher.ts';
+import type { ProjectStore } from './project-store.ts';
 import { comesWithTwin } from './send.ts';
 import { mergedEntry, mergeTexts, readHere } from './texts.ts';
 
@@ -135,12 +137,19 @@ async function waitingOf(
     units,
     owed: new Set(pair.owed.all.keys()),
     root: bytesOfText(request.scan.project.root),
-    pathsThatRun: new Set(await store.git.pathsThatRun(looks.here.repositories)),
+    pathsThatRun: await pathsThatRun(store, looks.here),
     named: new Set(jobs.flatMap(({ named }) => named)),
     removed: new Set(jobs.flatMap(({ removed }) => removed)),
     deletedBefore: pair.facts.deletions.reduce((sum, { atMs, count }) => sum + (atMs > sinceMs ? count : 0), 0),
     isOfJobs: (path) => (store.made.get(path)?.atMs ?? 0) > sinceMs,
   });
+}
+
+/** What git here runs or takes settings from, whether or not its repository travels. */
+export async function pathsThatRun({ git }: ProjectStore, look: LookHere): Promise<Set<string>> {
+  return new Set(
+    await git.pathsThatRun(['', ...look.repositories, ...look.treeRules.repositories.map(({ folder }) => folder)]),
+  );
 }
 
 /** A person's edit never loses. Of two nodes the later one wins, but the second copy of a job beats the first. */

@@ -1,10 +1,11 @@
-import { readFileSync, statfsSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { formatSize } from '../../../base/units.ts';
 import { isText, TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
 import { fileOf } from '../../../core/workspace/rounds/states.ts';
 import type { Entries, FileEntry } from '../../../wire/entry.ts';
 import type { Placing } from '../../../wire/tree-calls.ts';
 import { hashOf } from '../files/file-content.ts';
+import { resumableName } from '../side/folder-side.ts';
 import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './carry.ts';
 import type { RoundParts } from './compare.ts';
 import { RoundError } from './tree-client.ts';
@@ -83,7 +84,7 @@ export class Fetcher {
 
   async #fetchLarge({ path, entry, offset }: Wanted): Promise<void> {
     const { tree, store } = this.#parts;
-    const content = store.side.newStagedName();
+    const content = resumableName(path, offset ?? 0, entry.hash);
     const like = offset === undefined ? likeOf(path, entry, this.#here) : null;
     const piece = { path, offset: offset ?? 0, size: entry.size - (offset ?? 0) };
     const copied = await copyLarge({
@@ -98,6 +99,7 @@ export class Fetcher {
     if (offset !== undefined) this.#staged.set(path, { content, appends: true });
     else if ((copied.hash ?? (await store.side.hashOfStaged(content))) === entry.hash)
       this.#staged.set(path, { content });
+    else rmSync(store.side.staged(content));
   }
 
   /** A node may announce files that would fill this disk. */

@@ -17,7 +17,7 @@ import { OutputGlobs } from '../patterns/output-globs.ts';
 import type { Side } from '../side/folder-side.ts';
 import { bringHere } from './bring.ts';
 import type { RoundParts } from './compare.ts';
-import type { Situation } from './decide.ts';
+import { pathsThatRun, type Situation } from './decide.ts';
 import { Fetcher } from './fetcher.ts';
 import { namesOfPaths, wordFor } from './report.ts';
 import type { Shelving } from './shelving.ts';
@@ -67,7 +67,7 @@ export async function bringOutputs(parts: RoundParts, situation: Situation, shel
     {
       ...NOTHING_WAITS,
       root: bytesOfText(request.scan.project.root),
-      pathsThatRun: new Set(await store.git.pathsThatRun(looks.here.repositories)),
+      pathsThatRun: await pathsThatRun(store, looks.here),
       named: new Set(jobs.flatMap(({ named }) => named)),
     },
   );
@@ -116,12 +116,13 @@ export async function bringOutputs(parts: RoundParts, situation: Situation, shel
 async function apartOf(parts: RoundParts, situation: Situation, outputs: readonly string[]): Promise<Apart> {
   const { store, tree, report, request } = parts;
   const { states, looks, jobs } = situation;
-  const secrets = new Set([...looks.here.out].flatMap(([path, why]) => (why === 'secret' ? [path] : [])));
+  const secrets = [...looks.here.out].flatMap(([path, why]) => (why === 'secret' ? [path] : []));
+  const spared = new Set([...secrets, ...states.folded]);
   const paths = outputs.filter(
     (path) =>
       !states.changed.has(path) &&
       !looksTheSame(states.here.get(path), states.there.get(path)) &&
-      !isWithin(path, secrets),
+      !isWithin(path, spared),
   );
   const changed = new Set([...paths, ...paths.flatMap(foldersAbove)]);
   const here = await store.side.entriesAt(changed);

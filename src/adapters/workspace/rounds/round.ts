@@ -1,13 +1,15 @@
 import { textOfBytes } from '../../../base/byte-text.ts';
 import { MeshError, messageOf, systemCodeOf } from '../../../base/errors.ts';
-import { leftThereOf } from '../../../core/workspace/rounds/scope.ts';
+import { formatDuration } from '../../../base/units.ts';
+import { leftThereOf, newestIn } from '../../../core/workspace/rounds/scope.ts';
 import { type At, fileOf, isFileOrLink, isSame, looksTheSame } from '../../../core/workspace/rounds/states.ts';
 import { SourceTimes } from '../../../core/workspace/rounds/times.ts';
 import { changedThere, verdictOn, type WaitReason } from '../../../core/workspace/rounds/waiting.ts';
 import { fullDiskFault } from '../../../host/file-fault.ts';
 import type { Ask, RoundFault, RoundOutcome, RoundRequest } from '../../../ports/rounds.ts';
+import type { LeftThere } from '../../../wire/changes.ts';
 import type { Entry } from '../../../wire/entry.ts';
-import type { Placed } from '../../../wire/tree-calls.ts';
+import { PATHS_PER_CALL_MAX, type Placed } from '../../../wire/tree-calls.ts';
 import { folderOf, isWithin, shownPath } from '../../../wire/tree-path.ts';
 import { GitRound } from '../repository/git-round.ts';
 import { compare, lookAtBoth, type Looks, type RoundParts } from './compare.ts';
@@ -50,7 +52,9 @@ function faultOf(error: unknown, store: ProjectStore): RoundFault {
   if (error instanceof RoundError) return error.fault;
   if (!(error instanceof MeshError) && systemCodeOf(error) === '') throw error;
   const full = fullDiskFault(error, store.folder);
-  return full === null ? { code: 'io', message: messageOf(error) } : { code: 'no_space', message: full.message };
+  return full === null
+    ? { code: 'io', message: messageOf(error) }
+    : { code: 'no_space', message: `on this machine, ${full.message}` };
 }
 
 class Round {
@@ -173,7 +177,7 @@ class Round {
     const isRemoved = ([path, why]: readonly [string, string]): boolean =>
       why !== 'unreadable' && why !== 'special' && why !== 'too_many' && liesInRemovedFolder(path, plan);
     await tree.clear([...looks.there.out].filter(isRemoved).map(([path]) => path));
-    const withdrawn = withdrawnOf(situation, request.starting.length > 0 && isQuiet);
+    const withdrawn = request.starting.length === 0 ? new Map<string, Entry>() : withdrawnOf(parts, situation, isQuiet);
     const there = withdrawn.size === 0 ? states.there : new Map([...states.there, ...withdrawn]);
     const all =
       withdrawn.size === 0
@@ -275,7 +279,7 @@ class Round {
     }
     if (ended.length === 0) return;
     const sinceUs = (Math.min(...ended.map(({ sinceMs }) => sinceMs)) + looks.skewMs) * 1000;
-    report.leftThere = leftThereOf(states, sinceUs, isTaken);
+    report.leftThere = [...leftThereOf(states, sinceUs, isTaken), ...(await this.#unlisted(looks, sinceUs))];
     const bound = report.leftThere.map(({ path }) => path).filter((path) => states.bound.has(path));
     if (bound.length > 0) {
       const what = `${namesOfPaths(bound, 3)} ${wordFor(bound, 'stays', 'stay')} on ${node}`;
@@ -305,8 +309,17 @@ class Round {
     }
   }
 
+  /** What jobs wrote there that `.meshworkignore` names. */
+  async #unlisted({ there }: Looks, sinceUs: number): Promise<LeftThere[]> {
+    const paths = [...there.out]
+      .flatMap(([path, why]) => (why === 'ignore_file' ? [path] : []))
+      .slice(0, PATHS_PER_CALL_MAX);
+    const sums = await this.#parts.tree.written(paths, Math.floor(sinceUs / 1000));
+    return sums.flatMap((sum, at) => (sum.files === 0 ? [] : [{ path: paths[at] ?? '', ...sum }]));
+  }
+
   /** Says what starting jobs do not get. */
-  #tellStarting({ states }: Situation, { left, openThere }: Decided): void {
+  #tellStarting({ states, looks }: Situation, { left, openThere }: Decided): void {
     const { request } = this.#parts;
     const node = request.nodeName;
     if (request.starting.length === 0) return;
@@ -314,7 +327,9 @@ class Round {
       (path) => openThere.has(path) && !isSame(states.here.get(path), states.agreed.get(path)),
     );
     const folded = states.folded.filter((path) => states.here.has(path) && !states.there.has(path));
+    const apart = `ignored files do not travel, since the clock of ${node} is off by ${formatDuration(Math.abs(looks.skewMs))}: set the clocks`;
     this.result.startNotices = [
+      ...(looks.skewMs !== 0 && request.budget !== null && states.overBudget.length > 0 ? [apart] : []),
       ...(open.length === 0
         ? []
         : [`${namesOfPaths(open)} on ${node} is older than here, since a program there is writing to it`]),
@@ -322,9 +337,10 @@ class Round {
         ? []
         : [`${namesOfPaths(folded)} did not go along: the disk of ${node} takes each for another name of the project`]),
     ];
-    this.result.boundHere = [...states.bound]
-      .filter((top) => states.here.has(top) && !states.there.has(top))
-      .map(shownPath);
+    const [mine, theirs] = [newestIn(states.here, states.bound), newestIn(states.there, states.bound)];
+    this.result.boundHere = [...mine].flatMap(([top, timeUs]) =>
+      timeUs > (theirs.get(top) ?? -1) ? [shownPath(top)] : [],
+    );
   }
 
   /** Has both sides tidy up. Git's index is refreshed only where no command of git is likely to meet its lock. */
@@ -340,16 +356,18 @@ class Round {
       !request.isTick && hasSources([...plan.keys()].filter((path) => !isSame(plan.get(path), states.here.get(path))));
     await Promise.all([
       sent.length > 0 || (isSettled && looks.there.isUnsettled) ? tree.finish({ isSettled, repositories }) : null,
+      store.side.finish(true),
       isRefreshed ? store.git.refresh(looks.here.repositories) : null,
     ]);
   }
 }
 
-/** Agreed files that the tree must lose although they are out of the look: secrets, and what a starting job excludes. */
-function withdrawnOf({ looks, states }: Situation, withExcluded: boolean): Map<string, Entry> {
+/** Agreed files that are out of the look now, and that a starting job must not find. A secret that a job made is its own. */
+function withdrawnOf({ store }: RoundParts, { looks, states }: Situation, isQuiet: boolean): Map<string, Entry> {
   const { agreed, there } = states;
+  const isFromHere = (path: string): boolean => (store.made.get(path)?.hash ?? '') !== fileOf(agreed.get(path))?.hash;
   const isWithdrawn = ([path, why]: readonly [string, string]): boolean =>
-    (why === 'secret' || (why === 'option' && withExcluded)) && agreed.has(path);
+    agreed.has(path) && (why === 'secret' ? isFromHere(path) : isQuiet && (why === 'option' || why === 'ignore_file'));
   const tops = new Set([...looks.here.out].filter(isWithdrawn).map(([path]) => path));
   if (tops.size === 0) return new Map();
   return new Map(

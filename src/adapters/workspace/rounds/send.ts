@@ -15,7 +15,7 @@ import type { FileEntry } from '../../../wire/entry.ts';
 import { BODY_BYTES_MAX, type Placed, type Placing } from '../../../wire/tree-calls.ts';
 import { hashOf, readAt } from '../files/file-content.ts';
 import { timeUsOf } from '../look/lookers.ts';
-import { isUnchanged, type OpenFile } from '../side/folder-side.ts';
+import { isUnchanged, type OpenFile, resumableName } from '../side/folder-side.ts';
 import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './carry.ts';
 import type { Compared, RoundParts } from './compare.ts';
 import { likeOf } from './fetcher.ts';
@@ -111,13 +111,21 @@ export class Sender {
       if (file === null) return;
       try {
         const now = offset > 0 ? entry : this.#entryNow(path, entry, file);
-        const name = store.side.newStagedName();
+        const { ino, mtimeMs, ctimeMs } = file.stat;
         const onBytes = (bytes: number): void => void (this.progress.bytes += bytes);
-        const copy = { path, offset, size: offset > 0 ? size : now.size, from: store.side, to: tree, name, onBytes };
+        const piece = { path, offset, size: offset > 0 ? size : now.size, from: store.side, to: tree, onBytes };
         const like = offset > 0 ? null : likeOf(path, now, there);
-        let copied = await copyLarge({ ...copy, like });
-        if (like !== null && (copied === null || !isUnchanged(file))) copied = await copyLarge({ ...copy, like: null });
-        const hash = offset > 0 ? entry.hash : (copied?.hash ?? now.hash);
+        let name = resumableName(path, offset, piece.size, ino, mtimeMs, ctimeMs);
+        let copied = await copyLarge({ ...piece, name, like });
+        // Pieces from before and after a change here fit no hash that is known.
+        if (copied === null ? like !== null : copied.hash === null && offset === 0 && !isUnchanged(file)) {
+          name = store.side.newStagedName();
+          copied = await copyLarge({ ...piece, name, like: null });
+        }
+        const known = offset > 0 ? entry.hash : (copied?.hash ?? now.hash);
+        const [hashed] =
+          known === null && copied !== null ? await store.side.hash([{ ...now, path, prefixBytes: 0 }]) : [];
+        const hash = known ?? (hashed?.isSteady === true ? hashed.hash : null);
         if (copied === null || hash === null) return void this.unplaced.set(path, false);
         if (offset === 0 && isUnchanged(file)) store.looker.note(path, { hash, timeUs: now.timeUs }, file.stat);
         const appends = offset > 0 ? { appends: true as const } : {};

@@ -96,6 +96,16 @@ export class TreeClient implements Side {
     return (await this.#call({ op: 'stage', name, offset, parts }, body)).value;
   }
 
+  async stagedBytes(name: string): Promise<number> {
+    return (await this.#call({ op: 'staged', name })).value;
+  }
+
+  async written(paths: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
+    return paths.length === 0
+      ? []
+      : this.#oneForEach(paths, (await this.#call({ op: 'written', paths, sinceMs })).value);
+  }
+
   async clear(paths: readonly string[]): Promise<void> {
     if (paths.length > 0) await this.#call({ op: 'clear', paths });
   }

@@ -38,6 +38,8 @@ export class Contents {
   #unwritten: Uint8Array[] = [];
   #unwrittenPlaces = new Map<string, Place>();
   #unwrittenBytes = 0;
+  /** Packs that a power cut might still shorten. */
+  readonly #unsynced = new Set<string>();
 
   constructor(folder: string) {
     this.#folder = folder;
@@ -84,13 +86,19 @@ export class Contents {
   flush(isNeeded = false): void {
     const [parts, places] = [this.#unwritten, this.#unwrittenPlaces];
     [this.#unwritten, this.#unwrittenPlaces, this.#unwrittenBytes] = [[], new Map(), 0];
-    if (parts.length === 0) return;
+    if (parts.length > 0) this.#write(parts, places);
+    if (!isNeeded || this.#unsynced.size === 0) return;
+    for (const file of [...this.#unsynced, join(this.#folder, 'index')]) ifThere(() => syncFile(file));
+    this.#unsynced.clear();
+  }
+
+  #write(parts: readonly Uint8Array[], places: ReadonlyMap<string, Place>): void {
     const offset = this.#packBytes.get(this.#pack) ?? 0;
     const bytes = Buffer.concat(parts);
     const fd = openSync(this.#pathOf(this.#pack), constants.O_WRONLY | constants.O_CREAT, 0o600);
     try {
       writeWhole(fd, bytes, offset);
-      if (isNeeded) fsyncSync(fd);
+      this.#unsynced.add(this.#pathOf(this.#pack));
     } finally {
       closeSync(fd);
     }
@@ -98,7 +106,6 @@ export class Contents {
     if (offset + bytes.length >= PACK_BYTES_MAX) this.#pack += 1;
     for (const [hash, place] of places) this.#index.set(hash, place);
     this.#index.flush();
-    if (isNeeded) syncFile(join(this.#folder, 'index'));
   }
 
   /** A content of at most TEXT_BYTES_MAX; null if it is not kept, larger or damaged. */

@@ -6,11 +6,13 @@ import {
   lstatSync,
   mkdirSync,
   openSync,
+  readdirSync,
   readlinkSync,
   rmSync,
   type Stats,
+  statSync,
 } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { bytesOfText } from '../../../base/byte-text.ts';
 import { MeshError } from '../../../base/errors.ts';
 import { MIB } from '../../../base/units.ts';
@@ -26,8 +28,9 @@ import {
   type ToHash,
 } from '../../../wire/tree-calls.ts';
 import { folderOf, nameOf } from '../../../wire/tree-path.ts';
+import { listFolder } from '../files/byte-files.ts';
 import { ContentChunks } from '../files/chunker.ts';
-import { CLOCKS_APART_MS, waitForDiskClock } from '../files/disk-clock.ts';
+import { CLOCKS_APART_MS, TICK_MS, waitForDiskClock } from '../files/disk-clock.ts';
 import { hashing, openRegular, readAt, withReadable, writeWhole } from '../files/file-content.ts';
 import { at, Remover, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { Turn } from '../files/turn.ts';
@@ -39,6 +42,10 @@ import { type Memory, Placer } from './placer.ts';
 const READ_BYTES = MIB;
 /** Asking whether the turn is over costs as much as a system call, so it is done once for this many files. */
 const FILES_PER_TURN_LOOK = 32;
+const COUNTED_MAX = 20_000;
+/** A staged file whose name begins so is named after its content. A round that was cut off leaves it for the next one. */
+const RESUMABLE = 'part-';
+const RESUMABLE_MS_MAX = 3_600_000;
 /** Every reader uses up these bytes before it pauses, so one buffer serves all. */
 const reading = Buffer.allocUnsafeSlow(READ_BYTES);
 
@@ -54,6 +61,7 @@ export interface Side {
   chunks(path: string): Promise<readonly Chunk[]>;
   /** Writes into a staged file from `offset` on: bytes of `body`, or pieces of own files. False if such a piece is gone. */
   stage(name: string, offset: number, parts: readonly (number | Piece)[], body: Uint8Array): Promise<boolean>;
+  stagedBytes(name: string): Promise<number>;
   clear(paths: readonly string[]): Promise<void>;
   place(placings: readonly Placing[], body: Uint8Array, areClocksApart: boolean): Promise<readonly Placed[]>;
 }
@@ -89,7 +97,7 @@ export class FolderSide implements Side {
     this.#options = options;
     this.#displaced = new Displaced(bytesOfText(options.root), join(options.own, 'displaced'));
     this.#staging = join(options.own, 'staged');
-    rmSync(this.#staging, { recursive: true, force: true });
+    this.#clearStaging();
   }
 
   /** The path of the staged file of that name, or of a new one. Staged files are removed by `finish`. */
@@ -225,6 +233,33 @@ export class FolderSide implements Side {
     }
   }
 
+  async stagedBytes(name: string): Promise<number> {
+    return statSync(this.staged(name), { throwIfNoEntry: false })?.size ?? 0;
+  }
+
+  /** The number and size of the files at and below each path that were written since then, of COUNTED_MAX in all. */
+  async written(paths: readonly string[], sinceMs: number): Promise<{ files: number; bytes: number }[]> {
+    const turn = new Turn();
+    let counted = 0;
+    return this.#withFolders(async (folders) => {
+      const sums = [];
+      for (const top of paths) {
+        const sum = { files: 0, bytes: 0 };
+        for (const ahead = [top]; ahead.length > 0 && counted < COUNTED_MAX; counted++) {
+          const path = ahead.pop() ?? '';
+          const stat = ifThere(() => folders.look(path), UNSEEN);
+          const prefix = stat?.isDirectory() === true ? ifThere(() => folders.enter(path), UNSEEN) : null;
+          for (const { name } of prefix === null ? [] : (listFolder(prefix) ?? [])) ahead.push(`${path}/${name}`);
+          if (stat?.isFile() === true && stat.ctimeMs >= sinceMs - TICK_MS)
+            Object.assign(sum, { files: sum.files + 1, bytes: sum.bytes + stat.size });
+          if (turn.isOver()) await turn.pass();
+        }
+        sums.push(sum);
+      }
+      return sums;
+    });
+  }
+
   /** The hash of a staged file. */
   async hashOfStaged(name: string): Promise<string> {
     const fd = openSync(this.staged(name), constants.O_RDONLY);
@@ -273,14 +308,22 @@ export class FolderSide implements Side {
 
   /**
    * Tidies up after a round, and before the next one in case that was cut off. Returns once a new file would be no
-   * older than those that were placed.
+   * older than those that were placed. @param isWhole the round came to its end, so no large file is half carried
    */
-  async finish(): Promise<void> {
+  async finish(isWhole = false): Promise<void> {
     if (this.#newestPlacedMs > 0) await waitForDiskClock(this.#newestPlacedMs, this.staged('clock'));
     this.#newestPlacedMs = 0;
-    if (this.#hasStaging) rmSync(this.#staging, { recursive: true, force: true });
-    this.#hasStaging = false;
+    if (this.#hasStaging) this.#clearStaging(isWhole);
     if (!this.#displaced.isEmpty) await this.#withFolders((folders) => this.#displaced.settle(folders));
+  }
+
+  #clearStaging(isWhole = false): void {
+    const paths = (ifThere(() => readdirSync(this.#staging)) ?? []).map((name) => join(this.#staging, name));
+    const stays = (path: string): boolean =>
+      !isWhole && basename(path).startsWith(RESUMABLE) && statSync(path).mtimeMs > Date.now() - RESUMABLE_MS_MAX;
+    const going = paths.filter((path) => !stays(path));
+    for (const path of going) rmSync(path, { force: true });
+    this.#hasStaging = going.length < paths.length;
   }
 
   async #withFolders<T>(use: (folders: TreeFolders) => Promise<T> | T): Promise<T> {
@@ -293,6 +336,10 @@ export class FolderSide implements Side {
     }
   }
 }
+
+/** The name under which a large file is staged. @param facts all that tells this content at this path from any other */
+export const resumableName = (...facts: readonly (string | number | null)[]): string =>
+  RESUMABLE + createHash('sha256').update(JSON.stringify(facts)).digest('hex').slice(0, 40);
 
 /** Whether nobody has written to the file since it was opened. */
 export function isUnchanged({ fd, stat }: OpenFile): boolean {

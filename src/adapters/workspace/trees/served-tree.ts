@@ -94,6 +94,10 @@ export class ServedTree {
         if (call.offset > this.#tree.record.bytes + BODY_BYTES_MAX)
           return err({ code: 'refused', message: 'a piece lies beyond its file' });
         return plain(await side.stage(call.name, call.offset, call.parts, body));
+      case 'staged':
+        return plain(await side.stagedBytes(call.name));
+      case 'written':
+        return plain(await side.written(call.paths, call.sinceMs));
       case 'clear':
         await side.clear(call.paths);
         return plain(null);
@@ -166,7 +170,7 @@ export class ServedTree {
 
   async #finish({ isSettled, repositories }: TreeCallOf<'finish'>): Promise<void> {
     const tree = this.#tree;
-    await this.side.finish();
+    await this.side.finish(true);
     await this.#git.refresh(repositories);
     this.looker.flush();
     if (isSettled && tree.running.length === 0) tree.settle();

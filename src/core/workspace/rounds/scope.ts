@@ -191,6 +191,16 @@ export function newestStaying(scope: Scope, side: SideName, limitUs: number): nu
   return newest;
 }
 
+/** When the newest file was made in each of these topmost ignored paths that a side has. */
+export function newestIn(entries: Entries, tops: ReadonlySet<string>): Map<string, number> {
+  const newest = new Map<string, number>();
+  for (const entry of tops.size === 0 ? [] : entries.values()) {
+    if (entry.kind !== 'file' || entry.top === undefined || !tops.has(entry.top)) continue;
+    newest.set(entry.top, Math.max(entry.timeUs, newest.get(entry.top) ?? 0));
+  }
+  return newest;
+}
+
 /** Sums up what was written there since that time and stays there, by its topmost ignored path. Paths are bytes. */
 export function leftThereOf(scope: Scope, sinceUs: number, isTaken: (path: string) => boolean): LeftThere[] {
   const { here, there, agreed, bound, overBudget, topOf } = scope;

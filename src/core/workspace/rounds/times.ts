@@ -62,6 +62,7 @@ export function raiseSources(states: States, plan: Map<string, At>, rules: TimeR
   };
   const newestOf = (files: readonly Late[]): number =>
     largestOf(files.map(({ path }) => timeOf(plan.get(path))).filter((timeUs) => timeUs < rules.limitUs));
+  raiseIgnoredSources(states, plan, late, newestOf(late.filter(({ side, isSource }) => side === 'there' && !isSource)));
   // A source that was written since the last round is older than an agreed product only where the clocks differ.
   const agreedUs = late.some(({ isSource }) => isSource) ? newestProduct(agreed, plan) : 0;
   for (const side of ['there', 'both', 'here'] as const) {
@@ -92,6 +93,20 @@ export function raiseSources(states: States, plan: Map<string, At>, rules: TimeR
   times.raise(renewed, Math.max(thereUs, newestProduct(here), rules.staying.here));
   times.raise(rules.arrived, thereUs);
   return renewed;
+}
+
+/** An ignored file that was written here may be a source all the same, if others beside it have its ending: `config.h`. */
+function raiseIgnoredSources(states: States, plan: Map<string, At>, late: readonly Late[], topUs: number): void {
+  const written = late.filter(
+    ({ path, isPersons, isWritten }) => isPersons && isWritten && states.topOf(path) === path,
+  );
+  if (topUs === 0 || written.length === 0) return;
+  const kinds = new Set([...states.here].flatMap(([path, { top }]) => (top === undefined ? (kindOf(path) ?? []) : [])));
+  for (const { path } of written) {
+    const entry = fileOf(plan.get(path));
+    if (entry !== undefined && entry.timeUs <= topUs && kinds.has(kindOf(path) ?? ''))
+      plan.set(path, { ...entry, timeUs: topUs + 1 });
+  }
 }
 
 const pathsOf = (files: readonly Late[]): string[] => files.map(({ path }) => path);

@@ -474,7 +474,8 @@ describe('a project in several folders is as one folder', () => {
       });
       expect(world.held).toEqual(['a.c']);
       const app = 'a1\nh1\nb1\nh1\n';
-      expect(world.said.slice(1).map(({ text }) => text)).toEqual([app, `CC a\nLINK\n${app}`, app]);
+      // A source that is withdrawn gets a new time, and newer ones, here the header, move along with it.
+      expect(world.said.slice(1).map(({ text }) => text)).toEqual([app, `CC a\nCC b\nLINK\n${app}`, app]);
     },
   );
 });
