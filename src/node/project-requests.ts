@@ -44,15 +44,18 @@ export class ProjectRequests {
     const job = await this.#jobOf(name, 'finished');
     const giveUp = (): void => returns.giveUp(job);
     signal.addEventListener('abort', giveUp);
+    const askedMs = Date.now();
     const late = await returns.catchUp(job).finally(() => signal.removeEventListener('abort', giveUp));
-    const taken = await this.#take(job, 'apply', paths);
+    const taken = await this.#take(job, 'apply', paths, paths === undefined ? askedMs : undefined);
     const came = { ...(late?.changes ?? NO_CHANGES), left_there: [] };
     const hasCome = came.returned.length + came.deleted.length > 0;
     // What the late round put on the shelf has been applied since, or is among the conflicts.
     const held = taken === null ? came.held_back : [];
     const changes = joinedChanges({ ...came, held_back: held }, taken?.changes ?? NO_CHANGES);
     if (paths === undefined && changeCounts(changes).heldBack === 0) this.#options.noteApplied(job);
-    const told = (late?.notices ?? []).filter((notice) => held.length > 0 || !notice.includes(`apply ${job}\``));
+    const isDone = (notice: string): boolean =>
+      notice.includes(`apply ${job}\``) && !notice.includes('held back and not');
+    const told = (late?.notices ?? []).filter((notice) => held.length > 0 || !isDone(notice));
     const said = taken?.notices ?? [`no change of job ${job} waits: all that it changed is here already`];
     return {
       job,
@@ -87,12 +90,19 @@ export class ProjectRequests {
     job: JobId,
     direction: TakeRequest['direction'],
     named: readonly string[] | undefined,
+    unwarnedSinceMs?: number,
   ): Promise<Taken | null> {
     const { files, projects } = this.#options;
     const [shelved] = await files.findShelved({ prefix: job });
     if (shelved === undefined) return null;
     const paths = named?.map((path) => pathInProject(shelved, path)) ?? null;
-    const taken = await files.take({ scan: this.#plainScanOf(shelved.project), job, direction, paths });
+    const taken = await files.take({
+      scan: this.#plainScanOf(shelved.project),
+      job,
+      direction,
+      paths,
+      unwarnedSinceMs,
+    });
     if (!taken.ok) throw new MeshError('no_project', `${taken.error.message} Nothing was changed`);
     projects.service.noteApplied(shelved.project);
     return taken.value;

@@ -51,6 +51,8 @@ export interface Lacks extends Readonly<Record<'alike' | 'unlike', Lack>> {
 export interface Survey extends ProjectFacts {
   /** The topmost ignored folders, as bytes. */
   readonly ignoredFolders: readonly string[];
+  /** The build folders, which pass to no other place, as text. */
+  readonly builds: readonly string[];
   /** Whether `buildTree` lies in a build folder, which passes to no node with other paths. */
   readonly isBuildTreeBound: boolean;
   /** For a node without a tree, and for each of `warm`. */
@@ -160,6 +162,8 @@ export interface TakeRequest {
   readonly direction: 'apply' | 'undo';
   /** Files and folders below the root, as bytes; null: all but the losers of conflicts. */
   readonly paths: readonly string[] | null;
+  /** Files that run things and mass deletions that were shelved since then stay: nobody has been warned of them yet. */
+  readonly unwarnedSinceMs?: number | undefined;
 }
 
 export interface Taken {

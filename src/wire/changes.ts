@@ -66,7 +66,7 @@ export const NO_CHANGE_PACK: ChangePack = {
 export const changesSchema = z.object({
   returned: paths,
   deleted: paths,
-  /** Files that changed here meanwhile. The job's versions are in MESHWORK_HOME/conflicts/JOB/. */
+  /** Files that changed on both sides and were not merged. The losers are on the shelf, and in MESHWORK_HOME/conflicts/JOB/. */
   conflicts: paths,
   /** Changes that only `meshwork apply JOB` applies. */
   held_back: paths,

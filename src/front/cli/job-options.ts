@@ -245,7 +245,7 @@ export function addSyncOptions(program: Program): void {
     // These take several values, because a shell may replace a pattern by the names of all files that fit.
     .option(
       '--out <glob...>',
-      'bring these git-ignored files back whatever their size, such as "build/**"; may be repeated',
+      'bring these git-ignored files back whatever their size or platform, such as "build/**"; may be repeated',
     )
     .option('--include <glob...>', 'send these files even if a rule leaves them out; may be repeated')
     .option('--exclude <glob...>', 'do not send these files; may be repeated')

@@ -14,7 +14,9 @@ const changes = z
     deleted: z.array(text),
     conflicts: z
       .array(text)
-      .describe("Changed here meanwhile: yours stayed. `meshwork apply JOB PATH` brings the job's."),
+      .describe(
+        'Changed on two sides and not merged: an edit made here stayed, or the later one. `meshwork apply JOB PATH` takes the other.',
+      ),
     held_back: z.array(text).describe('Not applied here: that takes `meshwork apply JOB`.'),
     left_there: z
       .array(z.looseObject({ path: text, files: count, bytes: count }))

@@ -26,7 +26,7 @@ export function clusterBash(parts: ToolParts): Tool {
     title: 'Run a command on the best machine',
     description: `Runs a shell command on the least-loaded capable machine of the user's own mesh, which may be this one. Use it for builds, test suites, compilers, linters, type checks and bulk file work that take more than about 5 seconds. Use the plain shell for git, docker, dev servers, package installs and quick commands.
 
-Commands that act on this machine's state, and quick ones, stay here by themselves. A command leaves only for a machine that has the same platform and the same tool versions; otherwise it runs here and \`route\` says why. Within a project (a git work tree) its files go along as they are now, uncommitted edits and builds included, and what the command changes comes back. Of large git-ignored folders, what \`left_there\` names stays there unless \`outputs\` names it.
+Commands that act on this machine's state, and quick ones, stay here by themselves. A command leaves only for a machine that has the same platform and the same tool versions; otherwise it runs here and \`route\` says why. Within a project (a git work tree) its files go along as they are now, uncommitted edits included, and what the command changes comes back. Builds stay on the machine that made them if that has another platform or path; of these and of large git-ignored folders, what \`left_there\` names stays there unless \`outputs\` names it.
 
 Pass an absolute cwd inside the project. Every call is a new shell: cd, variables and functions do not persist. stdin is empty. What the command leaves running when it exits is ended.
 
@@ -46,7 +46,7 @@ export function offloadTo(parts: ToolParts): Tool {
     title: 'Run a command on a named machine',
     description: `Runs a shell command on the machine that node_id names (its name, or the start of its id: see cluster_status), or refuses with the reason before anything runs. Use it where the user names a machine, or a command must run on that one.
 
-cwd is an absolute directory here; within a project (a git work tree) its files go along, uncommitted edits and builds included, and what the command changes comes back. Outside of one, the same path must exist there. Every call is a new shell; stdin is empty.
+cwd is an absolute directory here; within a project (a git work tree) its files go along, uncommitted edits included, and what the command changes comes back. Outside of one, the same path must exist there. Every call is a new shell; stdin is empty.
 
 ${RESULT_HELP}`,
     arguments: offloadArguments,

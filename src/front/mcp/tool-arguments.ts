@@ -73,7 +73,7 @@ const placementShape = {
     .max(OUTPUTS_MAX)
     .optional()
     .describe(
-      'Globs, relative to cwd, of git-ignored files to bring back whatever their size, such as ["dist/**"]. Other changes return by themselves.',
+      'Globs, relative to cwd, of git-ignored files to bring back whatever their size or platform, such as ["dist/**"]. Other changes return by themselves.',
     ),
 };
 export type PlacementArguments = z.infer<z.ZodObject<typeof placementShape>>;

@@ -187,16 +187,17 @@ function heldNotice({ job, terms }: TreeJob, why: string): string {
   return `what it changed on ${terms.nodeName} is held, since ${why}: \`${ownCommand(`apply ${job}`)}\` applies it here`;
 }
 
-/** Says which secrets the command did without and how to send them, and after a failure which builds it lacked. */
-function lackedNotices({ withheld, boundHere, terms }: TreeJob, outcome: Outcome): string[] {
+/** Says which secrets the command did without and how to send them, and which builds it may have missed. */
+function lackedNotices({ withheld, boundHere, namesBuild, terms, changes }: TreeJob, outcome: Outcome): string[] {
   const hasFailed = outcome.kind !== 'exited' || outcome.code !== 0;
   const names = withheld.map((path) => fromOwnFolder(terms.scan.project, path));
   const shown = names.slice(0, WITHHELD_NAMES_MAX);
   const [verb, pronoun] = names.length === 1 ? ['was', 'it'] : ['were', 'them'];
   const secrets = `${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun}`;
+  const mayBeOld = namesBuild === true && changes.left_there.length === 0;
   const builds = `${namesOf(boundHere, boundHere.length, WITHHELD_NAMES_MAX)} did not go along, since ${terms.nodeName} has another platform or shows the project at another path: it needs a build of its own`;
   return [
     ...(names.length === 0 ? [] : [hasFailed ? `the command failed, and ${secrets}` : secrets]),
-    ...(boundHere.length > 0 && hasFailed && outcome.kind === 'exited' ? [builds] : []),
+    ...(boundHere.length > 0 && (hasFailed || mayBeOld) && outcome.kind === 'exited' ? [builds] : []),
   ];
 }

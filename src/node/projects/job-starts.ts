@@ -19,7 +19,7 @@ import { missingBuilds } from './missing-builds.ts';
 import { rootsOf } from './parts.ts';
 import { repositoryKeyOf, sharedGitOf } from './repositories.ts';
 import type { Rounds } from './rounds.ts';
-import type { JobProject, ProjectService } from './service.ts';
+import { buildsNamedBy, type JobProject, type ProjectService } from './service.ts';
 import { StandingNotices } from './standing-notices.ts';
 import type { TreeJobs, TreeTerms } from './tree-jobs.ts';
 
@@ -218,8 +218,9 @@ export class JobStarts {
     start.sent = outcome.sent;
     const { job, attempt } = key;
     const withheld = withheldFrom(survey, spec.command, project.root, folder).slice(0, WITHHELD_MAX);
+    const namesBuild = buildsNamedBy(spec.command, looked).some((build) => boundHere.includes(build));
     const record = {
-      ...{ job, attempt, node, terms, isLive, withheld, boundHere, outputs, returns: sync.returns },
+      ...{ job, attempt, node, terms, isLive, withheld, boundHere, namesBuild, outputs, returns: sync.returns },
       ...{ stage: 'running' as const, whyCut: null, sinceMs: atMs, changes: NO_CHANGES, notices: [] },
       ...consentedPaths(spec.command, project.root, folder),
       asked: outputs.slice(settings.outputs.length),

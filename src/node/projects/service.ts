@@ -116,7 +116,7 @@ export class ProjectService {
     const looked = await this.#scanProject({ project, folder, sync, settings, isLive: isLive(spec, classified) }, spec);
     if (!looked.ok) return cannotBeSent(looked.error);
     this.#jobs.set(job, looked.value);
-    const terms = this.#termsOf(looked.value, spec.command);
+    const terms = this.#termsOf(looked.value, spec);
     return tied === null ? terms : { ...terms, staysHere: tied };
   }
 
@@ -276,7 +276,8 @@ export class ProjectService {
   }
 
   /** What placement must know of a project's files: what keeps them here, and what each node lacks. */
-  #termsOf({ project, survey, warm }: JobProject, command: Command): WorkspaceTerms {
+  #termsOf(looked: JobProject, { command, requires }: JobSpec): WorkspaceTerms {
+    const { project, survey, warm } = looked;
     const { book, isAlike } = this.#options;
     const productsAt = book.productsAt(project);
     const lacksOf = (node: NodeId): Lacks => survey.warm[warm.indexOf(node)] ?? survey.cold;
@@ -289,12 +290,18 @@ export class ProjectService {
     const lackOf = (node: NodeId): Lacks['alike'] => lacksOf(node)[isAlike(node) ? 'alike' : 'unlike'];
     const isOnlyHere = [survey.cold.unlike, ...warm.map(lackOf)].every((lack) => lackedOf(lack) !== null);
     const large = isOnlyHere ? ({ code: 'products', text: lackedOf(survey.cold.alike) ?? '' } as const) : null;
+    // Who asks for another platform wants a build of that platform.
+    const [build] = requires.os === null && requires.arch === null ? buildsNamedBy(command, looked) : [];
+    const unbuilt = (node: NodeId): string | null =>
+      build === undefined || isAlike(node)
+        ? null
+        : `lacks ${build}, which the command names and which was built for this machine`;
     return {
       staysHere: whyHere(survey, project) ?? large,
       needsOwnPath: whyAtOwnPath(survey, command, rootsOf(project)),
       refused: null,
       bytesTo: (node) => lackOf(node).bytes,
-      lackedBy: (node) => lacksOf(node).rests ?? lackedOf(lackOf(node)),
+      lackedBy: (node) => lacksOf(node).rests ?? lackedOf(lackOf(node)) ?? unbuilt(node),
       productsAt,
     };
   }
@@ -352,6 +359,15 @@ async function folderBelow(project: Project, cwd: string): Promise<string> {
 /** All absolute paths that a command may mean: its directory, and each word, or what follows `=` in it. */
 export const namedPaths = (words: readonly string[], cwd: string): string[] =>
   ['', ...words].flatMap((word) => [word, word.slice(word.indexOf('=') + 1)]).map((word) => resolve(cwd, word));
+
+/** The build folders here that a command names or runs in. */
+export function buildsNamedBy(command: Command, { project, folder, survey }: JobProject): string[] {
+  if (survey.builds.length === 0) return [];
+  const named = namedPaths(wordsOf(command), join(project.root, textOfBytes(folder))).map((path) =>
+    relative(project.root, path),
+  );
+  return survey.builds.filter((build) => named.some((path) => isInProduct(path, [build])));
+}
 
 /** Makes a glob of `--out` relative to the project's root. @throws MeshError `bad_argument` if it leads out of that */
 function globBelow(at: { readonly root: string; readonly cwd: string; readonly folder: string }, glob: string): string {

@@ -38,6 +38,8 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   /** Untracked secrets and build folders that it did not get, for people. */
   readonly withheld: readonly string[];
   readonly boundHere: readonly string[];
+  /** Its command names one of those build folders. */
+  readonly namesBuild?: boolean;
   /** All that came home while it ran, and what rounds had to say. */
   readonly changes: Changes;
   readonly notices: readonly string[];

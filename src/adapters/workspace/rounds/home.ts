@@ -3,6 +3,7 @@ import { ownCommand } from '../../../base/own-command.ts';
 import {
   type At,
   fileOf,
+  FOLDER,
   foldersAbove,
   hasSameContent,
   isFileOrLink,
@@ -15,6 +16,7 @@ import { lookAt } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import type { GitRound } from '../repository/git-round.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
+import { NO_BYTES } from '../side/call-frame.ts';
 import { bringHere } from './bring.ts';
 import { type RoundParts, SECRET_MODE } from './compare.ts';
 import type { Decided, Situation } from './decide.ts';
@@ -178,6 +180,25 @@ async function clearRemovedFolders(
   report.tell(
     `a folder was deleted on ${request.nodeName}, but what had not gone there is still here: ${namesOfPaths(staying)}`,
   );
+}
+
+/** The folder of a repository that was deleted can go only after its `.git`. */
+export async function removeEmptied(
+  { store }: RoundParts,
+  repositories: readonly string[],
+  plan: ReadonlyMap<string, At>,
+): Promise<void> {
+  const folders = repositories.flatMap((folder) => [folder, ...foldersAbove(folder)]);
+  const gone = folders
+    .filter((path) => plan.has(path) && plan.get(path) === undefined)
+    .sort()
+    .reverse();
+  if (gone.length > 0)
+    await store.side.place(
+      gone.map((path) => ({ path, seen: FOLDER })),
+      NO_BYTES,
+      false,
+    );
 }
 
 export const liesInRemovedFolder = (path: string, plan: ReadonlyMap<string, At>): boolean =>

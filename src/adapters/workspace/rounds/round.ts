@@ -14,7 +14,7 @@ import { folderOf, isWithin, shownPath } from '../../../wire/tree-path.ts';
 import { GitRound } from '../repository/git-round.ts';
 import { compare, lookAtBoth, type Looks, type RoundParts } from './compare.ts';
 import { decide, type Decided, type Situation } from './decide.ts';
-import { liesInRemovedFolder, placeHere, shelve, tellOfOpen } from './home.ts';
+import { liesInRemovedFolder, placeHere, removeEmptied, shelve, tellOfOpen } from './home.ts';
 import { bringOutputs } from './outputs.ts';
 import { type ProjectStore, replaceKeys } from './project-store.ts';
 import { namesOfPaths, Report, wordFor } from './report.ts';
@@ -100,6 +100,7 @@ class Round {
     const { unplaced, sent } = await this.#place(situation, decided);
     const { isSettled, movedHere } = await git.after();
     if (movedHere.length > 0) report.returned.add('.git');
+    await removeEmptied(parts, looks.here.repositories, decided.plan);
     this.#remember(situation, decided, sent, isSettled);
     if (request.kind === 'full') await this.#tellOfJobs(situation, decided, unplaced);
     this.#tellStarting(situation, decided);

@@ -1,4 +1,4 @@
-import { bytesOfText } from '../../../base/byte-text.ts';
+import { bytesOfText, textOfBytes } from '../../../base/byte-text.ts';
 import { ok, type Result } from '../../../base/result.ts';
 import { bindsProject } from '../../../core/workspace/newest-products.ts';
 import { type Budget, type Group, groupsOf, groupsOverBudget } from '../../../core/workspace/rounds/scope.ts';
@@ -48,6 +48,7 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
   return ok({
     ...look.facts,
     ignoredFolders,
+    builds: [...builds].map(textOfBytes),
     isBuildTreeBound: buildTree !== null && builds.has(look.entries.get(bytesOfText(buildTree))?.top ?? ''),
     cold: cold.get(key) as Lacks,
     warm: warm

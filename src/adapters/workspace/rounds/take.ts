@@ -27,6 +27,7 @@ import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import { bringHere } from './bring.ts';
 import type { ProjectStore } from './project-store.ts';
 import { namesOfPaths, Report } from './report.ts';
+import { shownPaths } from './shelving.ts';
 import { keepHere, mergedEntry, mergeTexts, readHere } from './texts.ts';
 
 /** `apply` and `undo`: rounds whose agreed state is one half of a set on the shelf, and whose other side is the other. */
@@ -53,6 +54,13 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
     const hasGit = named === null && set.git.some(({ isApplied }) => isApplied === isUndo);
     if (files.length === 0 && !hasGit) continue;
     isAnyDue = true;
+    if (
+      (set.why === 'runs things' || set.why === 'mass deletion') &&
+      set.atMs >= (request.unwarnedSinceMs ?? Infinity)
+    ) {
+      for (const path of shownPaths(files)) report.held.add(path);
+      continue;
+    }
     const looked = await store.looker.look(request.scan, 'thorough');
     if (!looked.ok) return looked;
     if (set.jobs.length > 1)

@@ -7,13 +7,7 @@ import { err, ok, type Result } from '../../../base/result.ts';
 import { KIB } from '../../../base/units.ts';
 import type { Entries, Entry } from '../../../wire/entry.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../../wire/manifest.ts';
-import {
-  BODY_BYTES_MAX,
-  type TreeAnswer,
-  type TreeCall,
-  type TreeCallOf,
-  type TreeFault,
-} from '../../../wire/tree-calls.ts';
+import { type TreeAnswer, type TreeCall, type TreeCallOf, type TreeFault } from '../../../wire/tree-calls.ts';
 import { lookAt } from '../files/byte-files.ts';
 import type { Look, Looker } from '../look/look.ts';
 import { lookerThere, type RulesThere } from '../look/lookers.ts';
@@ -91,7 +85,7 @@ export class ServedTree {
       case 'chunks':
         return plain(await side.chunks(call.path));
       case 'stage':
-        if (call.offset > this.#tree.record.bytes + BODY_BYTES_MAX)
+        if (call.offset > (await side.stagedBytes(call.name)))
           return err({ code: 'refused', message: 'a piece lies beyond its file' });
         return plain(await side.stage(call.name, call.offset, call.parts, body));
       case 'staged':

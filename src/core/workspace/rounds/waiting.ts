@@ -76,7 +76,11 @@ export function waitingChanges(states: States, rules: WaitRules): Waiting {
     if (reason !== undefined) for (const path of members) if (states.changed.has(path)) waits.set(path, reason);
   }
   const coming = theirs.filter((path) => !waits.has(path));
-  for (const path of thoseThatRunThings(states, coming, rules)) waits.set(path, 'runs things');
+  // What runs things is named as such, also where it would wait anyway.
+  const running = [coming, ...(waits.size === 0 ? [] : [theirs])].flatMap((paths) =>
+    thoseThatRunThings(states, paths, rules),
+  );
+  for (const path of running) if (waits.get(path) !== 'no job') waits.set(path, 'runs things');
   // A move waits as a whole.
   for (const [path, target] of movedTo(states, waits.keys()))
     waits.set(path, waits.get(path) ?? waits.get(target) ?? 'cut off');

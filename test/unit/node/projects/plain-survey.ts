@@ -22,6 +22,7 @@ export const SURVEY: Survey = {
   notices: [],
   standing: [],
   ignoredFolders: [],
+  builds: [],
   isBuildTreeBound: false,
   cold: lacking(3000),
   warm: [],

@@ -186,7 +186,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
     expect([dependenciesOf(sent), outOf(sent)]).toEqual([[], {}]);
   });
 
-  test('there, outputs are listed within dependencies and caches, and what is prepared is out', async () => {
+  test('there, outputs are listed within dependencies, caches and what is left out, and what is prepared is out', async () => {
     const made = project({ '.gitignore': 'node_modules\n.cache\n', '.meshworkignore': 'left\n' }, isGit ? [] : null);
     for (const path of [
       'node_modules/a/r.xml',
@@ -198,13 +198,16 @@ describe.each([true, false])('with git: %s', (isGit) => {
     ])
       made.write({ [path]: '' });
     const there = await made.asThere(await made.look(), { outputs: ['**/*.xml'], prepared: ['made'] });
-    expect(topsOf(there)).toEqual({ 'node_modules/a/r.xml': 'node_modules', '.cache/r.xml': '.cache' });
+    expect(topsOf(there)).toEqual({
+      'node_modules/a/r.xml': 'node_modules',
+      '.cache/r.xml': '.cache',
+      'left/r.xml': 'left/r.xml',
+    });
     expect(there.entries.get('node_modules/a')).toEqual({ kind: 'folder', top: 'node_modules' });
     expect(outOf(there)).toEqual({
       'node_modules/a/i.js': 'dependency',
       'node_modules/b': 'dependency',
       made: 'dependency',
-      left: 'ignore_file',
     });
   });
 });
