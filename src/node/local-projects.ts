@@ -7,6 +7,7 @@ import type { LeaseInput, LeaseKey } from '../core/jobs/executor-state.ts';
 import type { ProjectFiles } from '../ports/rounds.ts';
 import type { WorkspaceFiles } from '../ports/workspace.ts';
 import type { WorkspaceMessage } from '../wire/workspace.ts';
+import { OldOrigins } from './old-origins/old-origins.ts';
 import type { ProjectCarrier } from './origin/kept-job.ts';
 import { ProjectBook } from './projects/book.ts';
 import { JobEnds } from './projects/job-ends.ts';
@@ -57,6 +58,7 @@ export class LocalProjects implements ProjectCarrier {
   readonly #options: LocalProjectsOptions;
   readonly #book: ProjectBook;
   readonly #ticker: Ticker;
+  readonly #oldOrigins: OldOrigins;
   #sweepTimer: NodeJS.Timeout | null = null;
 
   constructor(options: LocalProjectsOptions) {
@@ -90,8 +92,10 @@ export class LocalProjects implements ProjectCarrier {
       onStarted: () => this.#ticker.wake(),
     });
     this.preparer = new WorkspacePreparer({ ...options, exec: options.config.exec });
+    this.#oldOrigins = new OldOrigins({ ...options, folder: home.workspaces });
     this.sessions = new WorkspaceSessions({
       ...options,
+      filler: (...session) => this.#oldOrigins.filler(...session),
       preparer: this.preparer,
       folder: home.trees,
       visible: [home.path, options.login.home],
@@ -131,6 +135,7 @@ export class LocalProjects implements ProjectCarrier {
   receive(from: NodeId, message: WorkspaceMessage): void {
     switch (message.t) {
       case 'ws.tree':
+      case 'ws.open':
       case 'ws.filled':
       case 'ws.close':
       case 'ws.channel':
@@ -141,12 +146,12 @@ export class LocalProjects implements ProjectCarrier {
       case 'ws.ready':
       case 'ws.failed':
         return this.sync.receive(from, message);
-      case 'ws.open':
       case 'ws.base':
       case 'ws.want':
+        return;
       case 'ws.fetch':
       case 'ws.drop':
-        return;
+        return this.#oldOrigins.receive(from, message);
       default:
         unreachable(message);
     }
@@ -175,6 +180,7 @@ export class LocalProjects implements ProjectCarrier {
   /** Removes an origin's trees. @returns how many projects stay, since a job still uses them */
   async forget(origin: NodeId): Promise<number> {
     const { files } = this.#options;
+    this.#oldOrigins.packs.forget(origin);
     await files.remove(null, origin);
     return (await files.list()).workspaces.filter((one) => one.origin === origin).length;
   }
@@ -188,6 +194,7 @@ export class LocalProjects implements ProjectCarrier {
       this.returns.sweep(Date.now() - stateDays * DAY_MS);
       for (const jobs of await files.sweepProjects({ shelfDays, stateDays }))
         log.info('the shelf let go of old changes', { jobs });
+      this.#oldOrigins.packs.sweep({ keepDays: shelfDays, quotaBytes: config.workspaces.quota_bytes }, Date.now());
       await files.sweep(config.workspaces.keep_days);
       // Preparations are no jobs, but need these folders as well.
       if (this.sessions.isIdle && this.#options.isIdle()) await this.#options.views.tidy();

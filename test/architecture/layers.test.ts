@@ -34,8 +34,31 @@ const MAY_IMPORT: Record<string, (target: string, from: string) => boolean> = {
  * above all of them.
  */
 const ROOMS: Record<string, readonly string[]> = {
-  node: ['doctor', 'control', 'directory', 'origin', 'executor', 'projects', 'workspaces', 'mesh', 'api', 'runtime'],
-  'adapters/workspace': ['trees', 'rounds', 'shelf', 'side', 'look', 'repository', 'git', 'files', 'patterns'],
+  node: [
+    'doctor',
+    'control',
+    'directory',
+    'origin',
+    'executor',
+    'old-origins',
+    'projects',
+    'workspaces',
+    'mesh',
+    'api',
+    'runtime',
+  ],
+  'adapters/workspace': [
+    'old-origins',
+    'trees',
+    'rounds',
+    'shelf',
+    'side',
+    'look',
+    'repository',
+    'git',
+    'files',
+    'patterns',
+  ],
 };
 
 /** The packages that each layer may use. `node:` stands for Node.js itself. */

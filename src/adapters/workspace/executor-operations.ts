@@ -6,13 +6,17 @@ import { err, ok, type Result } from '../../base/result.ts';
 import { Turns } from '../../base/turns.ts';
 import type {
   KeptWorkspace,
+  OldJob,
+  OldTalk,
   OpenedWorkspace,
   OpenRequest,
   WorkspaceFiles,
   WorkspaceRefusal,
 } from '../../ports/workspace.ts';
 import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../wire/tree-calls.ts';
+import type { WsOpen } from '../../wire/workspace.ts';
 import { isDiskFull } from './files/file-content.ts';
+import { OldTrees } from './old-origins/old-trees.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from './side/call-frame.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { digestsOf } from './trees/digests.ts';
@@ -31,6 +35,7 @@ export class ExecutorOperations implements WorkspaceFiles {
   readonly #settings: ThreadSettings;
   readonly #trees: Trees;
   readonly #room: Room;
+  readonly #old: OldTrees;
   /** The one that was used last is at the end. */
   readonly #served = new Map<Tree, ServedTree>();
   /** Work on one tree goes in the order in which it came. */
@@ -41,6 +46,7 @@ export class ExecutorOperations implements WorkspaceFiles {
     this.#trees = new Trees(settings.folder, settings.user);
     this.#trees.onRemove = (tree) => this.#rest(tree);
     this.#room = new Room(this.#trees, settings.quotaBytes);
+    this.#old = new OldTrees({ ...settings, trees: this.#trees, room: this.#room, turns: this.#turns });
   }
 
   async open(request: OpenRequest): Promise<Result<OpenedWorkspace, WorkspaceRefusal>> {
@@ -89,10 +95,25 @@ export class ExecutorOperations implements WorkspaceFiles {
     return encodeCallFrame({ value: { fault }, body: NO_BYTES, isFar });
   }
 
+  async fillOld(id: string, open: WsOpen, talk: OldTalk): ReturnType<WorkspaceFiles['fillOld']> {
+    return this.#old.fill(this.#treeOf(id), open, talk);
+  }
+
+  async collectOld(id: string, job: OldJob, isCut: boolean): ReturnType<WorkspaceFiles['collectOld']> {
+    return this.#old.collect(this.#treeOf(id), attemptOf(id), job, isCut);
+  }
+
+  async settleOld(origin: NodeId): Promise<void> {
+    for (const tree of this.#trees.all([origin])) await this.#old.settleIfFetched(tree);
+  }
+
   async begin(id: string, note: string, returns: boolean): Promise<void> {
     const { id: treeId } = this.#treeOf(id);
     // In turn, since files that are being placed count on no command running.
-    await this.#turns.take(treeId, async () => this.#treeOf(id).begin(attemptOf(id), note, returns));
+    await this.#turns.take(treeId, async () => {
+      this.#old.noteJob(this.#treeOf(id));
+      this.#treeOf(id).begin(attemptOf(id), note, returns);
+    });
   }
 
   async digest(id: string, paths: readonly string[]): Promise<readonly (string | null)[]> {
@@ -121,6 +142,7 @@ export class ExecutorOperations implements WorkspaceFiles {
   async reopen(key: AttemptKey): ReturnType<WorkspaceFiles['reopen']> {
     const attempt = attemptName(key);
     const tree = this.#trees.all().find(({ leases }) => leases.has(attempt));
+    if (tree?.leases.get(attempt)?.note === null) this.#old.adopt(tree, attempt);
     return tree === undefined ? null : { ...opened(tree, attempt), note: tree.leases.get(attempt)?.note ?? null };
   }
 
@@ -162,6 +184,7 @@ export class ExecutorOperations implements WorkspaceFiles {
   }
 
   async sweep(keepDays: number): Promise<void> {
+    for (const tree of this.#trees.all()) await this.#old.settleIfFetched(tree);
     await this.#room.sweep(keepDays);
     // Earlier releases kept a second copy of all contents there.
     rmSync(join(this.#settings.folder, 'store'), { recursive: true, force: true });
@@ -188,8 +211,8 @@ export class ExecutorOperations implements WorkspaceFiles {
   }
 
   #servedOf(tree: Tree): ServedTree {
-    const served =
-      this.#served.get(tree) ?? new ServedTree(tree, { trees: this.#trees, room: this.#room, env: this.#settings.env });
+    const around = { trees: this.#trees, room: this.#room, env: this.#settings.env, earlier: this.#old };
+    const served = this.#served.get(tree) ?? new ServedTree(tree, around);
     this.#served.delete(tree);
     this.#served.set(tree, served);
     const idle = [...this.#served.keys()].filter(({ leases }) => leases.size === 0);

@@ -68,6 +68,9 @@ export type OperationName = keyof Operations;
 const EXECUTOR_OPERATIONS: Readonly<Record<keyof WorkspaceFiles, true>> = {
   open: true,
   serve: true,
+  fillOld: true,
+  collectOld: true,
+  settleOld: true,
   begin: true,
   digest: true,
   readNote: true,

@@ -71,6 +71,9 @@ export class WorkspaceThread implements ProjectFiles, WorkspaceFiles {
   sweepProjects = this.#forward('sweepProjects');
   open = this.#forward('open');
   serve = this.#forward('serve');
+  fillOld = this.#forward('fillOld');
+  collectOld = this.#forward('collectOld');
+  settleOld = this.#forward('settleOld');
   begin = this.#forward('begin');
   digest = this.#forward('digest');
   readNote = this.#forward('readNote');

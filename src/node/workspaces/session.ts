@@ -4,9 +4,9 @@ import type { Logger } from '../../base/log.ts';
 import { err, ok, type Result } from '../../base/result.ts';
 import { SYNC_SIGN_MS } from '../../core/timings.ts';
 import type { PathViews } from '../../adapters/process/path-views.ts';
-import type { OpenedWorkspace, WorkspaceFiles, WorkspaceRefusal } from '../../ports/workspace.ts';
+import type { OldJob, OpenedWorkspace, WorkspaceFiles, WorkspaceRefusal } from '../../ports/workspace.ts';
 import { REASON_CHARS_MAX } from '../../wire/jobs.ts';
-import type { TreeWish, WorkspaceMessageOf } from '../../wire/workspace.ts';
+import type { TreeWish, WorkspaceMessageOf, WsOpen } from '../../wire/workspace.ts';
 import { nowMs } from '../runtime/core-loop.ts';
 import { folderWithin } from './folder.ts';
 import { type AskedPlace, placeOf, type ProjectPlace } from './place.ts';
@@ -19,7 +19,14 @@ const LINE_CHARS_MAX = 200;
 /** An origin that has a slot and does not fill the tree loses it after this time. */
 const FILL_MS_MAX = 6 * 3_600_000;
 
-type Progress = Omit<WorkspaceMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
+export type Progress = Omit<WorkspaceMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
+export type Wish = WorkspaceMessageOf<'ws.tree' | 'ws.open'>;
+
+/** Fills a tree for an origin that speaks version 1 or 2 of the protocol, and so runs no round. */
+export interface Filler {
+  fill(id: string, onProgress: (progress: Progress) => void): Promise<Result<null, WorkspaceRefusal>>;
+  close(why: string): void;
+}
 
 export interface SessionOptions {
   readonly files: WorkspaceFiles;
@@ -40,12 +47,15 @@ export interface SessionOptions {
 
 /** What the next daemon needs to take a running job's workspace over. */
 export interface SessionNote {
-  readonly asked: AskedPlace;
+  /** Null for a job that the first release has started. */
+  readonly asked: AskedPlace | null;
+  readonly old?: OldJob | undefined;
 }
 
 export interface ReadyWorkspace {
   readonly workspace: OpenedWorkspace;
   readonly place: ProjectPlace;
+  readonly old: OldJob | undefined;
 }
 
 /** Gets a tree ready for one attempt, from `ws.tree` to `ws.ready`. The origin fills it meanwhile, by a round. */
@@ -53,6 +63,8 @@ export class WorkspaceSession {
   readonly from: NodeId;
   readonly wish: TreeWish;
   readonly #isPrivate: boolean;
+  readonly #old: OldJob | undefined;
+  readonly #filler: Filler | null;
   readonly #options: SessionOptions;
   readonly #link: WorkspaceLink;
   readonly #over = new AbortController();
@@ -66,10 +78,12 @@ export class WorkspaceSession {
   #progress: Progress = { phase: 'receiving', files: 0, bytes: 0, line: '' };
   #toldAtMs = 0;
 
-  constructor(from: NodeId, wish: WorkspaceMessageOf<'ws.tree'>, link: WorkspaceLink, options: SessionOptions) {
+  constructor(from: NodeId, wish: Wish, link: WorkspaceLink, filler: Filler | null, options: SessionOptions) {
     this.from = from;
     this.wish = wish;
-    this.#isPrivate = wish.is_private;
+    this.#isPrivate = wish.t === 'ws.tree' ? wish.is_private : wish.clean || !wish.returns;
+    this.#old = wish.t === 'ws.open' ? oldJobOf(wish) : undefined;
+    this.#filler = filler;
     this.#link = link;
     this.#options = options;
     this.#lifeSign = setInterval(() => this.#tell(true), SYNC_SIGN_MS);
@@ -111,6 +125,7 @@ export class WorkspaceSession {
     this.#options.log.info('workspace given up', { job, attempt, why });
     this.#over.abort();
     this.#onFilled();
+    this.#filler?.close(why);
     clearInterval(this.#lifeSign);
     if (this.#ready !== null) void this.#release();
   }
@@ -140,12 +155,11 @@ export class WorkspaceSession {
       });
     }
     if (this.isOver) return ok(null);
-    const filling = new Promise<void>((resolve) => (this.#onFilled = resolve));
-    this.#send({ t: 'ws.taken', job, attempt, tree: workspace.name, is_own_path: early.isOwnPath });
+    const filling = this.#fill(workspace, early);
     if (wish.prepare.length === 0) this.#options.expect();
-    await filling;
-    if (this.isOver) return ok(null);
-    const note: SessionNote = { asked: { root, folder, typed, parts } };
+    const filled = await filling;
+    if (!filled.ok || this.isOver) return filled;
+    const note: SessionNote = { asked: { root, folder, typed, parts }, old: this.#old };
     const [cwd] = await Promise.all([
       folderWithin(workspace.tree, folder, user),
       files.begin(workspace.id, JSON.stringify(note), wish.returns),
@@ -155,12 +169,21 @@ export class WorkspaceSession {
     const prepared = this.isOver ? null : await this.#prepare(workspace, place);
     if (prepared === null || this.isOver) return ok(null);
     if (!prepared.ok) return prepared;
-    this.#ready = { workspace, place };
+    this.#ready = { workspace, place, old: this.#old };
     log.info('workspace ready', { job, ready_ms: Math.round(nowMs() - this.#startedMs) });
     this.#options.ready(cwd.value);
     const notices = prepared.value.notices.slice(0, NOTICES_MAX).map((notice) => notice.slice(0, REASON_CHARS_MAX));
     this.#send({ t: 'ws.ready', job, attempt, cwd: place.cwd, notices, prepare_ms: prepared.value.ms });
     return ok(null);
+  }
+
+  #fill({ id, name }: OpenedWorkspace, { isOwnPath }: ProjectPlace): Promise<Result<null, WorkspaceRefusal>> {
+    if (this.#filler !== null) return this.#filler.fill(id, (progress) => this.#noteProgress(progress));
+    const { job, attempt } = this.wish;
+    return new Promise((resolve) => {
+      this.#onFilled = () => resolve(ok(null));
+      this.#send({ t: 'ws.taken', job, attempt, tree: name, is_own_path: isOwnPath });
+    });
   }
 
   /** Shows the tree at the project's path. @param cwd the job's directory in the tree; null before the tree is filled */
@@ -188,6 +211,7 @@ export class WorkspaceSession {
   async #fail(refusal: WorkspaceRefusal): Promise<void> {
     const { job, attempt } = this.wish;
     this.#over.abort();
+    this.#filler?.close('the session failed');
     await this.#release();
     this.#options.unlease(false);
     const message = refusal.message.slice(0, REASON_CHARS_MAX * 8);
@@ -233,4 +257,9 @@ export class WorkspaceSession {
   #send(message: Parameters<WorkspaceLink['send']>[0]): void {
     if (!this.#link.send(message)) this.#options.log.debug('not sent: no link', { message: message.t });
   }
+}
+
+function oldJobOf({ returns, outputs, prepare, ignored, rules, is_git: isGit }: WsOpen): OldJob {
+  const bring = ignored === undefined ? null : { bytesMax: ignored.bytes_max, filesMax: ignored.files_max };
+  return { returns, outputs, prepared: prepare.flatMap(({ makes }) => makes), bring, rules, isGit };
 }

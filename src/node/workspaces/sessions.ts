@@ -4,13 +4,14 @@ import { messageOf } from '../../base/errors.ts';
 import { type AttemptKey, attemptKey, attemptName, type NodeId } from '../../base/ids.ts';
 import type { LeaseInput, LeaseKey } from '../../core/jobs/executor-state.ts';
 import { SYNC_SIGN_MS } from '../../core/timings.ts';
-import type { OpenedWorkspace } from '../../ports/workspace.ts';
-import type { ChangePack } from '../../wire/changes.ts';
-import type { WorkspaceMessageOf } from '../../wire/workspace.ts';
+import type { OldJob, OpenedWorkspace } from '../../ports/workspace.ts';
+import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../wire/changes.ts';
+import { endedByItself, type Outcome } from '../../wire/jobs.ts';
+import type { WorkspaceMessageOf, WsOpen } from '../../wire/workspace.ts';
 import type { AttemptWorkspaces } from './attempt-workspaces.ts';
 import { placeOf, type ProjectPlace } from './place.ts';
 import { wrongStepPath } from './folder.ts';
-import { type SessionNote, type SessionOptions, WorkspaceSession } from './session.ts';
+import { type Filler, type SessionNote, type SessionOptions, type Wish, WorkspaceSession } from './session.ts';
 import { serveChannel, type WorkspaceLink } from './tree-channel.ts';
 
 /** Slots bound running sessions; this also counts those that are still letting go of their workspaces. */
@@ -20,7 +21,9 @@ const RENEW_MS = 4 * SYNC_SIGN_MS;
 /** How long an origin may take from `ws.ready` to `job.start`. */
 const READY_MS = 10_000;
 
-export type SessionMessage = WorkspaceMessageOf<'ws.tree' | 'ws.filled' | 'ws.close' | 'ws.channel' | 'ws.gone'>;
+export type SessionMessage = WorkspaceMessageOf<
+  'ws.tree' | 'ws.open' | 'ws.filled' | 'ws.close' | 'ws.channel' | 'ws.gone'
+>;
 
 export interface WorkspaceSessionsOptions extends Omit<SessionOptions, 'renew' | 'ready' | 'unlease'> {
   readonly folder: string;
@@ -28,18 +31,22 @@ export interface WorkspaceSessionsOptions extends Omit<SessionOptions, 'renew' |
   /** Whether the origin holds that lease for a job whose files are sent. Its rights were checked before. */
   readonly holdsLease: (from: NodeId, key: LeaseKey) => boolean;
   readonly post: (input: LeaseInput) => void;
+  readonly filler: (from: NodeId, open: WsOpen, link: WorkspaceLink) => Filler;
 }
 
 interface InUse {
   readonly workspace: OpenedWorkspace;
   /** Null if the note of an earlier daemon's attempt is lost. */
   readonly place: ProjectPlace | null;
+  readonly old?: OldJob | undefined;
 }
 
 /** Manages workspaces for other nodes' projects: gets them ready, keeps them for attempts, and serves their origins. */
 export class WorkspaceSessions implements AttemptWorkspaces {
   readonly #options: WorkspaceSessionsOptions;
   readonly #sessions = new Map<string, WorkspaceSession>();
+  /** Attempts of an earlier daemon whose trees are gone. */
+  readonly #lost = new Set<string>();
   readonly #inUse = new Map<string, InUse>();
   /** By origin: closes the streams that carry its calls. */
   readonly #channels = new Map<NodeId, () => void>();
@@ -52,6 +59,7 @@ export class WorkspaceSessions implements AttemptWorkspaces {
     const link = this.#options.origin(from);
     switch (message.t) {
       case 'ws.tree':
+      case 'ws.open':
         return this.#open(from, message, link);
       case 'ws.filled':
       case 'ws.close': {
@@ -119,12 +127,13 @@ export class WorkspaceSessions implements AttemptWorkspaces {
   }
 
   isInUse(key: AttemptKey): boolean {
-    return this.#inUse.has(attemptName(key));
+    return this.#inUse.has(attemptName(key)) || this.#lost.has(attemptName(key));
   }
 
   release(key: AttemptKey): void {
     const used = this.#inUse.get(attemptName(key));
     this.#inUse.delete(attemptName(key));
+    this.#lost.delete(attemptName(key));
     if (used === undefined) return;
     used.place?.release();
     void this.#closeOrLog(used.workspace);
@@ -154,24 +163,36 @@ export class WorkspaceSessions implements AttemptWorkspaces {
     const { files, views, visible, log } = this.#options;
     try {
       const workspace = await files.reopen(key);
+      if (workspace === null) this.#lost.add(attemptName(key));
       if (workspace === null) return log.error('the workspace of a job is gone', { ...key });
       this.#inUse.set(attemptName(key), { workspace, place: null });
       if (workspace.note === null) return;
-      const { asked } = JSON.parse(workspace.note) as SessionNote;
+      const { asked, old } = JSON.parse(workspace.note) as SessionNote;
+      this.#inUse.set(attemptName(key), { workspace, place: null, old });
+      if (asked === null) return;
       const place = await placeOf(asked, { tree: workspace.tree, cwd: workspace.tree }, views, visible);
-      this.#inUse.set(attemptName(key), { workspace, place });
+      this.#inUse.set(attemptName(key), { workspace, place, old });
     } catch (error) {
       log.error('the workspace of a job cannot be taken up again', { ...key, error: messageOf(error) });
     }
   }
 
-  /** The origin fetches a job's changes by a round of its own. */
-  async collect(): Promise<ChangePack | null> {
-    return null;
+  /** Only an old origin gets a change pack. The others fetch a job's changes by a round of their own. */
+  async collect(key: AttemptKey, outcome: Outcome): Promise<ChangePack | null> {
+    if (this.#lost.has(attemptName(key))) return { ...NO_CHANGE_PACK, problem: 'its workspace there is gone' };
+    const used = this.#inUse.get(attemptName(key));
+    if (used?.old === undefined) return null;
+    try {
+      return await this.#options.files.collectOld(used.workspace.id, used.old, !endedByItself(outcome));
+    } catch (error) {
+      this.#options.log.error('what a job changed could not be collected', { ...key, error: messageOf(error) });
+      const problem = `what it changed could not be collected: ${messageOf(error)}`;
+      return { ...NO_CHANGE_PACK, problem: problem.slice(0, CHANGE_PROBLEM_CHARS_MAX) };
+    }
   }
 
   /** Begins to take files, or tells the origin why not, such as that it holds no lease for them. */
-  #open(from: NodeId, open: WorkspaceMessageOf<'ws.tree'>, link: WorkspaceLink | null): void {
+  #open(from: NodeId, open: Wish, link: WorkspaceLink | null): void {
     if (link === null) return;
     const { job, attempt, lease } = open;
     const key = { job, attempt, lease };
@@ -190,7 +211,10 @@ export class WorkspaceSessions implements AttemptWorkspaces {
     if (this.#sessions.size >= SESSIONS_MAX) return refuse('busy', `${SESSIONS_MAX} sessions are open`);
     const outside = open.prepare.map(wrongStepPath).find((wrong) => wrong !== null);
     if (outside !== undefined) return refuse('refused', `a preparation names what it must not: ${outside}`);
-    const session = new WorkspaceSession(from, open, link, {
+    if (open.t === 'ws.open' && !link.mux.canOpen([open.up]))
+      return refuse('refused', 'the stream of the request is in use');
+    const filler = open.t === 'ws.open' ? this.#options.filler(from, open, link) : null;
+    const session = new WorkspaceSession(from, open, link, filler, {
       ...this.#options,
       renew: () => post({ kind: 'renew', ...key, ttlMs: RENEW_MS }),
       ready: (cwd) => post({ kind: 'ready', ...key, cwd, ttlMs: READY_MS }),

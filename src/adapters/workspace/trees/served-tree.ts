@@ -28,7 +28,16 @@ export interface Served {
   readonly body: Uint8Array;
 }
 
+/** What is known of a tree from the time when its origin or this node spoke an older protocol. */
+export interface EarlierUse {
+  /** Those of the entries that the origin has not got; null if nothing is known. */
+  newerIn(tree: Tree, entries: Entries): Promise<string[] | null>;
+  /** Call this once a round has brought everything home. */
+  forget(tree: Tree): void;
+}
+
 export interface Surroundings {
+  readonly earlier: EarlierUse;
   readonly trees: Trees;
   readonly room: Room;
   readonly env: Readonly<Record<string, string>>;
@@ -144,13 +153,15 @@ export class ServedTree {
       nowMs,
       running: running.map((attempt) => attempt.split('.')[0] as JobId),
       isUnsettled,
-      newer: identity === call.identity ? [] : this.#changedSinceRest(entries),
+      newer: identity === call.identity ? [] : await this.#changedSinceRest(entries),
     };
     return ok({ value, body: NO_BYTES });
   }
 
   /** A folder counts as changed if something in it does. */
-  #changedSinceRest(entries: Entries): string[] {
+  async #changedSinceRest(entries: Entries): Promise<string[]> {
+    const known = await this.#around.earlier.newerIn(this.#tree, entries);
+    if (known !== null) return known;
     const { restedMs } = this.#tree;
     const root = bytesOfText(this.#tree.root);
     if (restedMs === Number.POSITIVE_INFINITY) return [];
@@ -167,7 +178,10 @@ export class ServedTree {
     await this.side.finish(true);
     await this.#git.refresh(repositories);
     this.looker.flush();
-    if (isSettled && tree.running.length === 0) tree.settle();
+    if (isSettled && tree.running.length === 0) {
+      tree.settle();
+      this.#around.earlier.forget(tree);
+    }
     tree.update({ usedMs: Date.now() });
     tree.save();
   }

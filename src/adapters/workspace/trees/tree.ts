@@ -11,13 +11,16 @@ const LEASE = 'lease-';
 /** Also matches a temporary file that a crash has left. */
 const LEASE_FILE = /^lease-([^.]+\.\d+)(?:\.tmp)?$/;
 
-const recordSchema = z.object({
+/** Further fields are those of earlier releases, which `old-origins/earlier-records.ts` reads. */
+const recordSchema = z.looseObject({
   /** The name of the tree's folder. */
   folder: z.string().min(1),
   usedMs: z.number(),
   /** The tree's size at `measuredMs`, and what was written into it since. */
   bytes: z.number(),
   measuredMs: z.number(),
+  /** The first release noted the tree's one command here. */
+  lease: z.object({ job: z.string(), attempt: z.number() }).nullish(),
 });
 export type TreeRecord = z.infer<typeof recordSchema>;
 
@@ -48,6 +51,7 @@ export class Tree {
     this.holder = join(projectFolder, key.name);
     this.meta = `${this.holder}.slot`;
     this.#record = record;
+    if (this.#firstLease !== null) this.#leases.set(this.#firstLease, { hasBegun: true, note: null });
     for (const file of ifThere(() => readdirSync(this.meta), UNSEEN) ?? []) {
       const attempt = LEASE_FILE.exec(file)?.[1];
       const lease = attempt === undefined ? null : readRecord(join(this.meta, LEASE + attempt), leaseSchema);
@@ -108,6 +112,10 @@ export class Tree {
 
   release(attempt: string): void {
     this.#leases.delete(attempt);
+    if (attempt === this.#firstLease) {
+      this.update({ lease: undefined });
+      this.save();
+    }
     for (const file of [temporaryOf(LEASE + attempt), LEASE + attempt]) rmSync(join(this.meta, file), { force: true });
   }
 
@@ -142,6 +150,11 @@ export class Tree {
     replaceRecord(this.#noteFile(name), text);
   }
 
+  get #firstLease(): string | null {
+    const { lease = null } = this.#record;
+    return lease === null ? null : `${lease.job}.${lease.attempt}`;
+  }
+
   /** The file is empty, so that it can be made even if the disk is full. */
   get #unsettled(): string {
     return join(this.meta, 'uncollected');
@@ -158,7 +171,7 @@ export class Tree {
 }
 
 /** Deletes the old file first: renaming over it makes ext4 flush the new one for milliseconds (auto_da_alloc). */
-export function replaceRecord(path: string, content: string): void {
+export function replaceRecord(path: string, content: string | Uint8Array): void {
   writeTemporary(path, content);
   rmSync(path, { force: true });
   renameSync(temporaryOf(path), path);

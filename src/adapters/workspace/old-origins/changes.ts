@@ -1,0 +1,180 @@
+import type { Stats } from 'node:fs';
+import { textOfBytes } from '../../../base/byte-text.ts';
+import { isToolCache } from '../../../core/workspace/tool-caches.ts';
+import type { OldJob } from '../../../ports/workspace.ts';
+import type { LeftThere } from '../../../wire/changes.ts';
+import { isWithin, shownPath } from '../../../wire/tree-path.ts';
+import { mayBeSince } from '../files/disk-clock.ts';
+import { OutputGlobs } from '../patterns/output-globs.ts';
+import { fitsStamp, FOLDER, GONE, type Ledger, type Row, stampOf } from './ledger.ts';
+import { type Found, foldersAbove, gitPartAt, isDependency, isInGit, type TreeReader } from './tree-reader.ts';
+
+/** Temporary files, logs except that of stashes, and the list of refs that `git gc` makes for web servers. */
+const GIT_NOISE =
+  /(?:^|\/)(?:[^/]*\.lock|gc\.(?:log|pid)|tmp_obj_[^/]*|\.tmp-[^/]*)$|^info\/refs$|^logs\/(?!refs\/stash$)|^fsmonitor--daemon/;
+
+const repositoryOf = (path: string): string => path.slice(0, gitPartAt(path));
+const isGitObject = (path: string): boolean => isInGit(path) && path.startsWith('objects/', gitPartAt(path));
+/** What stays the same when a file is moved. */
+const identityOf = ({ size, mtimeMs, ino }: Stats): string => `${size} ${mtimeMs} ${ino}`;
+
+/** Finds what a tree holds that its origin lacks, and chooses what of that goes home. */
+export class TreeChanges {
+  changed: Found[] = [];
+  deleted: string[] = [];
+  /** Those of `changed` that earlier jobs made. They go home because `--out` names them. */
+  readonly earlier = new Set<string>();
+  readonly left: LeftThere[] = [];
+  leftMs = 0;
+  unmatched: string[] = [];
+  readonly problems: string[] = [];
+  readonly #ledger: Ledger;
+  readonly #reader: TreeReader;
+  readonly #job: OldJob;
+  readonly #attempt: string;
+  readonly #outputs: OutputGlobs;
+  readonly #prepared: ReadonlySet<string>;
+  readonly #unreadable = new Set<string>();
+
+  constructor(ledger: Ledger, reader: TreeReader, job: OldJob, attempt: string) {
+    [this.#ledger, this.#reader, this.#job, this.#attempt] = [ledger, reader, job, attempt];
+    this.#outputs = new OutputGlobs(job.outputs);
+    this.#prepared = new Set(job.prepared);
+  }
+
+  async find(): Promise<void> {
+    const { rows } = this.#ledger;
+    const known = foldersAbove(Array.from(rows.all.keys(), (path) => `${path}/`));
+    const skipped: string[] = [];
+    const found = await this.#walk('', (folder) => {
+      const isSkipped = !known.has(folder) && this.#staysAnyway(folder, true) && !this.#outputs.mayMatchBelow(folder);
+      if (isSkipped) skipped.push(folder);
+      return !isSkipped;
+    });
+    this.#findDeleted(found, new Set(skipped));
+    const moved = new Map(
+      this.deleted.flatMap((path) => {
+        const stamp = rows.get(path)?.stamp;
+        return stamp === undefined ? [] : [[`${stamp[0]} ${stamp[1]} ${stamp[3]}`, path]];
+      }),
+    );
+    const products = new Map<string, Found[]>();
+    for (const one of found) {
+      if (this.#reader.turn.isOver()) await this.#reader.turn.pass();
+      if (await this.#differs(one)) this.#sort(one, moved.has(identityOf(one.stat)), products);
+    }
+    this.#choose(products);
+    if (this.#job.outputs.length > 0) this.unmatched = this.#outputs.unmatchedBy(found.map(({ path }) => path));
+    // If a moved file does not go home under its new name, the origin keeps it under the old one.
+    const inside = await Promise.all((moved.size === 0 ? [] : skipped).map((folder) => this.#walk(folder, () => true)));
+    const going = new Set(this.changed.map(({ path }) => path));
+    const staying = [...found, ...inside.flat()].filter(({ path }) => !going.has(path) && !rows.all.has(path));
+    const kept = new Set(staying.map(({ stat }) => moved.get(identityOf(stat))));
+    this.deleted = this.deleted.filter((path) => !kept.has(path) && !going.has(path));
+    this.#leaveOutTidying();
+  }
+
+  #walk(top: string, enters: (folder: string) => boolean): Promise<Found[]> {
+    return this.#reader.walk(top, enters, (path, why) => {
+      this.#unreadable.add(path);
+      this.problems.push(`${shownPath(path)} ${why}`);
+    });
+  }
+
+  /** An attempt is collected again if the daemon ended before it had written its end down. Its own rows don't count then. */
+  #isOwn(row: Row): boolean {
+    return row.by === this.#attempt;
+  }
+
+  #findDeleted(found: readonly Found[], skipped: ReadonlySet<string>): void {
+    if (this.#unreadable.has('')) return;
+    const isFolder = new Map(found.map(({ path, stat }) => [path, stat.isDirectory()]));
+    for (const [path, row] of this.#ledger.rows.all) {
+      if (isWithin(path, this.#unreadable) || skipped.has(path) || (row.content === GONE && !this.#isOwn(row)))
+        continue;
+      if (isFolder.get(path) !== (row.content === FOLDER)) this.deleted.push(path);
+    }
+  }
+
+  async #differs({ path, stat, isEmpty }: Found): Promise<boolean> {
+    const { rows } = this.#ledger;
+    const row = rows.get(path);
+    if ((stat.isDirectory() && !isEmpty) || (isInGit(path) && GIT_NOISE.test(path.slice(gitPartAt(path)))))
+      return false;
+    if (!stat.isDirectory() && !stat.isFile() && !stat.isSymbolicLink()) {
+      if (row !== undefined) this.problems.push(`${shownPath(path)} is no file or link there any more`);
+      return false;
+    }
+    if (row === undefined || row.content === GONE || this.#isOwn(row)) return true;
+    if (stat.isFile() && fitsStamp(row.stamp, stat)) return false;
+    if ((await this.#reader.contentAt(path, stat, row)) !== row.content) return true;
+    if (!stat.isFile()) return false;
+    const isTouched = this.#job.bring !== null && (row.stamp?.[1] ?? stat.mtimeMs) !== stat.mtimeMs;
+    if (!isInGit(path) && (isTouched || (row.mode ?? stat.mode & 0o777) !== (stat.mode & 0o777))) return true;
+    rows.set(path, { ...row, stamp: stampOf(stat) });
+    return false;
+  }
+
+  /** Dependencies and caches are neither sent nor named. */
+  #staysAnyway(path: string, isFolder: boolean): boolean {
+    return this.#reader.topOf(path, isFolder) !== null && (isToolCache(path) || isWithin(path, this.#prepared));
+  }
+
+  /** @param products gets ignored paths that go home only within the budget, by `topOf` */
+  #sort(one: Found, isMoved: boolean, products: Map<string, Found[]>): void {
+    const { path, stat, isEmpty } = one;
+    const top = this.#reader.topOf(path, isEmpty);
+    const isSent = (this.#ledger.rows.get(path)?.content ?? GONE) !== GONE;
+    const isNews = isSent || isMoved || mayBeSince(stat.ctimeMs, this.#ledger.facts.sinceMs);
+    const isOutput = !isEmpty && this.#outputs.matches(path);
+    if (top === null || isOutput || (isSent && this.#job.bring === null)) {
+      this.changed.push(one);
+      if (top !== null && !isNews) this.earlier.add(path);
+    } else if (isNews && (isSent || !this.#staysAnyway(path, isEmpty))) {
+      const group = products.get(top) ?? [];
+      products.set(top, group);
+      group.push(one);
+    }
+  }
+
+  /** Each ignored folder goes home whole or not at all, those with few changed bytes first. */
+  #choose(products: ReadonlyMap<string, readonly Found[]>): void {
+    const { bring } = this.#job;
+    const budget = { files: bring?.filesMax ?? -1, bytes: bring?.bytesMax ?? -1 };
+    const groups = [...products].map(([top, all]) => {
+      const isSent = ({ path }: Found): boolean => this.#ledger.rows.all.has(path);
+      const isLeftOut = (one: Found): boolean => isDependency(top) || this.#reader.isLeftOut(one.path, one.isEmpty);
+      const free = all.filter((one) => isSent(one) || !isLeftOut(one));
+      return { top, all, free, ...sizeOf(free) };
+    });
+    for (const { top, all, free, files, bytes } of groups.toSorted((one, other) => one.bytes - other.bytes)) {
+      const fits = files <= budget.files && bytes <= budget.bytes;
+      if (fits) [budget.files, budget.bytes] = [budget.files - files, budget.bytes - bytes];
+      else if (top !== '' && bring !== null) this.deleted = this.deleted.filter((path) => !path.startsWith(`${top}/`));
+      const going = new Set(fits ? free : []);
+      for (const one of going) this.changed.push(one);
+      const staying = all.filter((one) => !going.has(one) && !one.isEmpty);
+      this.leftMs = staying.reduce((newest, { stat }) => Math.max(newest, stat.mtimeMs), this.leftMs);
+      if (top === '') for (const one of staying) this.left.push({ path: textOfBytes(one.path), ...sizeOf([one]) });
+      else if (staying.length > 0) this.left.push({ path: textOfBytes(top), ...sizeOf(staying) });
+    }
+  }
+
+  /** Deleted objects and emptied folders of git are no changes, and new objects only if something may need them. */
+  #leaveOutTidying(): void {
+    const made = new Set(this.changed.flatMap(({ path }) => (this.#ledger.rows.all.has(path) ? [] : [path])));
+    // Git takes a folder for a repository only if it has `objects` and `refs`, which are empty in a new one.
+    const news = this.changed.filter(
+      ({ path, isEmpty }) => !isEmpty || !isInGit(path) || made.has(`${repositoryOf(path)}HEAD`),
+    );
+    this.deleted = this.deleted.filter((path) => !isGitObject(path));
+    const paths = [...news.map(({ path }) => path), ...this.deleted];
+    const touched = new Set(paths.filter((path) => isInGit(path) && !isGitObject(path)).map(repositoryOf));
+    this.changed = news.filter(({ path }) => !isGitObject(path) || touched.has(repositoryOf(path)));
+  }
+}
+
+function sizeOf(found: readonly Found[]): { readonly files: number; readonly bytes: number } {
+  const files = found.filter(({ isEmpty }) => !isEmpty);
+  return { files: files.length, bytes: files.reduce((sum, { stat }) => sum + stat.size, 0) };
+}

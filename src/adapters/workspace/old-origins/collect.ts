@@ -1,0 +1,204 @@
+import { readlinkSync } from 'node:fs';
+import { bytesOfText, textOfBytes } from '../../../base/byte-text.ts';
+import { systemCodeOf } from '../../../base/errors.ts';
+import type { OldJob } from '../../../ports/workspace.ts';
+import type { ChangeList } from '../../../wire/change-pack.ts';
+import {
+  CHANGE_PROBLEM_CHARS_MAX,
+  type ChangePack,
+  CHANGES_NAMED_MAX,
+  CHANGES_SHOWN_CHARS_MAX,
+  LEFT_THERE_MAX,
+  NO_CHANGE_PACK,
+} from '../../../wire/changes.ts';
+import { sortEntries } from '../../../wire/manifest-codec.ts';
+import { MANIFEST_ENTRIES_MAX, type ManifestEntry, type TreePath } from '../../../wire/manifest.ts';
+import { parseChangedPath, shownPath, wrongWithKind } from '../../../wire/tree-path.ts';
+import { isSettled } from '../files/disk-clock.ts';
+import { isDiskFull } from '../files/file-content.ts';
+import { openForWriting } from '../side/open-files.ts';
+import { TreeChanges } from './changes.ts';
+import { fitsStamp, GONE, type Ledger, type Row } from './ledger.ts';
+import { FILE_BYTES_MAX, PackWriter } from './pack-writer.ts';
+import { rowOf } from './plan.ts';
+import { type Found, isInGit, TreeReader } from './tree-reader.ts';
+
+/** Older contents of a file that is sent again and again are forgotten: the origin has a later one by then. */
+const EARLIER_MAX = 16;
+const PROBLEMS_SHOWN_MAX = 5;
+
+export interface Collecting {
+  readonly ledger: Ledger;
+  readonly job: OldJob;
+  readonly attempt: string;
+  /** The job was cancelled, timed out or lost, so its origin holds its changes back. */
+  readonly isCut: boolean;
+  readonly pack: string;
+}
+
+/** Writes what a tree's origin lacks into a change pack, and notes that, so that no other job sends it again. */
+export async function collectTree(collecting: Collecting): Promise<ChangePack> {
+  const reader = new TreeReader(collecting.ledger.tree.root, collecting.job);
+  const writer = new PackWriter(collecting.pack);
+  try {
+    return await new Collector(collecting, reader, writer).collect();
+  } finally {
+    reader.close();
+    writer.close();
+  }
+}
+
+class Collector {
+  readonly #collecting: Collecting;
+  readonly #reader: TreeReader;
+  readonly #writer: PackWriter;
+  readonly #changes: TreeChanges;
+  readonly #isShared: boolean;
+  readonly #entries: ManifestEntry[] = [];
+  readonly #told = new Map<string, Row>();
+  /** Files were left for a later pack. */
+  #owes = false;
+
+  constructor(collecting: Collecting, reader: TreeReader, writer: PackWriter) {
+    const { ledger, job, attempt } = collecting;
+    [this.#collecting, this.#reader, this.#writer] = [collecting, reader, writer];
+    this.#changes = new TreeChanges(ledger, reader, job, attempt);
+    this.#isShared = ledger.tree.running.some((other) => other !== attempt);
+  }
+
+  async collect(): Promise<ChangePack> {
+    const { ledger, job, attempt, isCut } = this.#collecting;
+    const changes = this.#changes;
+    await changes.find();
+    if (Math.max(changes.changed.length, changes.deleted.length) > MANIFEST_ENTRIES_MAX)
+      throw new Error(`more than ${MANIFEST_ENTRIES_MAX} files changed there`);
+    if (job.returns) for (const found of this.#withoutOpenFiles(changes.changed)) await this.#add(found);
+    const deleted = (job.returns ? changes.deleted.toSorted() : []) as TreePath[];
+    const touched = await this.#addRaisedSources();
+    const changed = sortEntries(this.#entries);
+    const earlier = changed.map(({ path }) => path).filter((path) => changes.earlier.has(path));
+    const list = { changed, deleted, earlier, ignored: this.#ignoredTops(deleted), touched };
+    const written = changed.length + deleted.length === 0 ? {} : await this.#writer.finish(list);
+    // Nobody can tell which job changed what. So the origin gets sources with the jobs that go on.
+    const othersBring = isCut && this.#isShared;
+    for (const path of deleted) this.#told.set(path, { content: GONE });
+    for (const [path, row] of this.#told) {
+      if (othersBring && this.#reader.topOf(path, false) === null) continue;
+      const before = ledger.rows.get(path);
+      const contents = [before?.content ?? GONE, ...(before?.earlier ?? [])].slice(0, EARLIER_MAX);
+      ledger.rows.set(path, { ...row, by: attempt, earlier: contents });
+    }
+    const { manifest, leftMs, awaited } = ledger.facts;
+    ledger.save({
+      // A job that still waits for its files has a manifest without these changes.
+      isBusy: this.#owes || ledger.tree.leases.size > 1,
+      leftMs: Math.max(leftMs, changes.leftMs),
+      awaited: [...awaited.filter((other) => ledger.isPending(other)), ...(isCut ? [] : [attempt])],
+    });
+    return {
+      ...summaryOf(list, changes),
+      ...written,
+      ...(job.bring === null || manifest === null ? {} : { base: manifest }),
+      ...(job.bring !== null && othersBring ? { others_bring: true } : {}),
+    };
+  }
+
+  /** What another job is still writing is sent when that one ends. */
+  #withoutOpenFiles(changed: readonly Found[]): readonly Found[] {
+    if (!this.#isShared) return changed;
+    const root = bytesOfText(this.#collecting.ledger.tree.root);
+    const files = changed.flatMap((found) =>
+      found.stat.isFile() ? [{ found, path: `${root}/${found.path}`, stat: found.stat }] : [],
+    );
+    const open = new Set(openForWriting(files).map(({ found }) => found));
+    return changed.filter((found) => !open.has(found));
+  }
+
+  async #add({ path: name, stat }: Found): Promise<void> {
+    const { problems } = this.#changes;
+    const parsed = parseChangedPath(name);
+    if (!parsed.ok) return void problems.push(parsed.error);
+    const path = parsed.value;
+    const kind = stat.isDirectory() ? 'folder' : stat.isFile() ? 'file' : 'link';
+    const wrong = wrongWithKind(path, kind) ?? (stat.size > FILE_BYTES_MAX ? 'is too large' : null);
+    if (wrong !== null) return void problems.push(`${shownPath(path)} ${wrong}: it stays there`);
+    const startedMs = Date.now();
+    let entry: ManifestEntry | null = null;
+    try {
+      if (kind === 'file') entry = await this.#writer.add(this.#reader, path, stat);
+      else if (kind === 'folder') entry = { kind, path };
+      else entry = { kind, path, target: readlinkSync(this.#reader.folders.find(path) ?? '', 'latin1') };
+    } catch (error) {
+      if (systemCodeOf(error) === '' || isDiskFull(error)) throw error;
+      return void problems.push(`${shownPath(path)} cannot be read there (${systemCodeOf(error)})`);
+    }
+    if (entry === null) {
+      this.#owes = true;
+      if (!this.#isShared) problems.push(`${shownPath(path)} changed while it was read: it stays there`);
+      return;
+    }
+    this.#entries.push(entry);
+    const row = rowOf(entry, stat);
+    // Another change within the same tick of the disk's clock would not show, so such a file is read again.
+    const isRacy = row.stamp !== undefined && !isSettled(stat, startedMs);
+    this.#told.set(path, isRacy ? { ...row, stamp: [stat.size, stat.mtimeMs, 0, stat.ino] } : row);
+  }
+
+  /** Adds unchanged sources that are newer than a product here, but not at the origin: there it would seem current. */
+  async #addRaisedSources(): Promise<TreePath[]> {
+    const { ledger, job } = this.#collecting;
+    const madeMs = this.#entries.flatMap((entry) => (entry.kind === 'file' ? [entry.mtimeMs] : []));
+    if (job.bring === null || madeMs.length === 0) return [];
+    const touched: TreePath[] = [];
+    for (const entry of ledger.placed()?.entries ?? []) {
+      const row = ledger.rows.get(entry.path);
+      const hereMs = Math.floor(row?.stamp?.[1] ?? 0);
+      if (entry.kind !== 'file' || hereMs <= entry.mtimeMs || row?.by !== undefined || isInGit(entry.path)) continue;
+      const stat = madeMs.some((ms) => ms >= entry.mtimeMs && ms < hereMs)
+        ? this.#reader.statAt(entry.path)
+        : undefined;
+      if (stat === undefined || !fitsStamp(row?.stamp, stat)) continue;
+      await this.#add({ path: entry.path, stat, isEmpty: false });
+      if (this.#told.has(entry.path)) touched.push(entry.path);
+    }
+    return touched;
+  }
+
+  /** The topmost ignored paths with changes. If sources were deleted, all: the origin counts its sources by them. */
+  #ignoredTops(deleted: readonly string[]): TreePath[] {
+    const { ledger, job } = this.#collecting;
+    if (job.bring === null) return [];
+    const topOf = (path: string, isFolder = false): string[] => {
+      const top = this.#reader.topOf(path, isFolder);
+      return top === null ? [] : [top || path];
+    };
+    const known = deleted.some((path) => topOf(path).length === 0) ? [...ledger.rows.all.keys()] : deleted;
+    const changed = this.#entries.flatMap(({ path, kind }) => topOf(path, kind === 'folder'));
+    return [...new Set([...changed, ...known.flatMap((path) => topOf(path))])].toSorted() as TreePath[];
+  }
+}
+
+function summaryOf({ changed, deleted, earlier }: ChangeList, changes: TreeChanges): ChangePack {
+  const own = changed.map(({ path }) => path).filter((path) => !changes.earlier.has(path));
+  const left = changes.left.toSorted((one, other) => other.bytes - one.bytes);
+  const shown = fitting(left.slice(0, LEFT_THERE_MAX), ({ path }) => path);
+  const { problems, unmatched } = changes;
+  const more = problems.length > PROBLEMS_SHOWN_MAX ? [`and ${problems.length - PROBLEMS_SHOWN_MAX} more`] : [];
+  const problem = [...problems.slice(0, PROBLEMS_SHOWN_MAX), ...more].join('; ').slice(0, CHANGE_PROBLEM_CHARS_MAX);
+  return {
+    ...NO_CHANGE_PACK,
+    changed: changed.length - earlier.length,
+    deleted: deleted.length,
+    named: fitting([...own, ...deleted].slice(0, CHANGES_NAMED_MAX).map(textOfBytes), (name) => name),
+    left_there: shown,
+    left_more: left.length - shown.length,
+    unmatched,
+    problem: problem === '' ? null : problem,
+  };
+}
+
+/** The first items, as many as a message holds. */
+function fitting<T>(items: readonly T[], textOf: (item: T) => string): T[] {
+  let chars = 0;
+  return items.filter((item) => (chars += textOf(item).length) <= CHANGES_SHOWN_CHARS_MAX);
+}

@@ -1,0 +1,93 @@
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { z } from 'zod';
+import { ifThere, UNSEEN } from '../../../host/if-there.ts';
+import type { OldJob } from '../../../ports/workspace.ts';
+import { manifestHashSchema } from '../../../wire/manifest.ts';
+import { ignoreRulesSchema } from '../../../wire/workspace.ts';
+import { readRecord, type Tree } from '../trees/tree.ts';
+import { contentOf, GONE, type HashedManifest, type Ledger, readManifest, type Stamp } from './ledger.ts';
+
+/** Reads what an executor of the first or second release has noted beside a tree, before it was upgraded. */
+
+const RECORD_FILE = /^(?:manifest-[0-9a-f]{64}|state|told|clock|scratch)(?:\.tmp)?$/;
+/** `state` has a head, then for each entry its size, mtime, ctime, inode and mode as doubles. */
+const STATE = { headBytes: 64, hashAt: 8, hashEnd: 40, timeAt: 48, rowBytes: 40, fieldBytes: 8 } as const;
+
+const slotSchema = z.object({ manifest: manifestHashSchema, rules: ignoreRulesSchema, isGit: z.boolean() });
+const stampSchema = z.tuple([z.number(), z.number(), z.number(), z.number()]);
+const toldSchema = z.object({
+  files: z
+    .array(
+      z.object({
+        path: z.string(),
+        hash: z.string(),
+        stamp: stampSchema,
+        by: z.string(),
+        earlier: z.array(z.string()).default([]),
+      }),
+    )
+    .default([]),
+  deletedBy: z.record(z.string(), z.string()).default({}),
+  ownNewestMs: z.number().default(0),
+});
+const sessionSchema = z.object({
+  returns: z.boolean(),
+  outputs: z.array(z.string()),
+  prepared: z.array(z.string()),
+  bring: z.object({ bytesMax: z.number(), filesMax: z.number() }).nullable().default(null),
+  asked: z.unknown().default(null),
+});
+
+export const hasEarlierRecords = (tree: Tree): boolean => slotSchema.safeParse(tree.record).success;
+
+/** The note that today's executor would have written for the tree's last job; null if that is not known. */
+export function earlierNoteOf(tree: Tree): { readonly asked: unknown; readonly old: OldJob } | null {
+  const slot = slotSchema.safeParse(tree.record).data;
+  const session = sessionSchema.safeParse(JSON.parse(tree.readNote('session') ?? 'null')).data;
+  if (slot === undefined || session === undefined) return null;
+  const { asked, ...job } = session;
+  return { asked, old: { ...job, rules: slot.rules, isGit: slot.isGit } };
+}
+
+/** Fills a new ledger from the records, if there are any. */
+export function takeOverEarlierRecords(ledger: Ledger): void {
+  const { tree, rows } = ledger;
+  const hash = slotSchema.safeParse(tree.record).data?.manifest ?? null;
+  const manifest = readManifest(join(tree.meta, `manifest-${hash}`), hash);
+  if (manifest === null) return;
+  const state = stateOf(tree, manifest);
+  for (const [at, entry] of manifest.entries.entries()) {
+    const file = entry.kind === 'file' ? { mode: entry.mode, stamp: stampIn(state, at) } : {};
+    rows.set(entry.path, { content: contentOf(entry), ...file });
+  }
+  const told = readRecord(join(tree.meta, 'told'), toldSchema);
+  const before = (path: string): string[] => [rows.get(path)?.content ?? GONE];
+  for (const { path, hash: content, stamp, by, earlier } of told?.files ?? []) {
+    const bare = path.replace(/\/$/, '');
+    rows.set(bare, { content, stamp, by, earlier: [...earlier, ...before(bare)] });
+  }
+  for (const [path, by] of Object.entries(told?.deletedBy ?? {}))
+    rows.set(path, { content: GONE, by, earlier: before(path) });
+  ledger.notePlaced(manifest);
+  ledger.save({ sinceMs: state?.readDoubleLE(STATE.timeAt) ?? 0, leftMs: told?.ownNewestMs ?? 0 });
+}
+
+export function removeEarlierRecords({ meta }: Tree): void {
+  for (const name of ifThere(() => readdirSync(meta), UNSEEN) ?? []) {
+    if (RECORD_FILE.test(name)) rmSync(join(meta, name), { recursive: true, force: true });
+  }
+}
+
+function stateOf({ meta }: Tree, { hash, entries }: HashedManifest): Buffer | null {
+  const state = ifThere(() => readFileSync(join(meta, 'state')));
+  const isWhole = state !== null && state.length >= STATE.headBytes + entries.length * STATE.rowBytes;
+  return isWhole && state.toString('hex', STATE.hashAt, STATE.hashEnd) === hash ? state : null;
+}
+
+/** A row that was never noted has zeros. */
+function stampIn(state: Buffer | null, row: number): Stamp | undefined {
+  const field = (at: number): number =>
+    state?.readDoubleLE(STATE.headBytes + row * STATE.rowBytes + at * STATE.fieldBytes) ?? 0;
+  return field(2) === 0 ? undefined : [field(0), field(1), field(2), field(3)];
+}

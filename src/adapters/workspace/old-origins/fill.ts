@@ -1,0 +1,134 @@
+import { join } from 'node:path';
+import { err, ok, type Result } from '../../../base/result.ts';
+import { KIB } from '../../../base/units.ts';
+import { GIT_CONFIG_BYTES_MAX } from '../../../core/workspace/git-config.ts';
+import type { OldTalk, WorkspaceRefusal } from '../../../ports/workspace.ts';
+import { encodeWant, objectsOf } from '../../../wire/manifest-codec.ts';
+import type { FileEntry } from '../../../wire/manifest.ts';
+import { folderOf, shownPath } from '../../../wire/tree-path.ts';
+import { SHARED_TREE, type WsOpen } from '../../../wire/workspace.ts';
+import { isPlainGitConfig } from '../git/index-file.ts';
+import { GitSide } from '../repository/git-side.ts';
+import { noteSentSecrets } from '../trees/sent-secrets.ts';
+import type { Surroundings } from '../trees/served-tree.ts';
+import { collisionIn, foldsNames, receivedManifest, Spool } from './arrival.ts';
+import type { HashedManifest, Ledger } from './ledger.ts';
+import { PlanPlacer } from './placing.ts';
+import { type Plan, type Planning, planOf } from './plan.ts';
+import { isGitFile, TreeReader } from './tree-reader.ts';
+
+/** What a file or folder costs against the quota beside its content. */
+const ENTRY_BYTES = KIB;
+
+type Refused<T> = Result<T, WorkspaceRefusal>;
+
+export interface Filling extends Pick<Surroundings, 'trees' | 'room' | 'env'> {
+  readonly open: WsOpen;
+  readonly talk: OldTalk;
+  /** Runs work in a turn of the tree. Between turns, jobs in the tree may end. */
+  readonly inTurn: <T>(work: (ledger: Ledger) => Promise<T> | T) => Promise<T>;
+}
+
+const refused = (why: string): Refused<never> => err({ code: 'refused', message: `${why}; nothing was changed` });
+
+const writtenBy = ({ steps }: Plan): FileEntry[] =>
+  steps.flatMap(({ entry, isWritten }) => (isWritten && entry.kind === 'file' ? [entry] : []));
+
+/** Gives a tree the manifest that `ws.open` names. Fills of one tree must not overlap. */
+export async function fillTree(filling: Filling): Promise<Refused<null>> {
+  const { open, talk, inTurn, room } = filling;
+  const { tree, base } = await inTurn((ledger) => ({ tree: ledger.tree, base: ledger.placed() }));
+  const manifest = await takeManifest(filling, base);
+  if (!manifest.ok) return manifest;
+  const collision = foldsNames(tree.meta) ? collisionIn(manifest.value.entries) : null;
+  if (collision !== null) {
+    const why = 'are one file where the workspace is: its file system does not tell them apart';
+    return err({ code: 'collision', message: `${collision} ${why}. Rename one, or choose another node` });
+  }
+  const before = new Map(base?.entries.map((entry) => [entry.path, entry]));
+  const withPlan = <T>(use: (plan: Plan, planning: Planning) => Promise<T> | T): Promise<T> =>
+    inTurn(async (ledger) => {
+      filling.trees.makeRoot(tree);
+      const reader = new TreeReader(tree.root, { isGit: open.is_git, rules: open.rules });
+      try {
+        const isBusy = tree.name === SHARED_TREE && (ledger.facts.isBusy || tree.running.length > 0);
+        const planning = { open, manifest: manifest.value, before, ledger, reader, isBusy };
+        return await use(await planOf(planning), planning);
+      } finally {
+        reader.close();
+      }
+    });
+  const plan = await withPlan((first) => first);
+  const bytes = writtenBy(plan).reduce((sum, { size }) => sum + size, plan.steps.length * ENTRY_BYTES);
+  const fault = bytes === 0 ? null : await room.reserve(tree, bytes);
+  if (fault !== null) return err({ code: fault.code === 'quota' ? 'quota' : 'no_space', message: fault.message });
+  const lacking = new Set(objectsOf(writtenBy(plan)).map(({ hash }) => hash));
+  const objects = objectsOf(manifest.value.entries);
+  const isWanted = objects.map(({ hash }) => lacking.has(hash));
+  const wanted = objects.filter((_, at) => isWanted[at]);
+  const want = encodeWant(wanted.length === 0 ? 0 : objects.length, (at) => isWanted[at] === true);
+  const spool = new Spool(join(tree.meta, 'spool'), wanted);
+  try {
+    const wantedBytes = wanted.reduce((sum, { size }) => sum + size, 0);
+    let frame = await talk({ t: 'want', want, objects: wanted.length, bytes: wantedBytes });
+    while (frame.ok && frame.value !== null) {
+      const wrong = spool.add(frame.value);
+      if (wrong !== null) return refused(wrong);
+      frame = await talk({ t: 'received', objects: spool.objects, bytes: spool.bytes });
+    }
+    if (!frame.ok) return frame;
+    if (!spool.isComplete) return refused('not all was sent that was asked for');
+    return await withPlan((second, planning) => place(filling, manifest.value, second, planning, spool));
+  } finally {
+    spool.close();
+  }
+}
+
+async function takeManifest({ open, talk }: Filling, base: HashedManifest | null): Promise<Refused<HashedManifest>> {
+  const frame = await talk({ t: 'base', base: base?.hash ?? null });
+  if (!frame.ok) return frame;
+  if (frame.value === null) return base === null ? refused('a manifest is missing') : ok(base);
+  const manifest = await receivedManifest(frame.value, open.manifest, base);
+  return manifest.ok ? manifest : refused(manifest.error);
+}
+
+async function place(
+  { talk, trees, env }: Filling,
+  manifest: HashedManifest,
+  plan: Plan,
+  planning: Planning,
+  spool: Spool,
+): Promise<Refused<null>> {
+  const { ledger, isBusy } = planning;
+  const { tree } = ledger;
+  const written = writtenBy(plan);
+  for (const entry of written) {
+    const path = shownPath(entry.path);
+    if (!(entry.chunks ?? [entry]).every((object) => spool.has(object)))
+      return err({ code: 'busy', message: `${path} has changed there while files were sent; nothing has run` });
+    if (!isGitFile(entry.path, 'config')) continue;
+    if (entry.size > GIT_CONFIG_BYTES_MAX || !isPlainGitConfig(spool.read(entry)))
+      return refused(`${path} has settings that do not travel`);
+  }
+  noteSentSecrets(
+    tree,
+    written.map(({ path }) => path),
+  );
+  ledger.save();
+  try {
+    await new PlanPlacer(planning, spool, trees.owner).place(plan, async (files) => {
+      await talk({ t: 'placed', files });
+    });
+  } finally {
+    ledger.rows.flush();
+  }
+  if (!isBusy && plan.steps.length > 0) {
+    const indexes = manifest.entries.filter(({ path }) => isGitFile(path, 'index'));
+    const git = new GitSide({ root: tree.root, scratch: join(tree.meta, 'git'), env, side: 'there' });
+    await git.refresh(indexes.map(({ path }) => folderOf(folderOf(path))));
+  }
+  ledger.notePlaced(manifest);
+  ledger.save({ isBusy: true, ...(isBusy ? {} : { sinceMs: Date.now() }) });
+  tree.save();
+  return ok(null);
+}

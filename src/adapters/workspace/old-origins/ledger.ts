@@ -1,0 +1,123 @@
+import { existsSync, mkdirSync, readFileSync, rmSync, type Stats } from 'node:fs';
+import { join } from 'node:path';
+import { z } from 'zod';
+import { ifThere } from '../../../host/if-there.ts';
+import { decodeManifest } from '../../../wire/manifest-codec.ts';
+import { type Manifest, type ManifestEntry, type ManifestHash, manifestHashSchema } from '../../../wire/manifest.ts';
+import { hashOf } from '../files/file-content.ts';
+import { StoredMap } from '../files/stored-map.ts';
+import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, type Tree } from '../trees/tree.ts';
+
+/** If all four are the same, nobody has written to the file since. */
+export type Stamp = readonly [size: number, mtimeMs: number, ctimeMs: number, inode: number];
+export const stampOf = ({ size, mtimeMs, ctimeMs, ino }: Stats): Stamp => [size, mtimeMs, ctimeMs, ino];
+export const fitsStamp = (stamp: Stamp | undefined, stat: Stats): boolean =>
+  stamp !== undefined && stampOf(stat).every((value, at) => value === stamp[at]);
+
+/** The contents of a path that is no file or link. */
+export const GONE = '';
+export const FOLDER = 'folder';
+
+/** The hash of a file. For links and folders, a text that is no hash. */
+export const contentOf = (entry: ManifestEntry): string =>
+  entry.kind === 'file' ? entry.hash : entry.kind === 'link' ? `link ${entry.target}` : FOLDER;
+
+/** What the origin has at a path, or will have once it has fetched a pack. */
+export interface Row {
+  readonly content: string;
+  readonly mode?: number | undefined;
+  /** The file in the tree when it had this content. */
+  readonly stamp?: Stamp | undefined;
+  /** The attempt whose pack holds it; absent if the origin sent it. */
+  readonly by?: string | undefined;
+  /** What the path held before packs changed it, the latest first. */
+  readonly earlier?: readonly string[] | undefined;
+}
+
+const factsSchema = z.object({
+  /** The manifest that was last placed completely. */
+  manifest: manifestHashSchema.nullable(),
+  /** Jobs may have changed more than packs hold, so only what the origin has changed may be placed. */
+  isBusy: z.boolean(),
+  /** When the first of the jobs began that have shared the tree since. */
+  sinceMs: z.number(),
+  /** The latest time of a product that stayed here. */
+  leftMs: z.number(),
+  /** Attempts that ended by themselves, and whose packs the origin may still lack. */
+  awaited: z.array(z.string()),
+});
+export type Facts = z.infer<typeof factsSchema>;
+
+export const ledgerFolderOf = ({ meta }: Tree): string => join(meta, 'old-origin');
+const factsFileOf = (tree: Tree): string => join(ledgerFolderOf(tree), 'facts.json');
+export const readFacts = (tree: Tree): Facts | null => readRecord(factsFileOf(tree), factsSchema);
+
+export function writeFacts(tree: Tree, facts: Facts): void {
+  mkdirSync(ledgerFolderOf(tree), { recursive: true, mode: PRIVATE_FOLDER_MODE });
+  replaceRecord(factsFileOf(tree), JSON.stringify(facts));
+}
+
+export interface HashedManifest extends Manifest {
+  readonly hash: ManifestHash;
+  readonly bytes: Uint8Array;
+}
+
+/** Null if the file is missing, or is not the manifest with that hash. */
+export function readManifest(file: string, hash: ManifestHash | null): HashedManifest | null {
+  const bytes = hash === null ? null : ifThere(() => readFileSync(file));
+  if (hash === null || bytes === null || String(hashOf(bytes)) !== hash) return null;
+  const manifest = decodeManifest(bytes);
+  return manifest.ok ? { ...manifest.value, hash, bytes } : null;
+}
+
+/** What is known of a tree whose origin speaks version 1 or 2 of the protocol. Such an origin keeps no agreed state. */
+export class Ledger {
+  readonly tree: Tree;
+  readonly rows: StoredMap<Row>;
+  facts: Facts;
+  readonly #packs: string;
+  readonly #isPending = new Map<string, boolean>();
+
+  /** Reads the files. The ledger is valid for one turn of the tree. @param packs the folder of the origin's packs */
+  constructor(tree: Tree, packs: string) {
+    this.tree = tree;
+    this.#packs = packs;
+    this.rows = new StoredMap(join(ledgerFolderOf(tree), 'rows'));
+    const isBusy = tree.isUnsettled || tree.running.length > 0;
+    this.facts = readFacts(tree) ?? { manifest: null, isBusy, sinceMs: 0, leftMs: 0, awaited: [] };
+  }
+
+  /** Whether the pack of that attempt is still here: the origin has it deleted once it has a copy. */
+  isPending(attempt: string | undefined): boolean {
+    if (attempt === undefined) return false;
+    const isPending = this.#isPending.get(attempt) ?? existsSync(packFileOf(this.#packs, attempt));
+    this.#isPending.set(attempt, isPending);
+    return isPending;
+  }
+
+  placed(): HashedManifest | null {
+    return readManifest(this.#manifestFile, this.facts.manifest);
+  }
+
+  notePlaced({ hash, bytes }: HashedManifest): void {
+    mkdirSync(ledgerFolderOf(this.tree), { recursive: true, mode: PRIVATE_FOLDER_MODE });
+    if (hash !== this.facts.manifest || !existsSync(this.#manifestFile)) replaceRecord(this.#manifestFile, bytes);
+    this.facts = { ...this.facts, manifest: hash };
+  }
+
+  save(change: Partial<Facts> = {}): void {
+    this.facts = { ...this.facts, ...change };
+    this.rows.flush();
+    writeFacts(this.tree, this.facts);
+  }
+
+  get #manifestFile(): string {
+    return join(ledgerFolderOf(this.tree), 'manifest');
+  }
+}
+
+export const packFileOf = (packs: string, attempt: string): string => join(packs, `${attempt}.pack`);
+
+export function removeLedger(tree: Tree): void {
+  rmSync(ledgerFolderOf(tree), { recursive: true, force: true });
+}

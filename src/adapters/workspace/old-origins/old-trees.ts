@@ -1,0 +1,143 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { bytesOfText } from '../../../base/byte-text.ts';
+import { messageOf } from '../../../base/errors.ts';
+import { err, type Result } from '../../../base/result.ts';
+import { Turns } from '../../../base/turns.ts';
+import { ifThere } from '../../../host/if-there.ts';
+import { CHANGE_PACKS_FOLDER, type OldJob, type OldTalk, type WorkspaceRefusal } from '../../../ports/workspace.ts';
+import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../../wire/changes.ts';
+import type { Entries } from '../../../wire/entry.ts';
+import { SHARED_TREE, type WsOpen } from '../../../wire/workspace.ts';
+import { lookAt } from '../files/byte-files.ts';
+import { isDiskFull } from '../files/file-content.ts';
+import type { EarlierUse, Surroundings } from '../trees/served-tree.ts';
+import type { Tree } from '../trees/tree.ts';
+import { collectTree } from './collect.ts';
+import { earlierNoteOf, hasEarlierRecords, removeEarlierRecords, takeOverEarlierRecords } from './earlier-records.ts';
+import { fillTree } from './fill.ts';
+import { GONE, Ledger, packFileOf, readFacts, removeLedger, writeFacts } from './ledger.ts';
+import { foldersAbove, TreeReader } from './tree-reader.ts';
+
+export interface OldTreesOptions extends Pick<Surroundings, 'trees' | 'room' | 'env'> {
+  /** MESHWORK_HOME/workspaces. */
+  readonly folder: string;
+  /** The turns of all work on trees, by their ids. */
+  readonly turns: Turns;
+}
+
+/** The work on trees for origins that speak version 1 or 2 of the protocol, and on trees that such executors left. */
+export class OldTrees implements EarlierUse {
+  readonly #options: OldTreesOptions;
+  /** A session waits for those before it, which mostly bring the same files. */
+  readonly #fills = new Turns();
+
+  constructor(options: OldTreesOptions) {
+    this.#options = options;
+  }
+
+  async fill(tree: Tree, open: WsOpen, talk: OldTalk): Promise<Result<null, WorkspaceRefusal>> {
+    const inTurn = <T>(work: (ledger: Ledger) => Promise<T> | T): Promise<T> => this.#inTurn(tree, work);
+    try {
+      return await this.#fills.take(tree.id, () => fillTree({ ...this.#options, open, talk, inTurn }));
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+      return err({ code: 'no_space', message: 'the disk there is full; nothing has run' });
+    }
+  }
+
+  async collect(tree: Tree, attempt: string, job: OldJob, isCut: boolean): Promise<ChangePack> {
+    const pack = packFileOf(this.#packsOf(tree), attempt);
+    try {
+      return await this.#inTurn(tree, async (ledger) => {
+        if (ledger.facts.manifest === null) throw new Error('what was placed there is not known any more');
+        const changes = await collectTree({ ledger, job, attempt, isCut, pack });
+        this.#settle(tree, attempt);
+        return changes;
+      });
+    } catch (error) {
+      const fate =
+        tree.name === SHARED_TREE ? "they stay, and come with the project's next command there" : 'they stay';
+      const problem = `the changes could not be collected there (${messageOf(error)}): ${fate}`;
+      return { ...NO_CHANGE_PACK, problem: problem.slice(0, CHANGE_PROBLEM_CHARS_MAX) };
+    }
+  }
+
+  /** Gives an attempt that an earlier release has started the note that today's would have written. */
+  adopt(tree: Tree, attempt: string): void {
+    const note = earlierNoteOf(tree);
+    if (note === null) return;
+    this.#ledgerOf(tree).save({ isBusy: true });
+    tree.begin(attempt, JSON.stringify(note), note.old.returns);
+  }
+
+  /** Lets a tree be removed again if the origin has fetched the last pack that it was waiting for. */
+  async settleIfFetched(tree: Tree): Promise<void> {
+    if (!tree.isUnsettled) return;
+    await this.#options.turns.take(tree.id, async () => {
+      if ((readFacts(tree)?.awaited.length ?? 0) > 0) this.#settle(tree, null);
+    });
+  }
+
+  /** Called before any job begins. If its origin runs rounds by now, no pack will hold its changes. */
+  noteJob(tree: Tree): void {
+    const facts = readFacts(tree);
+    if (facts?.isBusy === false) writeFacts(tree, { ...facts, isBusy: true });
+  }
+
+  async newerIn(tree: Tree, entries: Entries): Promise<string[] | null> {
+    // An earlier executor has collected all that ended jobs changed, so only what a pack holds can be missing.
+    const hasPacks = (): boolean => (ifThere(() => readdirSync(this.#packsOf(tree))) ?? []).length > 0;
+    if (readFacts(tree) === null && !(hasEarlierRecords(tree) && (tree.isUnsettled || hasPacks()))) return null;
+    const ledger = this.#ledgerOf(tree);
+    if (ledger.facts.manifest === null) return null;
+    const rows = new Map([...ledger.rows.all].filter(([, row]) => row.content !== GONE && !ledger.isPending(row.by)));
+    const reader = new TreeReader(tree.root, { isGit: false, rules: [] });
+    try {
+      const root = bytesOfText(tree.root);
+      const known = foldersAbove(Array.from(rows.keys(), (path) => `${path}/`));
+      const newer: string[] = [];
+      for (const [path, { kind }] of entries) {
+        const row = rows.get(path);
+        const stat = kind === 'folder' || row === undefined ? undefined : (lookAt(`${root}/${path}`) ?? undefined);
+        const isOld = kind === 'folder' ? known.has(path) : (await reader.contentAt(path, stat, row)) === row?.content;
+        if (!isOld) newer.push(path);
+      }
+      return [...new Set([...newer, ...foldersAbove(newer)])];
+    } finally {
+      reader.close();
+    }
+  }
+
+  forget(tree: Tree): void {
+    removeLedger(tree);
+    if (!hasEarlierRecords(tree)) return;
+    removeEarlierRecords(tree);
+    tree.update({ manifest: undefined, rules: undefined });
+  }
+
+  /** No round reaches a private tree, so there the pack alone counts. @param ending an attempt that has ended */
+  #settle(tree: Tree, ending: string | null): void {
+    const facts = readFacts(tree);
+    if (facts === null || facts.isBusy || tree.running.some((attempt) => attempt !== ending)) return;
+    const packs = new Set(ifThere(() => readdirSync(this.#packsOf(tree))));
+    if (tree.name === SHARED_TREE && facts.awaited.some((attempt) => packs.has(packFileOf('', attempt)))) return;
+    writeFacts(tree, { ...facts, awaited: [] });
+    tree.settle();
+  }
+
+  #inTurn<T>(tree: Tree, work: (ledger: Ledger) => Promise<T> | T): Promise<T> {
+    return this.#options.turns.take(tree.id, async () => work(this.#ledgerOf(tree)));
+  }
+
+  #ledgerOf(tree: Tree): Ledger {
+    const ledger = new Ledger(tree, this.#packsOf(tree));
+    if (ledger.facts.manifest === null) takeOverEarlierRecords(ledger);
+    if (ledger.facts.manifest !== null) removeEarlierRecords(tree);
+    return ledger;
+  }
+
+  #packsOf({ origin }: Tree): string {
+    return join(this.#options.folder, CHANGE_PACKS_FOLDER, origin);
+  }
+}

@@ -1,0 +1,195 @@
+import { renameSync, rmdirSync, type Stats } from 'node:fs';
+import { join } from 'node:path';
+import { MeshError } from '../../../base/errors.ts';
+import { ifThere, UNSEEN } from '../../../host/if-there.ts';
+import type { Entry } from '../../../wire/entry.ts';
+import type { FileEntry } from '../../../wire/manifest.ts';
+import { BODY_BYTES_MAX, PATHS_PER_CALL_MAX, type Placing } from '../../../wire/tree-calls.ts';
+import { foldedPath, folderOf, isWithin, shownPath } from '../../../wire/tree-path.ts';
+import { SHARED_TREE } from '../../../wire/workspace.ts';
+import { pathOf } from '../files/byte-files.ts';
+import { waitForDiskClock } from '../files/disk-clock.ts';
+import type { TreeOwner } from '../files/tree-folders.ts';
+import { FolderSide } from '../side/folder-side.ts';
+import type { Spool } from './arrival.ts';
+import { ledgerFolderOf } from './ledger.ts';
+import { foldersOf, type Plan, type Planning, rowOf, type Step, timesOf } from './plan.ts';
+import { foldersAbove, gitPartAt, isDependency, isInGit, TreeReader } from './tree-reader.ts';
+
+const US_PER_MS = 1000;
+
+/** Carries a plan out, by the same means as a round. */
+export class PlanPlacer {
+  readonly #planning: Planning;
+  readonly #spool: Spool;
+  readonly #side: FolderSide;
+  readonly #stats = new Map<string, Stats>();
+
+  constructor(planning: Planning, spool: Spool, owner: TreeOwner) {
+    const { tree } = planning.ledger;
+    this.#planning = planning;
+    this.#spool = spool;
+    this.#side = new FolderSide({
+      side: 'there',
+      root: tree.root,
+      own: ledgerFolderOf(tree),
+      memory: { known: () => null, note: (path, _file, stat) => void this.#stats.set(path, stat) },
+      owner,
+      isQuiet: () => !planning.isBusy,
+    });
+  }
+
+  /** @param onPlaced gets the number of files so far @throws MeshError `io` if a path can't be placed */
+  async place({ steps, deletions, rows }: Plan, onPlaced: (files: number) => Promise<void>): Promise<void> {
+    const { ledger, manifest, reader, isBusy } = this.#planning;
+    const timeOf = timesOf(steps, this.#planning);
+    const folders = foldersOf(manifest);
+    await this.#delete(deletions, folders);
+    for (const [path, row] of rows) ledger.rows.set(path, row);
+    const above = [...foldersAbove(steps.map(({ entry }) => entry.path))].toSorted();
+    for (const path of above) {
+      const stat = reader.statAt(path);
+      if (stat?.isDirectory() === true) continue;
+      if (stat !== undefined) await this.#clearWay(path, isBusy);
+      await this.#side.place([{ path, entry: { kind: 'folder' } }], new Uint8Array(0), false);
+    }
+    let done = 0;
+    for (const batch of batchesOf(steps)) {
+      await this.#placeBatch(batch, timeOf);
+      await onPlaced((done += batch.length));
+    }
+    if (!isBusy) await this.#removeExtras(folders);
+    await this.#side.finish();
+    // From now on a change shows in a file's stamp.
+    await waitForDiskClock(Date.now(), join(ledgerFolderOf(ledger.tree), 'clock'));
+  }
+
+  async #delete(paths: readonly string[], wanted: ReadonlySet<string>): Promise<void> {
+    const { reader } = this.#planning;
+    const isFolder = (path: string): boolean => reader.statAt(path)?.isDirectory() === true;
+    await this.#side.clear(paths.filter((path) => !isFolder(path)));
+    this.#removeEmpty([...foldersAbove(paths.map((path) => `${path}/`))].filter((path) => !wanted.has(path)));
+  }
+
+  #removeEmpty(folders: readonly string[]): void {
+    for (const path of folders.toSorted().toReversed()) {
+      const where = this.#planning.reader.folders.find(path);
+      if (where !== null) ifThere(() => rmdirSync(where), [...UNSEEN, 'ENOTEMPTY', 'EEXIST']);
+    }
+  }
+
+  /** What a job made of a source or a ref gets another name, under which it comes home. */
+  async #clearWay(path: string, isDisputed: boolean): Promise<void> {
+    const { reader } = this.#planning;
+    const isKept = isInGit(path) ? path.startsWith('refs/', gitPartAt(path)) : reader.topOf(path, false) === null;
+    if (!isDisputed || !isKept) return this.#side.clear([path]);
+    let number = 1;
+    while (reader.statAt(`${path}.meshwork-kept-${number}`) !== undefined) number += 1;
+    const where = reader.folders.find(path);
+    if (where !== null) renameSync(where, Buffer.concat([where, pathOf(`.meshwork-kept-${number}`)]));
+  }
+
+  async #placeBatch(steps: readonly Step[], timeOf: (entry: FileEntry) => number): Promise<void> {
+    for (const { entry, stat, isDisputed } of steps) {
+      const isInTheWay = stat !== undefined && !stat.isFile() && !stat.isSymbolicLink();
+      const isBusyFolder = this.#planning.isBusy && stat?.isDirectory() === true;
+      if (isDisputed || isInTheWay) await this.#clearWay(entry.path, isDisputed || isBusyFolder);
+    }
+    const present = await this.#side.entriesAt(steps.map(({ entry }) => entry.path));
+    const placings: Placing[] = [];
+    const body: Uint8Array[] = [];
+    for (const step of steps) {
+      const { entry, stat, isWritten, keepsTime } = step;
+      const { path } = entry;
+      const seen = present.get(path);
+      if (seen !== undefined && this.#hasChangedSincePlan(step)) throw notPlaced(path, 'a job is changing it');
+      if (entry.kind !== 'file') {
+        placings.push({ path, seen, entry });
+        continue;
+      }
+      const { size, mode, hash } = entry;
+      const timeUs = Math.floor((keepsTime ? (stat?.mtimeMs ?? 0) : timeOf(entry)) * US_PER_MS);
+      const file: Entry = { kind: 'file', size, mode, timeUs, hash };
+      if (!isWritten) placings.push({ path, seen: seen?.kind === 'file' ? { ...seen, hash } : seen, entry: file });
+      else if (entry.chunks !== null) placings.push({ path, seen, entry: file, content: await this.#stage(entry) });
+      else placings.push({ path, seen, entry: file, content: size });
+      if (isWritten && entry.chunks === null) body.push(this.#spool.read(entry));
+    }
+    const placed = await this.#side.place(placings, Buffer.concat(body), false);
+    for (const [at, { entry }] of steps.entries()) {
+      if (placed[at] === true) this.#planning.ledger.rows.set(entry.path, rowOf(entry, this.#stats.get(entry.path)));
+    }
+    const failed = placed.findIndex((one) => one !== true);
+    if (failed >= 0) throw notPlaced(placings[failed]?.path ?? '', String(placed[failed] || 'a job is changing it'));
+  }
+
+  #hasChangedSincePlan({ entry, stat }: Step): boolean {
+    const now = this.#planning.isBusy ? this.#planning.reader.statAt(entry.path) : stat;
+    return now?.isDirectory() !== true && (now?.mtimeMs !== stat?.mtimeMs || now?.size !== stat?.size);
+  }
+
+  async #stage({ chunks }: FileEntry): Promise<string> {
+    const name = this.#side.newStagedName();
+    let offset = 0;
+    for (const chunk of chunks ?? []) {
+      await this.#side.stage(name, offset, [chunk.size], this.#spool.read(chunk));
+      offset += chunk.size;
+      if (this.#planning.reader.turn.isOver()) await this.#planning.reader.turn.pass();
+    }
+    return name;
+  }
+
+  /** Products of earlier jobs stay. In a private tree only dependencies do, and with `--clean` nothing. */
+  async #removeExtras(folders: ReadonlySet<string>): Promise<void> {
+    const { open, manifest, ledger } = this.#planning;
+    // The .gitignore files may be others by now.
+    const reader = new TreeReader(ledger.tree.root, { isGit: open.is_git, rules: open.rules });
+    try {
+      const apart = new Set(open.ignored?.apart);
+      const stays = (path: string, isFolder: boolean): boolean => {
+        if (open.clean || folders.has(path)) return false;
+        if (ledger.tree.name !== SHARED_TREE) return isFolder && isDependency(path);
+        return isWithin(path, apart) || reader.topOf(path, isFolder) !== null;
+      };
+      const extras: string[] = [];
+      const found = await reader.walk(
+        '',
+        (folder) => !stays(folder, true),
+        (path) => void (folders.has(path) || path === '' || extras.push(path)),
+      );
+      const wanted = new Set<string>(manifest.entries.map(({ path }) => path));
+      const spelled = new Set<string>();
+      const isWanted = (path: string, { ino }: Stats): boolean => {
+        if (wanted.has(path) || folders.has(path)) return true;
+        if (spelled.size === 0) for (const one of wanted) spelled.add(foldedPath(one));
+        // Where names fold, a folder that stayed may have another spelling than the manifest gives it.
+        const other = spelled.has(foldedPath(path)) ? manifest.entries.find(isSpelling(path)) : undefined;
+        return other !== undefined && reader.statAt(other.path)?.ino === ino;
+      };
+      const others = found.filter(({ path, stat }) => !isWanted(path, stat));
+      for (const { path, stat } of others) if (!stat.isDirectory() && !stays(path, false)) extras.push(path);
+      await this.#side.clear(extras);
+      this.#removeEmpty(others.flatMap(({ path, stat }) => (stat.isDirectory() ? [path] : [])));
+    } finally {
+      reader.close();
+    }
+  }
+}
+
+const isSpelling =
+  (path: string) =>
+  (entry: { readonly path: string }): boolean =>
+    folderOf(entry.path) !== folderOf(path) && foldedPath(entry.path) === foldedPath(path);
+
+const notPlaced = (path: string, why: string): MeshError =>
+  new MeshError('io', `${shownPath(path)} cannot be put in place there (${why}); nothing has run`);
+
+function* batchesOf(steps: readonly Step[]): Generator<readonly Step[]> {
+  let [from, bytes] = [0, 0];
+  for (const [at, { entry, isWritten }] of steps.entries()) {
+    bytes += entry.kind === 'file' && isWritten ? entry.size : 0;
+    if (bytes < BODY_BYTES_MAX && at - from < PATHS_PER_CALL_MAX && at < steps.length - 1) continue;
+    yield steps.slice(from, at + 1);
+    [from, bytes] = [at + 1, 0];
+  }
+}

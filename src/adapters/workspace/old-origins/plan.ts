@@ -1,0 +1,142 @@
+import type { Stats } from 'node:fs';
+import { isSameEntry } from '../../../wire/manifest-difference.ts';
+import type { FileEntry, Manifest, ManifestEntry } from '../../../wire/manifest.ts';
+import { foldedPath, isProtected, isWithin } from '../../../wire/tree-path.ts';
+import type { WsOpen } from '../../../wire/workspace.ts';
+import { CLOCKS_APART_MS } from '../files/disk-clock.ts';
+import { contentOf, FOLDER, GONE, type Ledger, type Row, stampOf } from './ledger.ts';
+import { foldersAbove, isInGit, type TreeReader } from './tree-reader.ts';
+
+/**
+ * Decides how a tree gets a manifest. An idle tree is made like it. In a busy one, only what the origin has changed is
+ * placed, and nothing that jobs have changed is lost.
+ */
+
+/** Raised files get times 1 ms apart, or less if there are many: the command waits for the last of these times. */
+const SPREAD_MS_MAX = 200;
+
+export interface Step {
+  readonly entry: ManifestEntry;
+  /** What lies at the path. */
+  readonly stat: Stats | undefined;
+  /** False: the file has the content, and lacks only the mode or the time. */
+  readonly isWritten: boolean;
+  /** The file keeps the time that it has here. */
+  readonly keepsTime: boolean;
+  /** What lies at the path is a change of a job, which no pack holds. */
+  readonly isDisputed: boolean;
+}
+
+export interface Plan {
+  readonly steps: readonly Step[];
+  readonly deletions: readonly string[];
+  /** Rows that hold without any work on the tree. Null forgets a path. */
+  readonly rows: ReadonlyMap<string, Row | null>;
+}
+
+export interface Planning {
+  readonly open: WsOpen;
+  readonly manifest: Manifest;
+  /** The manifest that was placed before, by path. */
+  readonly before: ReadonlyMap<string, ManifestEntry>;
+  readonly ledger: Ledger;
+  readonly reader: TreeReader;
+  readonly isBusy: boolean;
+}
+
+export const rowOf = (entry: ManifestEntry, stat: Stats | undefined): Row =>
+  entry.kind === 'file'
+    ? { content: entry.hash, mode: entry.mode, stamp: stat === undefined ? undefined : stampOf(stat) }
+    : { content: contentOf(entry) };
+
+export async function planOf(planning: Planning): Promise<Plan> {
+  const { open, manifest, before, ledger, reader, isBusy } = planning;
+  const rows = new Map<string, Row | null>();
+  const deletions = await deletionsOf(planning, rows);
+  // Where names fold, a file that only gets another spelling is deleted first.
+  const respelled = new Set(deletions.map(foldedPath));
+  const steps: Step[] = [];
+  for (const entry of manifest.entries) {
+    if (reader.turn.isOver()) await reader.turn.pass();
+    const { path } = entry;
+    const [row, was, content] = [ledger.rows.get(path), before.get(path), contentOf(entry)];
+    const isOvertaken = ledger.isPending(row?.by) && row?.earlier?.includes(content) === true;
+    if (isBusy && row !== undefined && (isOvertaken || (was !== undefined && isSameEntry(was, entry)))) continue;
+    const stat = reader.statAt(path);
+    const now = await reader.contentAt(path, stat, row, entry.kind === 'file' ? entry.size : -1);
+    const isWritten = now !== content || respelled.has(foldedPath(path));
+    if (isBusy && now !== content && row?.content === content) continue;
+    const keepsTime = !isWritten && (entry.kind !== 'file' || hasItsTime(entry, was, row, stat, open));
+    const hasMode = entry.kind !== 'file' || isInGit(path) || ((stat?.mode ?? 0) & 0o7777) === entry.mode;
+    const isDisputed = isBusy && now !== content && now !== GONE && now !== row?.content;
+    if (!keepsTime || !hasMode) steps.push({ entry, stat, isWritten, keepsTime, isDisputed });
+    else if (JSON.stringify(row) !== JSON.stringify(rowOf(entry, stat))) rows.set(path, rowOf(entry, stat));
+  }
+  return { steps, deletions, rows };
+}
+
+/** Origins of version 1 give files that come back a time of their own, which is no change. */
+function hasItsTime(
+  { path, hash, mtimeMs }: FileEntry,
+  was: ManifestEntry | undefined,
+  row: Row | undefined,
+  stat: Stats | undefined,
+  { ignored }: WsOpen,
+): boolean {
+  if (isInGit(path) || Math.floor(stat?.mtimeMs ?? -1) === mtimeMs) return true;
+  if (ignored === undefined && row?.by !== undefined) return true;
+  return was?.kind === 'file' && was.hash === hash && was.mtimeMs === mtimeMs;
+}
+
+/** Finds the files and links that the origin had and has no more. @param rows gets the paths that are forgotten */
+async function deletionsOf(planning: Planning, rows: Map<string, Row | null>): Promise<string[]> {
+  const { open, manifest, before, ledger, reader, isBusy } = planning;
+  const wanted = new Set<string>(manifest.entries.map(({ path }) => path));
+  const apart = new Set(open.ignored?.apart);
+  const deletions: string[] = [];
+  for (const [path, row] of ledger.rows.all) {
+    if (wanted.has(path)) continue;
+    // The origin lacks these because they are on their way, or wait there for `apply`.
+    const isAhead = ledger.isPending(row.by) || (row.by !== undefined && !before.has(path) && isProtected(path));
+    if (isBusy && isAhead) continue;
+    rows.set(path, null);
+    const top = reader.topOf(path, false);
+    const isOwnProduct = top !== null && row.by !== undefined && (open.ignored === undefined || isAhead);
+    if (isOwnProduct || isWithin(path, apart) || (top === '' && apart.has(''))) continue;
+    const stat = reader.statAt(path);
+    if (stat === undefined || (stat.isDirectory() && row.content !== FOLDER)) continue;
+    if (!isBusy || (await reader.contentAt(path, stat, row)) === row.content) deletions.push(path);
+  }
+  return deletions;
+}
+
+/**
+ * The times that files get. They keep their own, so that build tools on both nodes agree. But a source must be newer
+ * than every product that was made here without it, so it is raised then, and newer sources move along in order.
+ * @param reader of the tree with the manifest's .gitignore files or those before
+ */
+export function timesOf(steps: readonly Step[], { open, before, ledger, reader, isBusy }: Planning) {
+  const nowMs = Date.now() + 1;
+  const files = steps.flatMap(({ entry, stat, keepsTime }) =>
+    entry.kind === 'file' && !keepsTime && !isInGit(entry.path) && reader.topOf(entry.path, false) === null
+      ? [{ path: entry.path, ownMs: entry.mtimeMs, hereMs: stat?.mtimeMs ?? 0 }]
+      : [],
+  );
+  const hasUnseenProducts = isBusy || (open.ignored === undefined && before.size > 0);
+  const firstMs = files
+    .filter(({ ownMs, hereMs }) => {
+      return hasUnseenProducts || ownMs <= Math.max(ledger.facts.leftMs, hereMs) || ownMs > nowMs + CLOCKS_APART_MS;
+    })
+    .reduce((least, { ownMs }) => Math.min(least, ownMs), Number.POSITIVE_INFINITY);
+  const late = files.filter(({ ownMs }) => ownMs >= firstMs);
+  const order = [...new Set(late.map(({ ownMs }) => ownMs))].toSorted((one, other) => one - other);
+  const ranks = new Map(order.map((ownMs, rank) => [ownMs, rank * Math.min(1, SPREAD_MS_MAX / order.length)]));
+  const raised = new Map(late.map(({ path, ownMs }) => [path, nowMs + (ranks.get(ownMs) ?? 0)]));
+  return ({ path, mtimeMs }: FileEntry): number =>
+    raised.get(path) ?? (mtimeMs > nowMs + CLOCKS_APART_MS ? nowMs : mtimeMs);
+}
+
+/** All folders that a tree with this manifest has. */
+export function foldersOf({ entries }: Manifest): Set<string> {
+  return foldersAbove(entries.map(({ path, kind }) => (kind === 'folder' ? `${path}/` : path)));
+}

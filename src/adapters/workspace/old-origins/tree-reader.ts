@@ -1,0 +1,156 @@
+import { lstatSync, readlinkSync, type Stats } from 'node:fs';
+import { systemCodeOf } from '../../../base/errors.ts';
+import { MIB } from '../../../base/units.ts';
+import { isBuildFolder, isDependencyFolder } from '../../../core/workspace/dependency-recipes.ts';
+import { ifThere, UNSEEN } from '../../../host/if-there.ts';
+import type { OldJob } from '../../../ports/workspace.ts';
+import { TREE_PATH_BYTES_MAX } from '../../../wire/manifest.ts';
+import { below, folderOf } from '../../../wire/tree-path.ts';
+import { hashFileInTurns, hashOf, readRegular, withReadable } from '../files/file-content.ts';
+import { at, entriesIn, TreeFolders } from '../files/tree-folders.ts';
+import { Turn } from '../files/turn.ts';
+import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../git/index-file.ts';
+import { IgnoreMatcher, patternLines } from '../patterns/ignore-matcher.ts';
+import { fitsStamp, FOLDER, GONE, type Row } from './ledger.ts';
+
+/** All .gitignore files are read into memory. Those beyond this size in all don't count. */
+const IGNORE_FILES_BYTES_MAX = 4 * MIB;
+/** The content of what is known to be none of those that it is compared with. */
+const OTHER = 'other';
+
+/** @returns the position behind `.git/` (for `.git` itself, the path's length); -1 outside of `.git` folders */
+export function gitPartAt(path: string): number {
+  const at = `/${path}/`.indexOf('/.git/');
+  return at < 0 ? -1 : Math.min(at + '.git/'.length, path.length);
+}
+export const isInGit = (path: string): boolean => gitPartAt(path) >= 0;
+export const isGitFile = (path: string, name: string): boolean => isInGit(path) && path.slice(gitPartAt(path)) === name;
+export const isDependency = (path: string): boolean => isDependencyFolder(path) && !isBuildFolder(path);
+
+export function foldersAbove(paths: Iterable<string>): Set<string> {
+  const folders = new Set<string>();
+  for (const path of paths) {
+    for (let folder = folderOf(path); folder !== '' && !folders.has(folder); folder = folderOf(folder))
+      folders.add(folder);
+  }
+  return folders;
+}
+
+export interface Found {
+  readonly path: string;
+  readonly stat: Stats;
+  /** A folder with nothing in it. */
+  readonly isEmpty: boolean;
+}
+
+/** Reads a tree, `.git` included, as old origins see projects. It follows no link, and must be closed. */
+export class TreeReader {
+  readonly folders: TreeFolders;
+  readonly turn = new Turn();
+  readonly #matcher: IgnoreMatcher;
+  /** By folder: its topmost ignored folder, or null. */
+  readonly #tops = new Map<string, string | null>();
+  #ignoreBytesLeft = IGNORE_FILES_BYTES_MAX;
+
+  constructor(root: string, { isGit, rules }: Pick<OldJob, 'isGit' | 'rules'>) {
+    this.folders = new TreeFolders(root, null);
+    this.#matcher = new IgnoreMatcher(isGit, rules);
+  }
+
+  statAt(path: string): Stats | undefined {
+    const where = this.folders.find(path);
+    return where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
+  }
+
+  /** As `contentOf`. A file is read only if its row does not tell, and it has the row's size or `size`. */
+  async contentAt(path: string, stat: Stats | undefined, row: Row | undefined, size = -1): Promise<string> {
+    if (stat?.isFile() === true && row !== undefined && fitsStamp(row.stamp, stat)) return row.content;
+    const where = stat === undefined ? null : this.folders.find(path);
+    if (stat === undefined || where === null) return GONE;
+    if (stat.isDirectory()) return FOLDER;
+    if (stat.isSymbolicLink()) return `link ${readlinkSync(where, 'latin1')}`;
+    const index = this.indexAt(path, stat);
+    if (index !== null) return hashOf(index);
+    const mayBeKnown = stat.size === size || (row !== undefined && stat.size === (row.stamp?.[0] ?? stat.size));
+    return stat.isFile() && mayBeKnown ? ((await hashFileInTurns(where, stat.mode, this.turn)) ?? OTHER) : OTHER;
+  }
+
+  /** An index of git as it travels, without inode numbers and times. Null for other files. */
+  indexAt(path: string, { mode }: Stats): Uint8Array | null {
+    const where = isGitFile(path, 'index') ? this.folders.find(path) : null;
+    const bytes = where === null ? null : withReadable(where, mode, () => readRegular(where, GIT_INDEX_BYTES_MAX));
+    return bytes === null ? null : normalisedIndex(bytes);
+  }
+
+  /** The topmost ignored folder at or above a path, '' for an ignored file outside of such folders, null for a source. */
+  topOf(path: string, isFolder: boolean): string | null {
+    if (isInGit(path)) return null;
+    if (isFolder) return this.#topOfFolder(path);
+    return this.#topOfFolder(folderOf(path)) ?? (this.#matcher.isIgnored(path, false) ? '' : null);
+  }
+
+  isLeftOut(path: string, isFolder: boolean): boolean {
+    return this.#matcher.isLeftOut(path, isFolder);
+  }
+
+  /**
+   * Lists what lies below a folder, each folder before what is in it.
+   * @param enters says whether a folder is listed and entered @param onFault gets paths that can't be read
+   */
+  async walk(top: string, enters: (folder: string) => boolean, onFault: (path: string, why: string) => void) {
+    const found: Found[] = [];
+    const waiting: Pick<Found, 'path' | 'stat'>[] = [];
+    const list = (folder: string): number => {
+      const names = entriesIn(this.folders.enter(folder) ?? '').map(({ name }) => name.toString('latin1'));
+      for (const name of names) {
+        const path = below(folder, name);
+        const stat = lstatSync(at(this.folders.enter(folder) ?? '', name), { throwIfNoEntry: false });
+        if (path.length > TREE_PATH_BYTES_MAX) onFault(path, 'has too long a path');
+        else if (stat?.isDirectory() === false) found.push({ path, stat, isEmpty: false });
+        else if (stat !== undefined && enters(path)) waiting.push({ path, stat });
+      }
+      return names.length;
+    };
+    const listSafely = (folder: string): number => {
+      try {
+        return this.folders.enter(folder) === null ? -1 : list(folder);
+      } catch (error) {
+        if (systemCodeOf(error) === '') throw error;
+        onFault(folder, `cannot be read there (${systemCodeOf(error)})`);
+        return -1;
+      }
+    };
+    listSafely(top);
+    for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
+      if (this.turn.isOver()) await this.turn.pass();
+      const place = found.push({ ...folder, isEmpty: false }) - 1;
+      if (listSafely(folder.path) === 0) found[place] = { ...folder, isEmpty: true };
+    }
+    return found;
+  }
+
+  close(): void {
+    this.folders.close();
+  }
+
+  #topOfFolder(folder: string): string | null {
+    const known = this.#tops.get(folder);
+    if (known !== undefined) return known;
+    let top = folder === '' ? null : this.#topOfFolder(folderOf(folder));
+    if (top === null && folder !== '' && this.#matcher.isIgnored(folder, true)) top = folder;
+    const text = top === null ? this.#gitignoreIn(folder) : '';
+    if (text !== '') this.#matcher.learnGitignore(folder, text);
+    // A folder that a tool made for itself, such as a virtual environment, ignores all that is in it.
+    const lines = patternLines(text);
+    if (folder !== '' && lines.includes('*') && !lines.some((line) => line.startsWith('!'))) top = folder;
+    this.#tops.set(folder, top);
+    return top;
+  }
+
+  #gitignoreIn(folder: string): string {
+    const where = ifThere(() => this.folders.find(below(folder, '.gitignore')), UNSEEN);
+    const bytes = where === null ? null : ifThere(() => readRegular(where, this.#ignoreBytesLeft), UNSEEN);
+    this.#ignoreBytesLeft -= bytes?.length ?? 0;
+    return bytes?.toString('latin1') ?? '';
+  }
+}

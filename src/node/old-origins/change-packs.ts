@@ -1,0 +1,125 @@
+import { closeSync, openSync, readdirSync, readSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { messageOf, systemCodeOf } from '../../base/errors.ts';
+import { type AttemptKey, attemptName, type NodeId } from '../../base/ids.ts';
+import type { Logger } from '../../base/log.ts';
+import { ifThere } from '../../host/if-there.ts';
+import { STREAM_CREDIT_BYTES_MAX, STREAM_WINDOW_BYTES, type StreamMux } from '../../wire/stream-mux.ts';
+import type { WorkspaceMessageOf } from '../../wire/workspace.ts';
+import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
+
+const READ_BYTES = 256 * 1024;
+const DAY_MS = 86_400_000;
+/** How many change packs one origin may read at once. */
+const READS_MAX = 32;
+
+/** Keeps what other nodes' jobs changed here, for their origins to fetch, in `workspaces/changes-for/`. */
+export class ChangePacks {
+  readonly #folder: string;
+  readonly #log: Logger;
+  readonly #reads = new Map<NodeId, number>();
+
+  constructor(folder: string, log: Logger) {
+    this.#folder = folder;
+    this.#log = log;
+  }
+
+  /** The path of an attempt's pack. Node ids and job ids hold no character that is special in a path. */
+  #pathFor(origin: NodeId, { job, attempt }: AttemptKey): string {
+    return join(this.#folder, origin, `${attemptName({ job, attempt })}.pack`);
+  }
+
+  /** Sends a pack to its origin from an offset on, or `ws.failed` with the reason. */
+  serve(origin: NodeId, fetch: WorkspaceMessageOf<'ws.fetch'>, link: WorkspaceLink): void {
+    const refuse = (code: 'expired' | 'refused' | 'busy' | 'io', message: string): void => {
+      link.send({ t: 'ws.failed', job: fetch.job, attempt: fetch.attempt, code, message });
+    };
+    if (!link.mux.canOpen([fetch.stream]) || fetch.window_bytes > STREAM_CREDIT_BYTES_MAX) {
+      return refuse('refused', 'the stream of the request is in use, or its window too large');
+    }
+    if ((this.#reads.get(origin) ?? 0) >= READS_MAX) return refuse('busy', `${READS_MAX} packs are being read already`);
+    let descriptor: number;
+    try {
+      descriptor = openSync(this.#pathFor(origin, fetch), 'r');
+    } catch (error) {
+      const isGone = systemCodeOf(error) === 'ENOENT';
+      return refuse(isGone ? 'expired' : 'io', isGone ? 'its changes are not kept here any more' : messageOf(error));
+    }
+    this.#send(origin, descriptor, fetch, link.mux);
+  }
+
+  drop(origin: NodeId, key: AttemptKey): void {
+    rmSync(this.#pathFor(origin, key), { force: true });
+  }
+
+  forget(origin: NodeId): void {
+    rmSync(join(this.#folder, origin), { recursive: true, force: true });
+  }
+
+  /** Removes packs that are older than `keepDays`, and then the oldest ones of each origin that is above its quota. */
+  sweep(limits: { readonly keepDays: number; readonly quotaBytes: number }, nowWallMs: number): void {
+    for (const origin of namesIn(this.#folder)) {
+      const packs = namesIn(join(this.#folder, origin)).flatMap((name) => {
+        const path = join(this.#folder, origin, name);
+        const stats = statSync(path, { throwIfNoEntry: false });
+        return stats === undefined ? [] : [{ path, bytes: stats.size, atMs: stats.mtimeMs }];
+      });
+      let bytes = 0;
+      for (const pack of packs.toSorted((a, b) => b.atMs - a.atMs)) {
+        bytes += pack.bytes;
+        if (nowWallMs - pack.atMs <= limits.keepDays * DAY_MS && bytes <= limits.quotaBytes) continue;
+        rmSync(pack.path, { force: true });
+        this.#log.info('changes of a job were dropped', { origin, path: pack.path });
+      }
+    }
+  }
+
+  #countReads(origin: NodeId, change: 1 | -1): void {
+    const count = (this.#reads.get(origin) ?? 0) + change;
+    if (count === 0) this.#reads.delete(origin);
+    else this.#reads.set(origin, count);
+  }
+
+  /** Reads from the file as the stream drains, so that at most one window and one block are in memory. */
+  #send(
+    origin: NodeId,
+    descriptor: number,
+    { offset, stream, window_bytes: creditBytes }: Fetch,
+    mux: StreamMux,
+  ): void {
+    this.#countReads(origin, 1);
+    const state = { at: offset, isClosed: false };
+    const close = (): void => {
+      if (state.isClosed) return;
+      state.isClosed = true;
+      this.#countReads(origin, -1);
+      closeSync(descriptor);
+    };
+    const pump = (): void => {
+      while (!state.isClosed && outgoing.queuedBytes < STREAM_WINDOW_BYTES) {
+        const piece = Buffer.allocUnsafe(READ_BYTES);
+        let size: number;
+        try {
+          size = readSync(descriptor, piece, 0, READ_BYTES, state.at);
+        } catch (error) {
+          this.#log.warn('a pack of changes cannot be read', { error: messageOf(error) });
+          close();
+          return outgoing.abort();
+        }
+        if (size === 0) {
+          close();
+          return outgoing.end();
+        }
+        state.at += size;
+        outgoing.write(piece.subarray(0, size));
+      }
+    };
+    // `onSent` may be called from within `write`. The delay keeps `pump` from calling itself.
+    const outgoing = mux.openOutgoing(stream, creditBytes, { onSent: () => setImmediate(pump), onAbort: close });
+    pump();
+  }
+}
+
+type Fetch = WorkspaceMessageOf<'ws.fetch'>;
+
+const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder)) ?? [];

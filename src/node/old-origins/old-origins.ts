@@ -1,0 +1,117 @@
+import { join } from 'node:path';
+import { messageOf } from '../../base/errors.ts';
+import type { NodeId } from '../../base/ids.ts';
+import type { Logger } from '../../base/log.ts';
+import { err, ok } from '../../base/result.ts';
+import { CHANGE_PACKS_FOLDER, type OldTalk, type WorkspaceFiles } from '../../ports/workspace.ts';
+import type { WorkspaceMessageOf, WsOpen } from '../../wire/workspace.ts';
+import type { Filler, Progress } from '../workspaces/session.ts';
+import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
+import { ChangePacks } from './change-packs.ts';
+import { FrameInbox, ManifestBudget } from './frame-inbox.ts';
+
+/** The last version of the protocol in which files travel by manifests and change packs. */
+const OLD_PROTOCOL_MAX = 2;
+/** An origin gives a session up whose progress stays the same for long, so one that waits for another counts. */
+const WAITING_SIGN_MS = 5000;
+
+export interface OldOriginsOptions {
+  /** MESHWORK_HOME/workspaces. */
+  readonly folder: string;
+  readonly files: Pick<WorkspaceFiles, 'fillOld' | 'settleOld'>;
+  readonly link: (node: NodeId) => WorkspaceLink | null;
+  readonly log: Logger;
+}
+
+/** The executor's end of the messages by which origins of version 1 and 2 send files and fetch changes. */
+export class OldOrigins {
+  readonly packs: ChangePacks;
+  readonly #options: OldOriginsOptions;
+  readonly #manifests = new ManifestBudget();
+
+  constructor(options: OldOriginsOptions) {
+    this.#options = options;
+    this.packs = new ChangePacks(join(options.folder, CHANGE_PACKS_FOLDER), options.log);
+  }
+
+  receive(from: NodeId, message: WorkspaceMessageOf<'ws.fetch' | 'ws.drop'>): void {
+    const { files, log } = this.#options;
+    const link = this.#options.link(from);
+    if (link === null) return;
+    if (message.t === 'ws.fetch') return this.packs.serve(from, message, link);
+    // An origin that was upgraded may still have to take these changes by a round. Its pack stays until it is too old.
+    if (link.protocol > OLD_PROTOCOL_MAX) return;
+    this.packs.drop(from, message);
+    files.settleOld(from).catch((error: unknown) => {
+      log.warn('that changes arrived could not be noted', { error: messageOf(error) });
+    });
+  }
+
+  /** Opens the stream of a session. */
+  filler(from: NodeId, open: WsOpen, link: WorkspaceLink): Filler {
+    const inbox = new FrameInbox(link.mux, open.up, {
+      take: (bytes) => this.#manifests.take(from, bytes),
+      give: (bytes) => this.#manifests.give(from, bytes),
+    });
+    const fill: Filler['fill'] = async (id, onProgress) => {
+      let signs = 0;
+      const wait = (): void => onProgress({ phase: 'receiving', files: 0, bytes: 0, line: String(++signs) });
+      const waiting = setInterval(wait, WAITING_SIGN_MS);
+      const talk = talkOf(open, link, inbox, onProgress);
+      try {
+        const filled = await this.#options.files.fillOld(id, open, (said) => {
+          if (said.t === 'want') clearInterval(waiting);
+          return talk(said);
+        });
+        if (filled.ok) inbox.finish();
+        return filled;
+      } finally {
+        clearInterval(waiting);
+        inbox.free();
+      }
+    };
+    return { fill, close: (why) => inbox.close(why) };
+  }
+}
+
+function talkOf(
+  open: WsOpen,
+  link: WorkspaceLink,
+  inbox: FrameInbox,
+  onProgress: (progress: Progress) => void,
+): OldTalk {
+  const { job, attempt } = open;
+  let packBytes = 0;
+  const next = async (isManifest: boolean): ReturnType<OldTalk> => {
+    const frame = await inbox.next();
+    if (!frame.ok) return frame;
+    const { value } = frame;
+    if (isManifest !== (value.kind === 'manifest' || value.kind === 'changed'))
+      return err({ code: 'refused', message: `a ${value.kind} came out of turn; nothing was changed` });
+    if (value.kind === 'end') return ok(null);
+    packBytes = value.payload.byteLength;
+    // The few objects that come along with a `changed` frame are asked for like all others.
+    return ok(value.payload);
+  };
+  return async (said) => {
+    if (said.t === 'base') {
+      if (inbox.failure !== null) return err(inbox.failure);
+      link.send({ t: 'ws.base', job, attempt, base: said.base });
+      inbox.begin(said.base !== open.manifest);
+      return said.base === open.manifest ? ok(null) : next(true);
+    }
+    if (said.t === 'placed') {
+      onProgress({ phase: 'placing', files: said.files, bytes: 0, line: '' });
+      return ok(null);
+    }
+    const { objects, bytes } = said;
+    if (said.t === 'received') {
+      inbox.packDone(packBytes);
+      onProgress({ phase: 'receiving', files: objects, bytes, line: '' });
+      return next(false);
+    }
+    inbox.free();
+    link.send({ t: 'ws.want', job, attempt, want: Buffer.from(said.want).toString('base64'), objects, bytes });
+    return objects === 0 ? ok(null) : next(false);
+  };
+}

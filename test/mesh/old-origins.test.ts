@@ -1,0 +1,227 @@
+import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { RunObject } from '../../src/node/api/types.ts';
+import { TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
+import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
+
+const MIB = 1024 * 1024;
+const RELEASES = [RELEASED, SECOND_RELEASE].filter(hasCommit);
+const AS_SOMEBODY = '-c user.name=n -c user.email=e@e';
+
+/** A git project at `desk`, whose commands run on `tower`. */
+class Project {
+  readonly root: string;
+  readonly #mesh: TestMesh;
+  readonly #desk: TestNode;
+
+  constructor(mesh: TestMesh, name: string, files: Readonly<Record<string, string | Buffer>> = {}) {
+    [this.#mesh, this.#desk, this.root] = [mesh, mesh.node('desk'), mesh.folder(name)];
+    const all = { '.gitignore': 'build/\ndeps/\n*.log\n', 'a.txt': 'a\n', 'b.txt': 'b\n', 'c.txt': 'c\n', ...files };
+    for (const [path, content] of Object.entries(all)) this.write(path, content);
+    this.shell(`git init -q && git add . && git ${AS_SOMEBODY} commit -qm first`);
+  }
+
+  shell = (line: string): string => execFileSync('sh', ['-c', line], { cwd: this.root }).toString();
+  has = (path: string): boolean => existsSync(join(this.root, path));
+  read = (path: string): string => readFileSync(join(this.root, path), 'utf8');
+
+  write(path: string, content: string | Buffer): void {
+    mkdirSync(dirname(join(this.root, path)), { recursive: true });
+    writeFileSync(join(this.root, path), content);
+  }
+
+  async run(line: string, options: readonly string[] = []): Promise<RunObject> {
+    const ran = await this.#desk.run(['run', '--json', '--on', 'tower', ...options, '--', line], { cwd: this.root });
+    expect(ran.code, `${ran.stdout}${ran.stderr}`).toBe(0);
+    return JSON.parse(ran.stdout.toString()) as RunObject;
+  }
+
+  /** Starts a job that waits between two commands. */
+  async begin(before: string, after = 'true'): Promise<{ id: string; go: () => void; end: () => Promise<void> }> {
+    const gate = join(this.#mesh.root, `gate-${randomBytes(4).toString('hex')}`);
+    const line = `${before}; touch ${gate}.begun; until [ -e ${gate} ]; do sleep 0.05; done; ${after}`;
+    const id = (await this.#desk.must(['run', '--background', '--on', 'tower', '--', line], { cwd: this.root })).trim();
+    await until('it has begun', () => existsSync(`${gate}.begun`));
+    const go = (): void => writeFileSync(gate, '');
+    return { id, go, end: async () => void (go(), await this.#desk.must(['wait', id])) };
+  }
+
+  async cancelled(line: string): Promise<string> {
+    const { id } = await this.begin(line);
+    await this.#desk.must(['cancel', id]);
+    expect((await this.#desk.run(['wait', id])).code).toBe(130);
+    return id;
+  }
+}
+
+async function upgrade(mesh: TestMesh, name: string): Promise<void> {
+  mesh.node(name).install(null);
+  await mesh.node(name).must(['restart']);
+  await mesh.linked();
+}
+
+describe.each(RELEASES)('an origin of the release %s', (release) => {
+  const bringsProducts = release === SECOND_RELEASE;
+  let mesh: TestMesh;
+
+  beforeAll(async () => {
+    mesh = await TestMesh.start(['desk', 'tower'], { builds: { desk: buildAt(release).cli } });
+  });
+  afterAll(() => mesh.stop());
+
+  it('sends its files and gets back what a command makes of them', async () => {
+    const large = randomBytes(3 * MIB);
+    const project = new Project(mesh, 'kinds', { large, empty: '', 'ä/in.txt': 'in\n', 'dir/x': 'x' });
+    project.shell('ln -s a.txt link');
+    const line = `cat link ä/in.txt; cat large large > twice; echo more >> a.txt; rm b.txt; chmod +x c.txt; : > none
+      mkdir hollow; ln -sf c.txt link; rm -r dir empty; echo file > dir; mkdir empty; echo y > empty/y`;
+    expect(await project.run(line)).toMatchObject({ stdout: 'a\nin\n', changes: { conflicts: [], held_back: [] } });
+    expect(readFileSync(join(project.root, 'twice')).equals(Buffer.concat([large, large]))).toBe(true);
+    expect(['a.txt', 'none', 'dir', 'empty/y'].map(project.read)).toEqual(['a\nmore\n', '', 'file\n', 'y\n']);
+    expect(['b.txt', 'hollow'].map(project.has)).toEqual([false, true]);
+    expect(statSync(join(project.root, 'c.txt')).mode & 0o100).toBe(0o100);
+    expect(readlinkSync(join(project.root, 'link'))).toBe('c.txt');
+
+    project.shell('rm -r twice dir empty ä; mkdir dir; echo z > dir/z; echo file > empty; echo edited > a.txt');
+    const list = 'find . -name .git -prune -o -print | LC_ALL=C sort; cat a.txt empty dir/z';
+    const again = await project.run(list);
+    expect(again).toMatchObject({ stdout: project.shell(list), changes: { returned: [], deleted: [] } });
+  });
+
+  it('has its repository there, and gets a commit by `apply`', async () => {
+    const project = new Project(mesh, 'git');
+    const looked = await project.run('git diff-index --quiet HEAD && git status --short && git log --format=%s');
+    expect(looked).toMatchObject({ stdout: 'first\n', changes: { returned: [], held_back: [] } });
+    const { job_id: job } = await project.run(`echo new > a.txt; git ${AS_SOMEBODY} commit -qam second`);
+    await mesh.node('desk').must(['apply', job]);
+    const look = 'git fsck 2>&1; git status --short; git log --format=%s';
+    expect([project.shell(look), (await project.run(look)).stdout]).toEqual(['second\nfirst\n', 'second\nfirst\n']);
+  });
+
+  it('gets products as its release does, and outputs', async () => {
+    const project = new Project(mesh, 'products');
+    const made = await project.run('mkdir build .cache; cp a.txt build/a.o; echo "*" > .cache/.gitignore');
+    expect([project.has('build/a.o'), project.has('.cache')]).toEqual([bringsProducts, false]);
+    expect(made.changes?.left_there.map(({ path }) => path)).toEqual(bringsProducts ? [] : ['build']);
+    project.write('a.txt', 'edited\n');
+    await project.run('test a.txt -nt build/a.o && test -e .cache', ['--out', 'build/*']);
+    expect(project.read('build/a.o')).toBe('a\n');
+  });
+
+  it.runIf(bringsProducts)('leaves products beyond the budget there, and keeps what was moved among them', async () => {
+    const project = new Project(mesh, 'budget');
+    const { changes } = await project.run('mkdir build; truncate -s 300M build/huge; mv b.txt build; echo l > x.log');
+    expect(changes).toMatchObject({ returned: ['x.log'], deleted: [], left_there: [{ path: 'build', files: 2 }] });
+    expect((await project.run('ls build; rm -r build')).stdout).toBe('b.txt\nhuge\n');
+  });
+
+  it('runs with `--clean` and `--no-return`', async () => {
+    const project = new Project(mesh, 'private');
+    await project.run('mkdir build; touch build/x');
+    await project.run('test ! -e build && echo clean > a.txt', ['--clean']);
+    await project.run('grep clean a.txt && echo lost > a.txt && touch stray', ['--no-return']);
+    expect((await project.run('test ! -e stray && cat a.txt', ['--no-return'])).stdout).toBe('clean\n');
+    expect([project.read('a.txt'), project.has('stray')]).toEqual(['clean\n', false]);
+  });
+
+  it('has dependencies prepared once, and sees the project at its own path', async () => {
+    const settings = '[prepare]\nrun = "mkdir -p node_modules && echo made >> node_modules/runs"\n';
+    const project = new Project(mesh, 'prepared', { '.gitignore': 'node_modules\n', '.meshwork.toml': settings });
+    project.write('node_modules/own', '');
+    await project.run('true');
+    const { stdout } = await project.run(`cat ${project.root}/a.txt node_modules/runs`);
+    expect([stdout, project.has('node_modules/runs')]).toEqual(['a\nmade\n', false]);
+  });
+
+  it('runs several jobs in one tree, and loses no version of a file that both sides change', async () => {
+    const project = new Project(mesh, 'several');
+    const long = await project.begin('echo job > b.txt; echo early > early', 'cp a.txt seen; echo late > late');
+    project.write('a.txt', 'edited\n');
+    project.write('b.txt', 'mine\n');
+    const names = ['one', 'two', 'three'];
+    await Promise.all(names.map((name) => project.run(`echo ${name} > ${name}`)));
+    await long.end();
+    expect([...names, 'early', 'late'].map(project.read)).toEqual([...names, 'early', 'late'].map((one) => `${one}\n`));
+    expect(['seen', 'b.txt', 'b.txt.meshwork-kept-1'].map(project.read)).toEqual(['edited\n', 'mine\n', 'job\n']);
+  });
+
+  it('gets the changes of a cancelled job by `apply` alone, also after a restart there', async () => {
+    const project = new Project(mesh, 'held');
+    const job = await project.cancelled('echo half > half; rm b.txt');
+    expect((await project.run('test ! -e half && cat b.txt')).stdout).toBe('b\n');
+    await mesh.node('tower').must(['restart']);
+    await mesh.linked();
+    await mesh.node('desk').must(['apply', job]);
+    expect([project.read('half'), project.has('b.txt')]).toEqual(['half\n', false]);
+  });
+
+  it('gets the changes of a job during which the executor was restarted', async () => {
+    const project = new Project(mesh, 'restart');
+    const job = await project.begin('echo before > before', 'echo after > a.txt');
+    await mesh.node('tower').must(['restart']);
+    await mesh.linked();
+    await job.end();
+    expect(['before', 'a.txt'].map(project.read)).toEqual(['before\n', 'after\n']);
+  });
+
+  it('goes on in the same tree after its own upgrade, and nothing old comes back', async () => {
+    const project = new Project(mesh, 'upgraded');
+    await project.run('echo job > a.txt; echo made > made');
+    const job = await project.cancelled('echo half > half');
+    await upgrade(mesh, 'desk');
+    project.write('a.txt', 'edited\n');
+    for (const path of ['made', 'b.txt']) rmSync(join(project.root, path));
+    const list = 'ls; cat a.txt; git status --short; git log --format=%s';
+    const before = project.shell(list);
+    expect([(await project.run(list)).stdout, project.shell(list)], job).toEqual([before, before]);
+  });
+});
+
+describe.each(RELEASES)('an executor of the release %s that is upgraded', (release) => {
+  let mesh: TestMesh;
+
+  beforeAll(async () => {
+    const { cli } = buildAt(release);
+    mesh = await TestMesh.start(['desk', 'tower'], { builds: { desk: cli, tower: cli } });
+  });
+  afterAll(() => mesh.stop());
+
+  it('brings the changes of running jobs and stored packs home, also once the origin is upgraded too', async () => {
+    const [project, other] = [new Project(mesh, 'running'), new Project(mesh, 'both')];
+    const held = await project.cancelled('echo half > half');
+    const first = await project.begin('echo one > one; rm b.txt', 'echo changed > a.txt');
+    const second = await project.begin('echo two > two', 'echo late > late');
+    const both = await other.begin('echo early > early', `echo job > a.txt; git ${AS_SOMEBODY} commit -qam second`);
+    await project.run('echo told > told');
+    project.write('told', 'edited\n');
+    await upgrade(mesh, 'tower');
+    await first.end();
+    await second.end();
+    await mesh.node('desk').must(['apply', held]);
+    const files = { one: 'one', two: 'two', late: 'late', half: 'half', told: 'edited', 'a.txt': 'changed' };
+    expect(Object.keys(files).map(project.read)).toEqual(Object.values(files).map((text) => `${text}\n`));
+    expect(project.has('b.txt')).toBe(false);
+    expect(existsSync(join(mesh.node('desk').home, 'conflicts', first.id))).toBe(false);
+    expect((await project.run('ls')).stdout).toBe(project.shell('ls'));
+    const records = readdirSync(join(mesh.node('tower').home, 'workspaces/for'), { recursive: true }).map(String);
+    expect(records.filter((path) => /\/1\.slot\/(manifest-|state|told)/.test(path))).toEqual([]);
+
+    await upgrade(mesh, 'desk');
+    other.write('c.txt', 'edited\n');
+    await both.end();
+    expect((await other.run('cat early a.txt c.txt')).stdout).toBe('early\njob\nedited\n');
+    expect(['early', 'a.txt', 'c.txt'].map(other.read)).toEqual(['early\n', 'job\n', 'edited\n']);
+  });
+});
