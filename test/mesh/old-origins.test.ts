@@ -120,11 +120,10 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect(project.read('build/a.o')).toBe('a\n');
   });
 
-  it.runIf(bringsProducts)('leaves products beyond the budget there, and keeps what was moved among them', async () => {
-    const project = new Project(mesh, 'budget');
-    const { changes } = await project.run('mkdir build; truncate -s 300M build/huge; mv b.txt build; echo l > x.log');
-    expect(changes).toMatchObject({ returned: ['x.log'], deleted: [], left_there: [{ path: 'build', files: 2 }] });
-    expect((await project.run('ls build; rm -r build')).stdout).toBe('b.txt\nhuge\n');
+  it('keeps a file that a command moves to where it cannot come back from', async () => {
+    const project = new Project(mesh, 'moved');
+    const { changes } = await project.run('mkdir .cache; echo "*" > .cache/.gitignore; mv b.txt .cache; rm c.txt');
+    expect(changes).toMatchObject({ returned: [], deleted: ['c.txt'] });
   });
 
   it('runs with `--clean` and `--no-return`', async () => {
