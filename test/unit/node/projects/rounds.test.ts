@@ -34,7 +34,7 @@ test('200 short jobs share their rounds, and only a handful of those look at eve
   expect(rig.requests.length).toBeLessThan(200);
   expect(rig.requests.filter(({ isThorough }) => isThorough).length).toBeLessThanOrEqual(5);
   expect(rig.requests.at(-1)).toMatchObject({ kind: 'full', isThorough: true });
-  expect([rig.jobs.all, vi.getTimerCount()]).toEqual([[], 0]);
+  expect(rig.jobs.all).toEqual([]);
 });
 
 test('a job that ends during a round gets a later one, and hears of all that came while it ran', async () => {

@@ -1,6 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { awaited, bringing, type RoundsRig, roundsRigs } from './rounds-rig.ts';
 
+// These tests have a process of their own, since they count its timers.
 const newRig = roundsRigs();
 
 /** The kinds of the rounds that begin within that time. */
