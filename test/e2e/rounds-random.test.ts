@@ -12,7 +12,9 @@ import { sized } from '../fixtures/soak.ts';
 const STEPS = 25;
 /** A step of these takes a job of its own and a comparison. */
 const STEPS_IN_A_ROW = 15;
-const FIXED_SEEDS = sized(60, 3);
+/** The first two fixed seeds are one with another platform and one with commands in a row. */
+const FIRST_FIXED_SEED = 5;
+const FIXED_SEEDS = sized(60, 2);
 const NEW_SEEDS = sized(60, 1);
 
 function seeds(): number[] {
@@ -20,7 +22,7 @@ function seeds(): number[] {
   const from = (seed: number, length: number): number[] => Array.from({ length }, (_, at) => seed + at);
   if (one !== '') return [Number(one)];
   if (first !== '') return from(Number(first), Number(count));
-  return [...from(4, FIXED_SEEDS), ...from(1000 + Math.floor(Math.random() * 1e9), NEW_SEEDS)];
+  return [...from(FIRST_FIXED_SEED, FIXED_SEEDS), ...from(1000 + Math.floor(Math.random() * 1e9), NEW_SEEDS)];
 }
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac']);

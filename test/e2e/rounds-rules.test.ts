@@ -19,7 +19,7 @@ import { until } from '../fixtures/nodes.ts';
 import { LIVE, type DrivenJob, type PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { BUILT, expectFreshBuilds, LETTERS, rowsAt, Sqlite, VERSIONED } from '../fixtures/small-projects.ts';
-import { sized, someOf } from '../fixtures/soak.ts';
+import { sized } from '../fixtures/soak.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
 
@@ -596,7 +596,7 @@ describe('faults', () => {
   const MANY = 150;
   const eachFile = (line: string): string => `for i in {1..${MANY}}; do ${line}; done`;
 
-  it.each(someOf(['here', 'n1'] as const, 1))(
+  it.each(['here', 'n1'] as const)(
     'every line is there once if the daemon %s is killed while a round merges files, and work goes on',
     async (killed) => {
       const p = await mesh.project(LETTERS);
