@@ -4,13 +4,16 @@ import { unreachable } from '../base/assert.ts';
 import { messageOf } from '../base/errors.ts';
 import type { JobId, NodeId } from '../base/ids.ts';
 import type { LeaseInput, LeaseKey } from '../core/jobs/executor-state.ts';
-import type { ProjectFiles } from '../ports/rounds.ts';
+import type { MirrorFiles, ProjectFiles } from '../ports/rounds.ts';
 import type { WorkspaceFiles } from '../ports/workspace.ts';
 import type { WorkspaceMessage } from '../wire/workspace.ts';
+import { Mirrors } from './old-executors/mirrors.ts';
+import { AllJobEnds } from './old-executors/old-ends.ts';
+import { OldStarts } from './old-executors/old-starts.ts';
+import { ShippedJobs } from './old-executors/shipped-jobs.ts';
 import { OldOrigins } from './old-origins/old-origins.ts';
 import type { ProjectCarrier } from './origin/kept-job.ts';
 import { ProjectBook } from './projects/book.ts';
-import { JobEnds } from './projects/job-ends.ts';
 import { JobStarts, type JobStartsOptions } from './projects/job-starts.ts';
 import { Rounds } from './projects/rounds.ts';
 import { SecretDecisions } from './projects/secret-decisions.ts';
@@ -35,7 +38,7 @@ export interface LocalProjectsOptions
     Pick<JobStartsOptions, 'post' | 'notify' | 'hasThisPlatform'> {
   readonly home: Home;
   readonly config: Config;
-  readonly files: ProjectFiles & WorkspaceFiles;
+  readonly files: MirrorFiles & ProjectFiles & WorkspaceFiles;
   readonly self: () => { readonly id: NodeId; readonly name: string };
   readonly isAlone: () => boolean;
   readonly link: (node: NodeId) => WorkspaceLink | null;
@@ -54,7 +57,8 @@ export class LocalProjects implements ProjectCarrier {
   readonly sessions: WorkspaceSessions;
   readonly preparer: WorkspacePreparer;
   readonly sync: JobStarts;
-  readonly returns: JobEnds;
+  readonly returns: AllJobEnds;
+  readonly #oldStarts: OldStarts;
   readonly #options: LocalProjectsOptions;
   readonly #book: ProjectBook;
   readonly #ticker: Ticker;
@@ -81,13 +85,17 @@ export class LocalProjects implements ProjectCarrier {
       noteApplied: (project) => projects.noteApplied(project),
     });
     this.#ticker = new Ticker({ ...options, rounds, jobs });
-    this.returns = new JobEnds(rounds, jobs);
+    const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
+    const mirrors = new Mirrors({ ...options, shipped, book, secrets: this.secrets, conflicts: home.conflicts });
+    this.#oldStarts = new OldStarts(mirrors);
+    this.returns = new AllJobEnds({ ...options, rounds, jobs, mirrors, starts: this.#oldStarts, projects });
     this.sync = new JobStarts({
       ...options,
       projects,
       rounds,
       jobs,
       book,
+      old: this.#oldStarts,
       shownAs: (job, path) => this.placeOfParent(job)?.fromTree(path) ?? path,
       onStarted: () => this.#ticker.wake(),
     });
@@ -119,6 +127,7 @@ export class LocalProjects implements ProjectCarrier {
 
   /** Begins the work that goes by the clock: rounds with trees in which jobs run, and sweeping. */
   start(): void {
+    this.returns.shelveHeld();
     this.#ticker.wake();
     const sweep = (): void => {
       void this.#sweep();
@@ -145,10 +154,12 @@ export class LocalProjects implements ProjectCarrier {
       case 'ws.progress':
       case 'ws.ready':
       case 'ws.failed':
+        this.#oldStarts.receive(from, message);
+        this.returns.receive(from, message);
         return this.sync.receive(from, message);
       case 'ws.base':
       case 'ws.want':
-        return;
+        return this.#oldStarts.receive(from, message);
       case 'ws.fetch':
       case 'ws.drop':
         return this.#oldOrigins.receive(from, message);
@@ -159,6 +170,7 @@ export class LocalProjects implements ProjectCarrier {
 
   /** A job whose end was unknown may turn out to be running. */
   linkUp(): void {
+    this.returns.shelveHeld();
     this.#ticker.wake();
   }
 

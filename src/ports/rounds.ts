@@ -4,7 +4,8 @@ import type { Budget } from '../core/workspace/rounds/scope.ts';
 import type { JobInTree } from '../core/workspace/rounds/waiting.ts';
 import type { DiffReport } from '../wire/api.ts';
 import type { Changes, LeftThere } from '../wire/changes.ts';
-import type { WsFailure } from '../wire/workspace.ts';
+import type { ManifestHash } from '../wire/manifest.ts';
+import type { WsFailure, WsOpen } from '../wire/workspace.ts';
 import type { Project, ProjectFacts, ScanRefusal, ScanRequest } from './workspace.ts';
 
 /** The work on this node's own projects, in the workspace thread. Methods reject as those of `WorkspaceFiles` do. */
@@ -170,4 +171,51 @@ export interface Taken {
   /** `conflicts` is what stays on the shelf, since it was changed here meanwhile. */
   readonly changes: Changes;
   readonly notices: readonly string[];
+}
+
+/**
+ * The work for executors that speak version 1 or 2 of the protocol and know no rounds. A mirror, which is a tree on this
+ * machine, takes their part in rounds. Calls about one mirror must not overlap.
+ */
+export interface MirrorFiles {
+  /** Runs a round with the mirror, and describes it as a manifest unless that round failed. */
+  fillMirror(
+    request: RoundRequest,
+    protocol: number,
+    onProgress: (progress: RoundProgress) => Promise<void>,
+  ): Promise<{ readonly outcome: RoundOutcome; readonly offer: Offer | null }>;
+  /** Passes on the objects that `want` names, as packs. */
+  sendMirror(
+    mirror: MirrorKey,
+    manifest: ManifestHash,
+    want: Uint8Array,
+    onPack: (pack: Uint8Array) => Promise<void>,
+  ): Promise<void>;
+  /** Unpacks a job's changes into the mirror, and runs a round with it. A malformed pack is deleted. */
+  bringPack(request: RoundRequest, pack: FetchedPack): Promise<RoundOutcome>;
+  /** Deletes mirrors unused since `mirrorsMs`, and what was kept of manifests that were last sent before `sentMs`. */
+  sweepMirrors(before: { readonly mirrorsMs: number; readonly sentMs: number }): Promise<void>;
+}
+
+export type MirrorKey = Pick<RoundRequest, 'scan' | 'node' | 'tree' | 'isFar'>;
+
+/** What `ws.open` says about a mirror's files. */
+export interface Offer extends Pick<WsOpen, 'manifest' | 'files' | 'bytes' | 'rules'> {
+  /** The manifest, compressed. */
+  readonly encoded: Uint8Array;
+  /** Ignored paths that do not travel, so that the executor keeps its own. */
+  readonly apart: readonly string[];
+}
+
+export interface FetchedPack {
+  readonly path: string;
+  readonly sha256: string;
+  /** The manifests that the changes may be relative to. The first one that is kept here counts. */
+  readonly bases: readonly ManifestHash[];
+  /** The job shared its tree, in which ignored files and times count. */
+  readonly isShared: boolean;
+  /** No pack of a job that ended later in that tree has come yet. */
+  readonly isInOrder: boolean;
+  /** An earlier release has applied the ignored files already. */
+  readonly skipsIgnored: boolean;
 }

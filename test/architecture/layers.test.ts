@@ -40,6 +40,7 @@ const ROOMS: Record<string, readonly string[]> = {
     'directory',
     'origin',
     'executor',
+    'old-executors',
     'old-origins',
     'projects',
     'workspaces',
@@ -48,6 +49,7 @@ const ROOMS: Record<string, readonly string[]> = {
     'runtime',
   ],
   'adapters/workspace': [
+    'old-executors',
     'old-origins',
     'trees',
     'rounds',

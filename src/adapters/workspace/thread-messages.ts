@@ -1,6 +1,6 @@
 import { MeshError, messageOf, systemCodeOf, type ErrorCode } from '../../base/errors.ts';
 import type { Result } from '../../base/result.ts';
-import type { ProjectFiles } from '../../ports/rounds.ts';
+import type { MirrorFiles, ProjectFiles } from '../../ports/rounds.ts';
 import type { WorkspaceFiles } from '../../ports/workspace.ts';
 
 /** Shapes are not checked: both ends are of one build. Byte arrays are transferred: a copy takes the whole buffer. */
@@ -62,7 +62,7 @@ export interface ThreadSettings {
   readonly namedHome?: string | null;
 }
 
-export type Operations = ProjectFiles & WorkspaceFiles;
+export type Operations = MirrorFiles & ProjectFiles & WorkspaceFiles;
 export type OperationName = keyof Operations;
 
 const EXECUTOR_OPERATIONS: Readonly<Record<keyof WorkspaceFiles, true>> = {

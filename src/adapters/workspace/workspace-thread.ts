@@ -6,7 +6,7 @@ import { MeshError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { err, ok } from '../../base/result.ts';
 import { MS_PER_SECOND } from '../../base/units.ts';
-import type { ProjectFiles } from '../../ports/rounds.ts';
+import type { MirrorFiles, ProjectFiles } from '../../ports/rounds.ts';
 import type { WorkspaceFiles } from '../../ports/workspace.ts';
 import {
   byteLengthIfBuffer,
@@ -49,7 +49,7 @@ type Value<N extends OperationName> = Awaited<ReturnType<Operations[N]>>;
  * Passes every call on to a worker thread. The first call starts it, and a minute without calls ends
  * it. If it crashes, open calls reject with MeshError `internal`, and the next call starts a new one.
  */
-export class WorkspaceThread implements ProjectFiles, WorkspaceFiles {
+export class WorkspaceThread implements MirrorFiles, ProjectFiles, WorkspaceFiles {
   readonly #options: WorkspaceThreadOptions;
   readonly #calls = new Map<number, OpenCall>();
   readonly #garbage = new YoungGarbage();
@@ -69,6 +69,10 @@ export class WorkspaceThread implements ProjectFiles, WorkspaceFiles {
   take = this.#forward('take');
   diff = this.#forward('diff');
   sweepProjects = this.#forward('sweepProjects');
+  fillMirror = this.#forward('fillMirror');
+  sendMirror = this.#forward('sendMirror');
+  bringPack = this.#forward('bringPack');
+  sweepMirrors = this.#forward('sweepMirrors');
   open = this.#forward('open');
   serve = this.#forward('serve');
   fillOld = this.#forward('fillOld');

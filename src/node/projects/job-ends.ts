@@ -13,13 +13,16 @@ import type { Rounds } from './rounds.ts';
 import type { TreeJob, TreeJobs, TreeTerms } from './tree-jobs.ts';
 
 /** How long the answer to a job waits for an executor that went away with the job's changes. */
-const PATIENCE_MS = 30_000;
+export const PATIENCE_MS = 30_000;
 /** The same for `meshwork apply`, which can be repeated. */
-const APPLY_PATIENCE_MS = 5000;
-const LOOK_AGAIN_MS = 200;
+export const APPLY_PATIENCE_MS = 5000;
+export const LOOK_AGAIN_MS = 200;
 /** A round that went on for so long has had answers, so the patience begins anew. */
 const TALKING_MS_MIN = 5000;
 const WITHHELD_NAMES_MAX = 4;
+
+/** Only an executor that got the job's files as a manifest tells of `changes`. */
+export type JobEnd = Pick<Ended, 'job' | 'attempt' | 'outcome'> & Partial<Pick<Ended, 'changes'>>;
 
 export interface Returned {
   readonly changes: Changes;
@@ -55,7 +58,7 @@ export class JobEnds {
   }
 
   /** Brings home the changes of a job that has ended. Waits PATIENCE_MS for a lost node. Never throws. */
-  async bringBack({ outcome, ...key }: Pick<Ended, 'job' | 'attempt' | 'outcome'>): Promise<Returned> {
+  async bringBack({ outcome, ...key }: JobEnd): Promise<Returned> {
     const begun = this.#jobs.get(key);
     if (begun === null) return { changes: NO_CHANGES, notices: [], missing: null };
     const { terms, returns } = begun;
@@ -88,11 +91,11 @@ export class JobEnds {
       };
     const because =
       code === 'away' ? `${nodeName}, where they are, is out of reach` : `it could not be brought here (${message})`;
-    return { changes, notices, missing: heldNotice(job, because) };
+    return { changes, notices, missing: heldNotice(job.job, nodeName, because) };
   }
 
   #missingOf(job: TreeJob, round: RoundOutcome | null): string | null {
-    return round?.missing == null ? null : heldNotice(job, round.missing);
+    return round?.missing == null ? null : heldNotice(job.job, job.terms.nodeName, round.missing);
   }
 
   /** Called when the job's end is in the journal. */
@@ -106,23 +109,16 @@ export class JobEnds {
   /** Called when the fate of a job is unknown. @returns notices for people, if it ran in a tree of that node */
   lost(job: JobId, node: NodeId): readonly string[] {
     const known = this.#jobs.attemptsOf(job).findLast((one) => one.node === node && one.returns);
-    if (known === undefined) return [];
-    const name = known.terms.nodeName;
-    return [
-      `what it may have changed on ${name} stays there; once ${name} is back, \`${ownCommand(`apply ${job}`)}\` applies it`,
-    ];
+    return known === undefined ? [] : [lostNotice(job, known.terms.nodeName)];
   }
 
   /** Shelves the changes of an attempt that ended after it had been given up. @returns a notice; null if it had no tree */
-  hold(key: AttemptKey): string | null {
+  hold(key: Omit<JobEnd, 'outcome'>): string | null {
     const job = this.#jobs.get(key);
     if (job === null || job.stage === 'home' || job.stage === 'owed') return null;
     this.#jobs.update(key, { stage: 'cut', whyCut: 'its end came late' });
     void this.#rounds.run({ terms: job.terms, why: 'end' });
-    const then = `\`${ownCommand(`diff ${job.job}`)}\` shows it, and \`${ownCommand(`apply ${job.job}`)}\` applies it here`;
-    return job.isLive
-      ? null
-      : `what it may have changed on ${job.terms.nodeName} is held, since its end came late: ${then}`;
+    return job.isLive ? null : lateNotice(job.job, job.terms.nodeName);
   }
 
   /**
@@ -179,16 +175,34 @@ export class JobEnds {
   }
 }
 
-function whyCut({ kind }: Outcome): string {
+export function whyCut({ kind }: Outcome): string {
   return kind === 'timeout' ? 'it timed out' : kind === 'cancelled' ? 'it was cancelled' : 'how it ended is not known';
 }
 
-function heldNotice({ job, terms }: TreeJob, why: string): string {
-  return `what it changed on ${terms.nodeName} is held, since ${why}: \`${ownCommand(`apply ${job}`)}\` applies it here`;
+export function lostNotice(job: JobId, name: string): string {
+  return `what it may have changed on ${name} stays there; once ${name} is back, \`${ownCommand(`apply ${job}`)}\` applies it`;
+}
+
+export function lateNotice(job: JobId, name: string): string {
+  const then = `\`${ownCommand(`diff ${job}`)}\` shows it, and \`${ownCommand(`apply ${job}`)}\` applies it here`;
+  return `what it may have changed on ${name} is held, since its end came late: ${then}`;
+}
+
+export function heldNotice(job: JobId, name: string, why: string): string {
+  return `what it changed on ${name} is held, since ${why}: \`${ownCommand(`apply ${job}`)}\` applies it here`;
 }
 
 /** Says which secrets the command did without and how to send them, and which builds it may have missed. */
-function lackedNotices({ withheld, boundHere, namesBuild, terms, changes }: TreeJob, outcome: Outcome): string[] {
+export function lackedNotices(
+  {
+    withheld,
+    boundHere,
+    namesBuild,
+    terms,
+    changes,
+  }: Pick<TreeJob, 'withheld' | 'boundHere' | 'namesBuild' | 'terms' | 'changes'>,
+  outcome: Outcome,
+): string[] {
   const hasFailed = outcome.kind !== 'exited' || outcome.code !== 0;
   const names = withheld.map((path) => fromOwnFolder(terms.scan.project, path));
   const shown = names.slice(0, WITHHELD_NAMES_MAX);

@@ -35,7 +35,28 @@ export type StartMessage = WorkspaceMessageOf<'ws.taken' | 'ws.progress' | 'ws.r
 /** Files that the executor lacked, and their bytes. */
 export type SentFiles = RoundOutcome['sent'];
 
+/** A start on an executor that knows no rounds. */
+export interface OldStart {
+  readonly wish: TreeWish;
+  readonly terms: TreeTerms;
+  readonly spec: JobSpec;
+  readonly looked: JobProject;
+  readonly withheld: readonly string[];
+  readonly link: WorkspaceLink;
+  readonly signal: AbortSignal;
+  readonly onProgress: (progress: RoundProgress | null) => void;
+  /** Called before the executor hears of the job. Unless the round has failed, `ws.ready` or `ws.failed` will follow. */
+  readonly onFilled: (outcome: RoundOutcome) => void;
+  readonly onWanted: (sent: SentFiles) => void;
+}
+
+export interface OldStarter {
+  isOld(link: WorkspaceLink): boolean;
+  send(start: OldStart): Promise<void>;
+}
+
 export interface JobStartsOptions {
+  readonly old?: OldStarter;
   readonly projects: ProjectService;
   readonly rounds: Rounds;
   readonly jobs: TreeJobs;
@@ -131,8 +152,53 @@ export class JobStarts {
     if (looked === null) return this.#fail(start, { code: 'busy', message: 'its project is not known any more' });
     if (!looked.ok) return this.#fail(start, looked.error);
     start.project = looked.value;
+    const { old } = this.#options;
+    if (old?.isOld(link) === true) return this.#sendToOld(start, looked.value, old);
     start.stage = 'taken';
     link.send({ t: 'ws.tree', ...this.#wishOf(start, looked.value), is_private: isPrivate(spec, looked.value) });
+  }
+
+  async #sendToOld(start: Start, looked: JobProject, old: OldStarter): Promise<void> {
+    const { spec, link, name, over } = start;
+    if (spec.sync?.live === true) {
+      const remedy = `install the newest meshwork on ${name}, or leave out --live`;
+      return this.#fail(start, { code: 'refused', message: `--live needs a newer node: ${remedy}` });
+    }
+    start.stage = 'filling';
+    const all = this.#termsOf(start, looked, SHARED_TREE, link.ownPaths);
+    // The first release takes no ignored files. The second gives a job without them a tree of its own.
+    const terms = link.protocol === 1 || all.isSecondCopy ? { ...all, budget: null } : all;
+    start.notices = await this.#roundsBeside(terms);
+    if (over.signal.aborted) return;
+    await old.send({
+      wish: this.#wishOf(start, looked),
+      terms,
+      spec,
+      looked,
+      link,
+      signal: over.signal,
+      withheld: withheldOf(spec, looked),
+      onProgress: (progress) =>
+        this.#progress(start, 'syncing', progress && progressText(progress, nowMs() - start.startedAtMs)),
+      onFilled: ({ fault, startNotices, notices }) => {
+        if (fault !== null) return this.#fail(start, fault);
+        start.notices = [...start.notices, ...startNotices, ...notices];
+        start.stage = 'ready';
+      },
+      onWanted: (sent) => (start.sent = sent),
+    });
+  }
+
+  #termsOf({ node, name, spec }: Start, project: JobProject, tree: string, isOwnPath: boolean): TreeTerms {
+    return {
+      key: { project: project.project.key, node, tree },
+      scan: project.scan,
+      nodeName: name,
+      isSamePlace: isOwnPath && this.#options.hasThisPlatform(node),
+      budget: project.budget,
+      prepared: project.prepare.flatMap(({ makes }) => makes),
+      isSecondCopy: isSecondCopy(spec),
+    };
   }
 
   #wishOf({ key, spec }: Start, { project, survey, folder, prepare, sync }: JobProject): TreeWish {
@@ -159,21 +225,13 @@ export class JobStarts {
 
   /** Runs a round with every other node that works on the project, and then the job's own. */
   async #fill(start: Start, taken: WorkspaceMessageOf<'ws.taken'>): Promise<void> {
-    const { rounds, hasThisPlatform } = this.#options;
-    const { key, node, name, project, spec, over } = start;
+    const { rounds } = this.#options;
+    const { key, name, project, spec, over } = start;
     if (start.stage !== 'taken' || project === null || (taken.tree !== SHARED_TREE) !== isPrivate(spec, project)) {
       return this.#fail(start, { code: 'refused', message: `${name} offered a tree that was not asked for` });
     }
     start.stage = 'filling';
-    const terms: TreeTerms = {
-      key: { project: project.project.key, node, tree: taken.tree },
-      scan: project.scan,
-      nodeName: name,
-      isSamePlace: taken.is_own_path && hasThisPlatform(node),
-      budget: project.budget,
-      prepared: project.prepare.flatMap(({ makes }) => makes),
-      isSecondCopy: isSecondCopy(spec),
-    };
+    const terms = this.#termsOf(start, project, taken.tree, taken.is_own_path);
     start.notices = await this.#roundsBeside(terms);
     const onProgress = (progress: RoundProgress): void =>
       this.#progress(start, 'syncing', progressText(progress, nowMs() - start.startedAtMs));
@@ -211,13 +269,13 @@ export class JobStarts {
     const { key, spec, node, name } = start;
     const { fault, atMs, boundHere } = outcome;
     if (fault !== null && fault.code !== 'rests' && fault.code !== 'locked') return;
-    const { project, folder, survey, sync, settings, outputs, isLive } = looked;
+    const { project, folder, sync, settings, outputs, isLive } = looked;
     const isAlone = this.#options.rounds.jobsIn(terms).length === 0;
     const old = fault === null ? [] : [`the files on ${name} are older than those here, since ${fault.message}`];
     start.notices = [...start.notices, ...old, ...outcome.startNotices, ...(isAlone ? outcome.notices : [])];
     start.sent = outcome.sent;
     const { job, attempt } = key;
-    const withheld = withheldFrom(survey, spec.command, project.root, folder).slice(0, WITHHELD_MAX);
+    const withheld = withheldOf(spec, looked);
     const namesBuild = buildsNamedBy(spec.command, looked).some((build) => boundHere.includes(build));
     const record = {
       ...{ job, attempt, node, terms, isLive, withheld, boundHere, namesBuild, outputs, returns: sync.returns },
@@ -304,6 +362,9 @@ export class JobStarts {
     }
   }
 }
+
+const withheldOf = ({ command }: JobSpec, { survey, project, folder }: JobProject): string[] =>
+  withheldFrom(survey, command, project.root, folder).slice(0, WITHHELD_MAX);
 
 /** A batch gives a slow job that may be repeated a second copy, which avoids the node of the first. */
 const isSecondCopy = ({ idempotent, avoid }: JobSpec): boolean => idempotent && avoid.length > 0;

@@ -228,7 +228,10 @@ function joinedScan(scan: ScanRequest, all: readonly TreeTerms[]): ScanRequest {
 }
 
 /** Names outputs that matched no file. Only this job's own globs count: not every job makes what the settings name. */
-function unmatchedNotices({ asked, terms }: TreeJob, { unmatched }: RoundOutcome): string[] {
+export function unmatchedNotices(
+  { asked, terms }: Pick<TreeJob, 'asked' | 'terms'>,
+  { unmatched }: Pick<RoundOutcome, 'unmatched'>,
+): string[] {
   const globs = asked.filter((glob) => unmatched.includes(glob)).map((glob) => `'${glob}'`);
   const text = `no file on ${terms.nodeName} matched the output ${namesOf(globs, globs.length, 4)}, from the project's root, when the job ended`;
   return globs.length === 0 ? [] : [text];

@@ -1,0 +1,118 @@
+import { createHash } from 'node:crypto';
+import { fstatSync } from 'node:fs';
+import { brotliDecompressSync } from 'node:zlib';
+import { MeshError, messageOf } from '../../../base/errors.ts';
+import { RecentMap } from '../../../base/recent-map.ts';
+import type { Result } from '../../../base/result.ts';
+import { formatSize } from '../../../base/units.ts';
+import { CHANGE_HEAD_BYTES, type ChangeList, decodeChangeHead, decodeChangeList } from '../../../wire/change-pack.ts';
+import type { FileEntry } from '../../../wire/manifest.ts';
+import {
+  BLOCK_HEAD_BYTES,
+  blockBytes,
+  HASH_BYTES,
+  METHODS,
+  OBJECT_HEAD_BYTES,
+  parsePack,
+  sizeInHead,
+} from '../../../wire/object-pack.ts';
+import { shownPath } from '../../../wire/tree-path.ts';
+import { PACK_BYTES_MAX } from '../../../wire/workspace.ts';
+import { hashing, hashOf, readAt } from '../files/file-content.ts';
+import { Turn } from '../files/turn.ts';
+
+/** Decompressed blocks kept in memory, up to 2 MiB each. Only repeated contents need an earlier block again. */
+const BLOCKS_KEPT_MAX = 12;
+
+export class MalformedPack extends MeshError {
+  constructor(what: string) {
+    super('io', `what came from there is malformed: ${what}`);
+  }
+}
+
+/** A change pack that came from an executor. All of it is checked before anything is used. */
+export class ChangePackFile {
+  readonly list: ChangeList;
+  readonly #fd: number;
+  /** Where the block of each object begins. */
+  readonly #offsets = new Map<string, number>();
+  readonly #blocks = new RecentMap<number, ReadonlyMap<string, Buffer>>(BLOCKS_KEPT_MAX);
+
+  private constructor(fd: number, list: ChangeList) {
+    this.#fd = fd;
+    this.list = list;
+  }
+
+  /** @param bytesMax for all files together: one object may be the content of many @throws MalformedPack */
+  static async check(fd: number, sha256: string, bytesMax: number): Promise<ChangePackFile> {
+    const turn = new Turn();
+    if ((await turn.runInTurns(hashing(fd))).hash !== sha256)
+      throw new MalformedPack('it has another hash than was announced');
+    const listBytes = valueOf(decodeChangeHead(readAt(fd, 0, CHANGE_HEAD_BYTES)));
+    const pack = new ChangePackFile(fd, valueOf(decodeChangeList(readAt(fd, CHANGE_HEAD_BYTES, listBytes))));
+    const files = pack.list.changed.filter((entry) => entry.kind === 'file');
+    if (files.reduce((sum, { size }) => sum + size, 0) > bytesMax)
+      throw new MeshError('io', `its files have more than ${formatSize(bytesMax)} (workspaces.quota_bytes)`);
+    await turn.runInTurns(pack.#checking(CHANGE_HEAD_BYTES + listBytes, files));
+    return pack;
+  }
+
+  *partsOf(entry: FileEntry): Generator<Buffer> {
+    for (const { hash, size } of entry.size === 0 ? [] : (entry.chunks ?? [entry])) {
+      const offset = this.#offsets.get(hash);
+      const bytes = offset === undefined ? undefined : this.#blockAt(offset).get(hash);
+      if (bytes?.length !== size) throw new MalformedPack(`it lacks the content of ${shownPath(entry.path)}`);
+      yield bytes;
+    }
+  }
+
+  *#checking(from: number, files: readonly FileEntry[]): Generator<void, void> {
+    for (let at = from, { size } = fstatSync(this.#fd); at < size; at += this.#lengthAt(at)) {
+      for (const hash of this.#blockAt(at).keys()) this.#offsets.set(hash, at);
+      yield;
+    }
+    for (const file of files) {
+      const hash = createHash('sha256');
+      for (const part of this.partsOf(file)) yield void hash.update(part);
+      if (hash.digest('hex') !== file.hash) throw new MalformedPack(`${shownPath(file.path)} does not fit its hash`);
+    }
+  }
+
+  #lengthAt(offset: number): number {
+    const bytes = blockBytes(readAt(this.#fd, offset, BLOCK_HEAD_BYTES));
+    if (bytes === null || bytes > PACK_BYTES_MAX) throw new MalformedPack(`no block begins at byte ${offset}`);
+    return bytes;
+  }
+
+  #blockAt(offset: number): ReadonlyMap<string, Buffer> {
+    const known = this.#blocks.get(offset);
+    if (known !== undefined) return known;
+    const objects = new Map<string, Buffer>();
+    for (const { method, heads, body, contentBytes } of valueOf(
+      parsePack(readAt(this.#fd, offset, this.#lengthAt(offset))),
+    )) {
+      const content = method === METHODS.stored ? Buffer.from(body) : expanded(body, contentBytes);
+      for (let head = 0, at = 0; head < heads.length; head += OBJECT_HEAD_BYTES) {
+        const bytes = content.subarray(at, (at += sizeInHead(heads, head)));
+        const hash = Buffer.from(heads.subarray(head, head + HASH_BYTES)).toString('hex');
+        if (hashOf(bytes) !== hash) throw new MalformedPack('an object does not fit its hash');
+        objects.set(hash, bytes);
+      }
+    }
+    this.#blocks.set(offset, objects);
+    return objects;
+  }
+}
+
+function expanded(body: Uint8Array, bytes: number): Buffer {
+  try {
+    return brotliDecompressSync(body, { maxOutputLength: Math.max(bytes, 1) });
+  } catch (error) {
+    throw new MalformedPack(messageOf(error));
+  }
+}
+
+function valueOf<T>(result: Result<T, string>): T {
+  if (!result.ok) throw new MalformedPack(result.error);
+  return result.value;
+}

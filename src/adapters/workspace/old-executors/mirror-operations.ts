@@ -1,0 +1,126 @@
+import { closeSync, openSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { MeshError } from '../../../base/errors.ts';
+import type {
+  Ask,
+  FetchedPack,
+  MirrorFiles,
+  MirrorKey,
+  RoundOutcome,
+  RoundProgress,
+  RoundRequest,
+} from '../../../ports/rounds.ts';
+import type { Project } from '../../../ports/workspace.ts';
+import type { ManifestHash } from '../../../wire/manifest.ts';
+import type { ProjectStore } from '../rounds/project-store.ts';
+import { runRound } from '../rounds/round.ts';
+import type { ThreadSettings } from '../thread-messages.ts';
+import { sentSecrets } from '../trees/sent-secrets.ts';
+import { ChangePackFile, MalformedPack } from './change-pack-file.ts';
+import { Mirror, mirrorsIn } from './mirror.ts';
+import { packsOf } from './object-packs.ts';
+import { type MirrorParts, offerOf } from './offer.ts';
+import { removeOlder, SentStore } from './sent-store.ts';
+import { Unpacking } from './unpack.ts';
+
+type InTurn = <T>(project: Project, work: (store: ProjectStore) => Promise<T>) => Promise<T>;
+
+/** See `MirrorFiles`. */
+export class MirrorOperations implements MirrorFiles {
+  readonly #settings: ThreadSettings;
+  readonly #inTurn: InTurn;
+  readonly #manifests: SentStore;
+  readonly #gitStates: SentStore;
+
+  constructor(settings: ThreadSettings, inTurn: InTurn) {
+    this.#settings = settings;
+    this.#inTurn = inTurn;
+    this.#manifests = new SentStore(settings.folder, 'sent');
+    this.#gitStates = new SentStore(settings.folder, 'sent-content');
+  }
+
+  fillMirror(
+    request: RoundRequest,
+    protocol: number,
+    onProgress: (progress: RoundProgress) => Promise<void>,
+  ): ReturnType<MirrorFiles['fillMirror']> {
+    return this.#withMirror(request, async (parts) => {
+      parts.store.touch();
+      const outcome = await roundOf(parts, {}, onProgress);
+      return { outcome, offer: outcome.fault === null ? await offerOf(parts, protocol) : null };
+    });
+  }
+
+  async sendMirror(
+    key: MirrorKey,
+    hash: ManifestHash,
+    want: Uint8Array,
+    onPack: (pack: Uint8Array) => Promise<void>,
+  ): Promise<void> {
+    const manifest = this.#manifests.manifest(hash);
+    if (manifest === null) throw new MeshError('io', 'the list of files that was offered is not kept any more');
+    for (const pack of packsOf(new Mirror(this.#settings, key), manifest, want, key.isFar)) await onPack(pack);
+  }
+
+  bringPack(request: RoundRequest, pack: FetchedPack): Promise<RoundOutcome> {
+    return this.#withMirror(request, async (parts) => {
+      const { store, mirror } = parts;
+      // The job may have been sent by an earlier release, without a mirror.
+      if (store.pair(request.node, request.tree).facts.identities?.there !== mirror.identity) {
+        const first = await roundOf(parts, { jobs: [] });
+        if (first.fault !== null) return first;
+      }
+      const notices = await this.#unpack(parts, pack);
+      const outcome = await roundOf(parts, {});
+      return { ...outcome, notices: [...outcome.notices, ...notices] };
+    });
+  }
+
+  async sweepMirrors({ mirrorsMs, sentMs }: Parameters<MirrorFiles['sweepMirrors']>[0]): Promise<void> {
+    const { folder } = this.#settings;
+    removeOlder(mirrorsIn(folder), mirrorsMs);
+    for (const store of [this.#manifests, this.#gitStates]) store.sweep(sentMs);
+    // Earlier releases remembered hashes of files there.
+    if (sentMs > 0) rmSync(join(folder, 'scan'), { recursive: true, force: true });
+  }
+
+  async #unpack(parts: MirrorParts, pack: FetchedPack): Promise<readonly string[]> {
+    const fd = openSync(pack.path, 'r');
+    try {
+      const file = await ChangePackFile.check(fd, pack.sha256, parts.request.bytesMax);
+      // Without a manifest every file counts as new on both sides, so that nothing here is replaced.
+      const base = pack.bases.flatMap((hash) => this.#manifests.manifest(hash) ?? [])[0] ?? { entries: [] };
+      const unpacking = new Unpacking(parts, file, pack, base);
+      await unpacking.run();
+      return unpacking.notices;
+    } catch (error) {
+      // A power cut may have damaged it. The next try fetches it again.
+      if (error instanceof MalformedPack) rmSync(pack.path);
+      throw error;
+    } finally {
+      closeSync(fd);
+    }
+  }
+
+  #withMirror<T>(given: RoundRequest, work: (parts: MirrorParts) => Promise<T>): Promise<T> {
+    const { project, secrets } = given.scan;
+    const scan = { ...given.scan, secrets: { ...sentSecrets(this.#settings.folder, project.root), ...secrets } };
+    return this.#inTurn(project, async (store) => {
+      const mirror = new Mirror(this.#settings, given);
+      const stores = { manifests: this.#manifests, gitStates: this.#gitStates };
+      return work({ request: { ...given, scan }, store, mirror, ...stores }).finally(() => mirror.close());
+    });
+  }
+}
+
+function roundOf(
+  { request, store, mirror }: MirrorParts,
+  change: Partial<RoundRequest>,
+  onProgress?: (progress: RoundProgress) => Promise<void>,
+): Promise<RoundOutcome> {
+  const ask: Ask = async (call, progress) => {
+    if (progress !== null) await onProgress?.(progress);
+    return mirror.answer(call);
+  };
+  return runRound(store, { ...request, isFar: false, newerThere: [], ...change }, ask);
+}

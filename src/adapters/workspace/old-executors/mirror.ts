@@ -1,0 +1,92 @@
+import { mkdirSync, utimesSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { bytesOfText } from '../../../base/byte-text.ts';
+import { messageOf } from '../../../base/errors.ts';
+import { err } from '../../../base/result.ts';
+import { sanitiseGitConfig } from '../../../core/workspace/git-config.ts';
+import type { MirrorKey } from '../../../ports/rounds.ts';
+import { FAULT_CHARS_MAX, type TreeCall, type TreeFault } from '../../../wire/tree-calls.ts';
+import { lookAt, readBytes } from '../files/byte-files.ts';
+import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../git/index-file.ts';
+import { splitAtGit } from '../git/places.ts';
+import { identityOf } from '../look/disk-facts.ts';
+import { GitSide } from '../repository/git-side.ts';
+import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../side/call-frame.ts';
+import type { ThreadSettings } from '../thread-messages.ts';
+import { Room } from '../trees/room.ts';
+import { ServedTree } from '../trees/served-tree.ts';
+import { PRIVATE_FOLDER_MODE, Tree } from '../trees/tree.ts';
+import { Trees } from '../trees/trees.ts';
+
+/** A node can spoil `.git`. Git must not take the project's own files for a bare repository then, and read their `config`. */
+const GIT_SETTINGS = '[safe]\n\tbareRepository = explicit\n';
+
+export const mirrorsIn = (workspaces: string): string => join(workspaces, 'mirrors');
+
+/** A tree on this machine that stands for an old executor's in rounds. No command ever runs in it. */
+export class Mirror {
+  /** As text, and as bytes. */
+  readonly root: string;
+  readonly top: string;
+  readonly meta: string;
+  readonly served: ServedTree;
+  readonly git: GitSide;
+
+  constructor(settings: ThreadSettings, { scan, node, tree: name }: MirrorKey) {
+    const project = scan.project.key;
+    const folder = join(mirrorsIn(settings.folder), `${project}.${node}.${name}`);
+    const record = { folder: 'project', usedMs: 0, bytes: 0, measuredMs: 0 };
+    const tree = new Tree(folder, { origin: node, project, name }, record);
+    const trees = new Trees(folder, null);
+    mkdirSync(tree.meta, { recursive: true, mode: PRIVATE_FOLDER_MODE });
+    utimesSync(folder, new Date(), new Date());
+    trees.makeRoot(tree);
+    // Without the user's own settings git knows no filters, which a node could choose by `.gitattributes`.
+    writeFileSync(join(tree.meta, '.gitconfig'), GIT_SETTINGS);
+    const env = { ...settings.env, HOME: tree.meta, XDG_CONFIG_HOME: tree.meta };
+    [this.root, this.top, this.meta] = [tree.root, bytesOfText(tree.root), tree.meta];
+    // Without an agreed state nothing in a mirror is news: a job's pack is kept until a round has taken it.
+    const earlier = { newerIn: () => Promise.resolve([]), forget: () => undefined };
+    this.served = new ServedTree(tree, { earlier, trees, room: new Room(trees, Number.POSITIVE_INFINITY), env });
+    this.git = new GitSide({ root: tree.root, scratch: join(tree.meta, 'git'), env, side: 'there' });
+  }
+
+  get identity(): string | null {
+    const stat = lookAt(this.top);
+    return stat === null ? null : identityOf(stat);
+  }
+
+  /** Answers a call of a round, as an executor would. */
+  async answer(frame: Uint8Array): Promise<Uint8Array> {
+    const { value, body } = decodeCallFrame(frame);
+    const { call } = value as { readonly call: TreeCall };
+    const served = await this.served
+      // Refreshing an index would read the files through the system's filters, and no command here gains by it.
+      .serve(call.op === 'finish' ? { ...call, repositories: [] } : call, body)
+      .catch((error: unknown) => err<TreeFault>({ code: 'io', message: messageOf(error) }));
+    if (served.ok)
+      return encodeCallFrame({ value: { value: served.value.value }, body: served.value.body, isFar: false });
+    const message = `its copy of the project on this machine failed: ${served.error.message}`.slice(0, FAULT_CHARS_MAX);
+    return encodeCallFrame({ value: { fault: { ...served.error, message } }, body: NO_BYTES, isFar: false });
+  }
+
+  /** A file with git's state in the form in which it travels; null if there is none. */
+  gitState(path: string): Uint8Array | null {
+    const content = readBytes(`${this.top}/${path}`, GIT_INDEX_BYTES_MAX);
+    const inside = splitAtGit(path)?.inside;
+    if (content !== null && inside === 'index') return normalisedIndex(content) ?? content;
+    return content !== null && inside === 'config' ? plainConfig(content) : content;
+  }
+
+  async close(): Promise<void> {
+    this.served.looker.rest();
+    await this.served.side.finish();
+    this.served.looker.flush();
+  }
+}
+
+export const plainConfig = (content: Buffer): Buffer =>
+  Buffer.from(sanitiseGitConfig(content.toString('latin1')), 'latin1');
+
+/** Whether a path in `.git` holds state, such as a ref or the index, and no objects. */
+export const isGitState = (path: string): boolean => splitAtGit(path)?.inside.startsWith('objects/') === false;

@@ -1,0 +1,199 @@
+import { closeSync } from 'node:fs';
+import { join } from 'node:path';
+import { brotliCompressSync, constants } from 'node:zlib';
+import { unifiedText } from '../../../base/byte-text.ts';
+import { MeshError } from '../../../base/errors.ts';
+import { excludesBeside, PLAIN_EXCLUDES } from '../../../core/workspace/dependency-recipes.ts';
+import { foldersAbove, isSame, seemsTheSame } from '../../../core/workspace/rounds/states.ts';
+import type { Offer, RoundRequest } from '../../../ports/rounds.ts';
+import type { Entries } from '../../../wire/entry.ts';
+import { encodeManifest, sortEntries } from '../../../wire/manifest-codec.ts';
+import {
+  type FileEntry,
+  MANIFEST_ENTRIES_MAX,
+  type ManifestEntry,
+  type ManifestHash,
+  type ObjectHash,
+  type TreePath,
+  WHOLE_FILE_BYTES_MAX,
+} from '../../../wire/manifest.ts';
+import {
+  below,
+  folderOf,
+  isAbsoluteLink,
+  isPortableLink,
+  isStashLog,
+  isWithin,
+  nameOf,
+  shownPath,
+  wrongWithPath,
+} from '../../../wire/tree-path.ts';
+import type { TreeRules } from '../../../wire/tree-rules.ts';
+import { IGNORED_APART_MAX, type IgnoreRules, RULE_FILES_MAX, RULES_CHARS_MAX } from '../../../wire/workspace.ts';
+import { listFolder, lookAt, pathOf, readIgnoreFile } from '../files/byte-files.ts';
+import { chunksOf, ContentChunks } from '../files/chunker.ts';
+import { hashing, openRegular } from '../files/file-content.ts';
+import { StoredMap } from '../files/stored-map.ts';
+import { Turn } from '../files/turn.ts';
+import { IGNORE_FILE } from '../look/judge.ts';
+import type { Look, LookHere } from '../look/look.ts';
+import type { ProjectStore } from '../rounds/project-store.ts';
+import { isGitState, type Mirror } from './mirror.ts';
+import type { SentStore } from './sent-store.ts';
+
+/** Describes a mirror as old executors expect a project: as a manifest that has `.git` as files, and ignore rules. */
+
+const GIT_FILE_MODE = 0o644;
+
+export interface MirrorParts {
+  readonly request: RoundRequest;
+  readonly store: ProjectStore;
+  readonly mirror: Mirror;
+  readonly manifests: SentStore;
+  readonly gitStates: SentStore;
+}
+
+type Content = Pick<FileEntry, 'hash' | 'size' | 'chunks'>;
+
+export async function offerOf(parts: MirrorParts, protocol: number): Promise<Offer> {
+  const { request, store, mirror, manifests } = parts;
+  const here = await store.looker.look(request.scan, 'watched');
+  if (!here.ok) throw new MeshError('io', here.error.message);
+  const { treeRules: rules } = here.value;
+  const asked = { rules, outputs: [], prepared: request.prepared, filesMax: MANIFEST_ENTRIES_MAX };
+  const there = await mirror.served.looker.look(asked, 'thorough');
+  if (!there.ok) throw new MeshError('io', there.error.message);
+  const apart = apartOf(request, store.pair(request.node, request.tree).agreed.all, here.value, there.value);
+  const left = new Set([...apart, ...here.value.out.keys()]);
+  const lister = new Lister(parts);
+  for (const [path, entry] of there.value.entries) {
+    const at = { path: path as TreePath };
+    if (isWithin(path, left) || (request.budget === null && entry.top !== undefined)) continue;
+    if (entry.kind === 'file') await lister.addFile(at.path, entry.mode, Math.floor(entry.timeUs / 1000), entry.hash);
+    else if (entry.kind === 'folder') lister.entries.push({ kind: 'folder', ...at });
+    else if (isPortableLink(at.path, entry.target) || (protocol > 1 && isAbsoluteLink(entry.target)))
+      lister.entries.push({ kind: 'link', ...at, target: entry.target });
+  }
+  for (const repository of there.value.repositories.filter((one) => here.value.repositories.includes(one)))
+    await lister.addGit(below(repository, '.git'));
+  const entries = lister.finish().filter(({ path }) => protocol > 1 || !isStashLog(path));
+  const encoded = encodeManifest({ entries });
+  return {
+    manifest: manifests.keep(encoded) as ManifestHash,
+    encoded: compressed(encoded),
+    files: entries.length,
+    bytes: entries.reduce((sum, entry) => sum + (entry.kind === 'file' ? entry.size : 0), 0),
+    rules: ignoreRulesOf(rules, there.value, mirror),
+    apart: [...apart].slice(0, IGNORED_APART_MAX),
+  };
+}
+
+export const compressed = (bytes: Uint8Array): Buffer =>
+  brotliCompressSync(bytes, { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } });
+
+/** The ignored folders and files that the round has not made alike, for their size or their place. */
+function apartOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: LookHere, there: Look): Set<string> {
+  const apart = new Set(newerThere);
+  for (const side of budget === null ? [] : [here, there]) {
+    for (const [path, { top }] of side.entries) {
+      const [mine, theirs] = [here.entries.get(path), there.entries.get(path)];
+      // A file that was only written to since the round, such as a log, goes as the mirror has it.
+      const isAlike =
+        seemsTheSame(mine, theirs) || (mine !== undefined && isSame(theirs, agreed.get(path)) && agreed.has(path));
+      if (top !== undefined && !isAlike) apart.add(top);
+    }
+  }
+  return apart;
+}
+
+/** What is missing beyond the limits only lets more come back, which the round then leaves in the mirror. */
+function ignoreRulesOf(rules: TreeRules, look: Look, { top }: Mirror): IgnoreRules {
+  const own = (folder: string, text: string): IgnoreRules[number] => ({ folder, text, source: 'project' });
+  const paths = [...look.entries.keys()];
+  const all: IgnoreRules = [
+    ...rules.parts.flatMap(({ folder, kind }) => (kind === 'plain' ? [own(folder, PLAIN_EXCLUDES)] : [])),
+    ...paths.flatMap((path) => {
+      const text = excludesBeside(nameOf(path)) ?? '';
+      const isPlain =
+        text !== '' && !rules.repositories.some(({ folder }) => folder === '' || path.startsWith(`${folder}/`));
+      return isPlain ? [own(folderOf(path), text)] : [];
+    }),
+    ...paths.flatMap((path) =>
+      nameOf(path) === IGNORE_FILE ? own(folderOf(path), unifiedText(readIgnoreFile(`${top}/${path}`))) : [],
+    ),
+    own('', rules.exclude.join('\n')),
+  ];
+  const ofGit = rules.repositories.map(({ folder, excludes: text }) => ({ folder, text, source: 'exclude' as const }));
+  let chars = 0;
+  return [...ofGit, ...all.filter(({ text }) => text !== '')]
+    .slice(0, RULE_FILES_MAX)
+    .filter(({ text }) => (chars += text.length) <= RULES_CHARS_MAX);
+}
+
+class Lister {
+  readonly entries: ManifestEntry[] = [];
+  readonly #parts: MirrorParts;
+  /** Contents that no look knows, by what `lstat` says of their files: chunks of large files, and git's objects. */
+  readonly #known: StoredMap<Content>;
+  readonly #used = new Set<string>();
+  readonly #turn = new Turn();
+
+  constructor(parts: MirrorParts) {
+    this.#parts = parts;
+    this.#known = new StoredMap(join(parts.mirror.meta, 'contents'));
+  }
+
+  async addFile(path: TreePath, mode: number, mtimeMs: number, hash: string | null): Promise<void> {
+    const where = `${this.#parts.mirror.top}/${path}`;
+    const stat = lookAt(where);
+    if (stat === null) throw new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);
+    const file = { kind: 'file', path, mode, mtimeMs } as const;
+    if (this.#turn.isOver()) await this.#turn.pass();
+    if (hash !== null && stat.size <= WHOLE_FILE_BYTES_MAX)
+      return void this.entries.push({ ...file, size: stat.size, hash: hash as ObjectHash, chunks: null });
+    const key = [path, stat.ino, stat.size, stat.mtimeMs, stat.ctimeMs].join('\0');
+    const content = this.#known.get(key) ?? (await this.#read(where, path));
+    if (this.#known.get(key) === undefined) this.#known.set(key, content);
+    this.#used.add(key);
+    this.entries.push({ ...file, ...content });
+  }
+
+  async addGit(folder: string): Promise<void> {
+    const { mirror, gitStates } = this.#parts;
+    for (const { name, kind } of listFolder(`${mirror.top}/${folder}`) ?? []) {
+      const path = below(folder, name) as TreePath;
+      const isEmptyFolder = /\/?\.git\/(?:objects(?:\/info|\/pack)?|refs(?:\/heads|\/tags)?|hooks|info|branches)$/.test(
+        path,
+      );
+      if (kind === 'folder' && isEmptyFolder) this.entries.push({ kind, path });
+      if (kind === 'folder') await this.addGit(path);
+      if (kind !== 'file' || wrongWithPath(path) !== null) continue;
+      const mtimeMs = Math.floor(lookAt(`${mirror.top}/${path}`)?.mtimeMs ?? 0);
+      const state = isGitState(path) ? mirror.gitState(path) : null;
+      if (state === null) await this.addFile(path, GIT_FILE_MODE, mtimeMs, null);
+      else {
+        const content = { size: state.length, hash: gitStates.keep(state) as ObjectHash, chunks: chunksOf(state) };
+        this.entries.push({ kind, path, mode: GIT_FILE_MODE, mtimeMs, ...content });
+      }
+    }
+  }
+
+  /** A manifest names only those folders that are empty. */
+  finish(): ManifestEntry[] {
+    for (const key of this.#known.all.keys()) if (!this.#used.has(key)) this.#known.set(key, null);
+    this.#known.flush();
+    const filled = new Set(this.entries.flatMap(({ path }) => foldersAbove(path)));
+    return sortEntries(this.entries.filter(({ path }) => !filled.has(path)));
+  }
+
+  async #read(where: string, path: string): Promise<Content> {
+    const open = openRegular(pathOf(where));
+    if (open === null) throw new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);
+    try {
+      const chunks = open.stat.size > WHOLE_FILE_BYTES_MAX ? new ContentChunks() : null;
+      return { ...(await this.#turn.runInTurns(hashing(open.fd, chunks?.add))), chunks: chunks?.finish() ?? null };
+    } finally {
+      closeSync(open.fd);
+    }
+  }
+}

@@ -1,0 +1,301 @@
+import { closeSync, fchmodSync, futimesSync, lstatSync, openSync, rmdirSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { changedSettings, GIT_CONFIG_BYTES_MAX } from '../../../core/workspace/git-config.ts';
+import { deltaOf, type GitState, withDelta } from '../../../core/workspace/git-state.ts';
+import { fileOf, foldersAbove } from '../../../core/workspace/rounds/states.ts';
+import { ifThere } from '../../../host/if-there.ts';
+import type { FetchedPack } from '../../../ports/rounds.ts';
+import type { Entry } from '../../../wire/entry.ts';
+import { isSameContent } from '../../../wire/manifest-difference.ts';
+import type { FileEntry, Manifest, ManifestEntry } from '../../../wire/manifest.ts';
+import {
+  below,
+  folderOf,
+  isProtected,
+  isWithin,
+  nameOf,
+  shownPath,
+  STASH_LOG,
+  wrongWithFilePath,
+  wrongWithPath,
+} from '../../../wire/tree-path.ts';
+import { pathOf } from '../files/byte-files.ts';
+import { hashOf, secondsOf, writeWhole } from '../files/file-content.ts';
+import { StoredMap } from '../files/stored-map.ts';
+import { at, TreeFolders } from '../files/tree-folders.ts';
+import { Turn } from '../files/turn.ts';
+import { splitAtGit } from '../git/places.ts';
+import { AgreedStates } from '../repository/agreed.ts';
+import { wordsOfFailure } from '../repository/failure.ts';
+import type { Pair } from '../rounds/project-store.ts';
+import { namesOfPaths } from '../rounds/report.ts';
+import type { ChangePackFile } from './change-pack-file.ts';
+import { isGitState, plainConfig } from './mirror.ts';
+import type { MirrorParts } from './offer.ts';
+
+/** Names in capitals that are taken. Any other could be `config` or `commondir` on a disk that ignores case. */
+const IN_CAPITALS = /^(?:(?:[A-Z_]+_)?HEAD|MERGE_(?:MSG|MODE)|SQUASH_MSG)$/;
+/** Files of `.git` that nobody misses. */
+const GIT_NOISE = /^(?:[A-Z_]+|logs\/.*|objects\/.*|description|hooks\/.*\.sample|info\/refs|rr-cache\/.*)$/;
+const GIT_FILE_MODE = 0o644;
+const OWNER_READS = 0o400;
+const STASH_REF = 'refs/stash';
+
+/**
+ * Writes a job's changes into the mirror. Later rounds may have changed the mirror since the job got its files. So the
+ * agreed state of each path in the pack is first set back to what the job found, and the next round sees what changed
+ * here meanwhile as a change, which it merges or keeps.
+ */
+export class Unpacking {
+  readonly notices: string[] = [];
+  readonly #parts: MirrorParts;
+  readonly #pack: ChangePackFile;
+  readonly #terms: FetchedPack;
+  readonly #base: ReadonlyMap<string, ManifestEntry>;
+  readonly #baseFolders: ReadonlySet<string>;
+  readonly #pair: Pair;
+  /** The hashes of what came last from the shared tree. Jobs that end there later have worked on those contents. */
+  readonly #told: StoredMap<string>;
+  readonly #folders: TreeFolders;
+  readonly #turn = new Turn();
+
+  constructor(parts: MirrorParts, pack: ChangePackFile, terms: FetchedPack, base: Manifest) {
+    this.#parts = parts;
+    this.#pack = pack;
+    this.#terms = terms;
+    this.#base = new Map(base.entries.map((entry) => [entry.path, entry]));
+    this.#baseFolders = new Set(base.entries.flatMap(({ path }) => foldersAbove(path)));
+    this.#pair = parts.store.pair(parts.request.node, parts.request.tree);
+    this.#told = new StoredMap(join(parts.mirror.meta, 'told'));
+    this.#folders = new TreeFolders(parts.mirror.root, null);
+  }
+
+  async run(): Promise<void> {
+    const { list } = this.#pack;
+    const skipped = new Set<string>(this.#terms.skipsIgnored ? list.ignored : []);
+    const isDue = (path: string): boolean => !isWithin(path, skipped) || isProtected(path);
+    const [changed, deleted] = [list.changed.filter(({ path }) => isDue(path)), list.deleted.filter(isDue)];
+    const isFile = (path: string): boolean => wrongWithFilePath(path) === null;
+    try {
+      await this.#takeFiles(
+        changed.filter(({ path }) => isFile(path)),
+        deleted.filter(isFile),
+      );
+      await this.#takeGit(
+        changed.filter(({ path }) => !isFile(path)),
+        deleted.filter((path) => !isFile(path)),
+      );
+      for (const entry of this.#terms.isShared ? changed : [])
+        if (entry.kind === 'file' && !/\.git\/objects\//.test(entry.path)) this.#told.set(entry.path, entry.hash);
+      this.#told.flush();
+    } finally {
+      this.#folders.close();
+    }
+  }
+
+  async #takeFiles(changed: readonly ManifestEntry[], deleted: readonly string[]): Promise<void> {
+    const { agreed } = this.#pair;
+    const paths = [...deleted, ...changed.map(({ path }) => path)];
+    const above = new Set(paths.flatMap(foldersAbove));
+    const replacing = new Set<string>(changed.flatMap(({ path, kind }) => (kind === 'folder' ? [] : [path])));
+    const inTheWay = [...agreed.all].flatMap(([path, { kind }]) =>
+      isWithin(path, replacing) || (above.has(path) && kind !== 'folder') ? [path] : [],
+    );
+    // The disk has the agreed state before it has the files, so that a crash makes no edit here look old.
+    for (const path of new Set([...paths, ...inTheWay])) this.#setBack(path);
+    agreed.flush();
+    for (const path of inTheWay) if (above.has(path)) this.#remove(path);
+    for (const path of deleted) this.#remove(path);
+    // The pack names each folder that was left empty.
+    for (const path of deleted.flatMap(foldersAbove).sort().toReversed()) this.#removeIfEmpty(path);
+    for (const entry of changed) {
+      if (this.#turn.isOver()) await this.#turn.pass();
+      if (entry.kind === 'folder') this.#makeFolder(entry.path);
+      else if (entry.kind === 'link') symlinkSync(pathOf(entry.target), this.#cleared(entry.path));
+      else this.#write(entry.path, this.#pack.partsOf(entry), entry.mode, this.#terms.isShared ? entry.mtimeMs : null);
+    }
+  }
+
+  #setBack(path: string): void {
+    const { agreed } = this.#pair;
+    const [now, sent] = [agreed.get(path), this.#base.get(path)];
+    if (this.#isTold(path, fileOf(now)?.hash ?? null)) return;
+    const top = now?.top === undefined ? {} : { top: now.top };
+    const old: Entry | null =
+      sent !== undefined ? entryOf(sent) : this.#baseFolders.has(path) ? { kind: 'folder' } : null;
+    const isSame = sent?.kind === 'file' && now?.kind === 'file' && sent.hash === now.hash && sent.mode === now.mode;
+    if (!isSame) agreed.set(path, old && { ...old, ...top });
+  }
+
+  #isTold(path: string, hash: string | null): boolean {
+    return this.#terms.isShared && this.#terms.isInOrder && this.#told.get(path) === hash;
+  }
+
+  /** Only refs, objects, the index and harmless settings are taken: git runs in the mirror. */
+  async #takeGit(changed: readonly ManifestEntry[], deleted: readonly string[]): Promise<void> {
+    const isNews = (entry: ManifestEntry): boolean => {
+      const sent = this.#base.get(entry.path);
+      return entry.kind !== 'folder' && (sent === undefined || !isSameContent(entry, sent));
+    };
+    const files = changed.filter((entry): entry is FileEntry => entry.kind === 'file' && isTaken(entry.path));
+    const refused = changed.filter(isNews).filter(({ path }) => !isTaken(path) && !GIT_NOISE.test(insideOf(path)));
+    if (refused.length > 0) {
+      const names = namesOfPaths(refused.map(({ path }) => path));
+      this.notices.push(
+        `of .git only commits, refs, the index and harmless settings come back, so this did not: ${names}`,
+      );
+    }
+    // Objects are never deleted or replaced: other jobs may still need them, and the round checks those that it takes.
+    const gone = deleted.filter((path) => isTaken(path) && isGitState(path));
+    for (const file of files.filter(({ path }) => !isGitState(path) && this.#statAt(path) === undefined)) {
+      if (this.#turn.isOver()) await this.#turn.pass();
+      this.#write(file.path, this.#pack.partsOf(file), GIT_FILE_MODE, null);
+    }
+    const states = files.filter(({ path }) => isGitState(path));
+    const repositoryOf = (path: string): string => splitAtGit(path)?.repository ?? '';
+    const paths = [...gone, ...states.map(({ path }) => path)];
+    for (const repository of new Set(paths.map(repositoryOf))) {
+      const dotGit = below(repository, '.git');
+      if (gone.includes(`${dotGit}/HEAD`)) {
+        this.#cleared(dotGit, 'if there');
+        continue;
+      }
+      const isOwn = (path: string): boolean => repositoryOf(path) === repository;
+      for (const folder of ['objects', 'refs']) this.#makeFolder(`${dotGit}/${folder}`);
+      const unknown = await this.#setGitBack(repository, [`${dotGit}/HEAD`, ...paths.filter(isOwn)]);
+      for (const path of gone.filter(isOwn))
+        if (insideOf(path) !== STASH_REF || this.#hasStashLog(dotGit)) this.#remove(path);
+      for (const file of states.filter(({ path }) => isOwn(path) && !unknown.has(path)))
+        this.#takeGitState(file, dotGit);
+    }
+  }
+
+  /** @returns the paths that can't be set back, and whose change therefore can't be told from one made here */
+  async #setGitBack(repository: string, paths: readonly string[]): Promise<ReadonlySet<string>> {
+    const { mirror, gitStates } = this.#parts;
+    const unknown = new Set<string>();
+    const olds = [...new Set(paths)].flatMap((path) => {
+      const now = this.#statAt(path)?.isFile() === true ? mirror.gitState(path) : null;
+      const sent = this.#base.get(path);
+      const [hash, sentHash] = [now && hashOf(now), sent?.kind === 'file' ? sent.hash : null];
+      if (hash === sentHash || this.#isTold(path, hash)) return [];
+      const content = sentHash === null ? null : gitStates.read(sentHash);
+      // A ref of which nothing is agreed counts as made on both sides, so both keep their commits.
+      const isNeeded = ['HEAD', 'index', 'config', STASH_REF].includes(insideOf(path));
+      if (content === null && sentHash !== null && isNeeded && insideOf(path) !== STASH_REF) unknown.add(path);
+      return content === null && isNeeded && (sentHash !== null || insideOf(path) !== 'index')
+        ? []
+        : [{ path, content }];
+    });
+    const lost = [...unknown].filter((path) => paths.lastIndexOf(path) > 0);
+    if (lost.length > 0) this.notices.push(`${namesOfPaths(lost)} changed here since, and stayed as it is`);
+    if (olds.length === 0) return unknown;
+    const before = await this.#gitStateOf(repository);
+    for (const { path, content } of olds) {
+      if (content === null) this.#remove(path);
+      else this.#write(path, [content], GIT_FILE_MODE, null);
+    }
+    const after = await this.#gitStateOf(repository);
+    const agreed = new AgreedStates(this.#pair.git);
+    const agreement = agreed.all.get(repository);
+    if (agreement !== undefined && before !== null && after !== null) {
+      const state = withDelta(agreed.stateOf(repository), deltaOf(before, after));
+      agreed.set(repository, { ...agreement, here: null, there: null }, state);
+    }
+    return unknown;
+  }
+
+  /** Null if git can't read the repository. The round then says so, and takes nothing of it. */
+  async #gitStateOf(repository: string): Promise<GitState | null> {
+    const read = await this.#parts.mirror.git.repositories.find(repository)?.read().catch(wordsOfFailure);
+    return typeof read === 'object' ? read.state : null;
+  }
+
+  #takeGitState(file: FileEntry, dotGit: string): void {
+    const { mirror } = this.#parts;
+    const { path } = file;
+    const inside = insideOf(path);
+    if (inside !== 'config' && inside !== STASH_REF)
+      return this.#write(path, this.#pack.partsOf(file), GIT_FILE_MODE, null);
+    if (file.size > GIT_CONFIG_BYTES_MAX) return void this.notices.push(`${shownPath(path)} is too large to come back`);
+    const content = Buffer.concat([...this.#pack.partsOf(file)]);
+    const text = content.toString('latin1');
+    const textOf = (other: string): string => Buffer.from(mirror.gitState(other) ?? []).toString('latin1');
+    if (inside === 'config') {
+      const keys = (changedSettings(textOf(path), text)?.refused ?? []).filter(
+        (key) => key !== 'core.logallrefupdates',
+      );
+      if (keys.length > 0)
+        this.notices.push(
+          `only harmless settings of git come back: if you need it, change this in ${shownPath(path)}: ${namesOfPaths(keys)}`,
+        );
+      return this.#write(path, [plainConfig(content)], GIT_FILE_MODE, null);
+    }
+    this.#write(path, [content], GIT_FILE_MODE, null);
+    const [log, id] = [`${dotGit}/${STASH_LOG}`, text.trim()];
+    if (this.#hasStashLog(dotGit) || textOf(log).includes(` ${id} `)) return;
+    const line = `${'0'.repeat(id.length)} ${id} meshwork <meshwork@localhost> ${Math.floor(Date.now() / 1000)} +0000\tWIP\n`;
+    this.#write(log, [pathOf(textOf(log) + line)], GIT_FILE_MODE, null);
+  }
+
+  /** Nodes of the first release neither get nor send the list of stashes, only the newest one. */
+  #hasStashLog(dotGit: string): boolean {
+    const log = `${dotGit}/${STASH_LOG}`;
+    return this.#base.has(log) || this.#pack.list.changed.some(({ path }) => path === log);
+  }
+
+  #statAt(path: string): ReturnType<typeof lstatSync> {
+    const where = this.#folders.find(path);
+    return where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
+  }
+
+  /** A folder stays if more is in it than the job has seen. */
+  #remove(path: string): void {
+    if (this.#statAt(path)?.isDirectory() === true) this.#removeIfEmpty(path);
+    else this.#cleared(path, 'if there');
+  }
+
+  #removeIfEmpty(path: string): void {
+    const where = this.#folders.find(path);
+    if (where !== null) ifThere(() => rmdirSync(where), ['ENOENT', 'ENOTDIR', 'ENOTEMPTY', 'EEXIST']);
+  }
+
+  #makeFolder(path: string): string {
+    return this.#folders.make(path, (prefix, name) => rmSync(at(prefix, name)));
+  }
+
+  /** Removes what lies at the path. No link is followed on the way there. */
+  #cleared(path: string, how: 'making folders' | 'if there' = 'making folders'): Buffer {
+    const prefix = how === 'if there' ? this.#folders.enter(folderOf(path)) : this.#makeFolder(folderOf(path));
+    const where = at(prefix ?? '', nameOf(path));
+    if (prefix !== null) rmSync(where, { recursive: true, force: true });
+    return where;
+  }
+
+  /** @param mtimeMs null: now */
+  #write(path: string, parts: Iterable<Uint8Array>, mode: number, mtimeMs: number | null): void {
+    const fd = openSync(this.#cleared(path), 'wx', 0o600);
+    try {
+      for (const part of parts) writeWhole(fd, part);
+      fchmodSync(fd, mode | OWNER_READS);
+      if (mtimeMs !== null && mtimeMs < Date.now()) futimesSync(fd, secondsOf(mtimeMs), secondsOf(mtimeMs));
+    } finally {
+      closeSync(fd);
+    }
+  }
+}
+
+const insideOf = (path: string): string => splitAtGit(path)?.inside ?? '';
+
+function isTaken(path: string): boolean {
+  const inside = insideOf(path);
+  if (wrongWithPath(path) !== null || inside.split('/').includes('.git')) return false;
+  return (
+    IN_CAPITALS.test(inside) || /^(?:packed-refs|shallow|index|config|(?:refs|objects|info|logs)\/.+)$/s.test(inside)
+  );
+}
+
+function entryOf(entry: ManifestEntry): Entry {
+  if (entry.kind !== 'file') return entry.kind === 'link' ? { kind: 'link', target: entry.target } : { kind: 'folder' };
+  return { kind: 'file', size: entry.size, mode: entry.mode, timeUs: entry.mtimeMs * 1000, hash: entry.hash };
+}

@@ -1,0 +1,157 @@
+import { closeSync, openSync, renameSync, rmSync, statSync, writeSync } from 'node:fs';
+import { MeshError } from '../../base/errors.ts';
+import { attemptName, type JobId, type NodeId } from '../../base/ids.ts';
+import { err, ok, type Result } from '../../base/result.ts';
+import { pause } from '../../host/pause.ts';
+import { STREAM_WINDOW_BYTES } from '../../wire/stream-mux.ts';
+import type { WorkspaceMessageOf } from '../../wire/workspace.ts';
+import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
+
+const LOOK_AGAIN_MS = 200;
+/** How often in a row the executor may end a read without any new byte. */
+const VAIN_READS_MAX = 8;
+
+export interface FetchRequest {
+  readonly node: NodeId;
+  readonly job: JobId;
+  readonly attempt: number;
+  readonly bytes: number;
+  /** Path of the complete pack. Until then, its bytes are in a file beside it that ends in `.part`. */
+  readonly path: string;
+  /** How long a fetch may stall, without a link or without bytes, before it stops. It can be continued later. */
+  readonly patienceMs: number;
+}
+
+/** `away`: the executor is out of reach; what came is kept. `bad`: it did not send what it had announced. */
+export interface FetchRefusal {
+  readonly kind: 'gone' | 'away' | 'bad';
+  readonly message: string;
+}
+
+/** How a read over one link ended. `cut_off`: the link was lost or silent, which says nothing about the pack. */
+type ReadEnd =
+  | { readonly kind: 'all' | 'ended' | 'cut_off' }
+  | { readonly kind: 'refused'; readonly failed: WorkspaceMessageOf<'ws.failed'> };
+
+interface Reading {
+  readonly node: NodeId;
+  fail(failed: WorkspaceMessageOf<'ws.failed'>): void;
+}
+
+/** Fetches change packs from executors. An interrupted fetch goes on over the next link from the same offset. */
+export class ChangeFetch {
+  readonly #link: (node: NodeId) => WorkspaceLink | null;
+  readonly #readings = new Map<string, Reading>();
+
+  constructor(link: (node: NodeId) => WorkspaceLink | null) {
+    this.#link = link;
+  }
+
+  /** Takes an executor's refusal of a fetch. @returns false if no such fetch is running */
+  failed(from: NodeId, message: WorkspaceMessageOf<'ws.failed'>): boolean {
+    const reading = this.#readings.get(attemptName(message));
+    if (reading?.node !== from) return false;
+    reading.fail(message);
+    return true;
+  }
+
+  /** Fetches the whole pack to `path`, or gives up. @throws a system error, `internal` if two calls fetch it */
+  async fetch(request: FetchRequest, signal: AbortSignal): Promise<Result<null, FetchRefusal>> {
+    const { path, bytes, node, patienceMs } = request;
+    if (sizeOf(path) === bytes) return ok(null);
+    const part = `${path}.part`;
+    if (sizeOf(part) > bytes) rmSync(part);
+    let heardAtMs = performance.now();
+    let vain = 0;
+    for (;;) {
+      const before = sizeOf(part);
+      if (before === bytes) {
+        renameSync(part, path);
+        return ok(null);
+      }
+      if (signal.aborted) return err({ kind: 'away', message: 'it was given up' });
+      const link = this.#link(node);
+      const end: ReadEnd = link === null ? { kind: 'cut_off' } : await this.#readOnce(request, link, part, signal);
+      if (end.kind === 'refused' && end.failed.code !== 'busy') {
+        const isGone = end.failed.code === 'expired';
+        return err({ kind: isGone ? 'gone' : 'bad', message: end.failed.message });
+      }
+      const isFurther = sizeOf(part) > before;
+      // Only reads that the executor ended count as vain. Lost links say nothing about the pack and may come back.
+      if (isFurther) vain = 0;
+      else if (end.kind === 'ended') vain += 1;
+      if (isFurther) heardAtMs = performance.now();
+      else if (performance.now() - heardAtMs > patienceMs)
+        return err({ kind: 'away', message: 'it cannot be reached' });
+      if (vain > VAIN_READS_MAX) return err({ kind: 'bad', message: 'it sends less than it said' });
+      if (!isFurther) await pause(LOOK_AGAIN_MS, signal);
+    }
+  }
+
+  /** Reads over one link until it ends, fails, or the pack is complete. */
+  #readOnce(request: FetchRequest, link: WorkspaceLink, part: string, signal: AbortSignal): Promise<ReadEnd> {
+    const { job, attempt, bytes, node } = request;
+    if (this.#readings.has(attemptName(request))) {
+      return Promise.reject(new MeshError('internal', `the changes of ${job} are being fetched already`));
+    }
+    const offset = sizeOf(part);
+    const file = openSync(part, 'a', 0o600);
+    let have = offset;
+    return new Promise((resolve, reject) => {
+      let isOver = false;
+      const finish = (settle: () => void): void => {
+        if (isOver) return;
+        isOver = true;
+        this.#readings.delete(attemptName(request));
+        signal.removeEventListener('abort', giveUp);
+        closeSync(file);
+        clearTimeout(silence);
+        incoming.abort();
+        settle();
+      };
+      const giveUp = (): void => finish(() => resolve({ kind: 'cut_off' }));
+      // A connected executor that sends nothing must not hold up the job for ever.
+      const silence = setTimeout(giveUp, request.patienceMs);
+      const id = link.mux.nextId();
+      const incoming = link.mux.openIncoming(id, STREAM_WINDOW_BYTES, {
+        onData: (data) => {
+          if (isOver) return;
+          silence.refresh();
+          try {
+            // Bytes beyond the announced size are dropped, so that they don't fill this disk.
+            for (let at = 0; at < data.byteLength && have < bytes;) {
+              const size = writeSync(file, data.subarray(at, at + bytes - have));
+              at += size;
+              have += size;
+            }
+            if (have === bytes) return finish(() => resolve({ kind: 'all' }));
+            incoming.consumed(data.byteLength);
+          } catch (error) {
+            finish(() => reject(error));
+          }
+        },
+        onEnd: () => finish(() => resolve({ kind: 'ended' })),
+        onAbort: () =>
+          setImmediate(() =>
+            this.#link(node)?.mux === link.mux ? finish(() => resolve({ kind: 'ended' })) : giveUp(),
+          ),
+      });
+      this.#readings.set(attemptName(request), {
+        node,
+        fail: (failed) => finish(() => resolve({ kind: 'refused', failed })),
+      });
+      signal.addEventListener('abort', giveUp);
+      const sent = link.send({
+        t: 'ws.fetch',
+        job,
+        attempt,
+        offset,
+        stream: id,
+        window_bytes: STREAM_WINDOW_BYTES,
+      });
+      if (!sent) giveUp();
+    });
+  }
+}
+
+const sizeOf = (path: string): number => statSync(path, { throwIfNoEntry: false })?.size ?? 0;

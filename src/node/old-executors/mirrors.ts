@@ -1,0 +1,67 @@
+import { bytesOfText } from '../../base/byte-text.ts';
+import type { NodeId } from '../../base/ids.ts';
+import type { Logger } from '../../base/log.ts';
+import { Turns } from '../../base/turns.ts';
+import type { MirrorFiles, RoundRequest } from '../../ports/rounds.ts';
+import { SHARED_TREE } from '../../wire/workspace.ts';
+import type { ProjectBook } from '../projects/book.ts';
+import { decisionsOf } from '../projects/parts.ts';
+import type { SecretDecisions } from '../projects/secret-decisions.ts';
+import type { TreeTerms } from '../projects/tree-jobs.ts';
+import type { Config } from '../runtime/config-schema.ts';
+import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
+import type { ShippedJobs } from './shipped-jobs.ts';
+
+const FIRST_PROTOCOL_WITH_ROUNDS = 3;
+/** Names the mirror for a node that may have a real tree by now, whose agreed state must stay as it is. */
+const SPARE_MIRROR = 'spare';
+
+export const isOldExecutor = ({ protocol }: WorkspaceLink): boolean => protocol < FIRST_PROTOCOL_WITH_ROUNDS;
+
+export interface MirrorsOptions {
+  readonly files: MirrorFiles;
+  readonly shipped: ShippedJobs;
+  readonly book: ProjectBook;
+  readonly secrets: SecretDecisions;
+  readonly config: Pick<Config, 'workspaces' | 'jobs'>;
+  readonly conflicts: string;
+  readonly log: Logger;
+  readonly link: (node: NodeId) => WorkspaceLink | null;
+}
+
+/** What the starts and the ends of jobs on old executors have in common. One mirror serves all jobs of a project there. */
+export class Mirrors {
+  readonly options: MirrorsOptions;
+  readonly #turns = new Turns();
+
+  constructor(options: MirrorsOptions) {
+    this.options = options;
+  }
+
+  /** A mirror stays as it is while it is sent, and takes packs in the order in which their jobs ended. */
+  inTurn<T>({ key }: TreeTerms, work: () => Promise<T>): Promise<T> {
+    return this.#turns.take(`${key.project}.${key.node}`, work);
+  }
+
+  requestOf(terms: TreeTerms, jobs: Pick<RoundRequest, 'jobs' | 'starting'>): RoundRequest {
+    const { config, conflicts, secrets, book } = this.options;
+    const { scan, key } = terms;
+    const link = this.options.link(key.node);
+    const products = book.productsAt(scan.project);
+    return {
+      ...terms,
+      ...jobs,
+      kind: 'full',
+      isTick: false,
+      isThorough: true,
+      conflicts,
+      scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },
+      node: key.node,
+      tree: link !== null && isOldExecutor(link) ? SHARED_TREE : SPARE_MIRROR,
+      isFar: link?.isHere === false,
+      newerThere: products?.node === key.node ? products.paths.map(bytesOfText) : [],
+      bytesMax: config.workspaces.quota_bytes,
+      shelfBytesMax: config.workspaces.shelf_bytes_max,
+    };
+  }
+}

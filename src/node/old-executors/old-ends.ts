@@ -1,0 +1,353 @@
+import { existsSync } from 'node:fs';
+import { OutputGlobs } from '../../adapters/workspace/patterns/output-globs.ts';
+import { bytesOfText } from '../../base/byte-text.ts';
+import { MeshError, messageOf } from '../../base/errors.ts';
+import type { AttemptKey, JobId, NodeId } from '../../base/ids.ts';
+import { namesOf } from '../../base/names.ts';
+import { bindsProject } from '../../core/workspace/newest-products.ts';
+import { pause } from '../../host/pause.ts';
+import type { RoundOutcome } from '../../ports/rounds.ts';
+import { cappedChanges, type ChangePack, type Changes, NO_CHANGES, NONE_MORE } from '../../wire/changes.ts';
+import { endedByItself } from '../../wire/jobs.ts';
+import { SHARED_TREE, type WorkspaceMessage } from '../../wire/workspace.ts';
+import {
+  APPLY_PATIENCE_MS,
+  heldNotice,
+  type JobEnd,
+  JobEnds,
+  lackedNotices,
+  lateNotice,
+  LOOK_AGAIN_MS,
+  lostNotice,
+  PATIENCE_MS,
+  type Returned,
+  whyCut,
+} from '../projects/job-ends.ts';
+import { settingsOf } from '../projects/parts.ts';
+import { type Rounds, unmatchedNotices } from '../projects/rounds.ts';
+import type { ProjectService } from '../projects/service.ts';
+import type { TreeJobs, TreeTerms } from '../projects/tree-jobs.ts';
+import { nowMs } from '../runtime/core-loop.ts';
+import { ChangeFetch } from './change-fetch.ts';
+import type { Mirrors } from './mirrors.ts';
+import type { OldStarts } from './old-starts.ts';
+import type { ShippedJob } from './shipped-jobs.ts';
+
+const LEFT_NAMES_MAX = 3;
+/** A manifest is written some time before the record of its job. */
+const SENT_KEPT_MS = 10 * 60_000;
+const ANY_SIZE = { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
+
+export interface OldEndsOptions {
+  readonly rounds: Rounds;
+  readonly jobs: TreeJobs;
+  readonly mirrors: Mirrors;
+  readonly starts: OldStarts;
+  readonly projects: Pick<ProjectService, 'scanRequest' | 'noteApplied'>;
+  readonly isOpen: (job: JobId) => boolean;
+}
+
+/** `why` is for people. `gone`: the node has deleted the pack. */
+type Brought = RoundOutcome | { readonly code: 'away' | 'gone' | 'bad'; readonly why: string };
+
+/**
+ * The ends of all jobs. Those that were sent as a manifest, by this release or an earlier one, leave a change pack, which
+ * comes home through the mirror.
+ */
+export class AllJobEnds extends JobEnds {
+  readonly #options: OldEndsOptions;
+  readonly #mirrors: Mirrors;
+  readonly #fetch: ChangeFetch;
+  readonly #waiting = new Map<JobId, AbortController>();
+  /** Packs on their way home, so that all who wait for one share the work. */
+  readonly #bringing = new Map<JobId, Promise<Brought>>();
+  #sweptMs = nowMs();
+
+  constructor(options: OldEndsOptions) {
+    super(options.rounds, options.jobs);
+    this.#options = options;
+    this.#mirrors = options.mirrors;
+    this.#fetch = new ChangeFetch(options.mirrors.options.link);
+  }
+
+  get #shipped(): Mirrors['options']['shipped'] {
+    return this.#mirrors.options.shipped;
+  }
+
+  receive(from: NodeId, message: WorkspaceMessage): void {
+    if (message.t === 'ws.failed') this.#fetch.failed(from, message);
+  }
+
+  /** Moves onto the shelf the changes that are to wait and are in reach now, such as those that an earlier release held. */
+  shelveHeld(): void {
+    for (const shipped of this.#shipped.all) {
+      const isInReach = existsSync(this.#shipped.packOf(shipped)) || this.#mirrors.options.link(shipped.node) !== null;
+      const isDue = shipped.held !== null && shipped.why_cut !== null && shipped.home === undefined;
+      if (isDue && isInReach && !this.#options.isOpen(shipped.job)) void this.#bringLate(shipped, PATIENCE_MS);
+    }
+  }
+
+  override nodeOf(key: AttemptKey): NodeId | null {
+    return this.#shipped.of(key)?.node ?? super.nodeOf(key);
+  }
+
+  override notStarted(key: AttemptKey): void {
+    this.#shipped.forget(key);
+    super.notStarted(key);
+  }
+
+  override giveUp(job: JobId): void {
+    this.#waiting.get(job)?.abort();
+    super.giveUp(job);
+  }
+
+  override async bringBack(ended: JobEnd): Promise<Returned> {
+    const shipped = this.#shipped.of(ended);
+    if (shipped === null) return super.bringBack(ended);
+    try {
+      return shipped.home ?? (await this.#bringBack(shipped, ended));
+    } catch (error) {
+      return {
+        changes: NO_CHANGES,
+        notices: [],
+        missing: heldNotice(shipped.job, shipped.node_name, messageOf(error)),
+      };
+    }
+  }
+
+  async #bringBack(shipped: ShippedJob, { changes: pack = null, outcome }: JobEnd): Promise<Returned> {
+    const { job, node_name: name, withheld, bound_here: boundHere, asked } = shipped;
+    const terms = this.#termsOf(shipped);
+    const told = [
+      ...lackedNotices(
+        { withheld, boundHere, terms, namesBuild: false, changes: withLeftThere(NO_CHANGES, pack) },
+        outcome,
+      ),
+      ...(pack === null ? [] : unmatchedNotices({ asked, terms }, pack)),
+    ];
+    const isWhole = endedByItself(outcome);
+    const problem = pack?.problem == null ? null : `${name}: ${pack.problem}`;
+    if (pack !== null) this.#noteProducts(shipped, pack);
+    const held =
+      terms.isSecondCopy && !isWhole ? null : this.#withPack(shipped, pack, isWhole ? null : whyCut(outcome));
+    const brought = held === null ? null : await this.#bring(held, PATIENCE_MS, true);
+    if (brought !== null && 'why' in brought) {
+      const missing =
+        brought.code === 'gone'
+          ? `what it changed on ${name} is lost: ${brought.why}`
+          : heldNotice(job, name, brought.why);
+      return { changes: withLeftThere(NO_CHANGES, pack), notices: told, missing };
+    }
+    const home = {
+      changes: withLeftThere(brought?.changes ?? NO_CHANGES, pack),
+      notices: [...told, ...(brought?.notices ?? [])],
+      missing: brought?.missing == null ? problem : heldNotice(job, name, brought.missing),
+    };
+    if (brought === null || isAllHome(brought)) this.#shipped.save({ ...(held ?? shipped), home }, false);
+    return home;
+  }
+
+  override finished(job: JobId): void {
+    const shipped = this.#shipped.get(job);
+    if (shipped !== null && (shipped.home !== undefined || !shipped.returns)) this.#forget(shipped);
+    super.finished(job);
+  }
+
+  override lost(job: JobId, node: NodeId): readonly string[] {
+    const shipped = this.#shipped.get(job);
+    return shipped?.node === node && shipped.returns ? [lostNotice(job, shipped.node_name)] : super.lost(job, node);
+  }
+
+  override hold(ended: Omit<JobEnd, 'outcome'>): string | null {
+    const shipped = this.#shipped.of(ended);
+    if (shipped === null) return super.hold(ended);
+    const held = this.#withPack(shipped, ended.changes ?? null, 'its end came late');
+    if (held === null) this.#forget(shipped);
+    else void this.#bringLate(held, PATIENCE_MS);
+    return held === null ? null : lateNotice(held.job, held.node_name);
+  }
+
+  override async catchUp(job: JobId): Promise<Returned | null> {
+    // A node that is back tells of the job's end by itself.
+    for (const untilMs = nowMs() + APPLY_PATIENCE_MS; this.#isAwaited(job) && nowMs() < untilMs;)
+      await pause(LOOK_AGAIN_MS);
+    const shipped = this.#shipped.get(job);
+    if (shipped === null || shipped.home !== undefined || !shipped.returns) return super.catchUp(job);
+    const name = shipped.node_name;
+    if (shipped.held === null)
+      throw new MeshError(
+        'job_unreachable',
+        `what job ${job} changed on ${name} is not known here yet: ${name} tells it when it is back and the job has ended; nothing was changed`,
+      );
+    const brought = await this.#bringLate(shipped, APPLY_PATIENCE_MS);
+    if (!('why' in brought) && brought.missing === null) return brought;
+    if ('why' in brought && brought.code === 'away')
+      throw new MeshError(
+        'job_unreachable',
+        `what job ${job} changed is on ${name}, which is out of reach; nothing was changed`,
+      );
+    throw new MeshError(
+      'io',
+      `what job ${job} changed on ${name} is not here: ${'why' in brought ? brought.why : brought.missing}`,
+    );
+  }
+
+  override sweep(beforeMs: number): void {
+    super.sweep(beforeMs);
+    for (const shipped of this.#shipped.all)
+      if (shipped.at_ms < beforeMs && !this.#options.isOpen(shipped.job)) this.#forget(shipped);
+    this.#sweepFiles(beforeMs);
+  }
+
+  #isAwaited(job: JobId): boolean {
+    const shipped = this.#shipped.get(job);
+    return shipped?.held === null && shipped.home === undefined && shipped.returns;
+  }
+
+  /** Stores that a pack waits at the executor. Null if there is none with changes that were asked for. */
+  #withPack(shipped: ShippedJob, pack: ChangePack | null, why: string | null): ShippedJob | null {
+    if (pack === null || pack.pack_bytes === 0 || !shipped.returns) return null;
+    // The pack of a job that was cut off may have nothing but products of earlier jobs, which can be asked for again.
+    if (why !== null && pack.changed + pack.deleted === 0) return null;
+    const held = { pack_bytes: pack.pack_bytes, pack_sha256: pack.pack_sha256 };
+    return this.#shipped.save({ ...shipped, held, base: pack.base, why_cut: why, at_ms: Date.now() }, true);
+  }
+
+  /** For a job that has finished here without its changes. */
+  async #bringLate(shipped: ShippedJob, patienceMs: number): Promise<Brought> {
+    const brought = await this.#bring(shipped, patienceMs, false);
+    if ('why' in brought)
+      this.#mirrors.options.log.warn('changes of a job are not here', { job: shipped.job, why: brought.why });
+    if ('why' in brought ? brought.code === 'gone' : isAllHome(brought)) this.#forget(shipped);
+    return brought;
+  }
+
+  /** Never rejects. */
+  #bring(shipped: ShippedJob, patienceMs: number, isInOrder: boolean): Promise<Brought> {
+    const { job } = shipped;
+    const known = this.#bringing.get(job);
+    if (known !== undefined) return known;
+    const control = new AbortController();
+    const work = async (): Promise<Brought> => {
+      const terms = this.#termsOf(shipped);
+      return this.#mirrors.inTurn(terms, () =>
+        this.#fetchAndUnpack(shipped, terms, { patienceMs, isInOrder }, control.signal),
+      );
+    };
+    const bringing = work()
+      .catch((error: unknown): Brought => ({ code: 'bad', why: `it could not be brought here (${messageOf(error)})` }))
+      .finally(() => [this.#bringing, this.#waiting].map((map) => map.delete(job)));
+    this.#waiting.set(job, control);
+    this.#bringing.set(job, bringing);
+    return bringing;
+  }
+
+  async #fetchAndUnpack(
+    shipped: ShippedJob,
+    terms: TreeTerms,
+    { patienceMs, isInOrder }: { readonly patienceMs: number; readonly isInOrder: boolean },
+    signal: AbortSignal,
+  ): Promise<Brought> {
+    const { files, config } = this.#mirrors.options;
+    const { job, attempt, node, node_name: name, named, removed, cleared, outputs, base, manifest } = shipped;
+    const { pack_bytes: bytes = 0, pack_sha256: sha256 = '' } = shipped.held ?? {};
+    if (bytes > config.workspaces.quota_bytes)
+      return { code: 'bad', why: `they have ${bytes} bytes, more than workspaces.quota_bytes here` };
+    const path = this.#shipped.packOf(shipped);
+    // An earlier release fetched a pack only to apply what of it needed no consent.
+    const skipsIgnored = shipped.why_cut === undefined && existsSync(path);
+    const fetched = await this.#fetch.fetch({ node, job, attempt, bytes, path, patienceMs }, signal);
+    if (!fetched.ok) {
+      const { kind: code, message } = fetched.error;
+      return {
+        code,
+        why: code === 'away' ? `${name}, where they are, is out of reach` : `${name} did not send them (${message})`,
+      };
+    }
+    const why = shipped.why_cut === undefined ? 'an earlier release held it' : shipped.why_cut;
+    const ran = { job, isLive: false, whyCut: why, sinceMs: shipped.scanned_ms, named, removed, cleared, outputs };
+    const request = this.#mirrors.requestOf(terms, {
+      jobs: [{ ...ran, stage: why === null ? 'done' : 'cut' }],
+      starting: [],
+    });
+    const bases = base === undefined ? [manifest] : [base, manifest];
+    const outcome = await files.bringPack(request, {
+      path,
+      sha256,
+      bases,
+      isShared: shipped.shared,
+      isInOrder,
+      skipsIgnored,
+    });
+    this.#options.projects.noteApplied(shipped.project);
+    if (outcome.fault !== null) return { code: 'bad', why: `it could not be brought here (${outcome.fault.message})` };
+    this.#letExecutorDelete(shipped);
+    return outcome;
+  }
+
+  /** Earlier releases noted no terms. All that their packs hold was meant to come here. */
+  #termsOf({ terms, project, node, node_name: nodeName, shared }: ShippedJob): TreeTerms {
+    if (terms !== undefined) return terms;
+    const scan = this.#options.projects.scanRequest(project, settingsOf(project), { include: [], exclude: [] });
+    const key = { project: project.key, node, tree: SHARED_TREE };
+    return {
+      key,
+      scan,
+      nodeName,
+      isSamePlace: true,
+      budget: shared ? ANY_SIZE : null,
+      prepared: [],
+      isSecondCopy: false,
+    };
+  }
+
+  #forget(shipped: ShippedJob): void {
+    if (this.#shipped.of(shipped) === null) return;
+    this.#letExecutorDelete(shipped);
+    this.#shipped.forget(shipped);
+    if (shipped.terms === undefined || nowMs() - this.#sweptMs > SENT_KEPT_MS) this.#sweepFiles(0);
+  }
+
+  /**
+   * The executor takes `ws.drop` to mean that later manifests hold the changes, and deletes files that these lack. So it
+   * is sent after those manifests are placed that were made before. If it is lost, the executor drops the pack later.
+   */
+  #letExecutorDelete({ node, job, attempt }: ShippedJob): void {
+    const { link } = this.#mirrors.options;
+    void this.#options.starts.allPlaced(node).then(() => link(node)?.send({ t: 'ws.drop', job, attempt }));
+  }
+
+  /** A job may need any manifest that was sent after its own. One of an earlier release may need older ones, too. */
+  #sweepFiles(mirrorsMs: number): void {
+    const { files, log } = this.#mirrors.options;
+    const needs = this.#shipped.all.map(({ terms, scanned_ms }) => (terms === undefined ? 0 : scanned_ms));
+    const sentMs = this.#shipped.hasDamaged ? 0 : Math.min(Date.now(), ...needs) - SENT_KEPT_MS;
+    this.#sweptMs = nowMs();
+    files
+      .sweepMirrors({ mirrorsMs, sentMs })
+      .catch((error: unknown) => log.warn('mirrors could not be looked through', { error: messageOf(error) }));
+  }
+
+  /** Notes which products the job left on its node, and strikes off earlier ones there that it asked to have back. */
+  #noteProducts({ project, node, node_name: name, outputs }: ShippedJob, { left_there: left }: ChangePack): void {
+    const { book } = this.#mirrors.options;
+    const known = book.productsAt(project);
+    const earlier = known?.node === node ? known.paths : [];
+    const globs = new OutputGlobs(outputs);
+    // The odd name stands for any file in the folder.
+    const kept = earlier.filter((path) => !globs.matches(`${bytesOfText(path)}/ / `));
+    const paths = [...new Set([...kept, ...left.filter(bindsProject).map(({ path }) => path)])];
+    if (paths.join() === earlier.join()) return;
+    const what = `${namesOf(paths, paths.length, LEFT_NAMES_MAX)} on ${name}`;
+    book.setProductsAt(project, paths.length === 0 ? null : { node, what, paths });
+  }
+}
+
+const isAllHome = ({ owes, missing }: RoundOutcome): boolean => !owes && missing === null;
+
+function withLeftThere(changes: Changes, pack: ChangePack | null): Changes {
+  if (pack === null) return changes;
+  const left = new Map([...changes.left_there, ...pack.left_there].map((one) => [one.path, one]));
+  const more = { ...NONE_MORE, ...changes.more, left_there: pack.left_more };
+  return cappedChanges({ ...changes, left_there: [...left.values()], more });
+}

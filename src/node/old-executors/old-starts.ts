@@ -1,0 +1,189 @@
+import { MeshError } from '../../base/errors.ts';
+import { attemptName, type NodeId } from '../../base/ids.ts';
+import { SYNC_SIGN_MS } from '../../core/timings.ts';
+import type { Offer, RoundOutcome, RoundProgress, RoundRequest } from '../../ports/rounds.ts';
+import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../wire/stream-mux.ts';
+import { encodeFrameHeader } from '../../wire/workspace-frame.ts';
+import type { WorkspaceMessage, WorkspaceMessageOf, WsOpen } from '../../wire/workspace.ts';
+import { consentedPaths } from '../projects/consented-paths.ts';
+import type { OldStart, OldStarter } from '../projects/job-starts.ts';
+import { isOldExecutor, type Mirrors } from './mirrors.ts';
+
+/** How long a transfer may stand still. Other jobs of the project on that node wait for it. */
+const STILL_MS_MAX = 10 * 60_000;
+
+/** Starts jobs on old executors: a round fills the mirror, which is then sent as a manifest and packs. */
+export class OldStarts implements OldStarter {
+  readonly isOld = isOldExecutor;
+  readonly #mirrors: Mirrors;
+  readonly #sessions = new Map<string, Session>();
+
+  constructor(mirrors: Mirrors) {
+    this.#mirrors = mirrors;
+  }
+
+  async send(start: OldStart): Promise<void> {
+    const { wish, terms, link, signal } = start;
+    const { files, shipped } = this.#mirrors.options;
+    const session = new Session(start);
+    const name = attemptName(wish);
+    this.#sessions.set(name, session);
+    void session.placed.then(() => this.#sessions.get(name) === session && this.#sessions.delete(name));
+    // The executor says nothing before `ws.open`, and the scheduler gives a silent start up.
+    const signs = setInterval(() => start.onProgress(null), SYNC_SIGN_MS).unref();
+    const sending = async (): Promise<void> => {
+      if (signal.aborted) return;
+      const request = this.#mirrors.requestOf(terms, { jobs: [], starting: [wish.job] });
+      const onProgress = async (progress: RoundProgress): Promise<void> => start.onProgress(progress);
+      const { outcome, offer } = await files.fillMirror(request, link.protocol, onProgress);
+      clearInterval(signs);
+      if (signal.aborted) return;
+      if (offer !== null) this.#remember(start, outcome, offer);
+      signal.addEventListener('abort', () => shipped.forget(wish));
+      start.onFilled(outcome);
+      if (offer !== null) await this.#transfer(session, start, request, offer);
+    };
+    await this.#mirrors.inTurn(terms, sending).finally(() => clearInterval(signs));
+  }
+
+  receive(from: NodeId, message: WorkspaceMessage): void {
+    const session = 'job' in message ? this.#sessions.get(attemptName(message)) : undefined;
+    if (session?.node === from) session.receive(message);
+  }
+
+  /** Resolves once all files that are on their way to the node now have been placed there, or were given up. */
+  async allPlaced(node: NodeId): Promise<void> {
+    const sessions = [...this.#sessions.values()].filter((session) => session.node === node && session.isOpen);
+    await Promise.all(sessions.map(({ placed }) => placed));
+  }
+
+  #remember({ wish, terms, spec, looked, withheld }: OldStart, outcome: RoundOutcome, { manifest }: Offer): void {
+    const { project, folder, outputs, settings } = looked;
+    const { job, attempt, returns } = wish;
+    const record = {
+      job,
+      attempt,
+      returns,
+      project,
+      manifest,
+      withheld,
+      outputs,
+      terms,
+      held: null,
+      node: terms.key.node,
+      node_name: terms.nodeName,
+      shared: terms.budget !== null,
+      scanned_ms: outcome.atMs,
+      at_ms: Date.now(),
+      bound_here: outcome.boundHere,
+      ...consentedPaths(spec.command, project.root, folder),
+      asked: outputs.slice(settings.outputs.length),
+    };
+    this.#mirrors.options.shipped.save(record, spec.durable);
+  }
+
+  async #transfer(session: Session, start: OldStart, request: RoundRequest, offer: Offer): Promise<void> {
+    const { link, wish, looked } = start;
+    const { budget } = request;
+    const { manifest, files, bytes, rules, apart } = offer;
+    const ignored = budget && { bytes_max: budget.bytesMax, files_max: budget.filesMax, apart: [...apart] };
+    const open: WsOpen = {
+      t: 'ws.open',
+      ...wish,
+      manifest,
+      files,
+      bytes,
+      rules,
+      up: session.open(),
+      is_git: looked.project.kind === 'git',
+      outputs: [...looked.outputs],
+      clean: looked.sync.clean,
+      ...(ignored === null ? {} : { ignored }),
+    };
+    link.send(open);
+    const { base } = await session.until(() => session.base);
+    if (base !== manifest) await session.write('manifest', offer.encoded);
+    const wanted = await session.until(() => session.want);
+    start.onWanted({ files: wanted.objects, bytes: wanted.bytes });
+    if (wanted.objects > 0) {
+      const want = new Uint8Array(Buffer.from(wanted.want, 'base64'));
+      await this.#mirrors.options.files.sendMirror(request, manifest, want, (pack) => session.write('pack', pack));
+      await session.write('end', new Uint8Array(0));
+    }
+    session.end();
+  }
+}
+
+/** One job's `ws.open` and what follows it. */
+class Session {
+  readonly node: NodeId;
+  /** Resolves when the files are in place there, or were given up. */
+  readonly placed: Promise<void>;
+  base: WorkspaceMessageOf<'ws.base'> | null = null;
+  want: WorkspaceMessageOf<'ws.want'> | null = null;
+  readonly #start: OldStart;
+  #stream: OutgoingStream | null = null;
+  #onPlaced: () => void = () => undefined;
+  #wake: () => void = () => undefined;
+
+  constructor(start: OldStart) {
+    this.#start = start;
+    this.node = start.terms.key.node;
+    this.placed = new Promise((resolve) => (this.#onPlaced = resolve));
+    start.signal.addEventListener('abort', () => this.#close());
+  }
+
+  get isOpen(): boolean {
+    return this.#stream !== null;
+  }
+
+  /** @returns the id of the stream, for which the executor grants the first credit */
+  open(): number {
+    const { mux } = this.#start.link;
+    const id = mux.nextId();
+    this.#stream = mux.openOutgoing(id, 0, { onSent: () => this.#wake(), onAbort: () => this.#wake() });
+    return id;
+  }
+
+  receive(message: WorkspaceMessage): void {
+    if (message.t === 'ws.base') this.base ??= message;
+    if (message.t === 'ws.want') this.want ??= message;
+    if (message.t === 'ws.ready' || (message.t === 'ws.progress' && message.phase === 'preparing')) this.#close();
+    if (message.t !== 'ws.progress') this.#wake();
+  }
+
+  /** Resolves when there is room for another frame. */
+  async write(kind: 'manifest' | 'pack' | 'end', payload: Uint8Array): Promise<void> {
+    const stream = await this.until(() => this.#stream);
+    if (stream.closed) return;
+    stream.write(encodeFrameHeader(kind, payload.length));
+    if (payload.length > 0) stream.write(payload);
+    await this.until(() => (stream.closed || stream.queuedBytes < STREAM_WINDOW_BYTES ? true : null));
+  }
+
+  end(): void {
+    if (this.#stream?.closed === false) this.#stream.end();
+  }
+
+  /** @throws MeshError if the start is given up, or nothing moves any more */
+  async until<T>(value: () => T | null): Promise<T> {
+    for (let isStill = false; ;) {
+      if (this.#start.signal.aborted || isStill) throw new MeshError('io', 'the transfer of its files stands still');
+      const found = value();
+      if (found !== null) return found;
+      isStill = await new Promise<boolean>((resolve) => {
+        const timer = setTimeout(resolve, STILL_MS_MAX, true).unref();
+        this.#wake = () => {
+          clearTimeout(timer);
+          resolve(false);
+        };
+      });
+    }
+  }
+
+  #close(): void {
+    this.#stream?.abort();
+    this.#onPlaced();
+    this.#wake();
+  }
+}

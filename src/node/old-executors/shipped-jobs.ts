@@ -1,0 +1,106 @@
+import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { z } from 'zod';
+import { messageOf } from '../../base/errors.ts';
+import { type AttemptKey, attemptName, type JobId } from '../../base/ids.ts';
+import type { Logger } from '../../base/log.ts';
+import { ifThere } from '../../host/if-there.ts';
+import { replaceFile } from '../../host/replace-file.ts';
+import type { Project } from '../../ports/workspace.ts';
+import { attemptShape } from '../../wire/jobs.ts';
+import { manifestHashSchema } from '../../wire/manifest.ts';
+import { nodeIdSchema } from '../../wire/trust.ts';
+import { projectKeySchema } from '../../wire/workspace.ts';
+import type { Returned } from '../projects/job-ends.ts';
+import type { TreeTerms } from '../projects/tree-jobs.ts';
+
+const texts = z.array(z.string()).readonly().default([]);
+
+/** Earlier releases wrote the same records, without the fields from `terms` on. */
+const shippedJobSchema = z.object({
+  ...attemptShape,
+  node: nodeIdSchema,
+  node_name: z.string(),
+  project: z.custom<Project>((value) => z.object({ root: z.string(), key: projectKeySchema }).safeParse(value).success),
+  /** Ignored files and times travel, and jobs share the tree. */
+  shared: z.boolean().default(false),
+  manifest: manifestHashSchema,
+  /** What the job's changes are relative to, if a later job has had its tree changed. */
+  base: manifestHashSchema.optional(),
+  returns: z.boolean(),
+  /** These are as in TreeJob. */
+  withheld: texts,
+  outputs: texts,
+  asked: texts,
+  named: texts,
+  removed: texts,
+  cleared: texts,
+  scanned_ms: z.number(),
+  /** The change pack; null until the job has ended. */
+  held: z.object({ pack_bytes: z.int().nonnegative(), pack_sha256: z.string() }).nullable(),
+  /** When the job was sent, or when it ended. */
+  at_ms: z.number(),
+  terms: z.custom<TreeTerms>().optional(),
+  bound_here: texts,
+  /** Why the changes are to wait on the shelf; null if the command ended by itself. */
+  why_cut: z.string().nullable().optional(),
+  /** What came home, from then until the journal has the job's end. */
+  home: z.custom<Returned>().optional(),
+});
+export type ShippedJob = z.infer<typeof shippedJobSchema>;
+
+/**
+ * Keeps a JOB.json in `MESHWORK_HOME/workspaces/changes` for each job that was sent as a manifest, until its changes are
+ * in the project or on the shelf. JOB.ATTEMPT.pack beside it holds them once they have been fetched.
+ */
+export class ShippedJobs {
+  readonly #folder: string;
+  readonly #jobs = new Map<JobId, ShippedJob>();
+  /** A record can't be read, so nobody knows which manifests are still needed. */
+  hasDamaged = false;
+
+  constructor(folder: string, log: Logger) {
+    this.#folder = folder;
+    for (const name of (ifThere(() => readdirSync(folder)) ?? []).filter((one) => one.endsWith('.json')).sort()) {
+      const path = join(folder, name);
+      try {
+        const shipped = shippedJobSchema.parse(JSON.parse(readFileSync(path, 'utf8')));
+        this.#jobs.set(shipped.job, shipped);
+      } catch (error) {
+        this.hasDamaged = true;
+        log.error('what is known of a job that was sent cannot be read', { path, error: messageOf(error) });
+      }
+    }
+  }
+
+  get all(): readonly ShippedJob[] {
+    return [...this.#jobs.values()];
+  }
+
+  get(job: JobId): ShippedJob | null {
+    return this.#jobs.get(job) ?? null;
+  }
+
+  of({ job, attempt }: AttemptKey): ShippedJob | null {
+    return this.#jobs.get(job)?.attempt === attempt ? this.get(job) : null;
+  }
+
+  packOf(key: AttemptKey): string {
+    return join(this.#folder, `${attemptName(key)}.pack`);
+  }
+
+  /** @throws the system's error */
+  save(shipped: ShippedJob, durably: boolean): ShippedJob {
+    mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
+    replaceFile(join(this.#folder, `${shipped.job}.json`), JSON.stringify(shipped), { flush: durably });
+    this.#jobs.set(shipped.job, shipped);
+    return shipped;
+  }
+
+  forget(key: AttemptKey): void {
+    if (this.of(key) === null) return;
+    this.#jobs.delete(key.job);
+    const pack = this.packOf(key);
+    for (const path of [join(this.#folder, `${key.job}.json`), pack, `${pack}.part`]) rmSync(path, { force: true });
+  }
+}

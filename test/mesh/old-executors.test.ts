@@ -1,0 +1,282 @@
+import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import type { RunObject } from '../../src/node/api/types.ts';
+import { TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
+
+let mesh: TestMesh;
+let desk: TestNode;
+let old: TestNode;
+let project: string;
+let projects = 0;
+
+const read = (name: string): string => readFileSync(join(project, name), 'utf8');
+const has = (name: string): boolean => existsSync(join(project, name));
+const git = (...args: readonly string[]): string => execFileSync('git', args, { cwd: project }).toString().trimEnd();
+const gate = (name: string): string => join(mesh.root, `${name}-${projects}`);
+const waitFor = (name: string): string => `until [ -e '${gate(name)}' ]; do sleep 0.05; done`;
+const open = (name: string): void => writeFileSync(gate(name), '');
+const LINES = 'one\ntwo\nthree\nfour\nfive\nsix\n';
+
+function write(name: string, content: string | Buffer): void {
+  mkdirSync(dirname(join(project, name)), { recursive: true });
+  writeFileSync(join(project, name), content);
+}
+
+function newProject(): void {
+  project = mesh.folder(`project-${++projects}`);
+  write('.gitignore', 'dist/\nnode_modules/\n.env\n');
+  write('a.txt', LINES);
+  write('sub/b.txt', 'b\n');
+  git('init', '-q', '-b', 'main');
+  git('config', 'user.name', 'n');
+  git('config', 'user.email', 'e@e');
+  git('add', '.');
+  git('commit', '-qm', 'first');
+}
+
+async function runOld(line: string, flags: readonly string[] = []): Promise<RunObject> {
+  const ran = await desk.run(['run', '--json', '--on', 'old', ...flags, '--', line], { cwd: project });
+  return JSON.parse(ran.stdout.toString()) as RunObject;
+}
+
+/** Starts a job that has done `first` when this returns, and does `then` once the gate of that name is open. */
+async function begin(first: string, name: string, then: string): Promise<string> {
+  const line = `${first}; echo begun; ${waitFor(name)}; ${then}`;
+  const job = (await desk.must(['run', '--background', '--on', 'old', '--', line], { cwd: project })).trim();
+  await until('it has begun', async () => (await desk.run(['logs', job])).stdout.includes('begun'));
+  return job;
+}
+
+async function finish(job: string, name: string): Promise<void> {
+  open(name);
+  const ran = await desk.run(['wait', job]);
+  expect(ran.code, ran.stderr.toString()).toBe(0);
+}
+
+async function cancelled(line: string): Promise<string> {
+  const job = await begin(line, 'never', 'true');
+  await desk.must(['cancel', job]);
+  expect((await desk.run(['wait', job])).code).toBe(130);
+  return job;
+}
+
+async function startMesh(builds: Readonly<Record<string, string>>): Promise<void> {
+  mesh = await TestMesh.start(['desk', 'old'], { builds });
+  [desk, old] = [mesh.node('desk'), mesh.node('old')];
+}
+
+async function update(node: TestNode): Promise<void> {
+  node.install(null);
+  await node.must(['restart']);
+  await mesh.linked();
+}
+
+const RELEASES = [RELEASED, SECOND_RELEASE].filter(hasCommit);
+
+describe.each(RELEASES)('an executor of release %s', (release) => {
+  beforeAll(() => startMesh({ old: buildAt(release).cli }));
+  beforeEach(newProject);
+  afterAll(() => mesh.stop());
+
+  it('gets files, links, folders and git, and its changes come home and can be undone', async () => {
+    const large = randomBytes(5_000_000);
+    write('large.bin', large);
+    write('empty.txt', '');
+    symlinkSync('a.txt', join(project, 'link'));
+    mkdirSync(join(project, 'hollow'));
+    const ran = await runOld(
+      'git status --short; git log --format=%s; ls -d hollow; cp large.bin copy.bin; rm -r sub; echo x >> link; ln -s a.txt other; mkdir -p new/empty',
+    );
+    expect(ran).toMatchObject({ return_code: 0, stdout: '?? empty.txt\n?? large.bin\n?? link\nfirst\nhollow\n' });
+    expect(readFileSync(join(project, 'copy.bin')).equals(large)).toBe(true);
+    expect([read('a.txt'), has('sub'), has('new/empty')]).toEqual([`${LINES}x\n`, false, true]);
+    expect(readlinkSync(join(project, 'other'))).toBe('a.txt');
+    await desk.must(['undo', ran.job_id]);
+    expect([read('a.txt'), read('sub/b.txt'), has('copy.bin')]).toEqual([LINES, 'b\n', false]);
+    expect(await runOld('cat sub/b.txt; ls copy.bin')).toMatchObject({ stdout: 'b\n' });
+    expect(readdirSync(join(desk.home, 'workspaces', 'changes'))).toEqual([]);
+  });
+
+  it('brings commits, branches and stashes', async () => {
+    const ran = await runOld(
+      'echo c > c.txt; git add .; git commit -qm second; git branch side; echo s >> a.txt; git stash -q',
+    );
+    expect(ran).toMatchObject({ return_code: 0, stderr: '', notices: [] });
+    expect([git('log', '--format=%s'), git('status', '--short')]).toEqual(['second\nfirst', '']);
+    expect(git('rev-parse', 'side')).toBe(git('rev-parse', 'main'));
+    expect(git('stash', 'show', '--name-only')).toBe('a.txt');
+    expect(await runOld('git log --format=%s; git status --short')).toMatchObject({ stdout: 'second\nfirst\n' });
+  });
+
+  it('keeps what was edited and committed here while a job ran, though another job started meanwhile', async () => {
+    const job = await begin(
+      'sed -i.bak s/six/SIX/ a.txt; rm a.txt.bak',
+      'edited',
+      'echo job > sub/b.txt; echo c > c.txt; git add c.txt; git commit -qm job',
+    );
+    write('sub/b.txt', 'mine\n');
+    write('d.txt', 'd\n');
+    git('add', '.');
+    git('commit', '-qm', 'mine');
+    expect(await runOld('cat sub/b.txt', ['--no-return'])).toMatchObject({ stdout: 'mine\n' });
+    write('a.txt', LINES.replace('one', 'ONE'));
+    await finish(job, 'edited');
+    expect(read('a.txt')).toBe(LINES.replace('one', 'ONE').replace('six', 'SIX'));
+    expect([read('sub/b.txt'), read('c.txt'), read('d.txt')]).toEqual(['mine\n', 'c\n', 'd\n']);
+    expect([git('log', '--format=%s'), git('status', '--short')]).toEqual(['job\nmine\nfirst', ' M a.txt']);
+    expect(await desk.must(['diff', job])).toContain('+job');
+  });
+
+  it('runs several jobs at once', async () => {
+    const names = ['p', 'q', 'r', 's'];
+    const all = await Promise.all(names.map((name) => runOld(`echo ${name} > ${name}.out; echo ${name} >> a.txt`)));
+    expect(all.map(({ return_code }) => return_code)).toEqual([0, 0, 0, 0]);
+    expect(names.map((name) => read(`${name}.out`).trim())).toEqual(names);
+    expect(read('a.txt').slice(LINES.length).trim().split('\n').sort()).toEqual(names);
+  });
+
+  it('holds the changes of a job that timed out', async () => {
+    const ran = await runOld('echo late > late.txt; git add .; git commit -qm late; sleep 98761', ['--timeout', '3s']);
+    expect([ran.changes?.held_back, has('late.txt')]).toEqual([expect.arrayContaining(['late.txt']), false]);
+    expect(await runOld('ls; git log --format=%s')).toMatchObject({ stdout: 'a.txt\nsub\nfirst\n' });
+    expect(await desk.must(['diff', ran.job_id])).toContain('+late');
+    await desk.must(['apply', ran.job_id]);
+    expect([read('late.txt'), git('log', '--format=%s'), git('status', '--short')]).toEqual([
+      'late\n',
+      'late\nfirst',
+      '',
+    ]);
+  });
+
+  it('lets nothing take effect here that makes git run programs', async () => {
+    const program = `touch ${gate('ran')}`;
+    const settings = ['core.fsmonitor', 'filter.x.clean'].map((key) => `git config ${key} '${program}'`).join('; ');
+    const ran = await runOld(
+      `echo '* filter=x' > .gitattributes; git add .; git config user.name m; ${settings}; echo '${program}' > .git/hooks/post-checkout; echo A=1 > .envrc`,
+    );
+    expect(ran.changes?.held_back).toEqual(['.envrc']);
+    expect(ran.notices.join('\n')).toMatch(/post-checkout[^]*core\.fsmonitor/);
+    expect([has('.git/hooks/post-checkout'), git('config', 'user.name')]).toEqual([false, 'm']);
+    expect(read('.git/config')).not.toContain('touch');
+    expect(existsSync(gate('ran'))).toBe(false);
+  });
+
+  it('writes nothing through a link that took the place of a folder', async () => {
+    const outside = mesh.folder(`outside-${projects}`);
+    const job = await begin('true', 'linked', 'echo job > sub/new.txt');
+    await runOld(`rm -r sub; ln -s '${outside}' sub`, release === RELEASED ? [] : ['--clean']);
+    await finish(job, 'linked');
+    expect([readdirSync(outside), read('sub/new.txt')]).toEqual([[], 'job\n']);
+  });
+
+  it('treats ignored files, outputs, secrets, --clean and --no-return as its release did', async () => {
+    write('.env', 'TOKEN=1\n');
+    const built = await runOld('ls .env; mkdir dist; echo 1 > dist/one');
+    const stays = release === RELEASED;
+    expect([built.stdout, has('dist/one')]).toEqual(['', !stays]);
+    expect(built.changes?.left_there.map(({ path }) => path)).toEqual(stays ? ['dist'] : []);
+    await runOld('echo 2 > dist/two', ['--out', 'dist/**']);
+    expect([read('dist/one'), read('dist/two')]).toEqual(['1\n', '2\n']);
+    await desk.must(['secrets', 'send', '.env'], { cwd: project });
+    expect(await runOld('cat .env; echo x > x.txt', ['--no-return'])).toMatchObject({ stdout: 'TOKEN=1\n' });
+    expect(await runOld('ls; echo y > y.txt', ['--clean'])).toMatchObject({ stdout: 'a.txt\nsub\n' });
+    expect([has('x.txt'), has('y.txt'), has('dist/one')]).toEqual([false, true, true]);
+    if (stays) return;
+    write('dist/three', '3\n');
+    rmSync(join(project, 'dist/one'));
+    expect(await runOld('ls dist')).toMatchObject({ stdout: 'three\ntwo\n' });
+  });
+
+  it('prepares dependencies once, and keeps them there', async () => {
+    write('.meshwork.toml', `[prepare]\nrun = "mkdir -p node_modules; echo made >> node_modules/log"\n`);
+    expect(await runOld('cat node_modules/log')).toMatchObject({ stdout: 'made\n' });
+    expect(await runOld('cat node_modules/log')).toMatchObject({ stdout: 'made\n' });
+    expect(has('node_modules')).toBe(false);
+  });
+
+  it('says that --live needs a newer node', async () => {
+    const ran = await desk.run(['run', '--on', 'old', '--live', '--', 'true'], { cwd: project });
+    expect([ran.code, ran.stderr.toString()]).toEqual([125, expect.stringContaining('--live needs a newer node')]);
+  });
+
+  it('brings the changes of a job that ended while either node was away', async () => {
+    const job = await begin('true', 'away', `echo made > made.txt; touch '${gate('made')}'`);
+    await desk.crash();
+    open('away');
+    await until('it has ended', () => existsSync(gate('made')));
+    await desk.up();
+    await finish(job, 'away');
+    expect(read('made.txt')).toBe('made\n');
+  });
+});
+
+describe.each(RELEASES)('an origin that is updated from release %s', (release) => {
+  beforeEach(async () => {
+    await startMesh({ desk: buildAt(release).cli, old: buildAt(release).cli });
+    newProject();
+    return () => mesh.stop();
+  });
+
+  it('moves held changes onto the shelf, from where they come without replacing newer work', async () => {
+    const consent = (await runOld('echo A=1 > .envrc; echo came > came.txt')).job_id;
+    const cut = await cancelled(
+      'echo job > sub/b.txt; echo c > c.txt; git add c.txt; git commit -qm job; echo e > e.txt',
+    );
+    await update(desk);
+    await until('both are on the shelf', () => readdirSync(join(desk.home, 'workspaces', 'changes')).length === 0);
+    await until('what nothing needs is gone', () => !existsSync(join(desk.home, 'workspaces', 'scan')));
+    await old.down();
+    write('came.txt', 'mine\n');
+    write('sub/b.txt', 'mine\n');
+    expect([has('.envrc'), has('c.txt'), git('log', '--format=%s')]).toEqual([false, false, 'first']);
+    expect(await desk.must(['diff', cut])).toContain('+job');
+    await desk.must(['apply', consent]);
+    await desk.run(['apply', cut]);
+    expect(['.envrc', 'came.txt', 'sub/b.txt', 'e.txt'].map(read)).toEqual(['A=1\n', 'mine\n', 'mine\n', 'e\n']);
+    expect(git('log', '--format=%s')).toBe('job\nfirst');
+  });
+
+  it('fetches what waits on a node that was away, and keeps a commit that was made here before the update', async () => {
+    const cut = await cancelled('echo c > c.txt; git add c.txt; git commit -qm job');
+    write('d.txt', 'd\n');
+    git('add', '.');
+    git('commit', '-qm', 'mine');
+    await old.down();
+    desk.install(null);
+    await desk.must(['restart']);
+    await old.up();
+    await mesh.linked();
+    await desk.must(['apply', cut]);
+    expect([read('c.txt'), read('d.txt'), git('status', '--short')]).toEqual(['c\n', 'd\n', '']);
+    expect(git('log', '--format=%s')).toBe('job\nmine\nfirst');
+  });
+
+  it.each(['stays old', 'is updated, too'])('keeps the changes of a running job whose executor %s', async (fate) => {
+    const job = await begin(
+      'echo early > early.txt',
+      'updated',
+      'echo job >> a.txt; rm sub/b.txt; git add early.txt; git commit -qm job',
+    );
+    await update(desk);
+    if (fate !== 'stays old') await update(old);
+    write('a.txt', LINES.replace('one', 'ONE'));
+    await finish(job, 'updated');
+    expect([read('early.txt'), has('sub/b.txt'), git('log', '--format=%s')]).toEqual(['early\n', false, 'job\nfirst']);
+    expect(read('a.txt')).toContain('ONE');
+    expect(read('a.txt') + (await desk.must(['diff', job]))).toContain('job\n');
+    expect(await runOld('cat early.txt; head -1 a.txt')).toMatchObject({ stdout: 'early\nONE\n' });
+  });
+});
