@@ -1,13 +1,12 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { PackBuilder } from '../../src/adapters/workspace/objects/pack-builder.ts';
 import { STREAM_CREDIT_BYTES_MAX } from '../../src/wire/stream-mux.ts';
 import { HostileMesh } from '../fixtures/hostile-mesh.ts';
-import { HostileSession } from '../fixtures/hostile-origin.ts';
+import { HostileChannel, HostileSession } from '../fixtures/hostile-origin.ts';
 import { type HostileLink, newJob, reserve, start, staysSmall } from '../fixtures/hostile-peer.ts';
 import { until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
-import { sentOf, sha256, type Sent } from '../fixtures/sent-project.ts';
+import { packOf, sentOf, sha256, type Sent } from '../fixtures/sent-project.ts';
 import { sized } from '../fixtures/soak.ts';
 
 const MIB = 1024 * 1024;
@@ -35,8 +34,8 @@ async function unharmed(): Promise<void> {
   expect(readFileSync(join(set.folder, 'canary'), 'utf8')).toBe('untouched');
 }
 
-async function leased(job?: string): Promise<HostileSession> {
-  const session = await HostileSession.leased(link, job);
+async function leased(command?: object): Promise<HostileSession> {
+  const session = await HostileSession.leased(link, join(set.folder, 'app'), newJob(), command);
   if (session === null) throw new Error('no lease');
   return session;
 }
@@ -131,13 +130,13 @@ describe('projects of any name', () => {
     const session = await leased();
     const project = sha256(label).slice(0, 32);
     expect(await session.whole(FILES, { label, project })).toMatchObject({ t: 'ws.ready' });
-    const copy = join(target.home, 'workspaces/for', hostile.id, project, '2');
+    const copy = join(target.home, 'workspaces/for', hostile.id, project, '1');
     const [tree = '', ...others] = readdirSync(copy);
     expect([others, readdirSync(join(copy, tree))]).toEqual([[], ['a.txt', 'sub']]);
     await unharmed();
   });
 
-  it.each(['..', '../..', '/etc', 'a//b', 'a.txt', 'link', 'link/x', 'a\0b', '.GIT/hooks'])(
+  it.each(['..', '../..', '/no-such-folder', 'a//b', 'a.txt', 'link', 'link/x', 'a\0b', '.GIT/hooks'])(
     'with a directory %j in it are refused',
     async (folder) => {
       const session = await leased();
@@ -147,7 +146,7 @@ describe('projects of any name', () => {
     },
   );
 
-  it.each([{ folder: '../..' }, { inputs: ['/etc/shadow'] }, { makes: ['../../.venv'] }])(
+  it.each([{ folder: '../..' }, { inputs: ['/no-such-folder/file'] }, { makes: ['../../.venv'] }])(
     'with a preparation of %j are refused',
     async (over) => {
       const session = await leased();
@@ -156,6 +155,146 @@ describe('projects of any name', () => {
       await unharmed();
     },
   );
+});
+
+describe('manifests', () => {
+  const outside = (): string => join(set.folder, 'outside');
+  beforeAll(() => void mkdirSync(outside(), { recursive: true }));
+
+  it.each<Record<string, string | { link: string }>>([
+    { '../escaped': 'x' },
+    { '.git/hooks/pre-commit': 'x' },
+    { '.git/config': '[core]\n\tfsmonitor = ./program\n' },
+    { up: { link: '../..' } },
+    { link: { link: 'sub' }, 'link/x': 'x' },
+  ])('with %j are refused', async (files) => {
+    const project = sha256(JSON.stringify(files)).slice(0, 32);
+    expect(await (await leased()).whole(files, { project })).toMatchObject({ t: 'ws.failed', code: 'refused' });
+    await unharmed();
+  });
+
+  it('write nothing through a link that an earlier one placed', async () => {
+    const project = 'b'.repeat(32);
+    expect(await (await leased()).whole({ way: { link: outside() } }, { project })).toMatchObject({ t: 'ws.ready' });
+    expect(await (await leased()).whole({ 'way/x': 'x' }, { project })).toMatchObject({ t: 'ws.ready' });
+    expect(readdirSync(outside())).toEqual([]);
+  });
+
+  it('beyond the quota are refused, also if one small object makes all their files', async () => {
+    const { manifest, objects } = sentOf({ large: { text: Buffer.alloc(4 * MIB), chunkBytes: 2 * MIB } });
+    const entries = manifest.entries.map((entry) =>
+      entry.kind === 'file'
+        ? { ...entry, size: 4 * MIB * 8000, chunks: Array.from({ length: 8000 }, () => entry.chunks ?? []).flat() }
+        : entry,
+    );
+    const failed = await (await leased()).wholeOf({ manifest: { entries }, objects }, { project: 'd'.repeat(32) });
+    expect(failed).toMatchObject({ t: 'ws.failed', code: 'quota' });
+  });
+
+  it('get ignored folders back as far as their budget goes, each whole or not at all', async () => {
+    const command = { kind: 'line', line: 'mkdir small large; touch small/a large/a; seq 1000 > large/b' };
+    const session = await leased(command);
+    const ignored = { bytes_max: 100, files_max: 100, apart: [] };
+    const ready = await session.whole({ '.gitignore': 'small\nlarge\n' }, { project: '9'.repeat(32), ignored });
+    link.send(start(session.job, session.lease, command, { cwd: ready['cwd'] }));
+    const changes = { named: ['small/a'], left_there: [{ path: 'large', files: 2 }] };
+    expect(await session.next('job.ended')).toMatchObject({ changes });
+  });
+});
+
+describe('calls of a round', () => {
+  const file = (text: string) => ({ kind: 'file', size: text.length, mode: 0o644, timeUs: 1, hash: sha256(text) });
+  const place = (...placings: readonly object[]): object => ({ op: 'place', placings, areClocksApart: false });
+  const read = (path: string, size = 9): object => ({ op: 'read', pieces: [{ path, offset: 0, size }] });
+
+  async function taken(name: string) {
+    const project = sha256(name).slice(0, 32);
+    const address = { project, tree: await (await leased()).tree(project) };
+    const channel = new HostileChannel(link);
+    const root = join(target.home, 'workspaces/for', hostile.id, project, address.tree, 'app');
+    return { address, channel, root, call: (call: object, body?: string) => channel.call(address, call, body) };
+  }
+
+  it('with paths that leave the tree or enter .git are refused', async () => {
+    const { call, root } = await taken('paths');
+    const canary = join(set.folder, 'canary');
+    for (const path of [relative(root, canary), canary, 'a/../../x', '.git/hooks/x', '.GIT/config', 'a\0b', '']) {
+      const calls = [
+        place({ path, entry: file('x'), content: 1 }),
+        place({ path: 'twin', entry: { ...file('untouched'), twin: path } }),
+        place({ path: 'staged', entry: file('untouched'), content: `${path}/` }),
+        read(path),
+        { op: 'clear', paths: [path] },
+        { op: 'chunks', path },
+        { op: 'stage', name: 'a', offset: 0, parts: [{ path, offset: 0, size: 1 }] },
+      ];
+      for (const one of calls) expect((await call(one, 'x')).fault?.code, JSON.stringify(one)).toBe('refused');
+    }
+    expect(readdirSync(root)).toEqual([]);
+    await unharmed();
+  });
+
+  it('read, write and remove nothing through links', async () => {
+    const { call } = await taken('links');
+    const canary = join(set.folder, 'canary');
+    const { mode } = statSync(canary);
+    const links = Object.entries({ way: set.folder, last: canary });
+    const made = await call(place(...links.map(([path, to]) => ({ path, entry: { kind: 'link', target: to } }))));
+    expect(made.value).toEqual([true, true]);
+    const seen = { ...file('untouched'), timeUs: Math.floor(statSync(canary).mtimeMs * 1000) };
+    for (const path of ['way/canary', 'last']) {
+      expect(await call(read(path))).toEqual({ value: [false], body: '' });
+      expect((await call({ op: 'chunks', path })).value).toEqual([]);
+      const placings = [
+        { path, seen, entry: file('x'), content: 1 },
+        { path, seen, entry: file('untouchedx'), content: 1, appends: true },
+        { path, seen, entry: { ...seen, mode: 0o777 } },
+        { path: 'twin', entry: { ...seen, twin: path } },
+      ];
+      for (const placing of placings) expect((await call(place(placing), 'x')).value).toEqual([false]);
+    }
+    expect((await call(place({ path: 'way/new', entry: file('x'), content: 1 }), 'x')).value).toEqual([false]);
+    await call({ op: 'clear', paths: ['way/canary', 'way', 'last'] });
+    expect([existsSync(join(set.folder, 'new')), statSync(canary).mode]).toEqual([false, mode]);
+    await unharmed();
+  });
+
+  it('reach no tree of another origin', async () => {
+    const { channel } = await taken('others');
+    const project = 'f'.repeat(32);
+    const theirs = join(target.home, 'workspaces/for', friend.id, project);
+    for (const folder of ['1/app', '1.slot']) mkdirSync(join(theirs, folder), { recursive: true });
+    writeFileSync(join(theirs, '1.slot/slot.json'), '{"folder":"app","usedMs":9e12,"bytes":0,"measuredMs":0}');
+    writeFileSync(join(theirs, '1/app/own'), 'of friend');
+    const addresses = [
+      [{ project, tree: '1' }, 'gone'],
+      [{ project: `../${friend.id}/${project}`, tree: '1' }, 'refused'],
+      [{ project, tree: `../../${friend.id}/${project}/1` }, 'refused'],
+    ] as const;
+    for (const [address, code] of addresses) {
+      expect(await channel.call(address, read('own'))).toMatchObject({ fault: { code }, body: '' });
+      expect(await channel.call(address, { op: 'clear', paths: ['own'] })).toMatchObject({ fault: { code } });
+    }
+    link.send({ t: 'ws.gone', projects: [project] });
+    await link.settled();
+    await unharmed();
+    expect(readFileSync(join(theirs, '1/app/own'), 'utf8')).toBe('of friend');
+  });
+
+  it('with sizes beyond the quota or a limit, or of no known form, are answered with a fault', async () => {
+    const { call, channel, root } = await taken('sizes');
+    expect((await call(place({ path: 'a', entry: file('x'), content: 1 }), 'x')).value).toEqual([true]);
+    const huge = 2 ** 40;
+    const stage = (offset: number, part: unknown): object => ({ op: 'stage', name: 'a', offset, parts: [part] });
+    expect((await call(stage(0, { path: 'a', offset: 0, size: huge }))).fault?.code).toBe('quota');
+    expect((await call(stage(0, huge), 'x')).fault?.code).toBe('quota');
+    expect((await call(stage(huge, 1), 'x')).fault?.code).toBe('refused');
+    expect((await call(read('a', huge))).fault).toBeDefined();
+    expect((await call({ op: 'unknown' })).fault?.code).toBe('refused');
+    expect((await channel.raw(Buffer.from('rubbish'))).fault).toBeDefined();
+    expect([readdirSync(root), link.closed]).toEqual([['a'], null]);
+    await unharmed();
+  });
 });
 
 describe('streams of files', () => {
@@ -234,9 +373,7 @@ describe('very many', () => {
         else session.manifest(sent);
         if (round % 3 === 2) {
           await session.next('ws.want');
-          const packs = new PackBuilder();
-          packs.add(sha256('no'), Buffer.from('yes'), false);
-          session.frame('pack', packs.take(false));
+          session.frame('pack', packOf(new Map([[sha256('no'), Buffer.from('yes')]])));
           await session.next('ws.failed');
         } else link.send({ t: 'ws.close', job: session.job, attempt: 1 });
         link.send({ t: 'job.release', job: session.job, attempt: 1, lease: session.lease });

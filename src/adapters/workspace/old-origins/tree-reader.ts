@@ -20,8 +20,8 @@ const OTHER = 'other';
 
 /** @returns the position behind `.git/` (for `.git` itself, the path's length); -1 outside of `.git` folders */
 export function gitPartAt(path: string): number {
-  const at = `/${path}/`.indexOf('/.git/');
-  return at < 0 ? -1 : Math.min(at + '.git/'.length, path.length);
+  const start = `/${path}/`.indexOf('/.git/');
+  return start < 0 ? -1 : Math.min(start + '.git/'.length, path.length);
 }
 export const isInGit = (path: string): boolean => gitPartAt(path) >= 0;
 export const isGitFile = (path: string, name: string): boolean => isInGit(path) && path.slice(gitPartAt(path)) === name;

@@ -174,10 +174,11 @@ export class Trees {
   #privateName(origin: NodeId, project: string): string | null {
     const trees = this.of(origin, project).filter(({ name }) => name !== SHARED_TREE);
     const [free] = trees.filter(({ isSpare }) => isSpare).sort((a, b) => b.record.usedMs - a.record.usedMs);
-    for (let number = 2; free === undefined && number <= TREES_PER_PROJECT_MAX; number++) {
+    if (free !== undefined) return free.name;
+    for (let number = 2; number <= TREES_PER_PROJECT_MAX; number++) {
       if (!trees.some(({ name }) => name === String(number))) return String(number);
     }
-    return free?.name ?? null;
+    return null;
   }
 
   #treeNames(projectFolder: string): string[] {
