@@ -167,7 +167,8 @@ export interface WorkspaceFiles {
   writeNote(id: string, name: string, text: string): Promise<void>;
   /** Finds the trees of other work trees of the same repository, the last used first, each with its note of that name. */
   siblings(id: string, note: string): Promise<readonly SiblingTree[]>;
-  close(id: string): Promise<void>;
+  /** @param isUnused the command of an old origin has never started */
+  close(id: string, isUnused?: boolean): Promise<void>;
   /** Finds the workspace of an attempt again after a restart of the daemon; null if there is none. */
   reopen(key: AttemptKey): Promise<(OpenedWorkspace & { readonly note: string | null }) | null>;
   /** Frees workspaces that an earlier daemon left open. Those of `attempts` go on. */

@@ -175,7 +175,12 @@ describe('manifests', () => {
 
   it('write nothing through a link that an earlier one placed', async () => {
     const project = 'b'.repeat(32);
-    expect(await (await leased()).whole({ way: { link: outside() } }, { project })).toMatchObject({ t: 'ws.ready' });
+    const first = await leased();
+    expect(await first.whole({ way: { link: outside() } }, { project })).toMatchObject({ t: 'ws.ready' });
+    link.send({ t: 'job.release', job: first.job, attempt: 1, lease: first.lease });
+    // A tree whose command never started holds nothing that its origin lacks.
+    const mark = join(target.home, 'workspaces/for', hostile.id, project, '1.slot/uncollected');
+    await until('the tree is spare', WAIT_MS_MAX, () => !existsSync(mark));
     expect(await (await leased()).whole({ 'way/x': 'x' }, { project })).toMatchObject({ t: 'ws.ready' });
     expect(readdirSync(outside())).toEqual([]);
   });

@@ -220,6 +220,7 @@ describe.each(RELEASES)('an executor of the release %s that is upgraded', (relea
     await upgrade(mesh, 'desk');
     other.write('c.txt', 'edited\n');
     await both.end();
+    expect(other.read('a.txt')).toBe('job\n');
     expect((await other.run('cat early a.txt c.txt')).stdout).toBe('early\njob\nedited\n');
     expect(['early', 'a.txt', 'c.txt'].map(other.read)).toEqual(['early\n', 'job\n', 'edited\n']);
   });

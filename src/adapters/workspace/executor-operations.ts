@@ -133,10 +133,11 @@ export class ExecutorOperations implements WorkspaceFiles {
     return others.map((other) => ({ tree: other.root, note: other.readNote(note), isInUse: other.leases.size > 0 }));
   }
 
-  async close(id: string): Promise<void> {
+  async close(id: string, isUnused = false): Promise<void> {
     const tree = this.#trees.find(id);
     tree?.release(attemptOf(id));
     tree?.update({ usedMs: Date.now() });
+    if (tree !== null && isUnused) await this.#old.giveUp(tree, attemptOf(id));
   }
 
   async reopen(key: AttemptKey): ReturnType<WorkspaceFiles['reopen']> {

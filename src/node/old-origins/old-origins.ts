@@ -10,8 +10,6 @@ import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
 import { ChangePacks } from './change-packs.ts';
 import { FrameInbox, ManifestBudget } from './frame-inbox.ts';
 
-/** The last version of the protocol in which files travel by manifests and change packs. */
-const OLD_PROTOCOL_MAX = 2;
 /** An origin gives a session up whose progress stays the same for long, so one that waits for another counts. */
 const WAITING_SIGN_MS = 5000;
 
@@ -37,10 +35,7 @@ export class OldOrigins {
   receive(from: NodeId, message: WorkspaceMessageOf<'ws.fetch' | 'ws.drop'>): void {
     const { files, log } = this.#options;
     const link = this.#options.link(from);
-    if (link === null) return;
-    if (message.t === 'ws.fetch') return this.packs.serve(from, message, link);
-    // An origin that was upgraded may still have to take these changes by a round. Its pack stays until it is too old.
-    if (link.protocol > OLD_PROTOCOL_MAX) return;
+    if (message.t === 'ws.fetch') return link === null ? undefined : this.packs.serve(from, message, link);
     this.packs.drop(from, message);
     files.settleOld(from).catch((error: unknown) => {
       log.warn('that changes arrived could not be noted', { error: messageOf(error) });

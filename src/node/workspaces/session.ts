@@ -162,7 +162,8 @@ export class WorkspaceSession {
     const note: SessionNote = { asked: { root, folder, typed, parts }, old: this.#old };
     const [cwd] = await Promise.all([
       folderWithin(workspace.tree, folder, user),
-      files.begin(workspace.id, JSON.stringify(note), wish.returns),
+      // No round takes changes out of a private tree, so it need not wait for one.
+      files.begin(workspace.id, JSON.stringify(note), wish.returns && !(this.#isPrivate && this.#old !== undefined)),
     ]);
     if (!cwd.ok) return err({ code: 'refused', message: cwd.error });
     const place = await this.#placeIn(workspace, cwd.value);
@@ -230,7 +231,7 @@ export class WorkspaceSession {
 
   async #closeOrLog({ id }: OpenedWorkspace): Promise<void> {
     try {
-      await this.#options.files.close(id);
+      await this.#options.files.close(id, this.#old !== undefined);
     } catch (error) {
       this.#options.log.error('a workspace could not be released', { id, error: messageOf(error) });
     }

@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { attemptName } from '../../../base/ids.ts';
 import { err, ok, type Result } from '../../../base/result.ts';
 import { KIB } from '../../../base/units.ts';
 import { GIT_CONFIG_BYTES_MAX } from '../../../core/workspace/git-config.ts';
@@ -93,7 +94,7 @@ async function takeManifest({ open, talk }: Filling, base: HashedManifest | null
 }
 
 async function place(
-  { talk, trees, env }: Filling,
+  { open, talk, trees, env }: Filling,
   manifest: HashedManifest,
   plan: Plan,
   planning: Planning,
@@ -128,7 +129,10 @@ async function place(
     await git.refresh(indexes.map(({ path }) => folderOf(folderOf(path))));
   }
   ledger.notePlaced(manifest);
-  ledger.save({ isBusy: true, ...(isBusy ? {} : { sinceMs: Date.now() }) });
+  ledger.save({
+    isBusy: true,
+    ...(isBusy ? { soleUser: undefined } : { soleUser: attemptName(open), sinceMs: Date.now() }),
+  });
   tree.save();
   return ok(null);
 }

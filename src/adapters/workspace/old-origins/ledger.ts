@@ -39,6 +39,8 @@ const factsSchema = z.object({
   manifest: manifestHashSchema.nullable(),
   /** Jobs may have changed more than packs hold, so only what the origin has changed may be placed. */
   isBusy: z.boolean(),
+  /** The attempt for which the idle tree was filled, as long as it was filled for no other. */
+  soleUser: z.string().optional(),
   /** When the first of the jobs began that have shared the tree since. */
   sinceMs: z.number(),
   /** The latest time of a product that stayed here. */

@@ -57,7 +57,7 @@ export class OldTrees implements EarlierUse {
       });
     } catch (error) {
       const fate =
-        tree.name === SHARED_TREE ? "they stay, and come with the project's next command there" : 'they stay';
+        tree.name === SHARED_TREE ? "they stay, and come with the project's next command there" : 'none comes back';
       const problem = `the changes could not be collected there (${messageOf(error)}): ${fate}`;
       return { ...NO_CHANGE_PACK, problem: problem.slice(0, CHANGE_PROBLEM_CHARS_MAX) };
     }
@@ -68,7 +68,7 @@ export class OldTrees implements EarlierUse {
     const note = earlierNoteOf(tree);
     if (note === null) return;
     this.#ledgerOf(tree).save({ isBusy: true });
-    tree.begin(attempt, JSON.stringify(note), note.old.returns);
+    tree.begin(attempt, JSON.stringify(note), note.old.returns && tree.name === SHARED_TREE);
   }
 
   /** Lets a tree be removed again if the origin has fetched the last pack that it was waiting for. */
@@ -76,6 +76,16 @@ export class OldTrees implements EarlierUse {
     if (!tree.isUnsettled) return;
     await this.#options.turns.take(tree.id, async () => {
       if ((readFacts(tree)?.awaited.length ?? 0) > 0) this.#settle(tree, null);
+    });
+  }
+
+  /** Called if the command that a tree was filled for never starts. */
+  async giveUp(tree: Tree, attempt: string): Promise<void> {
+    await this.#options.turns.take(tree.id, async () => {
+      const facts = readFacts(tree);
+      if (facts?.soleUser !== attempt) return;
+      writeFacts(tree, { ...facts, isBusy: false });
+      this.#settle(tree, attempt);
     });
   }
 
@@ -116,12 +126,12 @@ export class OldTrees implements EarlierUse {
     tree.update({ manifest: undefined, rules: undefined });
   }
 
-  /** No round reaches a private tree, so there the pack alone counts. @param ending an attempt that has ended */
+  /** @param ending an attempt that has ended */
   #settle(tree: Tree, ending: string | null): void {
     const facts = readFacts(tree);
     if (facts === null || facts.isBusy || tree.running.some((attempt) => attempt !== ending)) return;
     const packs = new Set(ifThere(() => readdirSync(this.#packsOf(tree))));
-    if (tree.name === SHARED_TREE && facts.awaited.some((attempt) => packs.has(packFileOf('', attempt)))) return;
+    if (facts.awaited.some((attempt) => packs.has(packFileOf('', attempt)))) return;
     writeFacts(tree, { ...facts, awaited: [] });
     tree.settle();
   }
