@@ -12,14 +12,19 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { atMost, ms, size, table } from './bench-report.mjs';
+import { setTimeout as delay } from 'node:timers/promises';
+import { atLeast, atMost, ms, perSecond, size, table } from './bench-report.mjs';
 import { installed } from './bench-ssh.mjs';
-import { KIB, memoryDuring, MIB, percentiles } from './bench-stats.mjs';
+import { cpuPercent, KIB, memoryDuring, MIB, percentiles } from './bench-stats.mjs';
 import { runProgram } from './loopback-mesh.mjs';
 
 const RSYNC_TIMEOUT_MS = 600_000;
 const FILES_PER_FOLDER = 40;
 const CHUNK_BYTES = 8 * MIB;
+const MAPPED = 200;
+const TICKING_MS = 20_000;
+/** The rounds of every second are measured once the job's start is over. */
+const BEFORE_TICKING_MS = 3000;
 
 /** What is measured; `--scale 0.02` shrinks it for a trial. */
 export function sizesOf(scale) {
@@ -181,12 +186,24 @@ async function compare(contest, { rounds, rootOf, prepare = () => undefined, rsy
   return { ours: middle(ours), whole, mastered: middle(mastered), fresh: middle(fresh) };
 }
 
+/** The rate of `meshwork map` in a project, and what the rounds during a long job cost each of the two nodes. */
+async function measureRounds({ submit, map, groups }, root) {
+  const rates = [];
+  for (let round = 0; round < 3; round++) rates.push((MAPPED * 1000) / (await measured(() => map(root, MAPPED))).ms);
+  const job = submit(root, `sleep ${(TICKING_MS + 2 * BEFORE_TICKING_MS) / 1000}`);
+  await delay(BEFORE_TICKING_MS);
+  const percent = await cpuPercent(groups, TICKING_MS);
+  await job;
+  return { rate: percentiles(rates).p50, percent };
+}
+
 /**
- * @param options.submit `(cwd) => Promise<number>`, a job on the peer: performance.now() when it began to run
+ * @param options.submit `(cwd, line) => Promise<number>`, a job on the peer: performance.now() when it began to run
+ * @param options.map `(cwd, count) => Promise`, so many `true` on the peer
  * @param options.groups processes of the origin and of the executor, for their memory
  * @param options.ssh a started LocalSsh, or null
  */
-export async function measureSync({ folder, submit, groups, ssh, sizes, step }) {
+export async function measureSync({ folder, submit, map, groups, ssh, sizes, step }) {
   const rsyncReason = ssh === null ? 'there is no ssh to compare with' : await installed('rsync');
   const contest = new Contest(folder, submit, rsyncReason === null ? ssh : null);
   const rsync = rsyncReason === null;
@@ -213,6 +230,9 @@ export async function measureSync({ folder, submit, groups, ssh, sizes, step }) 
   const edit = (round) => writeFileSync(edited, `${readFileSync(edited, 'utf8')}\n// edit ${round}\n`);
   const one = await compare(contest, { rounds: sizes.rounds, rootOf: () => small, prepare: edit, rsync });
 
+  step('many jobs, and a long one');
+  const rounds = await measureRounds({ submit, map, groups }, small);
+
   step(`a file of ${Math.round(sizes.bigFileBytes / MIB)} MiB`);
   const big = at('big');
   makeBigFile(big, sizes.bigFileBytes);
@@ -229,15 +249,25 @@ export async function measureSync({ folder, submit, groups, ssh, sizes, step }) 
     first,
     same,
     one,
+    rounds,
     editedBytes: statSync(edited).size,
     bigFirst,
     bigInsert,
   };
 }
 
+const roundsRows = ({ rate, percent }) => [
+  [`… \`map\` of ${MAPPED} × \`true\`, the whole program`, perSecond(rate), atLeast('map in a project', rate, 60, '60 a second')],
+  [
+    '… while a job runs, origin · executor',
+    `${percent.map((one) => one.toFixed(1)).join(' · ')} % of a core`,
+    atMost('rounds while a job runs', Math.max(...percent), 3, '3 %'),
+  ],
+];
+
 /** The section of docs/measurements.md. */
 export function syncSection(result) {
-  const { sizes, first, same, one, largeFirst, largeSame, bigFirst, bigInsert, grownMib } = result;
+  const { sizes, first, same, one, rounds, largeFirst, largeSame, bigFirst, bigInsert, grownMib } = result;
   const cell = (value) => (value === null ? '-' : ms(value.ms));
   const sent = (value) => (value === null ? '-' : size(value.bytes));
   const row = (title, { ours, mastered, fresh }, ...targets) => [
@@ -254,7 +284,7 @@ export function syncSection(result) {
   const grown = Math.max(...grownMib);
   const editBytesMax = result.editedBytes + 64 * KIB;
   const rows = [
-    row(`${small}: first sync`, first, besideRsync('first sync of a project', first, 1)),
+    row(`${small}: first sync`, first, besideRsync('first sync of a project', first, 0.8)),
     row(
       '… nothing changed',
       same,
@@ -272,18 +302,19 @@ export function syncSection(result) {
       one,
       atMost('bytes of one changed file', one.ours.bytes, editBytesMax, `its size + 64 KiB (${size(editBytesMax)})`),
     ),
-    row(`${large}: first sync`, largeFirst, besideRsync('first sync of a large project', largeFirst, 1.2)),
+    ...roundsRows(rounds),
+    row(`${large}: first sync`, largeFirst, besideRsync('first sync of a large project', largeFirst, 0.8)),
     row(
       '… nothing changed',
       largeSame,
-      atMost('sync of a large project without a change', largeSame.ours.ms, 1000, '1 s'),
+      besideRsync('sync of a large project without a change', largeSame, 0.6),
     ),
     [
       '… memory grown meanwhile, origin · executor',
       grownMib.map((mib) => `${mib.toFixed(0)} MiB`).join(' · '),
       atMost('memory for a large project', grown, 95, '95 MiB'),
     ],
-    row(`${big}: first sync`, bigFirst, besideRsync('first sync of a large file', bigFirst, 1.3)),
+    row(`${big}: first sync`, bigFirst, besideRsync('first sync of a large file', bigFirst, 0.8)),
     row(
       '… one byte inserted in the middle',
       bigInsert,

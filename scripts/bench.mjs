@@ -102,10 +102,14 @@ async function idleRows() {
 
 async function filesSection() {
   const { mesh, api, groups } = await threeNodes();
-  const submit = async (cwd) => (await runJob(api, 'true', onPeer, cwd, {})).ranAt;
+  const submit = async (cwd, line = 'true') => (await runJob(api, line, onPeer, cwd, {})).ranAt;
+  const map = (cwd, count) => {
+    const words = [CLI_PATH, 'map', '--on', PEER, 'true {}', ':::', ...Array.from({ length: count }, (_, at) => `${at}`)];
+    return spawned(process.execPath, words, mesh.environmentOf('desk'), cwd);
+  };
   const daemons = [groups[0], groups[2]];
   return syncSection(
-    await measureSync({ folder: mesh.folder, submit, groups: daemons, ssh: await localSsh(), sizes, step }),
+    await measureSync({ folder: mesh.folder, submit, map, groups: daemons, ssh: await localSsh(), sizes, step }),
   );
 }
 
