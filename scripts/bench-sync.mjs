@@ -257,7 +257,11 @@ export async function measureSync({ folder, submit, map, groups, ssh, sizes, ste
 }
 
 const roundsRows = ({ rate, percent }) => [
-  [`… \`map\` of ${MAPPED} × \`true\`, the whole program`, perSecond(rate), atLeast('map in a project', rate, 60, '60 a second')],
+  [
+    `… \`map\` of ${MAPPED} × \`true\`, the whole program`,
+    perSecond(rate, 1000),
+    atLeast('map in a project', rate, 60, '60 a second'),
+  ],
   [
     '… while a job runs, origin · executor',
     `${percent.map((one) => one.toFixed(1)).join(' · ')} % of a core`,
@@ -304,11 +308,7 @@ export function syncSection(result) {
     ),
     ...roundsRows(rounds),
     row(`${large}: first sync`, largeFirst, besideRsync('first sync of a large project', largeFirst, 0.8)),
-    row(
-      '… nothing changed',
-      largeSame,
-      besideRsync('sync of a large project without a change', largeSame, 0.6),
-    ),
+    row('… nothing changed', largeSame, besideRsync('sync of a large project without a change', largeSame, 0.6)),
     [
       '… memory grown meanwhile, origin · executor',
       grownMib.map((mib) => `${mib.toFixed(0)} MiB`).join(' · '),

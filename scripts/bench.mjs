@@ -104,7 +104,15 @@ async function filesSection() {
   const { mesh, api, groups } = await threeNodes();
   const submit = async (cwd, line = 'true') => (await runJob(api, line, onPeer, cwd, {})).ranAt;
   const map = (cwd, count) => {
-    const words = [CLI_PATH, 'map', '--on', PEER, 'true {}', ':::', ...Array.from({ length: count }, (_, at) => `${at}`)];
+    const words = [
+      CLI_PATH,
+      'map',
+      '--on',
+      PEER,
+      'true {}',
+      ':::',
+      ...Array.from({ length: count }, (_, at) => `${at}`),
+    ];
     return spawned(process.execPath, words, mesh.environmentOf('desk'), cwd);
   };
   const daemons = [groups[0], groups[2]];

@@ -169,7 +169,10 @@ export class Rounds {
   /** Tells each job of the tree what the round has brought, and lets go of those that are home now. */
   #note(terms: TreeTerms, request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
     const { jobs: store, noteApplied } = this.#options;
-    const { changes, notices, fault } = outcome;
+    const { changes, fault } = outcome;
+    const hasRested = request.isTick && (fault?.code === 'rests' || fault?.code === 'no_project');
+    const rested = hasRested ? [`for a while no files went to or from ${terms.nodeName}: ${fault.message}`] : [];
+    const notices = [...outcome.notices, ...rested.filter((one) => jobs.some((job) => !job.notices.includes(one)))];
     const isFull = request.kind !== 'outward' && fault === null;
     const hasNews = !isUnchanged(changes) || notices.length > 0;
     if (hasNews) noteApplied(terms.scan.project);

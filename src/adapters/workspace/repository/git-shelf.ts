@@ -63,7 +63,7 @@ export function namesOfGitChange({ repository, keys }: GitChange): string[] {
 }
 
 export interface PreparedGitChange {
-  /** Returns what was really done, from the state that was here to the new one. Null if git was busy or failed. */
+  /** Returns the change as it really was applied or undone. Null if git was busy or failed. */
   carryOut(): Promise<GitChange | null>;
 }
 
@@ -100,7 +100,8 @@ export async function prepareGitChange(
       const moved = await move(repository, now, delta, direction);
       if (moved === null) return null;
       for (const notice of notices) tell(notice);
-      return changeOf(change.repository, now.state, moved.state);
+      const [before, after] = direction === 'apply' ? [now.state, moved.state] : [moved.state, now.state];
+      return changeOf(change.repository, before, after);
     };
     const failed = (error: unknown): null => {
       tell(`${name} was not changed: ${wordsOfFailure(error)}`);

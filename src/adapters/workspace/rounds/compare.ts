@@ -120,6 +120,7 @@ export async function compare(parts: RoundParts, looks: Looks): Promise<Compared
   const isStateless = request.kind === 'overwrite' || pair.facts.identities?.there !== looks.there.identity;
   if (isStateless) beginAnew(parts, looks.there);
   const unconfirmed = confirmSent(pair, looks.there.entries);
+  await confirmBrought(parts, looks.here.entries);
   const isUnlimited = request.budget?.bytesMax === Number.MAX_SAFE_INTEGER;
   const budget = looks.skewMs === 0 || isUnlimited || request.budget === null ? request.budget : NO_BUDGET;
   const mine = { ...boundOf(looks.here), entries: withPrivateSecrets(looks.here) };
@@ -178,6 +179,17 @@ function confirmSent({ sending, agreed }: Pair, there: Entries): ReadonlySet<str
     sending.set(path, null);
   }
   return unconfirmed;
+}
+
+/** Agrees on what a round placed here just before a crash. Else its appended lines would be merged in a second time. */
+async function confirmBrought({ store, pair }: RoundParts, here: Entries): Promise<void> {
+  for (const [path, { old, planned, theirs }] of pair.bringing.all) {
+    const entry = fileOf(here.get(path));
+    const isAsked = entry !== undefined && entry.size >= planned.size && !seemsTheSame(entry, old);
+    const [hashed] = isAsked ? await store.side.hash([{ ...entry, path, prefixBytes: planned.size }]) : [];
+    if (hashed?.prefixHash === planned.hash) pair.agreed.set(path, theirs);
+    pair.bringing.set(path, null);
+  }
 }
 
 /** A secret that is sent can be read there by its owner alone. */

@@ -89,7 +89,8 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
   const touchedThere = [...plan.keys()].filter(
     (path) => !hasSameContent(states.here.get(path), states.there.get(path)),
   );
-  const mayRun = jobs.some(({ stage }) => stage === 'running') || looks.there.running.length > 0;
+  const isRunning = jobs.some(({ stage }) => stage === 'running') || looks.there.running.length > 0;
+  const mayRun = isRunning || request.isThorough || parts.pair.owed.all.size > 0;
   const asked = isOutward
     ? touchedThere.filter((path) => isSame(states.there.get(path), states.agreed.get(path)))
     : touchedThere;
@@ -131,11 +132,14 @@ async function waitingOf(
 ): Promise<Waiting> {
   if (theirs.length === 0) return { waits: new Map(), deleted: [] };
   const sinceMs = Math.min(...jobs.map((job) => job.sinceMs));
+  // The system reports no write through `mmap`, so a round that relied on reports may have missed an older file.
+  const wasOverlooked = (path: string): boolean =>
+    (fileOf(states.there.get(path))?.timeUs ?? Number.POSITIVE_INFINITY) <= pair.facts.fullSinceMs * 1000;
   return waitingChanges(states, {
     verdict,
     isSplit,
     units,
-    owed: new Set(pair.owed.all.keys()),
+    owed: new Set([...pair.owed.all.keys(), ...(pair.facts.mayHoldMore ? theirs.filter(wasOverlooked) : [])]),
     root: bytesOfText(request.scan.project.root),
     pathsThatRun: await pathsThatRun(store, looks.here),
     named: new Set(jobs.flatMap(({ named }) => named)),

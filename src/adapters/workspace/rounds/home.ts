@@ -140,7 +140,13 @@ export async function placeHere(parts: RoundParts, situation: Situation, { plan,
   await clearRemovedFolders(parts, situation, plan);
   const real = (entries: ReadonlyMap<string, At>): Map<string, At> =>
     new Map([...plan.keys()].map((path) => [path, withRealMode(situation, path, entries.get(path))]));
-  return bringHere(store, report, {
+  for (const [path, planned] of plan) {
+    const [old, theirs] = [fileOf(states.here.get(path)), states.there.get(path)];
+    if (old === undefined || theirs === undefined || planned?.kind !== 'file' || hasSameContent(old, planned)) continue;
+    pair.bringing.set(path, { old, planned, theirs });
+  }
+  pair.bringing.flush();
+  const unplaced = await bringHere(store, report, {
     plan: looks.here.secrets.size === 0 ? plan : real(plan),
     here: looks.here.secrets.size === 0 ? states.here : real(states.here),
     contentOf: (path) => fetcher.contentOf(path),
@@ -158,6 +164,8 @@ export async function placeHere(parts: RoundParts, situation: Situation, { plan,
       if (!states.isStateless) pair.agreed.flush();
     },
   });
+  if (pair.bringing.all.size > 0) pair.bringing.clear();
+  return unplaced;
 }
 
 /** Caches go with their folder, and so do dependencies if a command names it. What else no round sees stays, and is named. */

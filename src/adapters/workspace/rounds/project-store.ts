@@ -5,7 +5,7 @@ import type { SideName } from '../../../core/workspace/rounds/states.ts';
 import { ifThere } from '../../../host/if-there.ts';
 import { replaceFile } from '../../../host/replace-file.ts';
 import type { Project, ScanRequest } from '../../../ports/workspace.ts';
-import type { Entry } from '../../../wire/entry.ts';
+import type { Entry, FileEntry } from '../../../wire/entry.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { Looker, LookHere } from '../look/look.ts';
 import { lookerHere } from '../look/lookers.ts';
@@ -138,6 +138,8 @@ export class Pair {
   readonly git: StoredMap<GitAgreed>;
   /** What was sent and not confirmed: the tree has either that or the agreed entry. */
   readonly sending: StoredMap<Entry>;
+  /** Files that are about to be replaced here. After a crash, each has either its old content or the planned one. */
+  readonly bringing: StoredMap<{ readonly old: FileEntry; readonly planned: FileEntry; readonly theirs: Entry }>;
   /** Paths at and below which changes of jobs were to come home, and could not yet. */
   readonly owed: StoredMap<true>;
   /** Sources that are still to be raised above all products. */
@@ -152,6 +154,7 @@ export class Pair {
     this.agreed = new StoredMap(join(folder, 'files'));
     this.git = new StoredMap(join(folder, 'git'));
     this.sending = new StoredMap(join(folder, 'sending'));
+    this.bringing = new StoredMap(join(folder, 'bringing'));
     this.owed = new StoredMap(join(folder, 'owed'));
     this.renewed = new StoredMap(join(folder, 'renewed'));
     this.arrived = new StoredMap(join(folder, 'arrived'));
@@ -183,7 +186,7 @@ export class Pair {
   }
 
   get #maps(): readonly Pick<StoredMap<unknown>, 'flush' | 'clear'>[] {
-    return [this.agreed, this.git, this.sending, this.owed, this.renewed, this.arrived, this.#facts];
+    return [this.agreed, this.git, this.sending, this.bringing, this.owed, this.renewed, this.arrived, this.#facts];
   }
 }
 

@@ -87,7 +87,7 @@ class Round {
     if (request.kind === 'overwrite' && request.budget === null && (await this.#clearIgnored(looks))) return 'raced';
     const states = await compare(parts, looks);
     // Jobs that this node does not know of may have run, too: those of an earlier release, or after a lost journal.
-    const mayHaveRun = pair.facts.mayHoldMore || running.length > 0 || (states.isStateless && looks.there.isUnsettled);
+    const mayHaveRun = running.length > 0 || (states.isStateless && looks.there.isUnsettled);
     const verdict = request.kind !== 'full' || (jobs.length === 0 && mayHaveRun) ? null : verdictOn(jobs);
     const git = await this.#openGit(looks, states.isStateless && !looks.there.isUnsettled, verdict ?? 'cut off');
     const isSplit = git.isSplit(changedThere(states).some((path) => states.topOf(path) === null));
@@ -294,6 +294,11 @@ class Round {
       parts,
       [...decided.left].filter((path) => pair.owed.get(path) === true && isOpen(path)),
     );
+    const unclosed = [...decided.left].filter((path) => decided.openThere.has(path) && pair.owed.get(path) === true);
+    if (unclosed.length > 0 && ended.length === jobs.length)
+      report.tell(
+        `a program on ${node} is still writing to ${namesOfPaths(unclosed)}: the next command there brings it`,
+      );
     const foldedThere = states.folded.filter((path) => states.there.has(path) && !states.here.has(path));
     if (foldedThere.length > 0)
       report.tell(
