@@ -113,7 +113,7 @@ describe('a submitter whose MESHWORK_HOME is on a full disk', () => {
     const ran = await startProgram('unshare', words, { cwd: project, input: await mesh.node('there').token() }).done;
     expect([ran.code, ran.stdout.toString()], ran.stderr.toString()).toEqual([
       125,
-      expect.stringMatching(new RegExp(`^meshwork: ${home}\\S*: its disk is full: make room there`)),
+      expect.stringMatching(new RegExp(`on this machine, ${home}\\S*: its disk is full: make room there`)),
     ]);
   });
 });
