@@ -110,6 +110,30 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect([project.shell(look), (await project.run(look)).stdout]).toEqual(['second\nfirst\n', 'second\nfirst\n']);
   });
 
+  it.runIf(bringsProducts)('has its submodules and stashes there, and a folder that `--sync` names', async () => {
+    const [project, library] = [new Project(mesh, 'outer'), new Project(mesh, 'library')];
+    project.shell(
+      `git -c protocol.file.allow=always submodule -q add ../library lib; git ${AS_SOMEBODY} commit -qm lib`,
+    );
+    const look = 'git status --short; git submodule status; git stash list; git -C lib log --format=%s; cat a.txt';
+    expect((await project.run(look)).stdout).toBe(project.shell(look));
+    const stashed = await project.run(`echo stashed > a.txt; git ${AS_SOMEBODY} stash -q; ${look}`);
+    expect([stashed.stdout, (await project.run(look)).stdout]).toEqual([project.shell(look), project.shell(look)]);
+    await project.run('git stash pop -q; echo changed > ../library/a.txt', ['--sync', '../library']);
+    expect([project.read('a.txt'), library.read('a.txt')]).toEqual(['stashed\n', 'changed\n']);
+  });
+
+  it('sends and gets more files than one batch holds, also those that a command locks', async () => {
+    const files = Array.from({ length: 4200 }, (_, at) => [`many/${at % 7}/${at}`, randomBytes(3000)] as const);
+    const project = new Project(mesh, 'many', { '.gitignore': '' });
+    for (const [path, content] of files) project.write(path, content);
+    const sum = (folder: string): string => `find ${folder} -type f | LC_ALL=C sort | xargs cat | cksum`;
+    const { stdout } = await project.run(`${sum('many')}; cp -r many copy; chmod 0 a.txt; chmod 555 copy/0`);
+    expect([project.shell(sum('many')), project.shell(sum('copy'))]).toEqual([stdout, stdout]);
+    project.shell('rm -r copy; chmod 644 a.txt');
+    expect((await project.run('ls; cat a.txt')).stdout).toBe(project.shell('ls; cat a.txt'));
+  });
+
   it('gets products as its release does, and outputs', async () => {
     const project = new Project(mesh, 'products');
     const made = await project.run('mkdir build .cache; cp a.txt build/a.o; echo "*" > .cache/.gitignore');
