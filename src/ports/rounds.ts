@@ -193,9 +193,12 @@ export interface MirrorFiles {
   ): Promise<void>;
   /** Unpacks a job's changes into the mirror, and runs a round with it. A malformed pack is deleted. */
   bringPack(request: RoundRequest, pack: FetchedPack): Promise<RoundOutcome>;
-  /** Deletes mirrors unused since `mirrorsMs`, and what was kept of manifests that were last sent before `sentMs`. */
+  /** Deletes mirrors unused since `mirrorsMs`, and spare ones and kept manifests that were last used before `sentMs`. */
   sweepMirrors(before: { readonly mirrorsMs: number; readonly sentMs: number }): Promise<void>;
 }
+
+/** Names the mirror for a node that may have a real tree by now, whose agreed state must stay as it is. */
+export const SPARE_MIRROR = 'spare';
 
 export type MirrorKey = Pick<RoundRequest, 'scan' | 'node' | 'tree' | 'isFar'>;
 

@@ -200,6 +200,26 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
     expect(await runOld('ls dist')).toMatchObject({ stdout: 'three\ntwo\n' });
   });
 
+  it('brings no output again that was deleted on both sides', async () => {
+    await runOld('mkdir dist; echo 1 > dist/one', ['--clean', '--out', 'dist/**']);
+    rmSync(join(project, 'dist/one'));
+    await runOld('mkdir dist; echo 2 > dist/two', ['--clean', '--out', 'dist/**']);
+    expect(readdirSync(join(project, 'dist'))).toEqual(['two']);
+  });
+
+  it('applies the changes of a job that was given up while its node was away', async () => {
+    const job = await begin('echo made > made.txt', 'never', 'true');
+    await old.crash();
+    await desk.run(['cancel', job]);
+    await desk.run(['wait', job]);
+    const away = await desk.run(['apply', job]);
+    expect([away.code, away.stderr.toString()]).toEqual([125, expect.stringContaining('nothing was changed')]);
+    await old.up();
+    await mesh.linked();
+    await until('it is applied', async () => (await desk.run(['apply', job])).code === 0);
+    expect(read('made.txt')).toBe('made\n');
+  });
+
   it('prepares dependencies once, and keeps them there', async () => {
     write('.meshwork.toml', `[prepare]\nrun = "mkdir -p node_modules; echo made >> node_modules/log"\n`);
     expect(await runOld('cat node_modules/log')).toMatchObject({ stdout: 'made\n' });
@@ -212,7 +232,7 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
     expect([ran.code, ran.stderr.toString()]).toEqual([125, expect.stringContaining('--live needs a newer node')]);
   });
 
-  it('brings the changes of a job that ended while either node was away', async () => {
+  it('brings the changes of a job that ended while its origin was away', async () => {
     const job = await begin('true', 'away', `echo made > made.txt; touch '${gate('made')}'`);
     await desk.crash();
     open('away');

@@ -2,7 +2,7 @@ import { bytesOfText } from '../../base/byte-text.ts';
 import type { NodeId } from '../../base/ids.ts';
 import type { Logger } from '../../base/log.ts';
 import { Turns } from '../../base/turns.ts';
-import type { MirrorFiles, RoundRequest } from '../../ports/rounds.ts';
+import { type MirrorFiles, type RoundRequest, SPARE_MIRROR } from '../../ports/rounds.ts';
 import { SHARED_TREE } from '../../wire/workspace.ts';
 import type { ProjectBook } from '../projects/book.ts';
 import { decisionsOf } from '../projects/parts.ts';
@@ -13,8 +13,6 @@ import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
 import type { ShippedJobs } from './shipped-jobs.ts';
 
 const FIRST_PROTOCOL_WITH_ROUNDS = 3;
-/** Names the mirror for a node that may have a real tree by now, whose agreed state must stay as it is. */
-const SPARE_MIRROR = 'spare';
 
 export const isOldExecutor = ({ protocol }: WorkspaceLink): boolean => protocol < FIRST_PROTOCOL_WITH_ROUNDS;
 

@@ -1,23 +1,23 @@
 import { closeSync, openSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { MeshError } from '../../../base/errors.ts';
-import type {
-  Ask,
-  FetchedPack,
-  MirrorFiles,
-  MirrorKey,
-  RoundOutcome,
-  RoundProgress,
-  RoundRequest,
+import {
+  type Ask,
+  type FetchedPack,
+  type MirrorFiles,
+  type MirrorKey,
+  type RoundOutcome,
+  type RoundProgress,
+  type RoundRequest,
+  SPARE_MIRROR,
 } from '../../../ports/rounds.ts';
 import type { Project } from '../../../ports/workspace.ts';
 import type { ManifestHash } from '../../../wire/manifest.ts';
 import type { ProjectStore } from '../rounds/project-store.ts';
 import { runRound } from '../rounds/round.ts';
-import type { ThreadSettings } from '../thread-messages.ts';
 import { sentSecrets } from '../trees/sent-secrets.ts';
 import { ChangePackFile, MalformedPack } from './change-pack-file.ts';
-import { Mirror, mirrorsIn } from './mirror.ts';
+import { Mirror, type MirrorSettings, mirrorsIn } from './mirror.ts';
 import { packsOf } from './object-packs.ts';
 import { type MirrorParts, offerOf } from './offer.ts';
 import { removeOlder, SentStore } from './sent-store.ts';
@@ -27,12 +27,12 @@ type InTurn = <T>(project: Project, work: (store: ProjectStore) => Promise<T>) =
 
 /** See `MirrorFiles`. */
 export class MirrorOperations implements MirrorFiles {
-  readonly #settings: ThreadSettings;
+  readonly #settings: MirrorSettings;
   readonly #inTurn: InTurn;
   readonly #manifests: SentStore;
   readonly #gitStates: SentStore;
 
-  constructor(settings: ThreadSettings, inTurn: InTurn) {
+  constructor(settings: MirrorSettings, inTurn: InTurn) {
     this.#settings = settings;
     this.#inTurn = inTurn;
     this.#manifests = new SentStore(settings.folder, 'sent');
@@ -78,7 +78,7 @@ export class MirrorOperations implements MirrorFiles {
 
   async sweepMirrors({ mirrorsMs, sentMs }: Parameters<MirrorFiles['sweepMirrors']>[0]): Promise<void> {
     const { folder } = this.#settings;
-    removeOlder(mirrorsIn(folder), mirrorsMs);
+    removeOlder(mirrorsIn(folder), (name) => (name.endsWith(`.${SPARE_MIRROR}`) ? sentMs : mirrorsMs));
     for (const store of [this.#manifests, this.#gitStates]) store.sweep(sentMs);
     // Earlier releases remembered hashes of files there.
     if (sentMs > 0) rmSync(join(folder, 'scan'), { recursive: true, force: true });

@@ -12,7 +12,6 @@ import { splitAtGit } from '../git/places.ts';
 import { identityOf } from '../look/disk-facts.ts';
 import { GitSide } from '../repository/git-side.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../side/call-frame.ts';
-import type { ThreadSettings } from '../thread-messages.ts';
 import { Room } from '../trees/room.ts';
 import { ServedTree } from '../trees/served-tree.ts';
 import { PRIVATE_FOLDER_MODE, Tree } from '../trees/tree.ts';
@@ -20,6 +19,12 @@ import { Trees } from '../trees/trees.ts';
 
 /** A node can spoil `.git`. Git must not take the project's own files for a bare repository then, and read their `config`. */
 const GIT_SETTINGS = '[safe]\n\tbareRepository = explicit\n';
+
+export interface MirrorSettings {
+  /** MESHWORK_HOME/workspaces. */
+  readonly folder: string;
+  readonly env: Readonly<Record<string, string>>;
+}
 
 export const mirrorsIn = (workspaces: string): string => join(workspaces, 'mirrors');
 
@@ -32,7 +37,7 @@ export class Mirror {
   readonly served: ServedTree;
   readonly git: GitSide;
 
-  constructor(settings: ThreadSettings, { scan, node, tree: name }: MirrorKey) {
+  constructor(settings: MirrorSettings, { scan, node, tree: name }: MirrorKey) {
     const project = scan.project.key;
     const folder = join(mirrorsIn(settings.folder), `${project}.${node}.${name}`);
     const record = { folder: 'project', usedMs: 0, bytes: 0, measuredMs: 0 };

@@ -40,13 +40,13 @@ export class SentStore {
   }
 
   sweep(beforeMs: number): void {
-    removeOlder(this.#folder, beforeMs);
+    removeOlder(this.#folder, () => beforeMs);
   }
 }
 
-export function removeOlder(folder: string, beforeMs: number): void {
+export function removeOlder(folder: string, beforeMs: (name: string) => number): void {
   for (const name of ifThere(() => readdirSync(folder)) ?? []) {
     const path = join(folder, name);
-    if (statSync(path).mtimeMs < beforeMs) rmSync(path, { recursive: true });
+    if (statSync(path).mtimeMs < beforeMs(name)) rmSync(path, { recursive: true });
   }
 }

@@ -25,6 +25,7 @@ import { StoredMap } from '../files/stored-map.ts';
 import { at, TreeFolders } from '../files/tree-folders.ts';
 import { Turn } from '../files/turn.ts';
 import { splitAtGit } from '../git/places.ts';
+import { OutputGlobs } from '../patterns/output-globs.ts';
 import { AgreedStates } from '../repository/agreed.ts';
 import { wordsOfFailure } from '../repository/failure.ts';
 import type { Pair } from '../rounds/project-store.ts';
@@ -54,7 +55,7 @@ export class Unpacking {
   readonly #base: ReadonlyMap<string, ManifestEntry>;
   readonly #baseFolders: ReadonlySet<string>;
   readonly #pair: Pair;
-  /** The hashes of what came last from the shared tree. Jobs that end there later have worked on those contents. */
+  /** What packs have brought: the hash if it came from the shared tree, whose later jobs have worked on it; else ''. */
   readonly #told: StoredMap<string>;
   readonly #folders: TreeFolders;
   readonly #turn = new Turn();
@@ -77,6 +78,7 @@ export class Unpacking {
     const [changed, deleted] = [list.changed.filter(({ path }) => isDue(path)), list.deleted.filter(isDue)];
     const isFile = (path: string): boolean => wrongWithFilePath(path) === null;
     try {
+      this.#removeOldOutputs();
       await this.#takeFiles(
         changed.filter(({ path }) => isFile(path)),
         deleted.filter(isFile),
@@ -85,11 +87,21 @@ export class Unpacking {
         changed.filter(({ path }) => !isFile(path)),
         deleted.filter((path) => !isFile(path)),
       );
-      for (const entry of this.#terms.isShared ? changed : [])
-        if (entry.kind === 'file' && !/\.git\/objects\//.test(entry.path)) this.#told.set(entry.path, entry.hash);
+      for (const entry of changed.filter(({ path, kind }) => kind !== 'folder' && (isFile(path) || isGitState(path))))
+        this.#told.set(entry.path, this.#terms.isShared && entry.kind === 'file' ? entry.hash : '');
+      for (const path of deleted) this.#told.set(path, null);
       this.#told.flush();
     } finally {
       this.#folders.close();
+    }
+  }
+
+  /** Outputs are never agreed, so those of earlier jobs are still in the mirror. The executor may have deleted them. */
+  #removeOldOutputs(): void {
+    const globs = new OutputGlobs(this.#parts.request.jobs.flatMap(({ outputs }) => outputs));
+    for (const path of globs.isEmpty ? [] : this.#told.all.keys()) {
+      const isApart = wrongWithFilePath(path) === null && !this.#pair.agreed.all.has(path);
+      if (isApart && globs.matches(path)) this.#remove(path);
     }
   }
 
@@ -108,11 +120,13 @@ export class Unpacking {
     for (const path of deleted) this.#remove(path);
     // The pack names each folder that was left empty.
     for (const path of deleted.flatMap(foldersAbove).sort().toReversed()) this.#removeIfEmpty(path);
+    const earlier = new Set(this.#pack.list.earlier);
     for (const entry of changed) {
+      const keepsTime = this.#terms.isShared || earlier.has(entry.path);
       if (this.#turn.isOver()) await this.#turn.pass();
       if (entry.kind === 'folder') this.#makeFolder(entry.path);
       else if (entry.kind === 'link') symlinkSync(pathOf(entry.target), this.#cleared(entry.path));
-      else this.#write(entry.path, this.#pack.partsOf(entry), entry.mode, this.#terms.isShared ? entry.mtimeMs : null);
+      else this.#write(entry.path, this.#pack.partsOf(entry), entry.mode, keepsTime ? entry.mtimeMs : null);
     }
   }
 
