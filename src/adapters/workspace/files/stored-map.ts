@@ -15,6 +15,8 @@ type Pair<V> = readonly [key: string, value: V | null];
  * large the map is. A line that a crash has cut off is dropped, with all that follows it.
  */
 export class StoredMap<V> {
+  /** Counts the changes. */
+  revision = 0;
   readonly #path: string;
   readonly #values = new Map<string, V>();
   #unwritten: Pair<V>[] = [];
@@ -70,12 +72,14 @@ export class StoredMap<V> {
   clear(): void {
     rmSync(this.#path, { force: true });
     this.#values.clear();
+    this.revision += 1;
     this.#unwritten = [];
     this.#pairsInFile = 0;
     this.#isTorn = false;
   }
 
   #change(key: string, value: V | null): void {
+    this.revision += 1;
     if (value === null) this.#values.delete(key);
     else this.#values.set(key, value);
   }

@@ -60,9 +60,15 @@ export class TreeFolders {
   readonly #root: string;
   readonly #owner: TreeOwner;
   readonly #isOurs: boolean;
+  readonly #isAlone: boolean;
 
-  /** @param whose `ours`: permissions that a job took away are restored where needed @throws the system's error */
-  constructor(root: string, owner: TreeOwner, whose: 'ours' | 'theirs' = 'ours') {
+  /**
+   * @param whose `ours`: permissions that a job took away are restored where needed
+   * @param isAlone nobody else could swap a folder for a link meanwhile, so plain paths do, which take a third less time
+   * @throws the system's error
+   */
+  constructor(root: string, owner: TreeOwner, whose: 'ours' | 'theirs' = 'ours', isAlone = false) {
+    this.#isAlone = isAlone;
     this.#root = bytesOfText(root);
     this.#owner = owner;
     this.#isOurs = whose === 'ours';
@@ -187,7 +193,11 @@ export class TreeFolders {
 
   #openFolder(path: string, where: Buffer, isNew: boolean): void {
     const fd = openSync(where, FOLDER_FLAGS);
-    this.#stack.push({ path, fd, prefix: prefixOf(fd, where), isNew });
+    const isPlain =
+      this.#isAlone &&
+      where.length < LOOK_PATH_BYTES_MAX &&
+      (this.#stack.at(-1)?.prefix.startsWith(this.#root) ?? true);
+    this.#stack.push({ path, fd, prefix: isPlain ? `${where.toString('latin1')}/` : prefixOf(fd, where), isNew });
   }
 
   #lastEntered(): OpenFolder {

@@ -22,6 +22,9 @@ const GIT_POLL_MS = 50;
 export const SECRET_MODE = 0o600;
 const NO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
 
+/** The last scope in which nothing differed, and what it came from. Most rounds find the same, and need no look at each path. */
+const scopes = new WeakMap<Pair, { readonly inputs: readonly unknown[]; readonly scope: Scope }>();
+
 export interface RoundParts {
   readonly request: RoundRequest;
   readonly store: ProjectStore;
@@ -69,8 +72,7 @@ export async function lookAtBoth({ request, store, pair, tree }: RoundParts): Pr
       depth: isThorough ? 'thorough' : depth,
       identity,
     } as const;
-    const seen = await tree.look(call, pair.list);
-    pair.list = seen;
+    const seen = await tree.look(call);
     const travels = (folder: string): boolean => mayTravel(store, here, folder);
     const marks = Object.entries(seen.marks).filter(([folder]) => repositories.includes(folder) || travels(folder));
     const there = { ...seen, marks: Object.fromEntries(marks) };
@@ -124,7 +126,21 @@ export async function compare(parts: RoundParts, looks: Looks): Promise<Compared
   const isUnlimited = request.budget?.bytesMax === Number.MAX_SAFE_INTEGER;
   const budget = looks.skewMs === 0 || isUnlimited || request.budget === null ? request.budget : NO_BUDGET;
   const mine = { ...boundOf(looks.here), entries: withPrivateSecrets(looks.here) };
-  const scope = scopeOf(pair.agreed.all, mine, looks.there, { isSamePlace: request.isSamePlace, budget });
+  const rules = { isSamePlace: request.isSamePlace, budget };
+  const inputs = [
+    mine.entries,
+    mine.out,
+    looks.here.treeRules,
+    looks.there.entries,
+    looks.there.out,
+    pair.agreed.revision,
+    JSON.stringify(rules),
+  ];
+  const last = scopes.get(pair);
+  const isAsBefore = last !== undefined && inputs.every((one, at) => one === last.inputs[at]);
+  const scope = isAsBefore ? last.scope : scopeOf(pair.agreed.all, mine, looks.there, rules);
+  if (scope.changed.size === 0) scopes.set(pair, { inputs, scope });
+  else scopes.delete(pair);
   if (isStateless) {
     for (const [path, { top }] of scope.bound.size === 0 ? [] : scope.there)
       if (scope.bound.has(top ?? '')) pair.agreed.set(path, null);

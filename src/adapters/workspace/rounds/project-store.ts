@@ -14,7 +14,7 @@ import { GitSide } from '../repository/git-side.ts';
 import { Contents } from '../shelf/contents.ts';
 import { Shelf } from '../shelf/shelf.ts';
 import { FolderSide } from '../side/folder-side.ts';
-import type { TreeList } from './tree-client.ts';
+import type { TreeList } from '../side/tree-list.ts';
 
 /** Agreed states of one project that stay in memory. */
 const PAIRS_IN_MEMORY_MAX = 16;

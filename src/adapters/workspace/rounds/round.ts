@@ -33,7 +33,7 @@ type Result = { -readonly [K in Exclude<keyof RoundOutcome, 'fault' | 'changes' 
  */
 export async function runRound(store: ProjectStore, request: RoundRequest, ask: Ask): Promise<RoundOutcome> {
   const pair = store.pair(request.node, request.tree);
-  const parts = { request, store, pair, tree: new TreeClient(ask, request), report: new Report() };
+  const parts = { request, store, pair, tree: new TreeClient(ask, request, pair), report: new Report() };
   const round = new Round(parts);
   let fault: RoundFault | null = null;
   try {

@@ -84,7 +84,8 @@ export class Sender {
         if (!isStateless) for (const { path, entry } of placings) pair.sending.set(path, entry ?? null);
         pair.sending.flush();
         const call = tree.place(placings, bytes, areClocksApart);
-        store.contents.flush();
+        // These are written while the node is at work, and so need no time after it.
+        for (const stored of [store.contents, store.looker]) stored.flush();
         await calls.add(call, (placed) => this.#agree(placings, placed));
       }
     });
@@ -184,7 +185,8 @@ export class Sender {
         const bytes = readAt(file.fd, 0, file.stat.size, into);
         const isSteady = bytes.length === file.stat.size && isUnchanged(file);
         if (!isSteady && reads < READS_MAX) continue;
-        const now = { ...this.#entryNow(path, entry, file), size: bytes.length, hash: hashOf(bytes) };
+        const read = this.#entryNow(path, entry, file);
+        const now = { ...read, size: bytes.length, hash: hashOf(bytes) };
         if (isSteady) looker.note(path, now, file.stat);
         if (now.top === undefined && contents.takesTexts && isText(bytes)) contents.keep(now.hash, bytes);
         this.progress.bytes += bytes.length;
@@ -209,6 +211,7 @@ export class Sender {
 
   /** The planned entry, or that of the file as somebody has changed it since the look. */
   #entryNow(path: string, entry: FileEntry, { stat, where }: OpenFile): FileEntry {
+    if (stat.size === entry.size && Math.abs(stat.mtimeMs * 1000 - entry.timeUs - 0.5) < 1) return entry;
     const timeUs = fileOf(this.#parts.store.looker.known(path, stat) ?? undefined)?.timeUs ?? timeUsOf(where, stat);
     return timeUs === entry.timeUs && stat.size === entry.size
       ? entry

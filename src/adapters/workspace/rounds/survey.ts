@@ -9,7 +9,7 @@ import type { LeftThere } from '../../../wire/changes.ts';
 import type { Entries } from '../../../wire/entry.ts';
 import { SHARED_TREE } from '../../../wire/workspace.ts';
 import type { LookHere } from '../look/look.ts';
-import type { ProjectStore } from './project-store.ts';
+import type { Pair, ProjectStore } from './project-store.ts';
 
 const NOTHING: Entries = new Map();
 /** What is known of a look's files, which a batch asks for again and again. */
@@ -19,6 +19,7 @@ interface Summary {
   readonly builds: ReadonlySet<string>;
   readonly ignoredFolders: readonly string[];
   readonly cold: Map<string, Lacks>;
+  readonly lastLacks: WeakMap<Pair, { readonly inputs: string; readonly lacks: Lacks }>;
 }
 
 /** Looks at a project, and works out what each node lacks of it. */
@@ -29,7 +30,7 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
   if (!looked.ok) return looked;
   const look = looked.value;
   store.repositories = look.repositories;
-  const { builds, ignoredFolders, cold } = summaryOf(look.entries);
+  const { builds, ignoredFolders, cold, lastLacks } = summaryOf(look.entries);
   const lacksOf = (agreed: Entries, rests: string | null): Lacks => {
     const changed = new Set<string>();
     for (const [path, entry] of look.entries) {
@@ -53,7 +54,13 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
     cold: cold.get(key) as Lacks,
     warm: warm
       .map((node) => store.pair(node, SHARED_TREE))
-      .map(({ agreed, facts }) => lacksOf(agreed.all, facts.rests)),
+      .map((pair) => {
+        const inputs = JSON.stringify([budget, pair.agreed.revision, pair.facts.rests]);
+        const last = lastLacks.get(pair);
+        const lacks = last?.inputs === inputs ? last.lacks : lacksOf(pair.agreed.all, pair.facts.rests);
+        lastLacks.set(pair, { inputs, lacks });
+        return lacks;
+      }),
   });
 }
 
@@ -65,7 +72,7 @@ function summaryOf(entries: Entries): Summary {
     if (entry.kind === 'file' && entry.isBuilt === true) builds.add(entry.top ?? path);
     else if (entry.kind === 'folder' && entry.top === path) ignoredFolders.push(path);
   }
-  const summary = { builds, ignoredFolders, cold: new Map() };
+  const summary = { builds, ignoredFolders, cold: new Map(), lastLacks: new WeakMap() };
   summaries.set(entries, summary);
   return summary;
 }

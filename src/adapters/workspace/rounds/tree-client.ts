@@ -17,6 +17,7 @@ import {
 } from '../../../wire/tree-calls.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../side/call-frame.ts';
 import type { Side } from '../side/folder-side.ts';
+import { TreeList } from '../side/tree-list.ts';
 
 /** Ends a round before its end. */
 export class RoundError extends Error {
@@ -28,14 +29,10 @@ export class RoundError extends Error {
   }
 }
 
-/** What a tree held at a look. */
-export interface TreeList {
-  readonly version: string;
+export interface LookThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
   readonly entries: Entries;
   readonly out: ReadonlyMap<string, OutReason>;
 }
-
-export type LookThere = Omit<TreeAnswer<'look'>, 'entries' | 'out'> & TreeList;
 
 /** A tree on another node. Every answer is checked. All methods throw a RoundError if the call fails. */
 export class TreeClient implements Side {
@@ -43,26 +40,24 @@ export class TreeClient implements Side {
   progress: RoundProgress | null = null;
   readonly #ask: Ask;
   readonly #request: RoundRequest;
+  readonly #known: { list: TreeList | null };
 
-  constructor(ask: Ask, request: RoundRequest) {
+  /** @param known keeps the tree's list from round to round */
+  constructor(ask: Ask, request: RoundRequest, known: { list: TreeList | null }) {
+    this.#known = known;
     this.#ask = ask;
     this.#request = request;
   }
 
-  /** @param last the list of the last look, from which the node tells only the difference */
-  async look(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>, last: TreeList | null): Promise<LookThere> {
-    const { value } = await this.#call({ op: 'look', ...call, version: last?.version ?? null });
-    let entries = value.isWhole || last === null ? new Map() : last.entries;
-    if (value.entries.length > 0) {
-      const changed = new Map(entries);
-      for (const [path, entry] of value.entries) {
-        if (entry === null) changed.delete(path);
-        else changed.set(path, entry);
-      }
-      entries = changed;
-    }
+  async look(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>): Promise<LookThere> {
+    const known = this.#known.list;
+    const { value } = await this.#call({ op: 'look', ...call, version: known?.version ?? null });
+    const last = value.isWhole || known === null ? new TreeList('', new Map(), new Map()) : known;
+    const entries = last.changedBy(value.entries);
     if (entries.size > MANIFEST_ENTRIES_MAX) throw this.#wrong(`more than ${MANIFEST_ENTRIES_MAX} files`);
-    return { ...value, entries, out: value.out === null ? (last?.out ?? new Map()) : new Map(value.out) };
+    const out = value.out === null ? last.out : new Map(value.out);
+    this.#known.list = new TreeList(value.version, entries, out);
+    return { ...value, entries, out };
   }
 
   async hash(files: readonly ToHash[]): Promise<readonly (Hashed | null)[]> {
@@ -111,7 +106,19 @@ export class TreeClient implements Side {
   }
 
   async place(placings: readonly Placing[], body: Uint8Array, areClocksApart: boolean): Promise<readonly Placed[]> {
-    return this.#oneForEach(placings, (await this.#call({ op: 'place', placings, areClocksApart }, body)).value);
+    const { list } = this.#known;
+    try {
+      const placed = this.#oneForEach(
+        placings,
+        (await this.#call({ op: 'place', placings, areClocksApart }, body)).value,
+      );
+      list?.notePlaced(placings, placed);
+      return placed;
+    } catch (error) {
+      // Nobody knows what the node has placed, so its next look has to tell all.
+      this.#known.list = null;
+      throw error;
+    }
   }
 
   async finish(call: Omit<TreeCallOf<'finish'>, 'op'>): Promise<void> {

@@ -114,14 +114,16 @@ export class FolderSide implements Side {
 
   /** Calls `use` with a function that opens files of the project. The caller closes them. */
   async withFiles<T>(use: (open: (path: string) => OpenFile | null) => Promise<T> | T): Promise<T> {
-    return this.#withFolders((folders) =>
-      use((path) => {
-        const where = folders.find(path);
-        if (where === null) return null;
-        const open = (): ReturnType<typeof openRegular> => openRegular(where);
-        const file = this.#options.side === 'here' ? open() : (ifThere(open, ['EACCES']) ?? unlocked(where, open));
-        return file === null ? null : { ...file, where };
-      }),
+    return this.#withFolders(
+      (folders) =>
+        use((path) => {
+          const where = folders.find(path);
+          if (where === null) return null;
+          const open = (): ReturnType<typeof openRegular> => openRegular(where);
+          const file = this.#options.side === 'here' ? open() : (ifThere(open, ['EACCES']) ?? unlocked(where, open));
+          return file === null ? null : { fd: file.fd, stat: file.stat, where };
+        }),
+      this.#options.side === 'here' && statSync(this.#options.root).uid === process.geteuid?.(),
     );
   }
 
@@ -287,23 +289,26 @@ export class FolderSide implements Side {
   async place(placings: readonly Placing[], body: Uint8Array, areClocksApart: boolean): Promise<readonly Placed[]> {
     const latestUs = areClocksApart ? Date.now() * 1000 : Number.POSITIVE_INFINITY;
     const isQuiet = this.#options.isQuiet();
-    return this.#withFolders(async (folders) => {
-      const { staged } = this;
-      const placer = new Placer({ ...this.#options, folders, displaced: this.#displaced, staged, isQuiet, latestUs });
-      const turn = new Turn();
-      const placed: Placed[] = [];
-      let used = 0;
-      for (const placing of placings) {
-        const { content } = placing;
-        const bytes = typeof content === 'number' ? body.subarray(used, (used += content)) : null;
-        placed.push(placer.place(placing, bytes));
-        if (placed.length % FILES_PER_TURN_LOOK === 0 && turn.isOver()) await turn.pass();
-      }
-      if (placer.newestMs <= Date.now() + CLOCKS_APART_MS) {
-        this.#newestPlacedMs = Math.max(this.#newestPlacedMs, placer.newestMs);
-      }
-      return placed;
-    });
+    return this.#withFolders(
+      async (folders) => {
+        const { staged } = this;
+        const placer = new Placer({ ...this.#options, folders, displaced: this.#displaced, staged, isQuiet, latestUs });
+        const turn = new Turn();
+        const placed: Placed[] = [];
+        let used = 0;
+        for (const placing of placings) {
+          const { content } = placing;
+          const bytes = typeof content === 'number' ? body.subarray(used, (used += content)) : null;
+          placed.push(placer.place(placing, bytes));
+          if (placed.length % FILES_PER_TURN_LOOK === 0 && turn.isOver()) await turn.pass();
+        }
+        if (placer.newestMs <= Date.now() + CLOCKS_APART_MS) {
+          this.#newestPlacedMs = Math.max(this.#newestPlacedMs, placer.newestMs);
+        }
+        return placed;
+      },
+      isQuiet && this.#options.owner === null,
+    );
   }
 
   /**
@@ -326,9 +331,9 @@ export class FolderSide implements Side {
     this.#hasStaging = going.length < paths.length;
   }
 
-  async #withFolders<T>(use: (folders: TreeFolders) => Promise<T> | T): Promise<T> {
+  async #withFolders<T>(use: (folders: TreeFolders) => Promise<T> | T, isAlone = false): Promise<T> {
     const { root, owner, side } = this.#options;
-    const folders = new TreeFolders(root, owner, side === 'there' ? 'ours' : 'theirs');
+    const folders = new TreeFolders(root, owner, side === 'there' ? 'ours' : 'theirs', isAlone);
     try {
       return await use(folders);
     } finally {

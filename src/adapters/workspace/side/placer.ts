@@ -147,7 +147,7 @@ export class Placer {
     if (placing.appends === true) return this.#append(spot, entry, bytes ?? staged(String(content)));
     if (bytes !== null && isQuiet) {
       this.#makeRoom(spot, true);
-      return this.#note(spot.path, entry, this.#finish(openSync(spot.where, CREATE, 0o600), spot, entry, bytes));
+      return this.#note(spot.path, entry, this.#finish(openSync(spot.where, CREATE, entry.mode), spot, entry, bytes));
     }
     let ready = twin ?? staged(typeof content === 'string' ? content : undefined);
     if (content === undefined && twin === null) {
@@ -252,7 +252,9 @@ export class Placer {
   #finish(fd: number, { where, stat }: Spot, entry: FileEntry, bytes: Uint8Array | null): Stats {
     try {
       if (bytes !== null) writeWhole(fd, bytes);
-      const owner = this.#ownerIn(where.toString('latin1', 0, where.lastIndexOf('/') + 1), stat);
+      const { side, owner: ofTree } = this.#options;
+      const owner =
+        side === 'there' ? ofTree : this.#ownerIn(where.toString('latin1', 0, where.lastIndexOf('/') + 1), stat);
       if (owner !== null) ifThere(() => fchownSync(fd, owner.uid, owner.gid), ['EPERM']);
       return this.#stamp(fd, entry);
     } finally {
@@ -268,13 +270,16 @@ export class Placer {
   }
 
   #stamp(fd: number, { mode, timeUs, top }: FileEntry): Stats {
-    // Some file systems have no permission bits.
-    ifThere(() => fchmodSync(fd, mode), ['ENOTSUP', 'EOPNOTSUPP', 'ENOSYS']);
     const wantedUs = Math.min(timeUs, this.#options.latestUs);
     // Half a microsecond more, since `node:fs` cuts times off.
     const seconds = (wantedUs + 0.5) / US_PER_SECOND;
     futimesSync(fd, seconds, seconds);
     let stat = fstatSync(fd);
+    if ((stat.mode & 0o7777) !== mode) {
+      // Some file systems have no permission bits.
+      ifThere(() => fchmodSync(fd, mode), ['ENOTSUP', 'EOPNOTSUPP', 'ENOSYS']);
+      stat = fstatSync(fd);
+    }
     // On a disk that stores whole seconds, a source must not fall into the second of an older product.
     if (top === undefined && stat.mtimeMs % 1000 === 0 && stat.mtimeMs * 1000 < wantedUs) {
       futimesSync(fd, Math.ceil(seconds), Math.ceil(seconds));

@@ -14,6 +14,7 @@ import { lookerThere, type RulesThere } from '../look/lookers.ts';
 import { GitSide } from '../repository/git-side.ts';
 import { NO_BYTES } from '../side/call-frame.ts';
 import { FolderSide } from '../side/folder-side.ts';
+import { TreeList } from '../side/tree-list.ts';
 import type { Room } from './room.ts';
 import { noteSentSecrets } from './sent-secrets.ts';
 import type { Tree } from './tree.ts';
@@ -51,7 +52,8 @@ export class ServedTree {
   readonly #around: Surroundings;
   readonly #git: GitSide;
   /** The list that the origin got last. */
-  #told: { readonly version: string; readonly look: Look } | null = null;
+  #told: TreeList | null = null;
+  #repositories: readonly string[] = [];
 
   constructor(tree: Tree, around: Surroundings) {
     const { root, meta } = tree;
@@ -110,7 +112,9 @@ export class ServedTree {
           this.#tree,
           secrets.map(({ path }) => path),
         );
-        return plain(await side.place(call.placings, body, call.areClocksApart));
+        const placed = await side.place(call.placings, body, call.areClocksApart);
+        this.#told?.notePlaced(call.placings, placed);
+        return plain(placed);
       }
       case 'finish':
         await this.#finish(call);
@@ -128,7 +132,7 @@ export class ServedTree {
     const { running, isUnsettled } = tree;
     this.#around.trees.makeRoot(tree);
     await this.side.finish();
-    const known = [...new Set([...call.repositories, ...(this.#told?.look.repositories ?? [])])];
+    const known = [...new Set([...call.repositories, ...this.#repositories])];
     if (isUnsettled && running.length === 0) this.#git.removeDeadLocks(known);
     const before = this.#git.marks(known);
     const { rules, outputs, prepared } = call;
@@ -137,14 +141,14 @@ export class ServedTree {
     const look = looked.value;
     const { identity, entries, out, repositories, foldsNames } = look;
     const marks = this.#git.marks([...new Set([...call.repositories, ...repositories])]);
-    const told = this.#told?.version === call.version ? this.#told.look : null;
-    const version = told?.entries === entries && told.out === out ? (call.version ?? '') : randomUUID();
-    this.#told = { version, look };
+    const told = this.#told?.version === call.version ? this.#told : null;
+    const version = randomUUID();
+    [this.#told, this.#repositories] = [new TreeList(version, entries, out), repositories];
     const value: TreeAnswer<'look'> = {
       identity,
       version,
       isWhole: told === null,
-      entries: told === null ? [...entries] : differenceOf(told.entries, entries),
+      entries: told === null ? [...entries] : told.differenceTo(entries),
       out: told?.out === out ? null : [...out],
       repositories,
       foldsNames,
@@ -192,12 +196,4 @@ function bytesWrittenBy(call: TreeCall, body: Uint8Array): number {
     return call.parts.reduce<number>((sum, part) => sum + (typeof part === 'number' ? part : part.size), 0);
   if (call.op !== 'place') return body.length;
   return body.length + call.placings.filter(({ seen }) => seen === undefined).length * ENTRY_BYTES;
-}
-
-function differenceOf(old: Entries, now: Entries): [string, Entry | null][] {
-  const difference: [string, Entry | null][] = [];
-  if (old === now) return difference;
-  for (const [path, entry] of now) if (old.get(path) !== entry) difference.push([path, entry]);
-  for (const path of old.keys()) if (!now.has(path)) difference.push([path, null]);
-  return difference;
 }

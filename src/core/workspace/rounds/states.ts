@@ -104,12 +104,13 @@ export function unitsOf(states: Omit<States, 'changed'>, paths: Iterable<string>
   };
   const built = new Map<string, Set<string>>();
   const databases = new Map<string, Unit>();
-  const withJournal = databasesWithJournal([agreed, here, there]);
+  const hasJournal = (name: string): boolean =>
+    BESIDE_DATABASE.some((ending) => [agreed, here, there].some((side) => side.get(name + ending)?.kind === 'file'));
   for (const path of paths) {
     const top = buildOf(path);
     const name = databaseOf(path);
     if (top !== null) built.set(top, built.get(top) ?? new Set());
-    else if (withJournal.has(name)) {
+    else if (hasJournal(name)) {
       const members = [name, ...BESIDE_DATABASE.map((ending) => name + ending)].filter(exists);
       databases.set(name, { name, kind: 'database', members });
     }
@@ -124,15 +125,4 @@ export function unitsOf(states: Omit<States, 'changed'>, paths: Iterable<string>
 function databaseOf(path: string): string {
   for (const ending of BESIDE_DATABASE) if (path.endsWith(ending)) return path.slice(0, -ending.length);
   return path;
-}
-
-function databasesWithJournal(sides: readonly Entries[]): ReadonlySet<string> {
-  const names = new Set<string>();
-  for (const side of sides) {
-    for (const [path, { kind }] of side) {
-      const name = kind === 'file' ? databaseOf(path) : path;
-      if (name !== path) names.add(name);
-    }
-  }
-  return names;
 }

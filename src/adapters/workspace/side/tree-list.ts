@@ -1,0 +1,49 @@
+import type { Entries, Entry, OutReason } from '../../../wire/entry.ts';
+import type { Placed, Placing } from '../../../wire/tree-calls.ts';
+import { isAlike } from '../look/ledger.ts';
+
+export type Difference = readonly [path: string, entry: Entry | null][];
+
+/**
+ * What an origin knows of a tree: its last look, and what was placed in it since. Both ends keep this list alike, so
+ * that a look tells only the difference, and nothing comes back that the origin has just sent.
+ */
+export class TreeList {
+  readonly version: string;
+  readonly out: ReadonlyMap<string, OutReason>;
+  readonly #seen: Entries;
+  readonly #placed = new Map<string, Entry | null>();
+
+  constructor(version: string, seen: Entries, out: ReadonlyMap<string, OutReason>) {
+    this.version = version;
+    this.#seen = seen;
+    this.out = out;
+  }
+
+  notePlaced(placings: readonly Placing[], results: readonly Placed[]): void {
+    for (const [at, { path, entry }] of placings.entries())
+      if (results[at] === true) this.#placed.set(path, entry ?? null);
+  }
+
+  differenceTo(now: Entries): Difference {
+    const difference: [string, Entry | null][] = [];
+    const old = this.changedBy([]);
+    if (old === now) return difference;
+    for (const [path, entry] of now) if (!isAlike(old.get(path), entry)) difference.push([path, entry]);
+    for (const path of old.keys()) if (!now.has(path)) difference.push([path, null]);
+    return difference;
+  }
+
+  /** The very same map as the last look had, if nothing has changed. */
+  changedBy(difference: Difference): Entries {
+    if (this.#placed.size + difference.length === 0) return this.#seen;
+    const entries = new Map(this.#seen);
+    for (const changes of [this.#placed, difference]) {
+      for (const [path, entry] of changes) {
+        if (entry === null) entries.delete(path);
+        else entries.set(path, entry);
+      }
+    }
+    return entries;
+  }
+}
