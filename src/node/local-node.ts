@@ -162,11 +162,7 @@ export class LocalNode {
       workerUrl: options.workspaceWorkerUrl,
       log,
     });
-    this.#views = new PathViews({
-      user: options.user,
-      madeList: join(options.home.workspaces, 'folders-made'),
-      log,
-    });
+    this.#views = new PathViews({ user: options.user, madeList: join(options.home.workspaces, 'folders-made'), log });
     this.#projects = this.#newProjects();
     this.#origin = this.#newOrigin(timings);
     this.#origins = this.#newOriginService(timings);

@@ -109,8 +109,17 @@ export class JobStarts {
     }
     const startedAtMs = nowMs();
     const start: Start = {
-      ...{ key: { job, attempt, lease }, spec, node, name, link, startedAtMs, over: new AbortController() },
-      ...{ stage: 'looking', project: null, notices: [], sent: { files: 0, bytes: 0 } },
+      key: { job, attempt, lease },
+      spec,
+      node,
+      name,
+      link,
+      startedAtMs,
+      over: new AbortController(),
+      stage: 'looking',
+      project: null,
+      notices: [],
+      sent: { files: 0, bytes: 0 },
       told: { detail: '', atMs: startedAtMs, sinceMs: startedAtMs },
     };
     this.#starts.get(job)?.over.abort();
@@ -278,8 +287,21 @@ export class JobStarts {
     const withheld = withheldOf(spec, looked);
     const namesBuild = buildsNamedBy(spec.command, looked).some((build) => boundHere.includes(build));
     const record = {
-      ...{ job, attempt, node, terms, isLive, withheld, boundHere, namesBuild, outputs, returns: sync.returns },
-      ...{ stage: 'running' as const, whyCut: null, sinceMs: atMs, changes: NO_CHANGES, notices: [] },
+      job,
+      attempt,
+      node,
+      terms,
+      isLive,
+      withheld,
+      boundHere,
+      namesBuild,
+      outputs,
+      returns: sync.returns,
+      stage: 'running' as const,
+      whyCut: null,
+      sinceMs: atMs,
+      changes: NO_CHANGES,
+      notices: [],
       ...consentedPaths(spec.command, project.root, folder),
       asked: outputs.slice(settings.outputs.length),
     } as const;

@@ -214,7 +214,14 @@ export class Rounds {
 }
 
 const roundJobOf = ({ job, stage, isLive, whyCut, sinceMs, named, removed, cleared, outputs }: TreeJob) => ({
-  ...{ job, isLive, whyCut, sinceMs, named, removed, cleared, outputs },
+  job,
+  isLive,
+  whyCut,
+  sinceMs,
+  named,
+  removed,
+  cleared,
+  outputs,
   stage: stage === 'home' || stage === 'owed' ? 'done' : stage,
 });
 
@@ -247,5 +254,10 @@ const failed = (fault: RoundFault): RoundOutcome => ({
   missing: null,
   owes: false,
   sent: { files: 0, bytes: 0 },
-  ...{ notices: [], startNotices: [], boundHere: [], overBudget: [], unmatched: [], running: [] },
+  notices: [],
+  startNotices: [],
+  boundHere: [],
+  overBudget: [],
+  unmatched: [],
+  running: [],
 });

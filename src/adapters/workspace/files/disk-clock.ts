@@ -3,8 +3,6 @@ import { pause } from '../../../host/pause.ts';
 
 /** File times lag behind `Date.now()`, since their clock in the kernel ticks only every 4 to 10 ms. */
 export const TICK_MS = 20;
-/** Hashing this much takes longer than waiting for a tick, see `waitUntilSettled`. */
-const HASHED_IN_TICK_BYTES = 32 * 1024 * 1024;
 /** If the clocks of two nodes differ by more, file times can't be compared, and nobody waits for the slower clock. */
 export const CLOCKS_APART_MS = 2000;
 /** HFS+, ext4 with small inodes and other file systems store whole seconds, some only even ones. */
@@ -18,17 +16,6 @@ export function mayBeSince(changedMs: number, momentMs: number): boolean {
 /** False if the file changed just before it was read at `startedMs`: another change in the same tick would not show. */
 export function isSettled(stat: Pick<Stats, 'mtimeMs' | 'ctimeMs'>, startedMs: number): boolean {
   return !mayBeSince(stat.ctimeMs, startedMs) && !mayBeSince(stat.mtimeMs, startedMs);
-}
-
-/** Waits a tick of the disk's clock if many bytes were just written: then the next scan need not hash those files. */
-export async function waitUntilSettled(files: Iterable<Pick<Stats, 'size' | 'mtimeMs' | 'ctimeMs'>>): Promise<void> {
-  const nowMs = Date.now();
-  let bytes = 0;
-  for (const { size, mtimeMs, ctimeMs } of files) {
-    const changedMs = Math.max(mtimeMs, ctimeMs);
-    if (changedMs <= nowMs + 1 && changedMs >= nowMs - TICK_MS) bytes += size;
-  }
-  if (bytes >= HASHED_IN_TICK_BYTES) await pause(TICK_MS + 1);
 }
 
 /**

@@ -2,7 +2,7 @@ import { createHash, hash as digest } from 'node:crypto';
 import { chmodSync, closeSync, constants, fstatSync, openSync, readSync, writeSync, type Stats } from 'node:fs';
 import { systemCodeOf } from '../../../base/errors.ts';
 import type { ObjectHash } from '../../../wire/manifest.ts';
-import { runAtOnce, type Turn } from './turn.ts';
+import type { Turn } from './turn.ts';
 
 /** O_NONBLOCK: opening a FIFO that took a file's place must not wait for a writer. */
 export const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
@@ -67,18 +67,7 @@ export function* hashing(
   return { hash: hash.digest('hex') as ObjectHash, size };
 }
 
-/** Null if there is no regular file. */
-export function hashFile(where: Buffer): { readonly hash: ObjectHash; readonly stat: Stats } | null {
-  const open = openRegular(where);
-  if (open === null) return null;
-  try {
-    return { hash: runAtOnce(hashing(open.fd)).hash, stat: open.stat };
-  } finally {
-    closeSync(open.fd);
-  }
-}
-
-/** Like `hashFile`, with pauses for other operations, and also for files that a job has made unreadable. */
+/** Hashes with pauses for other operations, also a file that a job has made unreadable. Null if there is no regular file. */
 export async function hashFileInTurns(where: Buffer, mode: number, turn: Turn): Promise<ObjectHash | null> {
   const open = withReadable(where, mode, () => openRegular(where));
   if (open === null) return null;
@@ -116,16 +105,4 @@ export function readRegular(where: Buffer, bytesMax: number): Buffer | null {
   } finally {
     closeSync(open.fd);
   }
-}
-
-/**
- * Opens a file to change its mode or times. Null if it has to be replaced instead: it has another hard link, which may
- * lie anywhere, or a process that outlived its job has swapped the file since `lstat`.
- */
-export function openUnshared(where: Buffer, { mode, dev, ino }: Stats): number | null {
-  const open = withReadable(where, mode, () => openRegular(where));
-  if (open === null) return null;
-  if (open.stat.nlink === 1 && open.stat.dev === dev && open.stat.ino === ino) return open.fd;
-  closeSync(open.fd);
-  return null;
 }

@@ -1,12 +1,10 @@
 import { spawn, type SpawnOptions } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
-import { textOfBytes } from '../../../base/byte-text.ts';
 import { messageOf, systemCodeOf } from '../../../base/errors.ts';
-import { escapeControls } from '../../../base/escape.ts';
 import { err, ok, type Result } from '../../../base/result.ts';
 import { signalGroup } from '../../../host/process-table.ts';
 import { below } from '../../../wire/tree-path.ts';
-import { listFolder, lookAt } from '../files/byte-files.ts';
+import { lookAt } from '../files/byte-files.ts';
 
 const GIT_TIMEOUT_MS = 60_000;
 /** If git takes longer, a reason for which it may wait forever is searched for, see {@link WhyGitWaits}. */
@@ -137,48 +135,10 @@ function runGit(
   });
 }
 
-/** The search for the reason stops after this many folders: a tree with more is slow by itself. */
-const FOLDERS_MAX = 50_000;
-/** The search blocks the thread, so its time is limited, too. */
-const LOOK_MS_MAX = 1000;
-
 const IGNORE_FILE = '.gitignore';
 
 /** True if the folder's `.gitignore` is a FIFO or a device. Git opens it and waits until somebody writes there. */
 export function blocksGit(folder: string): boolean {
   const stats = lookAt(below(folder, IGNORE_FILE));
   return stats !== null && !stats.isFile() && !stats.isDirectory() && !stats.isSymbolicLink();
-}
-
-/** Finds out what git waits for in a work tree. One search serves all slow git processes of a scan. */
-export class WhyGitWaits {
-  readonly #top: string;
-  #reason: string | null | undefined;
-
-  constructor(top: string) {
-    this.#top = top;
-  }
-
-  get reason(): string | null {
-    if (this.#reason === undefined) this.#reason = whyGitWaitsIn(this.#top);
-    return this.#reason;
-  }
-}
-
-/** Searches for a `.gitignore` that blocks git. Null if none is found within the limits. */
-function whyGitWaitsIn(top: string): string | null {
-  const folders = [''];
-  const untilMs = performance.now() + LOOK_MS_MAX;
-  for (let at = 0; at < folders.length && at < FOLDERS_MAX && performance.now() < untilMs; at++) {
-    const folder = folders[at] ?? '';
-    const absolute = folder === '' ? top : `${top}/${folder}`;
-    if (blocksGit(absolute)) {
-      const file = escapeControls(textOfBytes(below(folder, IGNORE_FILE)));
-      return `${file} is no regular file, and git would wait for it: remove it`;
-    }
-    for (const { name, kind } of listFolder(absolute) ?? []) {
-      if (kind === 'folder' && name !== '.git') folders.push(below(folder, name));
-    }
-  }
-  return null;
 }

@@ -4,12 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { err, ok, type Result } from '../../../base/result.ts';
 import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../core/workspace/git-config.ts';
-import {
-  carryIndexStat,
-  type GitIndex,
-  type IndexTools,
-  normaliseGitIndex,
-} from '../../../core/workspace/git-index.ts';
+import { type GitIndex, type IndexTools, normaliseGitIndex } from '../../../core/workspace/git-index.ts';
 import { below } from '../../../wire/tree-path.ts';
 import { lookThroughLinks, pathOf, readBytes } from '../files/byte-files.ts';
 import type { Git } from './command.ts';
@@ -63,12 +58,6 @@ export function normalisedIndex(content: Uint8Array): Uint8Array | null {
   if (tools === null) return null;
   const read = normaliseGitIndex(content, tools);
   return read.ok ? read.value.bytes : null;
-}
-
-/** Adds to an index from another node the inode numbers and times that `local` has for files staged alike. */
-export function withStatOf(sent: Uint8Array, local: Uint8Array): Uint8Array {
-  const tools = toolsFitting(sent);
-  return tools === null ? sent : carryIndexStat(sent, local, tools);
 }
 
 /** SHA-1 or SHA-256? An index ends with the hash of everything before it, or with zeros (index.skipHash). */

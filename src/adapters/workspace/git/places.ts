@@ -1,5 +1,4 @@
 import { isAbsolute } from 'node:path';
-import { textOfBytes } from '../../../base/byte-text.ts';
 import { below } from '../../../wire/tree-path.ts';
 import { lookThroughLinks, readByteText, resolveLinks } from '../files/byte-files.ts';
 
@@ -37,21 +36,8 @@ function folderNamedIn(top: string, dotGit: string): string | null {
   return named === '' ? null : resolveLinks(isAbsolute(named) ? named : below(top, named));
 }
 
-/** Files in the git folder that each linked work tree has for itself. */
-const OWN =
-  /^(?:[A-Z]+(?:_[A-Z]+)*|index|config\.worktree|logs\/HEAD|info\/sparse-checkout|refs\/(?:bisect|worktree|rewritten)(?:\/.*)?|(?:rebase-merge|rebase-apply|sequencer)(?:\/.*)?)$/s;
-
 export function splitAtGit(path: string): { readonly repository: string; readonly inside: string } | null {
   const at = path.startsWith('.git/') ? 0 : path.indexOf('/.git/') + 1;
   if (at === 0 && !path.startsWith('.git/')) return null;
   return { repository: path.slice(0, Math.max(at - 1, 0)), inside: path.slice(at + '.git/'.length) };
 }
-
-export function isOwnOfWorkTree(inside: string): boolean {
-  return OWN.test(textOfBytes(inside));
-}
-
-/** A file that git never changes, since it is named by its content: one not packed yet. Found again, it is the same. */
-const LOOSE_OBJECT = /(?:^|\/)\.git\/objects\/[0-9a-f]{2}\/[0-9a-f]+$/;
-
-export const isLooseObject = (path: string): boolean => LOOSE_OBJECT.test(path);

@@ -2,11 +2,8 @@ import { folderOf, nameOf } from '../../../wire/tree-path.ts';
 import type { IgnoreRules } from '../../../wire/workspace.ts';
 import { matchesPath, pathPattern, type PathPattern } from './path-pattern.ts';
 
-const SPECIAL = /[\\*?[\]!# ]/g;
 /** The part of a pattern before its first wildcard. Git compares it as plain text. */
 const LITERAL = /^[^\\*?[]*/;
-
-export const literalPattern = (path: string): string => `/${path.replaceAll(SPECIAL, String.raw`\$&`)}`;
 
 /**
  * Tells which files of a tree are ignored, as `git check-ignore --no-index` does. Paths are bytes, see TreePath.

@@ -74,8 +74,8 @@ export async function lookAtBoth({ request, store, pair, tree }: RoundParts): Pr
     } as const;
     const seen = await tree.look(call);
     const travels = (folder: string): boolean => mayTravel(store, here, folder);
-    const marks = Object.entries(seen.marks).filter(([folder]) => repositories.includes(folder) || travels(folder));
-    const there = { ...seen, marks: Object.fromEntries(marks) };
+    const allowed = Object.entries(seen.marks).filter(([folder]) => repositories.includes(folder) || travels(folder));
+    const there = { ...seen, marks: Object.fromEntries(allowed) };
     const isApart = there.nowMs < askedMs - CLOCKS_APART_MS || there.nowMs > Date.now() + CLOCKS_APART_MS;
     const marksHere = store.git.marks(here.repositories);
     const looks = { here, there, marksHere, lookedMs, skewMs: isApart ? there.nowMs - askedMs : 0 };

@@ -200,7 +200,7 @@ export async function removeEmptied(
   const gone = folders
     .filter((path) => plan.has(path) && plan.get(path) === undefined)
     .sort()
-    .reverse();
+    .toReversed();
   if (gone.length > 0)
     await store.side.place(
       gone.map((path) => ({ path, seen: FOLDER })),

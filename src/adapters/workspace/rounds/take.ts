@@ -250,18 +250,18 @@ class Taking {
     const here = new Map<string, Entry>([...this.#look.entries, ...found]);
     const [agreed, there] = [new Map(here), new Map(here)];
     const tops = new Map<string, string | null>();
-    for (const path of databases) for (const side of [agreed, there]) side.delete(path);
+    for (const path of databases) for (const half of [agreed, there]) half.delete(path);
     for (const { path, before, after } of files) {
       const mine = here.get(path);
       tops.set(path, before?.top ?? after?.top ?? null);
-      for (const [side, entry] of [
+      for (const [half, entry] of [
         [agreed, this.#isUndo ? after : before],
         [there, this.#isUndo ? before : after],
       ] as const) {
         const isMine = entry?.kind === 'file' && mine?.kind === 'file' && hasSameContent(entry, mine);
-        if (entry === undefined) side.delete(path);
+        if (entry === undefined) half.delete(path);
         else
-          side.set(
+          half.set(
             path,
             isMine ? { ...mine, mode: entry.mode } : entry.kind === 'file' ? { ...entry, twin: undefined } : entry,
           );

@@ -143,7 +143,7 @@ function keepFoldersAbove(states: States, plan: Map<string, At>, losers: Loser[]
     const entry = plan.get(path);
     if (entry === undefined || sound.has(path.slice(0, path.lastIndexOf('/') + 1))) continue;
     const isMine = isSame(entry, here.get(path)) && (!isSame(entry, agreed.get(path)) || rules.waits.has(path));
-    for (const folder of foldersAbove(path).reverse()) {
+    for (const folder of foldersAbove(path).toReversed()) {
       const over: Entry | undefined = plan.has(folder) ? plan.get(folder) : agreed.get(folder);
       if (over?.kind === 'folder') {
         sound.add(`${folder}/`);
@@ -170,5 +170,5 @@ export function inPlacingOrder(plan: ReadonlyMap<string, At>, files: 'by time' |
     (entry === undefined ? gone : entry.kind === 'folder' ? folders : others).push(path);
   others.sort();
   if (files === 'by time') others.sort((one, other) => timeOf(plan.get(one)) - timeOf(plan.get(other)));
-  return [...gone.sort().reverse(), ...folders.sort(), ...others];
+  return [...gone.sort().toReversed(), ...folders.sort(), ...others];
 }

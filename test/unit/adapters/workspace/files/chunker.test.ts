@@ -1,15 +1,14 @@
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { CHUNK_BYTES_AVERAGE, CHUNK_BYTES_MIN, chunkEnd } from '../../../../../src/adapters/workspace/files/chunker.ts';
-import { FileHasher } from '../../../../../src/adapters/workspace/files/file-hasher.ts';
-import { Turn } from '../../../../../src/adapters/workspace/files/turn.ts';
+import {
+  CHUNK_BYTES_AVERAGE,
+  CHUNK_BYTES_MIN,
+  chunkEnd,
+  ContentChunks,
+} from '../../../../../src/adapters/workspace/files/chunker.ts';
 import { CHUNK_BYTES_MAX } from '../../../../../src/wire/manifest.ts';
-import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
 
 const MIB = 1024 * 1024;
-const temporaryFolder = temporaryFolders();
 
 function noise(size: number, seed: number): Buffer {
   const bytes = Buffer.allocUnsafe(size);
@@ -73,25 +72,9 @@ describe('chunkEnd', () => {
   });
 });
 
-describe('FileHasher', () => {
-  it('cuts a large file as one cuts it in memory, and hashes it whole', async () => {
-    const path = join(temporaryFolder(), 'large');
-    const bytes = noise(11 * MIB + 12, 9);
-    writeFileSync(path, bytes);
-    const hashed = await new FileHasher(new Turn()).hash(path);
-    if (hashed.kind !== 'file') throw new Error(hashed.kind);
-    expect(hashed.chunks?.map(({ size }) => size)).toEqual(sizesOf(bytes));
-  });
-
-  it('gives up on a file that never stays as it is', async () => {
-    // What it says of its size is never what it holds.
-    expect(await new FileHasher(new Turn()).hash('/proc/self/status')).toEqual({ kind: 'unstable' });
-  });
-
-  it('takes a folder, and what is not there, for gone', async () => {
-    const folder = temporaryFolder();
-    const hasher = new FileHasher(new Turn());
-    expect(await hasher.hash(folder)).toEqual({ kind: 'gone' });
-    expect(await hasher.hash(join(folder, 'nothing'))).toEqual({ kind: 'gone' });
-  });
+it('cuts what comes in parts as it cuts the whole', () => {
+  const bytes = noise(11 * MIB + 12, 9);
+  const chunks = new ContentChunks();
+  for (let at = 0; at < bytes.length; at += MIB) chunks.add(bytes.subarray(at, at + MIB));
+  expect(chunks.finish().map(({ size }) => size)).toEqual(sizesOf(bytes));
 });
