@@ -1,11 +1,13 @@
+import { createHash } from 'node:crypto';
 import { closeSync, fchmodSync, futimesSync, lstatSync, openSync, rmdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { changedSettings, GIT_CONFIG_BYTES_MAX } from '../../../core/workspace/git-config.ts';
 import { deltaOf, type GitState, withDelta } from '../../../core/workspace/git-state.ts';
+import { TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
 import { fileOf, foldersAbove } from '../../../core/workspace/rounds/states.ts';
 import { ifThere } from '../../../host/if-there.ts';
 import type { FetchedPack } from '../../../ports/rounds.ts';
-import type { Entry } from '../../../wire/entry.ts';
+import type { Entry, FileEntry as AgreedFile } from '../../../wire/entry.ts';
 import { isSameContent } from '../../../wire/manifest-difference.ts';
 import type { FileEntry, Manifest, ManifestEntry } from '../../../wire/manifest.ts';
 import {
@@ -20,7 +22,7 @@ import {
   wrongWithPath,
 } from '../../../wire/tree-path.ts';
 import { pathOf } from '../files/byte-files.ts';
-import { hashOf, secondsOf, writeWhole } from '../files/file-content.ts';
+import { hashOf, readRegular, secondsOf, writeWhole } from '../files/file-content.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import { at, TreeFolders } from '../files/tree-folders.ts';
 import { Turn } from '../files/turn.ts';
@@ -55,7 +57,7 @@ export class Unpacking {
   readonly #base: ReadonlyMap<string, ManifestEntry>;
   readonly #baseFolders: ReadonlySet<string>;
   readonly #pair: Pair;
-  /** What packs have brought: the hash if it came from the shared tree, whose later jobs have worked on it; else ''. */
+  /** What packs have brought: the hash if it came from the shared tree; else ''. */
   readonly #told: StoredMap<string>;
   readonly #folders: TreeFolders;
   readonly #turn = new Turn();
@@ -87,10 +89,6 @@ export class Unpacking {
         changed.filter(({ path }) => !isFile(path)),
         deleted.filter((path) => !isFile(path)),
       );
-      for (const entry of changed.filter(({ path, kind }) => kind !== 'folder' && (isFile(path) || isGitState(path))))
-        this.#told.set(entry.path, this.#terms.isShared && entry.kind === 'file' ? entry.hash : '');
-      for (const path of deleted) this.#told.set(path, null);
-      this.#told.flush();
     } finally {
       this.#folders.close();
     }
@@ -100,13 +98,17 @@ export class Unpacking {
   #removeOldOutputs(): void {
     const globs = new OutputGlobs(this.#parts.request.jobs.flatMap(({ outputs }) => outputs));
     for (const path of globs.isEmpty ? [] : this.#told.all.keys()) {
-      const isApart = wrongWithFilePath(path) === null && !this.#pair.agreed.all.has(path);
-      if (isApart && globs.matches(path)) this.#remove(path);
+      if (!this.#pair.agreed.all.has(path) && globs.matches(path)) this.#remove(path);
     }
   }
 
-  async #takeFiles(changed: readonly ManifestEntry[], deleted: readonly string[]): Promise<void> {
+  async #takeFiles(all: readonly ManifestEntry[], deleted: readonly string[]): Promise<void> {
     const { agreed } = this.#pair;
+    const changed = all.filter((entry) => !this.#isBeginningOfTold(entry));
+    const following = new Set<string>([
+      ...changed.flatMap((entry) => (this.#continuesTold(entry) ? [entry.path] : [])),
+      ...deleted.filter((path) => this.#terms.isInOrder && this.#toldAt(path) !== null),
+    ]);
     const paths = [...deleted, ...changed.map(({ path }) => path)];
     const above = new Set(paths.flatMap(foldersAbove));
     const replacing = new Set<string>(changed.flatMap(({ path, kind }) => (kind === 'folder' ? [] : [path])));
@@ -114,7 +116,7 @@ export class Unpacking {
       isWithin(path, replacing) || (above.has(path) && kind !== 'folder') ? [path] : [],
     );
     // The disk has the agreed state before it has the files, so that a crash makes no edit here look old.
-    for (const path of new Set([...paths, ...inTheWay])) this.#setBack(path);
+    for (const path of new Set([...paths, ...inTheWay])) if (!following.has(path)) this.#setBack(path);
     agreed.flush();
     for (const path of inTheWay) if (above.has(path)) this.#remove(path);
     for (const path of deleted) this.#remove(path);
@@ -127,13 +129,16 @@ export class Unpacking {
       if (entry.kind === 'folder') this.#makeFolder(entry.path);
       else if (entry.kind === 'link') symlinkSync(pathOf(entry.target), this.#cleared(entry.path));
       else this.#write(entry.path, this.#pack.partsOf(entry), entry.mode, keepsTime ? entry.mtimeMs : null);
+      if (entry.kind !== 'folder')
+        this.#told.set(entry.path, this.#terms.isShared && entry.kind === 'file' ? entry.hash : '');
     }
+    for (const path of deleted) this.#told.set(path, null);
+    this.#told.flush();
   }
 
   #setBack(path: string): void {
     const { agreed } = this.#pair;
     const [now, sent] = [agreed.get(path), this.#base.get(path)];
-    if (this.#isTold(path, fileOf(now)?.hash ?? null)) return;
     const top = now?.top === undefined ? {} : { top: now.top };
     const old: Entry | null =
       sent !== undefined ? entryOf(sent) : this.#baseFolders.has(path) ? { kind: 'folder' } : null;
@@ -141,8 +146,36 @@ export class Unpacking {
     if (!isSame) agreed.set(path, old && { ...old, ...top });
   }
 
-  #isTold(path: string, hash: string | null): boolean {
-    return this.#terms.isShared && this.#terms.isInOrder && this.#told.get(path) === hash;
+  /**
+   * The agreed file if another job of the shared tree has sent it, and this job's manifest lacks it. The job may have
+   * worked on it, but need not: the executor takes it back when it places an older manifest.
+   */
+  #toldAt(path: string): AgreedFile | null {
+    const [now, sent] = [fileOf(this.#pair.agreed.get(path)), this.#base.get(path)];
+    const isTold = this.#terms.isShared && now !== undefined && this.#told.get(path) === now.hash;
+    return isTold && (sent?.kind !== 'file' || sent.hash !== now.hash) ? now : null;
+  }
+
+  /** A merge would take the lines twice that both jobs have sent. */
+  #continuesTold(entry: ManifestEntry): boolean {
+    const told = this.#toldAt(entry.path);
+    if (told === null || entry.kind !== 'file' || entry.size < told.size) return false;
+    const hash = createHash('sha256');
+    let left = told.size;
+    for (const part of this.#pack.partsOf(entry)) {
+      hash.update(part.subarray(0, left));
+      left -= Math.min(left, part.length);
+    }
+    return hash.digest('hex') === told.hash;
+  }
+
+  /** The same, if a job that ended later has overtaken this one. */
+  #isBeginningOfTold(entry: ManifestEntry): boolean {
+    const told = this.#toldAt(entry.path);
+    if (told === null || entry.kind !== 'file' || entry.size === 0 || entry.size >= told.size) return false;
+    const where = this.#folders.find(entry.path);
+    const content = where && readRegular(where, TEXT_BYTES_MAX);
+    return content !== null && hashOf(content.subarray(0, entry.size)) === entry.hash;
   }
 
   /** Only refs, objects, the index and harmless settings are taken: git runs in the mirror. */
@@ -192,7 +225,7 @@ export class Unpacking {
       const now = this.#statAt(path)?.isFile() === true ? mirror.gitState(path) : null;
       const sent = this.#base.get(path);
       const [hash, sentHash] = [now && hashOf(now), sent?.kind === 'file' ? sent.hash : null];
-      if (hash === sentHash || this.#isTold(path, hash)) return [];
+      if (hash === sentHash) return [];
       const content = sentHash === null ? null : gitStates.read(sentHash);
       // A ref of which nothing is agreed counts as made on both sides, so both keep their commits.
       const isNeeded = ['HEAD', 'index', 'config', STASH_REF].includes(insideOf(path));
