@@ -3,11 +3,9 @@ import { readFileSync, statSync } from 'node:fs';
 import { messageOf, systemCodeOf } from '../../../base/errors.ts';
 import { err, ok, type Result } from '../../../base/result.ts';
 import { signalGroup } from '../../../host/process-table.ts';
-import { below } from '../../../wire/tree-path.ts';
-import { lookAt } from '../files/byte-files.ts';
 
 const GIT_TIMEOUT_MS = 60_000;
-/** If git takes longer, a reason for which it may wait forever is searched for, see {@link WhyGitWaits}. */
+/** If git takes longer, a reason for which it may wait forever is searched for. */
 const GIT_SLOW_MS = 2000;
 /** Enough for about five million paths. */
 const GIT_OUTPUT_BYTES_MAX = 256 * 1024 * 1024;
@@ -133,12 +131,4 @@ function runGit(
       settle(err(signal === null ? `git failed: ${said}` : `git was ended by ${signal}`));
     });
   });
-}
-
-const IGNORE_FILE = '.gitignore';
-
-/** True if the folder's `.gitignore` is a FIFO or a device. Git opens it and waits until somebody writes there. */
-export function blocksGit(folder: string): boolean {
-  const stats = lookAt(below(folder, IGNORE_FILE));
-  return stats !== null && !stats.isFile() && !stats.isDirectory() && !stats.isSymbolicLink();
 }

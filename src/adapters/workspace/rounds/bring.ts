@@ -35,7 +35,10 @@ export async function bringHere(store: ProjectStore, report: Report, bringing: B
       if (result !== true) unplaced.set(path, result);
       return result === true;
     });
-    for (const { path, seen, entry } of done) if (!looksTheSame(seen, entry)) report.placed(path, seen, entry);
+    for (const { path, seen, entry } of done) {
+      const isOnlyDated = fileOf(entry)?.hash === null && fileOf(seen)?.mode === fileOf(entry)?.mode;
+      if (!looksTheSame(seen, entry) && !isOnlyDated) report.placed(path, seen, entry);
+    }
     onPlaced(done);
   }
   return unplaced;
