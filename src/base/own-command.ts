@@ -9,4 +9,5 @@ export function nameOwnHome(folder: string | null): void {
 export const namedOwnHome = (): string | null => ownHome;
 
 /** A command to suggest to people at this node: `words` follow `meshwork`, then `--home` if it needs that. */
-export const ownCommand = (words: string): string => `meshwork ${words}${ownHome === null ? '' : ` --home ${ownHome}`}`;
+export const ownCommand = (words: string): string =>
+  `meshwork ${ownHome === null ? words : words.replace(/ -- |$/, (end) => ` --home ${ownHome}${end}`)}`;

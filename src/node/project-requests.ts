@@ -47,6 +47,9 @@ export class ProjectRequests {
     const askedMs = Date.now();
     const late = await returns.catchUp(job).finally(() => signal.removeEventListener('abort', giveUp));
     const taken = await this.#take(job, 'apply', paths, paths === undefined ? askedMs : undefined);
+    const { error = null } = this.#options.find(job)[0] ?? {};
+    if (late === null && taken === null && error?.code === 'incomplete' && error.message.startsWith('what it changed'))
+      throw new MeshError('nothing_to_apply', `what job ${job} changed is not kept any more; nothing was changed`);
     const came = { ...(late?.changes ?? NO_CHANGES), left_there: [] };
     const hasCome = came.returned.length + came.deleted.length > 0;
     // What the late round put on the shelf has been applied since, or is among the conflicts.
@@ -56,7 +59,7 @@ export class ProjectRequests {
     const isDone = (notice: string): boolean =>
       notice.includes(`apply ${job}\``) && !notice.includes('held back and not');
     const told = (late?.notices ?? []).filter((notice) => held.length > 0 || !isDone(notice));
-    const said = taken?.notices ?? [`no change of job ${job} waits: all that it changed is here already`];
+    const said = taken?.notices ?? [`no change of job ${job} waits: all that was to come home is here already`];
     return {
       job,
       changes,
@@ -121,9 +124,12 @@ export class ProjectRequests {
 
   /** @throws MeshError `no_project`, `job_unknown` */
   async #lastJobAround(cwd: string): Promise<string> {
-    const { root } = await this.#projectAround(cwd);
-    const [last] = await this.#options.files.findShelved({ root });
+    const { files } = this.#options;
+    // A folder that `--sync` named is no project by itself.
+    const found = await files.findProject(cwd, null);
+    const [last] = await files.findShelved({ root: (found.ok ? found.value?.root : null) ?? cwd });
     if (last !== undefined) return last.job;
+    const { root } = await this.#projectAround(cwd);
     throw new MeshError(
       'job_unknown',
       `no command on another node has changed sources of ${root} lately; nothing was changed`,

@@ -45,6 +45,8 @@ const placingSchema = z.object({
   entry: entrySchema.optional(),
   /** The content: so many bytes of the body, or a staged file. Absent: the file has it already, or its twin has. */
   content: z.union([count, stagedName]).optional(),
+  /** The staged file has parts that the sender has not seen, so its hash has to be checked. */
+  isUnchecked: z.literal(true).optional(),
   /** The content is only what the file has gained at its end. */
   appends: z.literal(true).optional(),
 });

@@ -15,6 +15,7 @@ import type {
 } from '../../ports/workspace.ts';
 import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../wire/tree-calls.ts';
 import type { WsOpen } from '../../wire/workspace.ts';
+import { SHARED_TREE } from '../../wire/workspace.ts';
 import { isDiskFull } from './files/file-content.ts';
 import { OldTrees } from './old-origins/old-trees.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from './side/call-frame.ts';
@@ -138,6 +139,7 @@ export class ExecutorOperations implements WorkspaceFiles {
     tree?.release(attemptOf(id));
     tree?.update({ usedMs: Date.now() });
     if (tree !== null && isUnused) await this.#old.giveUp(tree, attemptOf(id));
+    if (tree !== null && isUnused && tree.name !== SHARED_TREE) tree.settle();
   }
 
   async reopen(key: AttemptKey): ReturnType<WorkspaceFiles['reopen']> {

@@ -84,7 +84,7 @@ export class OriginOperations implements ProjectFiles, MirrorFiles {
     });
     if ('root' in wanted)
       return found
-        .filter(({ set }) => changesSources(set))
+        .filter(({ set }) => changesFiles(set))
         .sort((a, b) => a.set.atMs - b.set.atMs)
         .slice(-1)
         .map(shelvedOf);
@@ -122,6 +122,7 @@ export class OriginOperations implements ProjectFiles, MirrorFiles {
 
   async #using<T>(project: Project, work: (store: ProjectStore) => Promise<T> | T): Promise<T> {
     const { key } = project;
+    if (this.#stores.get(key)?.users === 0 && this.#stores.get(key)?.store.isGone === true) this.#drop(key);
     const used = this.#stores.get(key) ?? {
       store: new ProjectStore(join(this.#folder, key), project, this.#settings.env),
       users: 0,
@@ -158,7 +159,5 @@ export class OriginOperations implements ProjectFiles, MirrorFiles {
 
 const shelvedOf = ({ job, project }: ShelvedJob): ShelvedJob => ({ job, project });
 
-const changesSources = ({ why, files, git }: ShelfSet): boolean =>
-  why !== 'no job' &&
-  (git.length > 0 ||
-    files.some(({ before, after }) => [before, after].some((one) => isFileOrLink(one) && one?.top === undefined)));
+const changesFiles = ({ why, files, git }: ShelfSet): boolean =>
+  why !== 'no job' && (git.length > 0 || files.some(({ before, after }) => [before, after].some(isFileOrLink)));

@@ -231,7 +231,7 @@ export class WorkspaceSession {
 
   async #closeOrLog({ id }: OpenedWorkspace): Promise<void> {
     try {
-      await this.#options.files.close(id, this.#old !== undefined);
+      await this.#options.files.close(id, this.#old !== undefined || this.#isPrivate);
     } catch (error) {
       this.#options.log.error('a workspace could not be released', { id, error: messageOf(error) });
     }

@@ -38,6 +38,8 @@ export interface Looks {
   readonly there: LookThere;
   readonly marksHere: GitMarks;
   readonly lookedMs: number;
+  /** Another folder has taken the place of the one for which earlier jobs worked. */
+  readonly isNewFolder: boolean;
   /** How far the clock there is ahead, if the two are too far apart to compare times; else 0. */
   readonly skewMs: number;
 }
@@ -47,6 +49,7 @@ export async function lookAtBoth({ request, store, pair, tree }: RoundParts): Pr
   const { scan, nodeName, isTick, isThorough, jobs, prepared, kind } = request;
   const depth = isTick ? 'hinted' : 'watched';
   const outputs = [...new Set(jobs.flatMap((job) => (job.stage === 'running' ? [] : job.outputs)))];
+  let isNewFolder = false;
   for (const untilMs = Date.now() + (isTick ? 0 : GIT_WAIT_MS_MAX); ; await pause(GIT_POLL_MS)) {
     await store.side.finish();
     const lookedMs = Date.now();
@@ -60,6 +63,7 @@ export async function lookAtBoth({ request, store, pair, tree }: RoundParts): Pr
       const why = `${scan.project.root} is another folder than the one that was sent to ${nodeName}`;
       if (request.starting.length === 0) throw new RoundError('rests', why);
       pair.clear();
+      isNewFolder = true;
     }
     const identity = pair.facts.identities?.there ?? null;
     const askedMs = Date.now();
@@ -78,7 +82,7 @@ export async function lookAtBoth({ request, store, pair, tree }: RoundParts): Pr
     const there = { ...seen, marks: Object.fromEntries(allowed) };
     const isApart = there.nowMs < askedMs - CLOCKS_APART_MS || there.nowMs > Date.now() + CLOCKS_APART_MS;
     const marksHere = store.git.marks(here.repositories);
-    const looks = { here, there, marksHere, lookedMs, skewMs: isApart ? there.nowMs - askedMs : 0 };
+    const looks = { here, there, marksHere, lookedMs, isNewFolder, skewMs: isApart ? there.nowMs - askedMs : 0 };
     const busy = (marks: GitMarks, how: string): boolean => Object.values(marks).some((one) => one.busy === how);
     const rests = kind !== 'overwrite' && busy(there.marks, 'rebase') ? rebaseText(nodeName) : null;
     if (rests !== pair.facts.rests) pair.update({ rests });
@@ -190,7 +194,8 @@ function confirmSent({ sending, agreed }: Pair, there: Entries): ReadonlySet<str
   const unconfirmed = new Set<string>();
   for (const [path, sent] of sending.all) {
     const entry = there.get(path);
-    if (isSame(entry, sent) || seemsTheSame(entry, sent)) agreed.set(path, sent);
+    if (sent === 'gone') agreed.set(path, entry === undefined ? null : (agreed.get(path) ?? null));
+    else if (isSame(entry, sent) || seemsTheSame(entry, sent)) agreed.set(path, sent);
     else if (!isSame(entry, agreed.get(path))) unconfirmed.add(path);
     sending.set(path, null);
   }

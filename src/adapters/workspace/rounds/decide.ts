@@ -19,14 +19,21 @@ import {
   unitsOf,
 } from '../../../core/workspace/rounds/states.ts';
 import { raiseSources } from '../../../core/workspace/rounds/times.ts';
-import { changedThere, type Waiting, waitingChanges, type WaitRules } from '../../../core/workspace/rounds/waiting.ts';
+import {
+  changedThere,
+  targetsOfProtectedLinks,
+  type Waiting,
+  waitingChanges,
+  type WaitRules,
+} from '../../../core/workspace/rounds/waiting.ts';
 import type { RoundJob } from '../../../ports/rounds.ts';
 import type { FileEntry } from '../../../wire/entry.ts';
+import { isProtected } from '../../../wire/tree-path.ts';
 import { mayBeSince } from '../files/disk-clock.ts';
 import type { LookHere } from '../look/look.ts';
 import type { Compared, Looks, RoundParts } from './compare.ts';
 import { Fetcher, type Wanted } from './fetcher.ts';
-import type { ProjectStore } from './project-store.ts';
+import type { MadeThere, ProjectStore } from './project-store.ts';
 import { comesWithTwin } from './send.ts';
 import { mergedEntry, mergeTexts, readHere } from './texts.ts';
 
@@ -76,7 +83,7 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
   };
   let reconciled = reconcile(states, rules);
   const unmergeable = (path: string): boolean =>
-    unitOf.has(path) || request.isSecondCopy || store.made.get(path)?.isSecondCopy === true;
+    unitOf.has(path) || request.isSecondCopy || madeOf(store, states, path)?.isSecondCopy === true;
   const contested = reconciled.losers.map(({ path }) => path).filter((path) => !unmergeable(path));
   if (!isOutward && !states.isStateless) await merge(parts, states, contested, fetcher, merged);
   if (merged.size > 0) reconciled = reconcile(states, rules);
@@ -149,18 +156,28 @@ async function waitingOf(
   });
 }
 
-/** What git here runs or takes settings from, whether or not its repository travels. */
-export async function pathsThatRun({ git }: ProjectStore, look: LookHere): Promise<Set<string>> {
-  return new Set(
-    await git.pathsThatRun(['', ...look.repositories, ...look.treeRules.repositories.map(({ folder }) => folder)]),
-  );
+/** What git here runs or takes settings from, whether or not its repository travels, and what protected links lead to. */
+export async function pathsThatRun({ git, side, project }: ProjectStore, look: LookHere): Promise<Set<string>> {
+  const repositories = ['', ...look.repositories, ...look.treeRules.repositories.map(({ folder }) => folder)];
+  const unlisted = await side.entriesAt([...look.out.keys()].filter((path) => isProtected(path)));
+  const entries = unlisted.size === 0 ? look.entries : new Map([...look.entries, ...unlisted]);
+  return new Set([
+    ...(await git.pathsThatRun(repositories)),
+    ...targetsOfProtectedLinks(entries, bytesOfText(project.root)),
+  ]);
+}
+
+/** How a node made the file that is here now; undefined if it is a person's. */
+export function madeOf({ made }: ProjectStore, { here }: Compared, path: string): MadeThere | undefined {
+  const known = made.get(path);
+  return known?.hash === fileOf(here.get(path))?.hash ? known : undefined;
 }
 
 /** A person's edit never loses. Of two nodes the later one wins, but the second copy of a job beats the first. */
-function winnerOf({ request, store }: RoundParts, { here }: Compared): (path: string) => SideName | null {
+function winnerOf({ request, store }: RoundParts, states: Compared): (path: string) => SideName | null {
   return (path) => {
-    const made = store.made.get(path);
-    if (made === undefined || made.hash !== fileOf(here.get(path))?.hash || made.isSecondCopy === true) return 'here';
+    const made = madeOf(store, states, path);
+    if (made === undefined || made.isSecondCopy === true) return 'here';
     return request.isSecondCopy ? 'there' : null;
   };
 }
@@ -202,18 +219,20 @@ async function merge(
   store.contents.flush();
 }
 
-function shelvedLosers({ losers }: Reconciled, unitOf: ReadonlyMap<string, Unit>) {
-  const bytes = new Map<string, number>();
-  const buildOf = (path: string): string | null => {
+/** Of a build folder that lost, only what differs from the winner is kept, the smallest files first. */
+function shelvedLosers({ plan, losers }: Reconciled, unitOf: ReadonlyMap<string, Unit>) {
+  const dropped = new Set<string>();
+  let bytes = 0;
+  const isKept = ({ path, entry }: Loser): boolean => {
     const unit = unitOf.get(path);
-    return unit?.kind === 'build' ? unit.name : null;
+    if (unit?.kind !== 'build') return true;
+    if (!plan.has(path) || hasSameContent(entry, plan.get(path))) return false;
+    bytes += sizeOf(entry);
+    if (bytes > LOST_BUILD_BYTES_MAX) dropped.add(unit.name);
+    return bytes <= LOST_BUILD_BYTES_MAX;
   };
-  for (const { path, entry } of losers) {
-    const name = buildOf(path);
-    if (name !== null) bytes.set(name, (bytes.get(name) ?? 0) + sizeOf(entry));
-  }
-  const dropped = [...bytes].filter(([, sum]) => sum > LOST_BUILD_BYTES_MAX).map(([name]) => name);
-  return { losers: losers.filter(({ path }) => !dropped.includes(buildOf(path) ?? '')), dropped };
+  const kept = losers.toSorted((one, other) => sizeOf(one.entry) - sizeOf(other.entry)).filter(isKept);
+  return { losers: kept, dropped: [...dropped] };
 }
 
 /** The contents that must be here before anything is placed: of what comes home, what waits, and what lost there. */
@@ -226,6 +245,9 @@ function wantedOf(
   openThere: ReadonlySet<string>,
 ): Wanted[] {
   const wanted = new Map<string, Wanted>();
+  // Another name of a file may be one that must not change unasked.
+  const hasOtherName = (path: string): boolean =>
+    fileOf(here.get(path))?.twin !== undefined || [...here.values()].some((entry) => fileOf(entry)?.twin === path);
   for (const path of [...waits.keys(), ...losers.flatMap((one) => (one.side === 'there' ? [one.path] : []))]) {
     const entry = fileOf(there.get(path));
     if (entry !== undefined && !left.has(path)) wanted.set(path, { path, entry });
@@ -237,7 +259,12 @@ function wantedOf(
     // A source is appended to in place only if its earlier content is kept, for `undo`.
     const isStream =
       topOf(path) === null ? (isLog(path) || openThere.has(path)) && store.contents.has(mine?.hash ?? '') : isLog(path);
-    const appends = isStream && mine !== undefined && grewThere.has(path) && hasSameContent(mine, agreed.get(path));
+    const appends =
+      isStream &&
+      mine !== undefined &&
+      grewThere.has(path) &&
+      hasSameContent(mine, agreed.get(path)) &&
+      !hasOtherName(path);
     wanted.set(path, appends ? { path, entry, offset: mine.size } : { path, entry });
   }
   return [...wanted.values()];

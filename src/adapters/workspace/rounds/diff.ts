@@ -6,6 +6,7 @@ import { unifiedDiff, type Version } from '../files/unified-diff.ts';
 import { describeGitChange } from '../repository/git-shelf.ts';
 import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import type { ProjectStore } from './project-store.ts';
+import { namesOfPaths } from './report.ts';
 
 /** An answer ends with the file that passes this size, so that it fits into a frame of the control socket. */
 const PAGE_BYTES = 64 * KIB;
@@ -34,7 +35,15 @@ export async function diffOf(store: ProjectStore, job: string, offset: number): 
     git.push(...lines.map((line) => (isApplied ? line : `not in effect here: ${line}`)));
   }
   const others = new Set(sets.flatMap(({ jobs }) => jobs)).size - 1;
+  const ignored = sets
+    .flatMap(({ why, files: some }) => (why === 'came home' ? some : []))
+    .filter(({ before }) => isFileOrLink(before) && before?.top !== undefined);
   const notices = [
+    ...(ignored.length > 0
+      ? [
+          `it also replaced or deleted ignored files, which \`undo\` puts back: ${namesOfPaths(ignored.map(({ path }) => path))}`,
+        ]
+      : []),
     ...(sets.some(({ isGone }) => isGone)
       ? ['the shelf has let go of some of its changes, for their age or its size']
       : []),

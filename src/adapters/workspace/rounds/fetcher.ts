@@ -8,7 +8,6 @@ import { hashOf } from '../files/file-content.ts';
 import { resumableName } from '../side/folder-side.ts';
 import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './carry.ts';
 import type { RoundParts } from './compare.ts';
-import { RoundError } from './tree-client.ts';
 
 export interface Wanted {
   readonly path: string;
@@ -29,11 +28,12 @@ export class Fetcher {
     this.#here = here;
   }
 
-  /** @returns the paths of the files that have changed there since they were hashed */
+  /** @returns the paths of the files that have changed there since they were hashed, or for which there is no room */
   async fetch(all: readonly Wanted[]): Promise<string[]> {
-    const wanted = all.filter(({ path }) => !this.#staged.has(path));
-    const sizeOf = ({ entry, offset = 0 }: Wanted): number => entry.size - offset;
-    this.#checkRoom(wanted.reduce((sum, one) => sum + sizeOf(one), 0));
+    const lacked = all.filter(({ path }) => !this.#staged.has(path));
+    // Products that are too large keep no source from coming.
+    const wanted =
+      [lacked, lacked.filter(({ entry }) => entry.top === undefined)].find((some) => this.#takesRoom(some)) ?? [];
     const { tree, store } = this.#parts;
     const calls = new Pipeline();
     const small = wanted.filter((one) => sizeOf(one) <= BATCH_BYTES);
@@ -49,7 +49,8 @@ export class Fetcher {
     }
     await calls.end();
     for (const one of wanted) if (sizeOf(one) > BATCH_BYTES) await this.#fetchLarge(one);
-    return wanted.filter(({ path }) => !this.#staged.has(path)).map(({ path }) => path);
+    await this.#dropRewritten(wanted);
+    return lacked.filter(({ path }) => !this.#staged.has(path)).map(({ path }) => path);
   }
 
   /** Stages a content for a path. A text of a source is kept, too: merges and `diff` need it. */
@@ -79,7 +80,15 @@ export class Fetcher {
     const staged = this.#staged.get(path);
     if (hash === null || staged === undefined) return;
     if (size > TEXT_BYTES_MAX) contents.keepFile(hash, side.staged(staged.content));
-    else contents.keep(hash, readFileSync(side.staged(staged.content)));
+    else contents.keepSurely(hash, readFileSync(side.staged(staged.content)));
+  }
+
+  /** The end of a file has no hash of its own. So its node is asked whether the file still begins as it did. */
+  async #dropRewritten(wanted: readonly Wanted[]): Promise<void> {
+    const ends = wanted.filter(({ path, offset }) => offset !== undefined && this.#staged.has(path));
+    const asked = ends.map(({ path, entry }) => ({ path, size: entry.size, timeUs: entry.timeUs, prefixBytes: 0 }));
+    const hashed = await this.#parts.tree.hash(asked);
+    for (const [at, { path, entry }] of ends.entries()) if (hashed[at]?.hash !== entry.hash) this.#staged.delete(path);
   }
 
   async #fetchLarge({ path, entry, offset }: Wanted): Promise<void> {
@@ -103,22 +112,27 @@ export class Fetcher {
   }
 
   /** A node may announce files that would fill this disk. */
-  #checkRoom(bytes: number): void {
-    if (bytes === 0) return;
-    const { request, store } = this.#parts;
-    this.#bytes += bytes;
-    if (this.#bytes > request.bytesMax) {
+  #takesRoom(files: readonly Wanted[]): boolean {
+    const { request, store, report } = this.#parts;
+    const bytes = files.reduce((sum, one) => sum + sizeOf(one), 0);
+    if (bytes === 0) return true;
+    if (this.#bytes + bytes > request.bytesMax) {
       const limit = `workspaces.quota_bytes (${formatSize(request.bytesMax)}) here`;
-      throw new RoundError('quota', `it has ${formatSize(this.#bytes)}, more than ${limit}`);
+      report.noRoom ??= `it has ${formatSize(this.#bytes + bytes)}, more than ${limit}`;
+      return false;
     }
     for (const folder of [store.folder, store.project.root]) {
       const { bavail, bsize } = statfsSync(folder);
       if (bytes <= bavail * bsize) continue;
-      const free = `the disk of ${folder} has ${formatSize(bavail * bsize)} free: make room there`;
-      throw new RoundError('no_space', `it needs ${formatSize(bytes)}, and ${free}`);
+      report.noRoom ??= `it needs ${formatSize(bytes)}, and the disk of ${folder} has ${formatSize(bavail * bsize)} free: make room there`;
+      return false;
     }
+    this.#bytes += bytes;
+    return true;
   }
 }
+
+const sizeOf = ({ entry, offset = 0 }: Wanted): number => entry.size - offset;
 
 /** The file among `entries` from which a large one can be put together: one with its content, or its earlier version. */
 export function likeOf(path: string, { hash }: FileEntry, entries: Entries): { path: string; isSame: boolean } | null {

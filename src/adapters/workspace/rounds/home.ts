@@ -1,5 +1,6 @@
 import { bytesOfText } from '../../../base/byte-text.ts';
 import { ownCommand } from '../../../base/own-command.ts';
+import { TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
 import {
   type At,
   fileOf,
@@ -9,6 +10,7 @@ import {
   isFileOrLink,
   isLog,
   looksTheSame,
+  sizeOf,
 } from '../../../core/workspace/rounds/states.ts';
 import type { FileEntry } from '../../../wire/entry.ts';
 import { isWithin } from '../../../wire/tree-path.ts';
@@ -19,7 +21,7 @@ import type { ShelfFile } from '../shelf/shelf.ts';
 import { NO_BYTES } from '../side/call-frame.ts';
 import { bringHere } from './bring.ts';
 import { type RoundParts, SECRET_MODE } from './compare.ts';
-import type { Decided, Situation } from './decide.ts';
+import { type Decided, madeOf, type Situation } from './decide.ts';
 import { namesOfPaths } from './report.ts';
 import type { Shelving } from './shelving.ts';
 import { keepHere } from './texts.ts';
@@ -53,7 +55,9 @@ export async function shelve(
   const final = (path: string): At => (plan.has(path) ? plan : states.here).get(path);
   const lostHere = new Set(losers.flatMap(({ path, side }) => (side === 'here' ? [path] : [])));
   const replaced = [...plan.keys()].filter((path) => isRecorded(parts, situation, decided, path));
-  const members = replaced.flatMap((path) => unitOf.get(path)?.members ?? path);
+  const members = replaced.flatMap((path) =>
+    unitOf.get(path)?.kind === 'database' ? (unitOf.get(path)?.members ?? []) : path,
+  );
   const recorded = [...new Set(members)];
   const needed = [...new Set([...recorded, ...lostHere])].flatMap((path): [string, FileEntry][] => {
     const entry = fileOf(states.here.get(path));
@@ -82,9 +86,11 @@ export async function shelve(
     });
     shelving.add(why, shelving.unheld(why, files));
   }
+  const hasCut = situation.jobs.some(({ stage }) => stage === 'cut');
   const isFirstCopy = (path: string): boolean =>
-    parts.request.isSecondCopy || store.made.get(path)?.isSecondCopy === true;
-  const lost = losers.filter(({ path }) => !left.has(path) && !isFirstCopy(path));
+    parts.request.isSecondCopy || (hasCut && madeOf(store, states, path)?.isSecondCopy === true);
+  const lost = losers.filter(({ path }) => !left.has(path));
+  for (const { path, side } of lost) shelving.losses.set(path, isFirstCopy(path) ? 'first copy' : side);
   shelving.add(
     'conflict',
     lost.map(({ path, entry }) => fileAt(path, final(path), entry)),
@@ -103,7 +109,9 @@ function isRecorded({ store }: RoundParts, { states }: Situation, { plan, unitOf
   const mine = states.here.get(path);
   if (looksTheSame(plan.get(path), mine)) return false;
   if (states.topOf(path) === null) return true;
-  if (!isFileOrLink(mine) || unitOf.get(path)?.kind === 'build' || (isLog(path) && states.grewThere.has(path)))
+  if (!isFileOrLink(mine) || (isLog(path) && states.grewThere.has(path))) return false;
+  // One program makes a build folder of any folder, so small files that vanish from it may be somebody's work.
+  if (unitOf.get(path)?.kind === 'build' && (plan.get(path) !== undefined || sizeOf(mine) > TEXT_BYTES_MAX))
     return false;
   return mine?.kind === 'link' || store.made.get(path)?.hash !== fileOf(mine)?.hash;
 }

@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, rmSync, statSync, utimesSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { RecentMap } from '../../../base/recent-map.ts';
 import type { SideName } from '../../../core/workspace/rounds/states.ts';
@@ -74,6 +74,11 @@ export class ProjectStore {
     return pair;
   }
 
+  /** Somebody has removed the folder, so that all in memory is outdated. */
+  get isGone(): boolean {
+    return !existsSync(join(this.folder, PROJECT_FILE));
+  }
+
   /** Keeps the project's states from being swept as unused. */
   touch(): void {
     utimesSync(join(this.folder, PROJECT_FILE), new Date(), new Date());
@@ -137,7 +142,7 @@ export class Pair {
   readonly agreed: StoredMap<Entry>;
   readonly git: StoredMap<GitAgreed>;
   /** What was sent and not confirmed: the tree has either that or the agreed entry. */
-  readonly sending: StoredMap<Entry>;
+  readonly sending: StoredMap<Entry | 'gone'>;
   /** Files that are about to be replaced here. After a crash, each has either its old content or the planned one. */
   readonly bringing: StoredMap<{ readonly old: FileEntry; readonly planned: FileEntry; readonly theirs: Entry }>;
   /** Paths at and below which changes of jobs were to come home, and could not yet. */

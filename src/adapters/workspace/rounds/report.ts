@@ -13,6 +13,8 @@ export class Report {
   readonly conflicts = new Set<string>();
   readonly held = new Set<string>();
   leftThere: readonly LeftThere[] = [];
+  /** Why files there were not fetched, for people. */
+  noRoom: string | null = null;
   readonly notices = new Set<string>();
 
   tell = (notice: string): void => {

@@ -74,6 +74,7 @@ class Round {
   async pass(): Promise<'done' | 'raced'> {
     const parts = this.#parts;
     const { request, pair, report } = parts;
+    this.#shelving.endRecord();
     const looks = await lookAtBoth(parts);
     const { running } = looks.there;
     const jobs = request.jobs.map((job) => {
@@ -88,7 +89,8 @@ class Round {
     const states = await compare(parts, looks);
     // Jobs that this node does not know of may have run, too: those of an earlier release, or after a lost journal.
     const mayHaveRun = running.length > 0 || (states.isStateless && looks.there.isUnsettled);
-    const verdict = request.kind !== 'full' || (jobs.length === 0 && mayHaveRun) ? null : verdictOn(jobs);
+    const ofJobs = jobs.length === 0 && mayHaveRun ? null : verdictOn(jobs);
+    const verdict = request.kind !== 'full' ? null : looks.isNewFolder ? 'no job' : ofJobs;
     const git = await this.#openGit(looks, states.isStateless && !looks.there.isUnsettled, verdict ?? 'cut off');
     const isSplit = git.isSplit(changedThere(states).some((path) => states.topOf(path) === null));
     if (isSplit && request.kind === 'outward') throw new RoundError('rests', 'the two sides are on different branches');
@@ -105,6 +107,7 @@ class Round {
     if (request.kind === 'full') await this.#tellOfJobs(situation, decided, unplaced);
     this.#tellStarting(situation, decided);
     await this.#finish(situation, decided, sent);
+    if (report.noRoom !== null) return 'done';
     return states.unsteady.size > 0 || [...unplaced.values()].includes(false) ? 'raced' : 'done';
   }
 
@@ -175,8 +178,14 @@ class Round {
     this.#shelving.strike(new Set(unplaced.keys()));
     for (const path of unplaced.keys()) plan.delete(path);
     const isQuiet = looks.there.running.length === 0 && this.result.running.length === 0;
+    // What no round sees of a folder that goes on the shelf has no copy here.
+    const onlyShelved = new Set([...decided.waits.keys(), ...decided.losers.map(({ path }) => path)]);
     const isRemoved = ([path, why]: readonly [string, string]): boolean =>
-      why !== 'unreadable' && why !== 'special' && why !== 'too_many' && liesInRemovedFolder(path, plan);
+      why !== 'unreadable' &&
+      why !== 'special' &&
+      why !== 'too_many' &&
+      liesInRemovedFolder(path, plan) &&
+      (why === 'cache' || !isWithin(path, onlyShelved));
     await tree.clear([...looks.there.out].filter(isRemoved).map(([path]) => path));
     const withdrawn = request.starting.length === 0 ? new Map<string, Entry>() : withdrawnOf(parts, situation, isQuiet);
     const there = withdrawn.size === 0 ? states.there : new Map([...states.there, ...withdrawn]);
@@ -265,7 +274,11 @@ class Round {
     const failed = [...unplaced, ...outputs.unplaced].filter(([, code]) => code !== false);
     const codes = [...new Set(failed.map(([, code]) => code))].join(', ');
     this.result.missing =
-      failed.length === 0 ? null : `${namesOfPaths(failed.map(([path]) => path))} could not be written here (${codes})`;
+      report.noRoom !== null
+        ? `it could not be brought here (${report.noRoom})`
+        : failed.length === 0
+          ? null
+          : `${namesOfPaths(failed.map(([path]) => path))} could not be written here (${codes})`;
     const ended = jobs.filter(({ stage }) => stage !== 'running');
     const isTaken = (path: string): boolean => outputs.globs.matches(path);
     this.result.overBudget = leftThereOf(states, Number.POSITIVE_INFINITY, isTaken).map((left) => ({
@@ -275,7 +288,7 @@ class Round {
     if (decided.dropped.length > 0) {
       for (const name of decided.dropped) report.conflicts.add(name);
       report.tell(
-        `${namesOfPaths(decided.dropped)} was built both here and on ${node}: one build stayed, and the other was too large to be kept`,
+        `${namesOfPaths(decided.dropped)} was built both here and on ${node}: one build stayed, and of the other the largest files were not kept`,
       );
     }
     if (ended.length === 0) return;

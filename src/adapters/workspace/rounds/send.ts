@@ -81,7 +81,7 @@ export class Sender {
       const inlineBytes = (path: string): number => (this.#staged.has(path) ? 0 : (carried.get(path)?.size ?? 0));
       for (const batch of batchesOf(paths, inlineBytes)) {
         const { placings, bytes } = this.#pack(batch, carried, twins, open);
-        if (!isStateless) for (const { path, entry } of placings) pair.sending.set(path, entry ?? null);
+        if (!isStateless) for (const { path, entry } of placings) pair.sending.set(path, entry ?? 'gone');
         pair.sending.flush();
         const call = tree.place(placings, bytes, areClocksApart);
         // These are written while the node is at work, and so need no time after it.
@@ -129,7 +129,8 @@ export class Sender {
         const hash = known ?? (hashed?.isSteady === true ? hashed.hash : null);
         if (copied === null || hash === null) return void this.unplaced.set(path, false);
         if (offset === 0 && isUnchanged(file)) store.looker.note(path, { hash, timeUs: now.timeUs }, file.stat);
-        const appends = offset > 0 ? { appends: true as const } : {};
+        const appends =
+          offset > 0 ? { appends: true as const } : copied.hash === null ? { isUnchecked: true as const } : {};
         this.#staged.set(path, { path, seen: there.get(path), entry: { ...now, hash }, content: name, ...appends });
       } finally {
         closeSync(file.fd);

@@ -2,7 +2,7 @@ import { chmodSync, copyFileSync, mkdirSync, rmSync, symlinkSync } from 'node:fs
 import { join } from 'node:path';
 import { ownCommand } from '../../../base/own-command.ts';
 import { formatSize } from '../../../base/units.ts';
-import { hasSameContent, isFileOrLink, looksTheSame } from '../../../core/workspace/rounds/states.ts';
+import { hasSameContent, isFileOrLink, looksTheSame, type SideName } from '../../../core/workspace/rounds/states.ts';
 import type { WaitReason } from '../../../core/workspace/rounds/waiting.ts';
 import { folderOf, isProtected, nameOf } from '../../../wire/tree-path.ts';
 import { pathOf } from '../files/byte-files.ts';
@@ -17,8 +17,11 @@ const CONFLICT_COPIES_MAX = 1000;
 
 /** Puts the sets of one round on the shelf, one for each reason, and says so. */
 export class Shelving {
+  /** Whose version lost at each path. Nobody needs to be told of a job's first copy. */
+  readonly losses = new Map<string, SideName | 'first copy'>();
   readonly #parts: RoundParts;
   readonly #atMs: number;
+  #hasRecorded = false;
   readonly #ids = new Map<ShelfSet['why'], string>();
   readonly #sets = new Map<ShelfSet['why'], ShelfSet>();
 
@@ -44,6 +47,14 @@ export class Shelving {
     if (files.length > 0) this.#change(why, (set) => ({ ...set, files: [...set.files, ...files] }));
   }
 
+  /** Ends the record of what came home. Another pass of the round may replace the same files, and makes its own. */
+  endRecord(): void {
+    const id = this.#ids.get('came home');
+    if (id !== undefined) this.#parts.store.shelf.joinWithEarlier(id);
+    this.#hasRecorded ||= id !== undefined;
+    for (const known of [this.#ids, this.#sets]) known.delete('came home');
+  }
+
   addGit(why: ShelfSet['why'], change: GitChange): void {
     this.#change(why, (set) => ({ ...set, git: [...set.git, { change, isApplied: why === 'came home' }] }));
   }
@@ -57,17 +68,16 @@ export class Shelving {
   /** Tells of all that waits, and keeps the shelf within its size. */
   close(): void {
     const { store, report, request } = this.#parts;
-    if (this.#sets.size === 0) return;
+    this.endRecord();
+    if (this.#sets.size === 0 && !this.#hasRecorded) return;
     for (const set of this.#sets.values()) {
       if (set.why === 'conflict') this.#tellOfConflicts(set);
       else if (set.why !== 'came home') this.#tellOfWaiting(set, set.why);
     }
-    const record = this.#ids.get('came home');
-    if (record !== undefined) store.shelf.joinWithEarlier(record);
     const gone = [...new Set(store.shelf.fitInto(request.shelfBytesMax).flatMap(({ jobs }) => jobs))];
+    let needed: ReadonlySet<string> | undefined;
+    store.contents.dropLarge((hash) => (needed ??= store.shelf.hashes()).has(hash));
     if (gone.length === 0) return;
-    const needed = store.shelf.hashes();
-    store.contents.dropLarge((hash) => needed.has(hash));
     const limit = `${formatSize(request.shelfBytesMax)} (workspaces.shelf_bytes_max)`;
     report.tell(
       `to stay within ${limit}, the shelf let go of what it kept for \`undo\` and \`apply\` of ${namesOfPaths(gone, 3)}`,
@@ -103,7 +113,7 @@ export class Shelving {
     const whyCut = request.jobs[0]?.whyCut ?? 'how it ended is not known';
     const texts: Record<WaitReason, string> = {
       'cut off': `what it changed on ${node} (${named}) is held, since ${whyCut}: ${apply} applies it here`,
-      'no job': `the project's tree on ${node} was changed while no command ran in it (${named}); it is like here again, and ${apply} brings those changes here`,
+      'no job': `the project's tree on ${node} was changed while no command ran in it for this folder (${named}); it is like here again, and ${apply} brings those changes here`,
       'another branch': `what it changed on ${node} and did not commit (${named}) is held, since you are on another branch now: go back to that branch, and ${apply} applies it`,
       'runs things': `${count} held back and not applied here, since programs obey such files or they lead out of the project: ${named}; ${apply} applies them`,
       'mass deletion': `${count} held back and not applied here, since most of the project's files were deleted: ${named}; ${apply} applies them`,
@@ -114,7 +124,10 @@ export class Shelving {
   #tellOfConflicts(set: ShelfSet): void {
     const { report, request } = this.#parts;
     const [job = ''] = set.jobs;
-    const lost = set.files.filter(({ before, after }) => isFileOrLink(after) && !hasSameContent(before, after));
+    const lost = set.files.filter(
+      ({ path, before, after }) =>
+        isFileOrLink(after) && !hasSameContent(before, after) && this.losses.get(path) !== 'first copy',
+    );
     const names = [...new Set(lost.map(({ path, unit }) => unit?.name ?? path))];
     for (const name of names) report.conflicts.add(name);
     const copied = lost.filter(({ unit }) => unit?.kind !== 'build').slice(0, CONFLICT_COPIES_MAX);
@@ -123,7 +136,10 @@ export class Shelving {
     if (names.length === 0) return;
     const what = `${namesOfPaths(names)} changed both here and on ${request.nodeName}, and could not be merged`;
     const other = copied.length === 0 ? 'the other is on the shelf' : `the other is in ${folder}`;
-    report.tell(`${what}: one version stayed, ${other}, and \`${ownCommand(`apply ${job} PATH`)}\` takes that instead`);
+    const sides = new Set(lost.map(({ path }) => this.losses.get(path)));
+    const stayed =
+      sides.size > 1 ? 'one version' : `the version ${sides.has('here') ? `of ${request.nodeName}` : 'that was here'}`;
+    report.tell(`${what}: ${stayed} stayed, ${other}, and \`${ownCommand(`apply ${job} PATH`)}\` takes that instead`);
   }
 
   #writeCopies(folder: string, files: readonly ShelfFile[]): void {

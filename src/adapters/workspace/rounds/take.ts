@@ -1,4 +1,5 @@
 import { writeFileSync } from 'node:fs';
+import { MeshError } from '../../../base/errors.ts';
 import { ownCommand } from '../../../base/own-command.ts';
 import { ok, type Result } from '../../../base/result.ts';
 import { mergeKindOf } from '../../../core/workspace/rounds/merging.ts';
@@ -65,7 +66,7 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
     if (!looked.ok) return looked;
     if (set.jobs.length > 1)
       report.tell(
-        `${set.jobs.length} commands ran in the project on ${set.nodeName} at once, and their changes go together`,
+        `${set.jobs.length} commands ran in the project on ${set.nodeName} before this came home, and their changes go together`,
       );
     try {
       await new Taking(store, report, looked.value, request).takeSet(id, set, files);
@@ -105,13 +106,15 @@ function tellOfRest(
   }
   if (isAnyDue || sets.some(({ isGone }) => isGone)) return;
   if (paths !== null)
-    report.tell(
-      `job ${job} has nothing to ${direction} at ${namesOfPaths(paths)}: \`${ownCommand(`diff ${job}`)}\` shows what it changed`,
+    throw new MeshError(
+      'nothing_to_apply',
+      `job ${job} has nothing to ${direction} at ${namesOfPaths(paths)}; nothing was changed: \`${ownCommand(`diff ${job}`)}\` shows what it changed`,
     );
-  else
-    report.tell(
-      direction === 'apply' ? `the changes of ${job} are here already` : `no change of ${job} is in effect here`,
-    );
+  report.tell(
+    direction === 'apply'
+      ? `the changes of ${job} are here already`
+      : `no change of ${job} is in effect here; to take back an earlier job, give its id`,
+  );
 }
 
 class Taking {
@@ -121,6 +124,7 @@ class Taking {
   readonly #request: TakeRequest;
   readonly #isUndo: boolean;
   readonly #staged = new Map<string, string>();
+  readonly #damaged = new Set<string>();
 
   constructor(store: ProjectStore, report: Report, look: LookHere, request: TakeRequest) {
     this.#store = store;
@@ -226,9 +230,12 @@ class Taking {
       .filter((path) => isFileOrLink(here.get(path)) || isFileOrLink(there.get(path)));
     const isMinor = (path: string): boolean => this.#isUndo && this.#request.paths === null && topOf(path) !== null;
     for (const path of paths) if (!isMinor(path)) this.#report.conflicts.add(path);
-    if (paths.length > 0)
+    if (this.#damaged.size > 0)
+      this.#report.tell(`the shelf's copy of ${namesOfPaths([...this.#damaged])} is damaged, so that stayed as it is`);
+    const edited = paths.filter((path) => !this.#damaged.has(path));
+    if (edited.length > 0)
       this.#report.tell(
-        `${namesOfPaths(paths)} changed here since, and stayed as it is: \`${ownCommand(`diff ${this.#request.job}`)}\` shows the job's change`,
+        `${namesOfPaths(edited)} changed here since, and stayed as it is: \`${ownCommand(`diff ${this.#request.job}`)}\` shows the job's change`,
       );
   }
 
@@ -302,7 +309,10 @@ class Taking {
     if (entry?.kind !== 'file' || hasSameContent(entry, mine) || this.#staged.has(path)) return true;
     const name = side.newStagedName();
     this.#staged.set(path, name);
-    return contents.copyTo(entry.hash ?? '', side.staged(name)) && (await side.hashOfStaged(name)) === entry.hash;
+    const isWhole =
+      contents.copyTo(entry.hash ?? '', side.staged(name)) && (await side.hashOfStaged(name)) === entry.hash;
+    if (!isWhole) this.#damaged.add(path);
+    return isWhole;
   }
 
   /** A file of the set after it was taken: its halves are what really was here, and what really is. */

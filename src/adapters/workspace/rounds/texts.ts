@@ -39,7 +39,7 @@ export async function keepHere(
         const isAsSeen = (): boolean => file.stat.size === size && isUnchanged(file);
         const isKept = bytes === null ? contents.keepFile(hash, file.where, isAsSeen) : hashOf(bytes) === hash;
         if (!isKept) changed.push(path);
-        else if (bytes !== null) contents.keep(hash, bytes);
+        else if (bytes !== null) contents.keepSurely(hash, bytes);
         unwrittenBytes += bytes?.length ?? 0;
       } finally {
         closeSync(file.fd);

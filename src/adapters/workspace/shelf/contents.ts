@@ -58,7 +58,17 @@ export class Contents {
 
   /** Keeps at most TEXT_BYTES_MAX. The bytes must stay as they are until `flush`. */
   keep(hash: string, bytes: Uint8Array): void {
-    if (this.#index.all.has(hash) || this.#unwrittenPlaces.has(hash)) return;
+    if (!this.#index.all.has(hash)) this.#add(hash, bytes);
+  }
+
+  /** Like `keep`, for what may become the only copy. A power cut may have damaged the one that is kept already. */
+  keepSurely(hash: string, bytes: Uint8Array): void {
+    if (this.read(hash) === null) this.#add(hash, bytes);
+    else this.#unsynced.add(this.#pathOf(this.#index.get(hash)?.[0] ?? this.#pack));
+  }
+
+  #add(hash: string, bytes: Uint8Array): void {
+    if (this.#unwrittenPlaces.has(hash)) return;
     const offset = (this.#packBytes.get(this.#pack) ?? 0) + this.#unwrittenBytes;
     this.#unwrittenPlaces.set(hash, [this.#pack, offset, bytes.length]);
     this.#unwritten.push(bytes);
@@ -149,8 +159,8 @@ export class Contents {
     for (const [pack] of sparse) {
       for (const [hash, [of]] of Array.from(this.#index.all)) {
         const bytes = of === pack ? this.read(hash) : null;
-        if (of === pack) this.#index.set(hash, null);
-        if (bytes !== null) this.keep(hash, bytes);
+        if (bytes !== null) this.#add(hash, bytes);
+        else if (of === pack) this.#index.set(hash, null);
       }
       this.flush(true);
       this.#index.flush();

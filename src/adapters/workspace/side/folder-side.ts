@@ -299,7 +299,9 @@ export class FolderSide implements Side {
         for (const placing of placings) {
           const { content } = placing;
           const bytes = typeof content === 'number' ? body.subarray(used, (used += content)) : null;
-          placed.push(placer.place(placing, bytes));
+          placed.push(
+            placing.isUnchecked === true && !(await this.#hasItsHash(placing)) ? false : placer.place(placing, bytes),
+          );
           if (placed.length % FILES_PER_TURN_LOOK === 0 && turn.isOver()) await turn.pass();
         }
         if (placer.newestMs <= Date.now() + CLOCKS_APART_MS) {
@@ -320,6 +322,15 @@ export class FolderSide implements Side {
     this.#newestPlacedMs = 0;
     if (this.#hasStaging) this.#clearStaging(isWhole);
     if (!this.#displaced.isEmpty) await this.#withFolders((folders) => this.#displaced.settle(folders));
+  }
+
+  /** A staged file that has another content is removed. */
+  async #hasItsHash({ content, entry }: Placing): Promise<boolean> {
+    const name = String(content);
+    const isSound =
+      entry?.kind === 'file' && (await this.stagedBytes(name)) > 0 && (await this.hashOfStaged(name)) === entry.hash;
+    if (!isSound) rmSync(this.staged(name), { force: true });
+    return isSound;
   }
 
   #clearStaging(isWhole = false): void {

@@ -37,7 +37,7 @@ const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | const
 const APPEND = constants.O_WRONLY | constants.O_APPEND | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 const SET_GROUP_ID = 0o2000;
 /** Somebody was quicker: the path is not as the round saw it. */
-const RACED: readonly string[] = ['EEXIST', 'ENOENT', 'ENOTEMPTY', 'ENOTDIR', 'EISDIR', 'ELOOP'];
+const RACED: readonly string[] = ['EEXIST', 'ENOENT', 'ENOTDIR', 'EISDIR', 'ELOOP'];
 
 export type Memory = Pick<Looker<never, never>, 'known' | 'note'>;
 
@@ -81,6 +81,7 @@ export class Placer {
       } catch (error) {
         const code = systemCodeOf(error);
         if (code === '' || isDiskFull(error)) throw error;
+        if (code === 'ENOTEMPTY' && this.#options.side === 'there') return false;
         if (code !== 'EACCES' || isUnlocked) return RACED.includes(code) ? false : code;
         // A job may have made the folder read-only.
         this.#options.folders.unlock();
@@ -152,7 +153,12 @@ export class Placer {
     let ready = twin ?? staged(typeof content === 'string' ? content : undefined);
     if (content === undefined && twin === null) {
       if (spot.seen?.kind !== 'file' || spot.seen.hash !== entry.hash) return false;
-      if (entry.twin !== undefined || !this.#isLinkedTo(spot, spot.seen.twin)) return this.#setAttributes(spot, entry);
+      // New bits would also reach the file's other names, of which one may be held back.
+      const isShared = this.#options.side === 'here' && (spot.stat?.nlink ?? 1) > 1 && spot.seen.mode !== entry.mode;
+      const isParted = isShared
+        ? ((spot.stat?.mode ?? 0) & 0o777) !== entry.mode
+        : entry.twin === undefined && this.#isLinkedTo(spot, spot.seen.twin);
+      if (!isParted) return this.#setAttributes(spot, entry);
       ready = staged();
       copyFileSync(spot.where, ready);
     }

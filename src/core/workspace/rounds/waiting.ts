@@ -1,5 +1,5 @@
-import type { Entry } from '../../../wire/entry.ts';
-import { folderOf, isProtected, isWithin, nameOf } from '../../../wire/tree-path.ts';
+import type { Entries, Entry } from '../../../wire/entry.ts';
+import { foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../wire/tree-path.ts';
 import { meansTheSame } from '../own-path.ts';
 import { foldersAbove, isFileOrLink, looksTheSame, movedTo, type States, type Unit } from './states.ts';
 
@@ -29,7 +29,7 @@ export interface WaitRules {
   readonly units: readonly Unit[];
   /** The project's path here, as bytes. */
   readonly root: string;
-  /** Paths that git's settings here name as hooks or as more settings. */
+  /** Paths that git's settings here name as hooks or as more settings, and those that protected links lead to. */
   readonly pathsThatRun: ReadonlySet<string>;
   /** Protected paths that the jobs' commands name, and what their `rm` names. */
   readonly named: ReadonlySet<string>;
@@ -90,7 +90,8 @@ export function waitingChanges(states: States, rules: WaitRules): Waiting {
 function sourcesIn({ agreed, here }: States): number {
   let count = 0;
   for (const [path, entry] of here)
-    if (entry.kind !== 'folder' && entry.top === undefined && agreed.has(path)) count += 1;
+    if (entry.kind !== 'folder' && agreed.has(path) && (entry.top === undefined || agreed.get(path)?.top === undefined))
+      count += 1;
   return count;
 }
 
@@ -111,7 +112,8 @@ function countedDeletions(
   return theirs.filter((path) => {
     const old = agreed.get(path);
     if (there.has(path) || !isFileOrLink(old) || !looksTheSame(here.get(path), old) || waits.has(path)) return false;
-    if (topOf(path) !== null || isWithin(path, removed) || isOfJobs(path)) return false;
+    // A job may have written the rule by which a source is ignored now.
+    if ((topOf(path) !== null && old?.top !== undefined) || isWithin(path, removed) || isOfJobs(path)) return false;
     const left = copies.get(contentOf(old)) ?? 0;
     copies.set(contentOf(old), left - 1);
     return left <= 0;
@@ -125,28 +127,51 @@ function thoseThatRunThings(states: States, coming: readonly string[], rules: Wa
   const afterwards = (path: string): Entry | undefined => (isComing.has(path) ? there : here).get(path);
   const bare = bareRepositories(coming, afterwards);
   const leadingOut = linksLeadingOut(states, isComing, afterwards, rules.root);
-  const named = new Set([...rules.pathsThatRun].map((path) => path.toLowerCase()));
+  const named = new Set([...rules.pathsThatRun].map(foldedPath));
   const above = new Set([...named].flatMap(foldersAbove));
   return coming.filter((path) => {
     const entry = there.get(path);
     const consent = entry === undefined && isWithin(path, rules.removed) ? rules.removed : rules.named;
-    if (isProtected(path, consent) || isWithin(path.toLowerCase(), named) || leadingOut.has(path)) return true;
-    if (entry?.kind === 'link' && above.has(path.toLowerCase())) return true;
+    if (isProtected(path, consent) || isWithin(foldedPath(path), named) || leadingOut.has(path)) return true;
+    if (entry?.kind === 'link' && above.has(foldedPath(path))) return true;
     return entry !== undefined && (bare.has('') ? BARE_PARTS.has(partOf(path)) : isWithin(path, bare));
   });
 }
 
+/** What links such as `.envrc` or `.vscode` lead to, by other links too. A target that is protected has its own rule. */
+export function targetsOfProtectedLinks(here: Entries, root: string): Set<string> {
+  const targets = new Set<string>();
+  const links = [...here].flatMap(([path, { kind }]) =>
+    kind === 'link' && (isProtected(path) || isProtected(`${path}/settings.json`)) ? [path] : [],
+  );
+  for (const link of links) {
+    const entry = here.get(link);
+    if (entry?.kind !== 'link') continue;
+    const isInside = entry.target.startsWith(`${root}/`);
+    const parts = isInside || folderOf(link) === '' ? [] : folderOf(link).split('/');
+    for (const part of entry.target.slice(isInside ? root.length : 0).split('/')) {
+      if (part === '..') parts.pop();
+      else if (part !== '' && part !== '.') parts.push(part);
+    }
+    const target = parts.join('/');
+    if (target === '' || targets.has(target) || isProtected(target)) continue;
+    targets.add(target);
+    links.push(target);
+  }
+  return targets;
+}
+
 /** Git takes a folder for a repository if it has HEAD, and objects and refs or a file that says where they are. */
 const BARE_PARTS: ReadonlySet<string> = new Set(['head', 'objects', 'refs', 'commondir', 'config', 'hooks']);
-const partOf = (path: string): string => (path.split('/')[0] ?? '').toLowerCase();
+const partOf = (path: string): string => foldedPath(path.split('/')[0] ?? '');
 
 /** Folders that git would take for a repository, and so obey their settings, in which the changes touch such a part. */
 function bareRepositories(coming: readonly string[], afterwards: (path: string) => Entry | undefined): Set<string> {
   const touched = new Map<string, Set<string>>();
   for (const path of coming) {
-    if (!/(?:^|\/)(?:head|objects|refs|commondir|config|hooks)(?:\/|$)/i.test(path)) continue;
+    if (!/(?:^|\/)(?:head|objects|refs|commondir|config|hooks)(?:\/|$)/.test(foldedPath(path))) continue;
     for (const one of [path, ...foldersAbove(path)]) {
-      const name = nameOf(one).toLowerCase();
+      const name = foldedPath(nameOf(one));
       if (!BARE_PARTS.has(name) || afterwards(one) === undefined) continue;
       touched.set(folderOf(one), (touched.get(folderOf(one)) ?? new Set<string>()).add(name));
     }
@@ -175,7 +200,7 @@ function linksLeadingOut(
   if (links.length === 0) return guilty;
   for (const [path, { kind }] of here) if (kind === 'link' && afterwards(path)?.kind === 'link') links.push(path);
   // Some disks take other spellings for the same name.
-  const byName = new Map(links.map((path) => [path.toLowerCase(), path]));
+  const byName = new Map(links.map((path) => [foldedPath(path), path]));
   for (const link of links) {
     const passed: string[] = [];
     const at: string[] = [];
@@ -185,7 +210,7 @@ function linksLeadingOut(
       if (part === '..') isOut = at.pop() === undefined;
       else if (part !== '' && part !== '.') at.push(part);
       const spelt = at.join('/');
-      const path = afterwards(spelt) === undefined ? (byName.get(spelt.toLowerCase()) ?? spelt) : spelt;
+      const path = afterwards(spelt) === undefined ? (byName.get(foldedPath(spelt)) ?? spelt) : spelt;
       const entry = afterwards(path);
       if (entry?.kind !== 'link') continue;
       if (passed.push(path) > LINKS_FOLLOWED_MAX) break;

@@ -33,10 +33,18 @@ export const NOTHING_SEEN: ChangesSeen = {
   leftCount: 0,
 };
 
-export function addChanges(seen: ChangesSeen, changes: Changes, node: string | null): ChangesSeen {
+/** @param notices the job's. A build that one of them names needs no second line, nor the advice to fetch all of it */
+export function addChanges(
+  seen: ChangesSeen,
+  changes: Changes,
+  node: string | null,
+  notices: readonly string[] = [],
+): ChangesSeen {
   const counts = changeCounts(changes);
   const known = (left: LeftThere): boolean => seen.left.some((one) => one.path === left.path && one.node === node);
-  const news = changes.left_there.filter((left) => !known(left));
+  const news = changes.left_there.filter(
+    (left) => !known(left) && !notices.some((one) => one.startsWith(`${left.path} stays on `)),
+  );
   return {
     returned: seen.returned + counts.returned,
     returnedName: seen.returnedName ?? changes.returned[0] ?? null,

@@ -121,7 +121,11 @@ async function runJob(
     if (!json && !isOwnEnd) reportCancellation(result);
     if (expected !== null) printSummary(result, await expected);
     if (!json)
-      printChanges(addChanges(NOTHING_SEEN, result.changes, result.executed_on), spec.cwd, spec.sync?.root ?? null);
+      printChanges(
+        addChanges(NOTHING_SEEN, result.changes, result.executed_on, result.notices),
+        spec.cwd,
+        spec.sync?.root ?? null,
+      );
     if (!json && isTraced) await printTrace(api, result);
     if (output.isReaderGone && result.reason === 'cancelled') return signalExitCode('SIGPIPE');
     const signal = interrupted();

@@ -69,6 +69,64 @@ describe('a job', () => {
     expect(notices).toContainEqual(expect.stringMatching(/programs obey such files.*\.vscode\/tasks\.json/));
   });
 
+  it('changes no protected file through a link that the user made, or through another name', async () => {
+    const { root, mesh } = setUp(
+      'echo a > dev; ln -s dev .envrc; mkdir cfg; ln -s cfg .vscode; echo a > mise.toml; ln mise.toml x.log',
+    );
+    const { tree, end } = await mesh.begin(root, { ignored });
+    sh(tree, 'echo b >> dev; echo b > cfg/tasks.json; echo b >> x.log');
+    expect((await end()).changes.held_back.toSorted()).toEqual(['cfg/tasks.json', 'dev', 'mise.toml']);
+    expect(sh(root, 'cat dev mise.toml; ls cfg').stdout).toBe('a\na\n');
+  });
+
+  it('hides no mass deletion behind a rule that an earlier one wrote', async () => {
+    const { root, mesh } = setUp('mkdir w; for n in 1 2 3 4 5 6 7 8; do echo w$n > w/$n; done');
+    await mesh.run(root, 'echo w >> .gitignore', { ignored });
+    const { applied } = await mesh.run(root, 'find w -type f -delete', { ignored });
+    expect(applied.changes.deleted).toEqual([]);
+  });
+
+  it('that was cut off leaves what no round sees in the folder that is held', async () => {
+    const { root, mesh } = setUp("echo '*.ckpt' > .meshworkignore");
+    const { tree, end } = await mesh.begin(root, { ignored });
+    sh(tree, 'mkdir run; echo c > run/config; echo m > run/model.ckpt');
+    await end({ isInterrupted: true });
+    expect(sh(tree, 'cat run/*').stdout).toBe('m\n');
+  });
+
+  it('has its small result kept when a large folder with a program in it loses', async () => {
+    const { root, mesh } = setUp(
+      'mkdir out; cp /bin/true out; head -c 70000000 /dev/zero > out/input; echo 1 > out/notes',
+    );
+    const meanwhile = (): void => void sh(root, 'echo 2 >> out/notes');
+    const { job } = await mesh.run(root, 'echo r > out/result', { ignored, meanwhile });
+    await mesh.take(root, 'apply', job, ['out/result']);
+    expect(sh(root, 'cat out/result').stdout).toBe('r\n');
+  });
+
+  it('whose product has no room here brings its sources, and keeps no later one from starting', async () => {
+    const { root, mesh } = setUp();
+    mesh.bytesMax = 100_000;
+    const { applied } = await mesh.run(root, 'mkdir out; head -c 200000 /dev/zero > out/large; echo new > f1', {
+      ignored,
+    });
+    expect(applied).toMatchObject({
+      missing: expect.stringContaining('quota_bytes'),
+      changes: { returned: ['f1', 'out'] },
+    });
+    expect((await mesh.run(root, 'rm -r out', { ignored })).applied).toMatchObject({ fault: null, missing: null });
+  });
+
+  it('of a project that was deleted puts nothing into a new one at its path', async () => {
+    const { root, mesh } = setUp();
+    const old = await mesh.begin(root);
+    sh(old.tree, 'echo n > n');
+    await old.leave();
+    sh('/', `mv ${root} ${root}.old; mkdir ${root}; cd ${root}; git init -q; echo o > other`);
+    expect((await mesh.run(root, 'ls')).stdout).toBe('other\n');
+    expect(sh(root, 'ls; git branch').stdout).toBe('other\n');
+  });
+
   it('keeps a secret that it made itself', async () => {
     const { root, mesh } = setUp();
     const job = await mesh.begin(root, { isLive: true, ignored });
@@ -141,6 +199,72 @@ describe('a node that answers wrongly', () => {
     mesh.link = (call, serve) => (called.push(opOf(call)), link(call, serve));
     expect((await end()).fault).toBeNull();
     expect(called).not.toContain('git');
+  });
+});
+
+describe('what changes under a round', () => {
+  /** Does something just before the first such call reaches the node. */
+  function before(mesh: RoundTrips, op: string, act: () => void): void {
+    let isDone = false;
+    mesh.link = (call, serve) => {
+      if (!isDone && opOf(call) === op) act();
+      isDone ||= opOf(call) === op;
+      return serve(call);
+    };
+  }
+
+  it('is not copied there in the place of a large file from here', async () => {
+    const { root, mesh } = setUp('head -c 3000000 /dev/urandom > a.bin');
+    const job = await mesh.begin(root);
+    sh(root, 'cp a.bin copy.bin');
+    before(mesh, 'stage', () => sh(job.tree, 'echo changed | dd of=a.bin conv=notrunc 2>&1'));
+    await job.tick();
+    await job.end();
+    expect(seenIn(job.tree)).toEqual(seenIn(root));
+  });
+
+  it('gives no log with an old beginning and a new end', async () => {
+    const { root, mesh } = setUp("echo '*.log' >> .gitignore; echo old > a.log");
+    const job = await mesh.begin(root, { ignored });
+    sh(job.tree, 'echo more >> a.log');
+    before(mesh, 'read', () => sh(job.tree, 'echo AAAAAAAAAAAAAAAA > a.log'));
+    await job.tick();
+    await job.end();
+    expect(sh(root, 'cat a.log').stdout).toBe('AAAAAAAAAAAAAAAA\n');
+  });
+
+  it('leaves `undo` the first version, although the round began again', async () => {
+    const { root, mesh } = setUp('echo v0 > f1');
+    const { job, tree, end } = await mesh.begin(root);
+    sh(tree, 'echo v1 > f1; echo v1 > f2');
+    before(mesh, 'read', () => sh(tree, 'echo raced > f2'));
+    const { link } = mesh;
+    let looks = 0;
+    mesh.link = (call, serve) => {
+      if (opOf(call) === 'look' && ++looks === 2) sh(tree, 'echo v2.0 > f1');
+      return link(call, serve);
+    };
+    await end();
+    expect(sh(root, 'cat f1').stdout).toBe('v2.0\n');
+    await mesh.take(root, 'undo', job);
+    expect(sh(root, 'cat f1 f2').stdout).toBe('v0\n2\n');
+  });
+
+  it('is not deleted here when it has come back, after the answer to its deletion was lost', async () => {
+    const { root, mesh } = setUp();
+    const job = await mesh.begin(root);
+    sh(root, 'mv f1 ..');
+    mesh.link = async (call, serve) => {
+      const isLost = opOf(call) === 'place';
+      const answer = await serve(call);
+      if (isLost) throw new Error('the link is down');
+      return answer;
+    };
+    expect((await job.tick()).fault?.code).toBe('away');
+    mesh.link = (call, serve) => serve(call);
+    sh(root, 'mv ../f1 .');
+    await job.end();
+    expect(sh(root, `cat f1 ${job.tree}/f1`).stdout).toBe('1\n1\n');
   });
 });
 

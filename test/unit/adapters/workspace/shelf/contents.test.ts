@@ -1,0 +1,36 @@
+import { mkdirSync, rmdirSync, truncateSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { hashOf } from '../../../../../src/adapters/workspace/files/file-content.ts';
+import { Contents } from '../../../../../src/adapters/workspace/shelf/contents.ts';
+import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+
+const temporaryFolder = temporaryFolders();
+const [needed, spare] = [Buffer.from('needed'), Buffer.alloc(100)];
+
+function withBoth(): { folder: string; contents: Contents } {
+  const folder = temporaryFolder();
+  const contents = new Contents(folder);
+  for (const bytes of [needed, spare]) contents.keep(hashOf(bytes), bytes);
+  contents.flush();
+  return { folder, contents };
+}
+
+it('loses nothing if a pack cannot be written anew', () => {
+  const { folder, contents } = withBoth();
+  const compact = (): void => contents.compact((hash) => hash === hashOf(needed));
+  mkdirSync(join(folder, 'pack-1'));
+  expect(compact).toThrow('EISDIR');
+  rmdirSync(join(folder, 'pack-1'));
+  compact();
+  expect([needed, spare].map((bytes) => new Contents(folder).read(hashOf(bytes)))).toEqual([needed, null]);
+});
+
+it('keeps an only copy again if a power cut has shortened its pack', () => {
+  const { folder } = withBoth();
+  truncateSync(join(folder, 'pack-0'), 2);
+  const contents = new Contents(folder);
+  contents.keepSurely(hashOf(needed), needed);
+  contents.flush(true);
+  expect(new Contents(folder).read(hashOf(needed))).toEqual(needed);
+});
