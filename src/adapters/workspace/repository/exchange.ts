@@ -130,6 +130,13 @@ export class Exchange {
     );
   }
 
+  /** The state there, with its objects brought here. Null if it is not known. */
+  async fetched(): Promise<GitState | null> {
+    if (this.#here === null || this.#here.format !== this.#there?.format) return null;
+    if (!this.isSettled) await this.#fetch();
+    return this.#there.state;
+  }
+
   async before(isHeld: boolean, isSplit: boolean): Promise<void> {
     this.#isHeld = isHeld;
     this.#isSplit = isSplit && !isHeld;

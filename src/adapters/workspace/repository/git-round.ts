@@ -1,14 +1,17 @@
+import { type GitState, withDelta } from '../../../core/workspace/git-state.ts';
+import { type At, foldersAbove } from '../../../core/workspace/rounds/states.ts';
 import type { GitMarks } from '../../../wire/git-calls.ts';
-import { shownPath } from '../../../wire/tree-path.ts';
+import { below, shownPath } from '../../../wire/tree-path.ts';
 import type { StoredMap } from '../files/stored-map.ts';
 import { GIT_IS_MISSING } from '../git/command.ts';
 import { AgreedStates, type GitAgreed } from './agreed.ts';
 import { type CommittedFile, Exchange, type ExchangeContext } from './exchange.ts';
 import { wordsOfFailure } from './failure.ts';
-import { shownGit } from './git-shelf.ts';
+import { type GitChange, shownGit } from './git-shelf.ts';
 import type { GitSide } from './git-side.ts';
 import { type GitCall, GitLink, LinkLost } from './link.ts';
 import { NodeRepository } from './node-repository.ts';
+import { asInOwnCommits } from './own-commits.ts';
 
 export type { GitAgreed } from './agreed.ts';
 export type { GitCall } from './link.ts';
@@ -83,6 +86,45 @@ export class GitRound {
       if (exchange.folder === '') files = await exchange.committed(paths);
     });
     return files;
+  }
+
+  /**
+   * Those of the changes there that are as in commits which were here before the jobs, and the folders above them.
+   * Starts no process if there are no changes.
+   * @param cameHome what earlier rounds of these jobs did to git here, oldest first
+   */
+  async asInOwnCommits(changes: ReadonlyMap<string, At>, cameHome: readonly GitChange[]): Promise<Set<string>> {
+    const { here, marks, mode, nodeName } = this.#options;
+    const found = new Set<string>();
+    if (changes.size === 0 || mode !== 'full') return found;
+    const fetched = new Map<string, GitState | null>(this.#exchanges.map(({ folder }) => [folder, null]));
+    await this.#each(async (exchange) => void fetched.set(exchange.folder, await exchange.fetched()));
+    for (const folder of Object.keys(marks.here)) {
+      const start = folder === '' ? '' : `${folder}/`;
+      const inside = [...changes].filter(([path, entry]) => path.startsWith(start) && entry?.kind !== 'folder');
+      if (inside.length === 0 || fetched.get(folder) === null) continue;
+      const keys = cameHome.flatMap((change) => (change.repository === folder ? change.keys : [])).toReversed();
+      try {
+        const repository = here.repositories.get(folder);
+        const { state } = await repository.read();
+        const own = withDelta(
+          state,
+          keys.map(([key, before]) => [key, before]),
+        );
+        // A repository without an exchange is alike on both sides.
+        const states = { own, there: fetched.get(folder) ?? state };
+        const named = new Map(inside.map(([path, entry]) => [path.slice(start.length), entry]));
+        for (const path of await asInOwnCommits(repository, states, named)) found.add(below(folder, path));
+      } catch (error) {
+        this.#tellOnce(
+          `the changes on ${nodeName} can't be compared with ${shownGit(folder)}: ${wordsOfFailure(error)}`,
+        );
+      }
+    }
+    const folders = [...found]
+      .flatMap(foldersAbove)
+      .filter((path) => (changes.get(path)?.kind ?? 'folder') === 'folder');
+    return new Set([...found, ...folders]);
   }
 
   /**

@@ -31,6 +31,7 @@ import type { FileEntry } from '../../../wire/entry.ts';
 import { isProtected } from '../../../wire/tree-path.ts';
 import { mayBeSince } from '../files/disk-clock.ts';
 import type { LookHere } from '../look/look.ts';
+import type { GitRound } from '../repository/git-round.ts';
 import type { Compared, Looks, RoundParts } from './compare.ts';
 import { Fetcher, type Wanted } from './fetcher.ts';
 import type { MadeThere, ProjectStore } from './project-store.ts';
@@ -48,6 +49,7 @@ export interface Situation extends Pick<WaitRules, 'verdict' | 'isSplit'> {
   readonly looks: Looks;
   readonly states: Compared;
   readonly jobs: readonly RoundJob[];
+  readonly git: GitRound;
 }
 
 export interface Decided extends Waiting {
@@ -133,7 +135,7 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
 
 async function waitingOf(
   { request, store, pair }: RoundParts,
-  { states, jobs, verdict, isSplit, looks }: Situation,
+  { states, jobs, verdict, isSplit, looks, git }: Situation,
   theirs: readonly string[],
   units: readonly Unit[],
 ): Promise<Waiting> {
@@ -142,7 +144,7 @@ async function waitingOf(
   // The system reports no write through `mmap`, so a round that relied on reports may have missed an older file.
   const wasOverlooked = (path: string): boolean =>
     (fileOf(states.there.get(path))?.timeUs ?? Number.POSITIVE_INFINITY) <= pair.facts.fullSinceMs * 1000;
-  return waitingChanges(states, {
+  const rules: WaitRules = {
     verdict,
     isSplit,
     units,
@@ -153,7 +155,14 @@ async function waitingOf(
     removed: new Set(jobs.flatMap(({ removed }) => removed)),
     deletedBefore: pair.facts.deletions.reduce((sum, { atMs, count }) => sum + (atMs > sinceMs ? count : 0), 0),
     isOfJobs: (path) => (store.made.get(path)?.atMs ?? 0) > sinceMs,
-  });
+  };
+  const waiting = waitingChanges(states, rules);
+  const held = [...waiting.waits].filter(([, why]) => why === 'runs things' || why === 'mass deletion');
+  if (held.length === 0) return waiting;
+  const sets = store.shelf.all.filter(([, { atMs }]) => atMs > sinceMs);
+  const cameHome = sets.flatMap(([, set]) => set.git.flatMap(({ change, isApplied }) => (isApplied ? [change] : [])));
+  const committed = await git.asInOwnCommits(new Map(held.map(([path]) => [path, states.there.get(path)])), cameHome);
+  return waitingChanges(states, { ...rules, committed });
 }
 
 /** What git here runs or takes settings from, whether or not its repository travels, and what protected links lead to. */

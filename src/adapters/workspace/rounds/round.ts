@@ -94,7 +94,7 @@ class Round {
     const git = await this.#openGit(looks, states.isStateless && !looks.there.isUnsettled, verdict ?? 'cut off');
     const isSplit = git.isSplit(changedThere(states).some((path) => states.topOf(path) === null));
     if (isSplit && request.kind === 'outward') throw new RoundError('rests', 'the two sides are on different branches');
-    const situation = { looks, states, jobs, verdict, isSplit };
+    const situation = { looks, states, jobs, verdict, isSplit, git };
     const decided = await decide(parts, situation);
     await this.#hashRaised(situation, decided);
     await shelve(parts, situation, decided, this.#shelving, git);

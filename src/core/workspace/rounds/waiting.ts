@@ -38,6 +38,8 @@ export interface WaitRules {
   readonly deletedBefore: number;
   /** Whether a file came from a node since then. */
   readonly isOfJobs: (path: string) => boolean;
+  /** Paths that are there as in a commit that was here before the jobs, as after a checkout. */
+  readonly committed?: ReadonlySet<string>;
 }
 
 export interface Waiting {
@@ -100,7 +102,7 @@ function countedDeletions(
   { agreed, here, there, topOf }: States,
   theirs: readonly string[],
   waits: ReadonlyMap<string, WaitReason>,
-  { removed, isOfJobs }: WaitRules,
+  { removed, isOfJobs, committed }: WaitRules,
 ): string[] {
   const contentOf = (entry: Entry | undefined): string =>
     entry?.kind === 'file' ? (entry.hash ?? '') : entry?.kind === 'link' ? `link ${entry.target}` : '';
@@ -112,6 +114,7 @@ function countedDeletions(
   return theirs.filter((path) => {
     const old = agreed.get(path);
     if (there.has(path) || !isFileOrLink(old) || !looksTheSame(here.get(path), old) || waits.has(path)) return false;
+    if (committed?.has(path)) return false;
     // A job may have written the rule by which a source is ignored now.
     if ((topOf(path) !== null && old?.top !== undefined) || isWithin(path, removed) || isOfJobs(path)) return false;
     const left = copies.get(contentOf(old)) ?? 0;
@@ -131,6 +134,7 @@ function thoseThatRunThings(states: States, coming: readonly string[], rules: Wa
   const above = new Set([...named].flatMap(foldersAbove));
   return coming.filter((path) => {
     const entry = there.get(path);
+    if (rules.committed?.has(path) && !leadingOut.has(path) && !isWithin(path, bare)) return false;
     const consent = entry === undefined && isWithin(path, rules.removed) ? rules.removed : rules.named;
     if (isProtected(path, consent) || isWithin(foldedPath(path), named) || leadingOut.has(path)) return true;
     if (entry?.kind === 'link' && above.has(foldedPath(path))) return true;

@@ -243,3 +243,58 @@ describe('a folder with nothing but what is ignored', () => {
     expect((await mesh.run(root, 'cat alone/x.o/k/z; ls empty', { ignored })).stdout).toBe('3\ny.o\n');
   });
 });
+
+describe('what would be held back', () => {
+  const SETTINGS = 'mkdir .vscode; echo s > .vscode/settings.json; ln -s CLAUDE.md AGENTS.md';
+  const BRANCHES = `echo main > CLAUDE.md; ${REPOSITORY}; git checkout -qb f; echo f > CLAUDE.md; ${SETTINGS}; git add -A; git commit -qm f`;
+  const MANY = 'for n in 1 2 3 4 5 6 7 8; do echo $n > d$n; done';
+  const ON_MAIN = 'git checkout -q main; echo 2 > a; git commit -qam second';
+  const look = 'git status --porcelain; git log --format=%s';
+
+  it.each([
+    ['', 'git checkout -q main'],
+    [ON_MAIN, 'git checkout -q f; echo 3 > a; git commit -qam top'],
+    [ON_MAIN, 'git merge -q --no-edit f'],
+    [ON_MAIN, 'git rebase -q main f'],
+    ['', 'git reset -q --hard HEAD~'],
+    ['echo edited > CLAUDE.md', 'git stash -q'],
+    ['echo edited > CLAUDE.md', 'git checkout -q .'],
+    ['echo edited > CLAUDE.md; git stash -q', 'git stash pop -q'],
+    [`${MANY}; git add -A; git commit -qm many`, 'git checkout -q main'],
+  ])('comes home if commits from here have it: %j, %j', async (before, line) => {
+    const [here, there] = [temporaryFolder(), temporaryFolder()];
+    for (const root of [here, there]) sh(root, `${BRANCHES}\n${before}`);
+    sh(here, line);
+    const trip = await new RoundTrips(temporaryFolder()).run(there, line);
+    expect(trip.applied.changes).toMatchObject({ conflicts: [], held_back: [] });
+    expect(seenIn(there)).toEqual(seenIn(here));
+    expect(ask(there, look)).toBe(ask(here, look));
+  });
+
+  it.each([
+    ['', 'echo new > CLAUDE.md; git commit -qam new', 'CLAUDE.md'],
+    ['', 'echo new > CLAUDE.md; git add -u; git write-tree > .git/MERGE_HEAD', 'CLAUDE.md'],
+    ['ln -s ../../out l; git add l; git commit -qm l; git checkout -q main', 'git checkout -q f', 'l'],
+    [MANY, 'git clean -fq', 'd1'],
+    [`${MANY}; git add -A; git commit -qm many`, 'git rm -q d?; git commit -qm none', 'd1'],
+  ])('stays held otherwise: %j, %j', async (before, line, path) => {
+    const root = temporaryFolder();
+    sh(root, `${BRANCHES}\n${before}`);
+    const was = seenIn(root)[path];
+    const { tree, end } = await new RoundTrips(temporaryFolder()).begin(root);
+    sh(tree, line);
+    await end();
+    expect(seenIn(root)[path]).toBe(was);
+  });
+
+  it('stays held although the commit came home earlier in the same job', async () => {
+    const root = temporaryFolder();
+    sh(root, BRANCHES);
+    const { tree, tick, end } = await new RoundTrips(temporaryFolder()).begin(root, { isLive: true });
+    sh(tree, 'echo new > CLAUDE.md; git commit -qam new; echo f > CLAUDE.md');
+    await tick();
+    expect(ask(root, 'git log -1 --format=%s')).toBe('new\n');
+    sh(tree, 'git reset -q --hard');
+    expect((await end()).changes.held_back).toEqual(['CLAUDE.md']);
+  });
+});

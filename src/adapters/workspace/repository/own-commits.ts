@@ -1,0 +1,81 @@
+import { MIB } from '../../../base/units.ts';
+import {
+  branchOf,
+  commitOf,
+  type GitState,
+  INDEX,
+  objectsOf,
+  stagesOf,
+  tipsOf,
+} from '../../../core/workspace/git-state.ts';
+import type { At } from '../../../core/workspace/rounds/states.ts';
+import { hashOf } from '../files/file-content.ts';
+import { entriesOf } from './merging.ts';
+import type { Repository } from './repository.ts';
+
+/** Tells which changes of a job only bring back what the user's own commits have, as a checkout or a stash does. */
+
+/** The files of each of these are listed. */
+const BASE_COMMITS_MAX = 8;
+const STASHES_MAX = 4;
+const COMPARED_BYTES_MAX = 16 * MIB;
+
+/**
+ * The node's state only chooses among the commits that `own` reaches. What they hold is read from the objects here.
+ * @param states.own the state here without what the jobs have brought home
+ * @param changes by their paths in this repository
+ */
+export async function asInOwnCommits(
+  repository: Repository,
+  { own, there }: { readonly own: GitState; readonly there: GitState },
+  changes: ReadonlyMap<string, At>,
+): Promise<string[]> {
+  const bases = await basesOf(repository, own, there);
+  const leftTheIndex = (path: string): boolean => own.has(INDEX + path) && !there.has(INDEX + path);
+  const others = [
+    ...objectsOf('HEAD', own.get(branchOf(there) ?? 'HEAD') ?? null),
+    ...objectsOf('stash', own.get('stash') ?? null).slice(-STASHES_MAX),
+  ];
+  const found = new Set<string>();
+  for (const commit of new Set([...bases, ...others])) {
+    if (found.size === changes.size) break;
+    const files = await entriesOf(repository, commit);
+    const compared: { path: string; id: string; hash: string | null }[] = [];
+    for (const [path, entry] of changes) {
+      const [file] = stagesOf(files.get(INDEX + path));
+      if (entry === undefined && file === undefined && bases.includes(commit) && leftTheIndex(path)) found.add(path);
+      if (entry === undefined || file === undefined || found.has(path) || file.mode !== modeOf(entry)) continue;
+      if (entry.kind === 'link') compared.push({ path, id: file.id, hash: hashOfText(entry.target) });
+      else if (entry.kind === 'file' && entry.size <= COMPARED_BYTES_MAX)
+        compared.push({ path, id: file.id, hash: entry.hash });
+    }
+    const present = await repository.typesOf(compared.map(({ id }) => id));
+    const contents = await repository.contentsOf([...present.keys()]);
+    for (const { path, id, hash } of compared) {
+      const content = contents.get(id);
+      if (content !== undefined && hashOfText(content) === hash) found.add(path);
+    }
+  }
+  return [...found];
+}
+
+const hashOfText = (bytes: string): string => hashOf(Buffer.from(bytes, 'latin1'));
+
+const modeOf = (entry: NonNullable<At>): string =>
+  entry.kind === 'file' ? (entry.mode & 0o100 ? '100755' : '100644') : '120000';
+
+/** What is checked out or being merged there if `own` reaches it, else the commits of `own` that it was built on. */
+async function basesOf(repository: Repository, own: GitState, there: GitState): Promise<string[]> {
+  const merged = objectsOf('file:MERGE_HEAD', there.get('file:MERGE_HEAD') ?? null);
+  const starts = [...objectsOf('HEAD', commitOf(there)), ...merged].slice(0, BASE_COMMITS_MAX);
+  const known = tipsOf(own).map((id) => `^${id}\n`);
+  const bases: string[] = [];
+  for (const [id, type] of await repository.typesOf(starts)) {
+    // `rev-list` says nothing of a tree, just as of a commit that is reached.
+    if (type !== 'commit') continue;
+    const input = `${id}\n${known.join('')}`;
+    const listed = await repository.run(['rev-list', '--boundary', '--ignore-missing', '--stdin'], { input });
+    bases.push(...(listed === '' ? [id] : (listed.match(/(?<=^-)[0-9a-f]+$/gm) ?? [])));
+  }
+  return bases.slice(0, BASE_COMMITS_MAX);
+}
