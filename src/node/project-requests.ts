@@ -57,7 +57,7 @@ export class ProjectRequests {
     const changes = joinedChanges({ ...came, held_back: held }, taken?.changes ?? NO_CHANGES);
     if (paths === undefined && changeCounts(changes).heldBack === 0) this.#options.noteApplied(job);
     const isDone = (notice: string): boolean =>
-      notice.includes(`apply ${job}\``) && !notice.includes('held back and not');
+      notice.includes(`apply ${job}`) && !notice.includes('held back and not');
     const told = (late?.notices ?? []).filter((notice) => held.length > 0 || !isDone(notice));
     const said = taken?.notices ?? [`no change of job ${job} waits: all that was to come home is here already`];
     return {
@@ -79,7 +79,9 @@ export class ProjectRequests {
     const { files, projects, find } = this.#options;
     const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)), 'any');
     const isFinished = find(job)[0]?.state === 'finished';
-    const late = offset > 0 || !isFinished ? null : await projects.returns.catchUp(job).catch(messageOf);
+    // Looking must not change the project, so only a round that would hold the job's changes back is run for it.
+    const owed = projects.returns.owedNotice(job);
+    const late = offset > 0 || !isFinished ? null : (owed ?? (await projects.returns.catchUp(job).catch(messageOf)));
     const [shelved] = await files.findShelved({ prefix: job });
     const report =
       shelved === undefined
@@ -117,6 +119,7 @@ export class ProjectRequests {
 
   #whyNotShelved(job: JobId): string {
     const [record] = this.#options.find(job);
+    if (record !== undefined && record.state !== 'finished') return `job ${job} has brought no change here so far`;
     return record !== undefined && record.executed_on_id === record.origin_id
       ? `job ${job} ran here, and meshwork keeps only what commands on other nodes change`
       : `no change that job ${job} made to sources is kept here`;

@@ -152,6 +152,13 @@ export class JobEnds {
     );
   }
 
+  /** Says that a job ended by itself and has changes still on its node; else null. */
+  owedNotice(job: JobId): string | null {
+    const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage === 'done' || stage === 'owed');
+    if (due === undefined) return null;
+    return `some of what it changed is still on ${due.terms.nodeName}, and is not shown: \`${ownCommand(`apply ${job}`)}\` brings it`;
+  }
+
   /** Forgets jobs whose trees would be gone by now. */
   sweep(beforeMs: number): void {
     for (const job of this.#jobs.all) if (job.sinceMs < beforeMs && job.stage !== 'running') this.#jobs.forget(job);

@@ -312,6 +312,10 @@ class Round {
       report.tell(
         `a program on ${node} is still writing to ${namesOfPaths(unclosed)}: the next command there brings it`,
       );
+    const unreadable = [...looks.there.out].flatMap(([path, why]) =>
+      why === 'unreadable' && !looks.here.out.has(path) ? [path] : [],
+    );
+    if (unreadable.length > 0) report.tell(`${namesOfPaths(unreadable)} can't be read on ${node}, and stayed there`);
     const foldedThere = states.folded.filter((path) => states.there.has(path) && !states.here.has(path));
     if (foldedThere.length > 0)
       report.tell(

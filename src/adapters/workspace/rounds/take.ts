@@ -124,7 +124,8 @@ class Taking {
   readonly #request: TakeRequest;
   readonly #isUndo: boolean;
   readonly #staged = new Map<string, string>();
-  readonly #damaged = new Set<string>();
+  /** Why a path stays as it is although nobody has changed it. */
+  readonly #failed = new Map<string, string>();
 
   constructor(store: ProjectStore, report: Report, look: LookHere, request: TakeRequest) {
     this.#store = store;
@@ -213,7 +214,10 @@ class Taking {
     const contentOf = (path: string) => ({ content: this.#staged.get(path) });
     const bringing = { plan: this.#dated(states, plan, byPath), here: states.here, contentOf, areClocksApart: false };
     const unplaced = await bringHere(store, this.#report, { ...bringing, onPlaced: () => undefined });
-    for (const path of unplaced.keys()) turned.delete(path);
+    for (const [path, code] of unplaced) {
+      turned.delete(path);
+      if (code !== false) this.#failed.set(path, `it can't be written here (${code})`);
+    }
     for (const file of files)
       if (!states.changed.has(file.path)) turned.set(file.path, { ...file, isApplied: !this.#isUndo });
     this.#tellOfLeft(
@@ -230,9 +234,11 @@ class Taking {
       .filter((path) => isFileOrLink(here.get(path)) || isFileOrLink(there.get(path)));
     const isMinor = (path: string): boolean => this.#isUndo && this.#request.paths === null && topOf(path) !== null;
     for (const path of paths) if (!isMinor(path)) this.#report.conflicts.add(path);
-    if (this.#damaged.size > 0)
-      this.#report.tell(`the shelf's copy of ${namesOfPaths([...this.#damaged])} is damaged, so that stayed as it is`);
-    const edited = paths.filter((path) => !this.#damaged.has(path));
+    for (const why of new Set(this.#failed.values())) {
+      const failed = [...this.#failed.keys()].filter((path) => this.#failed.get(path) === why);
+      this.#report.tell(`${namesOfPaths(failed)} stayed as it is, since ${why}`);
+    }
+    const edited = paths.filter((path) => !this.#failed.has(path));
     if (edited.length > 0)
       this.#report.tell(
         `${namesOfPaths(edited)} changed here since, and stayed as it is: \`${ownCommand(`diff ${this.#request.job}`)}\` shows the job's change`,
@@ -311,7 +317,7 @@ class Taking {
     this.#staged.set(path, name);
     const isWhole =
       contents.copyTo(entry.hash ?? '', side.staged(name)) && (await side.hashOfStaged(name)) === entry.hash;
-    if (!isWhole) this.#damaged.add(path);
+    if (!isWhole) this.#failed.set(path, 'its copy on the shelf is damaged');
     return isWhole;
   }
 
