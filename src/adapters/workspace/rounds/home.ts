@@ -1,5 +1,4 @@
 import { bytesOfText } from '../../../base/byte-text.ts';
-import { ownCommand } from '../../../base/own-command.ts';
 import { TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
 import {
   type At,
@@ -219,14 +218,3 @@ export async function removeEmptied(
 
 export const liesInRemovedFolder = (path: string, plan: ReadonlyMap<string, At>): boolean =>
   foldersAbove(path).some((folder) => plan.has(folder) && plan.get(folder)?.kind !== 'folder');
-
-/** Says that changes of jobs stay there for now, since the files are open here. */
-export function tellOfOpen({ report, request, pair }: RoundParts, paths: readonly string[]): void {
-  if (paths.length === 0) return;
-  for (const path of paths) report.held.add(path);
-  const job = request.jobs[0]?.job ?? pair.facts.lastJobs[0] ?? '';
-  const then = `once it is closed, \`${ownCommand(`apply ${job}`)}\` or the next command there brings the change`;
-  report.tell(
-    `a program here is writing to ${namesOfPaths(paths)}, so what was changed in it on ${request.nodeName} is not here: ${then}`,
-  );
-}

@@ -1,25 +1,24 @@
 import { textOfBytes } from '../../../base/byte-text.ts';
 import { MeshError, messageOf, systemCodeOf } from '../../../base/errors.ts';
-import { formatDuration } from '../../../base/units.ts';
-import { leftThereOf, newestIn } from '../../../core/workspace/rounds/scope.ts';
+import { leftThereOf } from '../../../core/workspace/rounds/scope.ts';
 import { type At, fileOf, isFileOrLink, isSame, looksTheSame } from '../../../core/workspace/rounds/states.ts';
 import { SourceTimes } from '../../../core/workspace/rounds/times.ts';
 import { changedThere, verdictOn, type WaitReason } from '../../../core/workspace/rounds/waiting.ts';
 import { fullDiskFault } from '../../../host/file-fault.ts';
 import type { Ask, RoundFault, RoundOutcome, RoundRequest } from '../../../ports/rounds.ts';
-import type { LeftThere } from '../../../wire/changes.ts';
 import type { Entry } from '../../../wire/entry.ts';
-import { PATHS_PER_CALL_MAX, type Placed } from '../../../wire/tree-calls.ts';
+import type { Placed } from '../../../wire/tree-calls.ts';
 import { folderOf, isWithin, shownPath } from '../../../wire/tree-path.ts';
 import { GitRound } from '../repository/git-round.ts';
 import { compare, lookAtBoth, type Looks, type RoundParts } from './compare.ts';
 import { decide, type Decided, type Situation } from './decide.ts';
-import { liesInRemovedFolder, placeHere, removeEmptied, shelve, tellOfOpen } from './home.ts';
+import { liesInRemovedFolder, placeHere, removeEmptied, shelve } from './home.ts';
 import { bringOutputs } from './outputs.ts';
 import { type ProjectStore, replaceKeys } from './project-store.ts';
-import { namesOfPaths, Report, wordFor } from './report.ts';
+import { namesOfPaths, Report } from './report.ts';
 import { Sender } from './send.ts';
 import { Shelving } from './shelving.ts';
+import { lackedAtStart, tellOfLeft } from './telling.ts';
 import { RoundError, TreeClient } from './tree-client.ts';
 
 /** If files change under a round that somebody waits for, it begins again, this often at most. */
@@ -38,7 +37,10 @@ export async function runRound(store: ProjectStore, request: RoundRequest, ask: 
   let fault: RoundFault | null = null;
   try {
     try {
-      for (let pass = 1; (await round.pass()) === 'raced' && !request.isTick && pass < PASSES_MAX;) pass += 1;
+      let pass = 1;
+      while (pass <= PASSES_MAX && (await round.pass()) === 'raced' && !request.isTick) pass += 1;
+      if (pass > PASSES_MAX && round.result.running.length === 0 && pair.owed.all.size > 0)
+        round.result.missing ??= `${namesOfPaths([...pair.owed.all.keys()])} kept changing`;
     } finally {
       await round.end();
     }
@@ -105,7 +107,7 @@ class Round {
     await removeEmptied(parts, looks.here.repositories, decided.plan);
     this.#remember(situation, decided, sent, isSettled);
     if (request.kind === 'full') await this.#tellOfJobs(situation, decided, unplaced);
-    this.#tellStarting(situation, decided);
+    if (request.starting.length > 0) Object.assign(this.result, lackedAtStart(request, situation, decided));
     await this.#finish(situation, decided, sent);
     if (report.noRoom !== null) return 'done';
     return states.unsteady.size > 0 || [...unplaced.values()].includes(false) ? 'raced' : 'done';
@@ -266,9 +268,8 @@ class Round {
     unplaced: ReadonlyMap<string, Exclude<Placed, true>>,
   ): Promise<void> {
     const parts = this.#parts;
-    const { request, report, pair } = parts;
-    const { states, looks, jobs } = situation;
-    const node = request.nodeName;
+    const { report } = parts;
+    const { states } = situation;
     const outputs = await bringOutputs(parts, situation, this.#shelving);
     this.result.unmatched = outputs.unmatched;
     const failed = [...unplaced, ...outputs.unplaced].filter(([, code]) => code !== false);
@@ -279,91 +280,12 @@ class Round {
         : failed.length === 0
           ? null
           : `${namesOfPaths(failed.map(([path]) => path))} could not be written here (${codes})`;
-    const ended = jobs.filter(({ stage }) => stage !== 'running');
     const isTaken = (path: string): boolean => outputs.globs.matches(path);
     this.result.overBudget = leftThereOf(states, Number.POSITIVE_INFINITY, isTaken).map((left) => ({
       ...left,
       path: textOfBytes(left.path),
     }));
-    if (decided.dropped.length > 0) {
-      for (const name of decided.dropped) report.conflicts.add(name);
-      report.tell(
-        `${namesOfPaths(decided.dropped)} was built both here and on ${node}: one build stayed, and of the other the largest files were not kept`,
-      );
-    }
-    if (ended.length === 0) return;
-    const sinceUs = (Math.min(...ended.map(({ sinceMs }) => sinceMs)) + looks.skewMs) * 1000;
-    report.leftThere = [...leftThereOf(states, sinceUs, isTaken), ...(await this.#unlisted(looks, sinceUs))];
-    const bound = report.leftThere.map(({ path }) => path).filter((path) => states.bound.has(path));
-    if (bound.length > 0) {
-      const what = `${namesOfPaths(bound, 3)} ${wordFor(bound, 'stays', 'stay')} on ${node}`;
-      report.tell(
-        `${what}, which has another platform or shows the project at another path: each machine keeps its own build, and --out fetches files from it`,
-      );
-    }
-    const isOpen = (path: string): boolean =>
-      (decided.unitOf.get(path)?.members ?? [path]).some((one) => decided.openHere.has(one));
-    tellOfOpen(
-      parts,
-      [...decided.left].filter((path) => pair.owed.get(path) === true && isOpen(path)),
-    );
-    const unclosed = [...decided.left].filter((path) => decided.openThere.has(path) && pair.owed.get(path) === true);
-    if (unclosed.length > 0 && ended.length === jobs.length)
-      report.tell(
-        `a program on ${node} is still writing to ${namesOfPaths(unclosed)}: the next command there brings it`,
-      );
-    const unreadable = [...looks.there.out].flatMap(([path, why]) =>
-      why === 'unreadable' && !looks.here.out.has(path) ? [path] : [],
-    );
-    if (unreadable.length > 0) report.tell(`${namesOfPaths(unreadable)} can't be read on ${node}, and stayed there`);
-    const foldedThere = states.folded.filter((path) => states.there.has(path) && !states.here.has(path));
-    if (foldedThere.length > 0)
-      report.tell(
-        `${namesOfPaths(foldedThere)} stayed on ${node}: this disk takes each for another name that is there, too`,
-      );
-    if (
-      jobs.length > 1 &&
-      ended.some(({ stage, isLive }) => stage === 'cut' && !isLive) &&
-      report.returned.size + report.deleted.size > 0
-    ) {
-      report.tell(
-        `a command was cut off on ${node} while others ran in the project there, so all that they changed came here`,
-      );
-    }
-  }
-
-  /** What jobs wrote there that `.meshworkignore` names. */
-  async #unlisted({ there }: Looks, sinceUs: number): Promise<LeftThere[]> {
-    const paths = [...there.out]
-      .flatMap(([path, why]) => (why === 'ignore_file' ? [path] : []))
-      .slice(0, PATHS_PER_CALL_MAX);
-    const sums = await this.#parts.tree.written(paths, Math.floor(sinceUs / 1000));
-    return sums.flatMap((sum, at) => (sum.files === 0 ? [] : [{ path: paths[at] ?? '', ...sum }]));
-  }
-
-  /** Says what starting jobs do not get. */
-  #tellStarting({ states, looks }: Situation, { left, openThere }: Decided): void {
-    const { request } = this.#parts;
-    const node = request.nodeName;
-    if (request.starting.length === 0) return;
-    const open = [...left].filter(
-      (path) => openThere.has(path) && !isSame(states.here.get(path), states.agreed.get(path)),
-    );
-    const folded = states.folded.filter((path) => states.here.has(path) && !states.there.has(path));
-    const apart = `ignored files do not travel, since the clock of ${node} is off by ${formatDuration(Math.abs(looks.skewMs))}: set the clocks`;
-    this.result.startNotices = [
-      ...(looks.skewMs !== 0 && request.budget !== null && states.overBudget.length > 0 ? [apart] : []),
-      ...(open.length === 0
-        ? []
-        : [`${namesOfPaths(open)} on ${node} is older than here, since a program there is writing to it`]),
-      ...(folded.length === 0
-        ? []
-        : [`${namesOfPaths(folded)} did not go along: the disk of ${node} takes each for another name of the project`]),
-    ];
-    const [mine, theirs] = [newestIn(states.here, states.bound), newestIn(states.there, states.bound)];
-    this.result.boundHere = [...mine].flatMap(([top, timeUs]) =>
-      timeUs > (theirs.get(top) ?? -1) ? [shownPath(top)] : [],
-    );
+    await tellOfLeft(parts, situation, decided, isTaken);
   }
 
   /** Has both sides tidy up. Git's index is refreshed only where no command of git is likely to meet its lock. */

@@ -120,7 +120,7 @@ export class FolderSide implements Side {
           const where = folders.find(path);
           if (where === null) return null;
           const open = (): ReturnType<typeof openRegular> => openRegular(where);
-          const file = this.#options.side === 'here' ? open() : (ifThere(open, ['EACCES']) ?? unlocked(where, open));
+          const file = this.#options.side === 'here' ? open() : (ifThere(open, ['EACCES']) ?? unlocked(where));
           return file === null ? null : { fd: file.fd, stat: file.stat, where };
         }),
       this.#options.side === 'here' && statSync(this.#options.root).uid === process.geteuid?.(),
@@ -364,9 +364,11 @@ export function isUnchanged({ fd, stat }: OpenFile): boolean {
 }
 
 /** Opens a file of a tree that a job has made unreadable. */
-function unlocked<T>(where: Buffer, open: () => T): T | null {
+function unlocked(where: Buffer): ReturnType<typeof openRegular> {
   const stat = lstatSync(where, { throwIfNoEntry: false });
-  return stat?.isFile() === true ? withReadable(where, stat.mode, open) : null;
+  const file = stat?.isFile() === true ? withReadable(where, stat.mode, () => openRegular(where)) : null;
+  // Taking the permission away again has changed the file's ctime.
+  return file === null ? null : { fd: file.fd, stat: fstatSync(file.fd) };
 }
 
 function readPiece(open: (path: string) => OpenFile | null, { path, offset, size }: Piece): Uint8Array | null {
