@@ -70,21 +70,7 @@ export async function shelve(
     for (const member of unitOf.get(path)?.members ?? [path]) if (plan.delete(member)) left.add(member);
     states.unsteady.add(path);
   }
-  const committed = await committedOf(
-    parts,
-    git,
-    [...waits].flatMap(([path, why]) => (why === 'another branch' ? [path] : [])),
-  );
-  for (const why of new Set(waits.values())) {
-    const files = [...waits].flatMap(([path, reason]) => {
-      const agreed = (states.isStateless ? states.here : states.agreed).get(path);
-      const [before, after] = [committed.has(path) ? committed.get(path) : agreed, states.there.get(path)];
-      const isCommitted = committed.has(path) && hasSameContent(before, after);
-      const isCommitsFolder = committed.size > 0 && !isFileOrLink(before) && !isFileOrLink(after);
-      return reason !== why || isCommitted || isCommitsFolder ? [] : [fileAt(path, before, after)];
-    });
-    shelving.add(why, shelving.unheld(why, files));
-  }
+  await shelveWaiting(parts, states, waits, { shelving, git, fileAt });
   const hasCut = situation.jobs.some(({ stage }) => stage === 'cut');
   const isFirstCopy = (path: string): boolean =>
     parts.request.isSecondCopy || (hasCut && madeOf(store, states, path)?.isSecondCopy === true);
@@ -101,6 +87,33 @@ export async function shelve(
     'came home',
     record.map((path) => fileAt(path, real(path), withRealMode(situation, path, final(path)), true)),
   );
+}
+
+async function shelveWaiting(
+  parts: RoundParts,
+  states: Situation['states'],
+  waits: Decided['waits'],
+  {
+    shelving,
+    git,
+    fileAt,
+  }: { shelving: Shelving; git: GitRound; fileAt: (path: string, before: At, after: At) => ShelfFile },
+): Promise<void> {
+  const committed = await committedOf(
+    parts,
+    git,
+    [...waits].flatMap(([path, why]) => (why === 'another branch' ? [path] : [])),
+  );
+  for (const why of new Set(waits.values())) {
+    const files = [...waits].flatMap(([path, reason]) => {
+      const agreed = (states.isStateless ? states.here : states.agreed).get(path);
+      const [before, after] = [committed.has(path) ? committed.get(path) : agreed, states.there.get(path)];
+      const isCommitted = committed.has(path) && hasSameContent(before, after);
+      const isCommitsFolder = committed.size > 0 && !isFileOrLink(before) && !isFileOrLink(after);
+      return reason !== why || isCommitted || isCommitsFolder ? [] : [fileAt(path, before, after)];
+    });
+    shelving.add(why, shelving.unheld(why, files));
+  }
 }
 
 /** All changes of sources keep a way back. So does an ignored file that was made here, unless it is built or a log that grew. */
