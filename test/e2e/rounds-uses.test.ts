@@ -343,8 +343,8 @@ describe('commands that keep running', () => {
       'main.js': 'alert("old")\n',
     });
     const port = await ownPort();
-    const env = { PATH: `${resolve('node_modules/.bin')}:${process.env['PATH']}` };
-    const { handle, ended } = await p.submit('n1', `vite --host 127.0.0.1 --port ${port} --strictPort`, { env });
+    const vite = resolve('node_modules/.bin/vite');
+    const { handle, ended } = await p.submit('n1', `${vite} --host 127.0.0.1 --port ${port} --strictPort`);
     const served = (): Promise<string> =>
       fetch(`http://127.0.0.1:${port}/main.js`).then((answer) => answer.text(), String);
     await expect.poll(served).toContain('"old"');

@@ -312,7 +312,7 @@ function withdrawnOf({ store }: RoundParts, { looks, states }: Situation, isQuie
   const { agreed, there } = states;
   const isFromHere = (path: string): boolean => (store.made.get(path)?.hash ?? '') !== fileOf(agreed.get(path))?.hash;
   const isWithdrawn = ([path, why]: readonly [string, string]): boolean =>
-    agreed.has(path) && (why === 'secret' ? isFromHere(path) : isQuiet && (why === 'option' || why === 'ignore_file'));
+    agreed.has(path) && (why === 'secret' ? isFromHere(path) : isQuiet && why === 'option');
   const tops = new Set([...looks.here.out].filter(isWithdrawn).map(([path]) => path));
   if (tops.size === 0) return new Map();
   return new Map(

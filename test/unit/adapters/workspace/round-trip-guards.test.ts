@@ -135,14 +135,6 @@ describe('a job', () => {
     expect((await mesh.run(root, 'cat .env', { ignored })).stdout).toBe('A=1\n');
   });
 
-  it('finds no old version of a file that is left out by now', async () => {
-    const { root, mesh } = setUp();
-    await mesh.run(root, 'true');
-    sh(root, 'echo f1 > .meshworkignore; echo new > f1');
-    expect((await mesh.run(root, 'ls f1 f2')).stdout).toBe('f2\n');
-    expect(sh(root, 'cat f1').stdout).toBe('new\n');
-  });
-
   it('has what it wrote of .meshworkignore named, and fetched by an output, with a way back', async () => {
     const { root, mesh } = setUp('echo dist/ > .meshworkignore; mkdir dist; echo mine > dist/p');
     const { applied } = await mesh.run(root, 'mkdir -p dist/deep; echo 1 > dist/p; echo 2 > dist/deep/q', { ignored });

@@ -62,9 +62,7 @@ describe('changes for a model', () => {
   });
 
   it('are announced in the instructions, which clients cut', () => {
-    expect(INSTRUCTIONS).toContain(
-      'files go along, uncommitted edits and builds included, and what the command changes',
-    );
+    expect(INSTRUCTIONS).toContain('files go along, uncommitted edits included, and what the command changes');
     expect(INSTRUCTIONS.length).toBeLessThanOrEqual(2048);
   });
 });
