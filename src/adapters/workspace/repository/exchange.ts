@@ -1,3 +1,4 @@
+import { ownCommand } from '../../../base/own-command.ts';
 import {
   areSplit,
   branchOf,
@@ -31,6 +32,7 @@ import { move } from './moving.ts';
 import type { NodeRepository, NodeSnapshot } from './node-repository.ts';
 import type { Repositories } from './repositories.ts';
 import type { Repository, Snapshot } from './repository.ts';
+import { DAMAGED } from './state-reader.ts';
 
 const REFUSED_SHOWN_MAX = 3;
 
@@ -64,6 +66,7 @@ export class Exchange {
   readonly #context: ExchangeContext;
   readonly #node: NodeRepository;
   readonly #marks: { readonly here: Mark; readonly there: Mark };
+  readonly #isDamaged: boolean;
   #agreed: GitState = NO_STATE;
   #here: Snapshot | null = null;
   #there: NodeSnapshot | null = null;
@@ -78,11 +81,12 @@ export class Exchange {
     this.#context = context;
     this.folder = folder;
     this.#node = node;
-    this.#marks = marks;
+    this.#isDamaged = marks.here !== undefined && marks.there?.mark.startsWith(DAMAGED) === true;
+    // That is the mark which it has once it is mended.
+    const there = marks.there && { ...marks.there, mark: marks.there.mark.slice(this.#isDamaged ? DAMAGED.length : 0) };
+    this.#marks = { here: marks.here, there };
     this.isSettled =
-      context.mode === 'overwrite' ||
-      marks.there === undefined ||
-      marks.there.mark === context.agreed.all.get(folder)?.there;
+      context.mode === 'overwrite' || there === undefined || there.mark === context.agreed.all.get(folder)?.there;
   }
 
   async open(): Promise<void> {
@@ -174,8 +178,23 @@ export class Exchange {
       : { agreed: this.#agreed, here: this.#here.state, there: this.#there.state };
   }
 
+  /** Sends all objects again. Nothing there is removed, since it may hold commits that have not come home. */
+  async #mend(): Promise<void> {
+    const { nodeName, tell } = this.#context;
+    const name = shownGit(this.folder);
+    await this.#node.sendAllObjects(this.#repository);
+    if ((await this.#node.read(null, true)).mark.startsWith(DAMAGED)) {
+      const remedy = ownCommand(`run --on ${nodeName} -- rm -rf .git`);
+      throw new GitFailure(
+        `the commit of its HEAD there is lost. After \`${remedy}\` in that repository's top folder, yours is sent anew`,
+      );
+    }
+    tell(`${name} on ${nodeName} had lost objects, and got them again`);
+  }
+
   /** Returns whether it is a linked work tree. */
   async #readThere(): Promise<boolean> {
+    if (this.#isDamaged) await this.#mend();
     const { agreed, mode, nodeName, tellOnce } = this.#context;
     const old = agreed.all.get(this.folder);
     const known = old === undefined ? null : { ...old, mark: old.there ?? '', state: agreed.stateOf(this.folder) };

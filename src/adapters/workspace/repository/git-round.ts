@@ -146,6 +146,13 @@ export class GitRound {
     };
   }
 
+  /** Why git's changes there did not come home, if `after` says so. */
+  get whyUnsettled(): string {
+    const busy = this.#exchanges.map(({ folder, isSettled }) => !isSettled && this.#options.marks.here[folder]?.busy);
+    if (busy.includes('locked')) return 'git is at work here (index.lock)';
+    return busy.includes('rebase') ? 'a rebase, a bisect or the like is under way here' : 'git was at work or failed';
+  }
+
   async #each(step: (exchange: Exchange) => Promise<void>): Promise<void> {
     const { lastMs } = this.#options.here;
     for (const [exchange, name] of this.#running) {

@@ -88,6 +88,8 @@ export async function prepareGitChange(
       );
     }
     await checkObjects(repository, valuesOf(change, to));
+    const stays = direction === 'undo' ? await whyCommitStays(repository, change, now.state) : null;
+    if (stays !== null) return err(stays);
     const states = {
       agreed: withDelta(now.state, valuesOf(change, from)),
       here: now.state,
@@ -111,6 +113,27 @@ export async function prepareGitChange(
   } catch (error) {
     return err(`${name} can't take these changes: ${wordsOfFailure(error)}`);
   }
+}
+
+/** A branch that has gone on can't give its commits back, and taking back the index alone would stage their reverse. */
+async function whyCommitStays(repository: Repository, { keys }: GitChange, now: GitState): Promise<string | null> {
+  const reaches = async (tip: string, commit: string): Promise<boolean> =>
+    (await repository.run(['rev-list', '--max-count=1', '--ignore-missing', commit, `^${tip}`, '--'])) === '';
+  for (const [key, before, after] of keys) {
+    const [[old], [made], [tip]] = [
+      objectsOf(key, before),
+      objectsOf(key, after),
+      objectsOf(key, now.get(key) ?? null),
+    ];
+    if (!key.startsWith(BRANCHES) || made === undefined || tip === undefined || tip === made || tip === old) continue;
+    if (old !== undefined && (await reaches(old, made))) continue;
+    const id = made.slice(0, SHORT_ID_CHARS);
+    const why = (await reaches(tip, made))
+      ? `commit ${id} stays in the branch ${shortName(key)}, since others follow it: "git revert" takes a commit back`
+      : `the branch ${shortName(key)} was rewritten since commit ${id}, and stays as it is`;
+    return `${why}. Its files and the index stay, too; undo with paths puts back files alone`;
+  }
+  return null;
 }
 
 async function checkObjects(repository: Repository, values: GitDelta): Promise<void> {

@@ -115,7 +115,7 @@ export class NodeRepository {
   async move(from: Repository, there: NodeSnapshot, to: GitState, overwrites: boolean): Promise<NodeSnapshot | null> {
     const delta = deltaOf(there.state, to);
     await (isEmpty(there.state)
-      ? this.#sendAllObjects(from)
+      ? this.sendAllObjects(from)
       : this.#sendObjects(from, needsOf(there.state, to, delta), overwrites));
     const request = { kind: 'move', repository: this.#folder, from: there.mark, endsRebase: overwrites } as const;
     const [answer, missed] = await this.#link.askForBody(request, delta, moveAnswerSchema, gitDeltaSchema);
@@ -126,7 +126,7 @@ export class NodeRepository {
   }
 
   /** Packs go as they are with their indexes, so neither side has to read a large history. */
-  async #sendAllObjects(from: Repository): Promise<void> {
+  async sendAllObjects(from: Repository): Promise<void> {
     const repository = this.#folder;
     // Loose objects go first, since `git gc` writes a pack before it deletes them.
     await this.#here.withScratchFile(async (file) => {

@@ -17,9 +17,12 @@ import { GIT_INDEX_BYTES_MAX, SHA1_TOOLS, SHA256_TOOLS } from '../git/index-file
 import type { GitPlaces } from '../git/places.ts';
 import { digestOf, type GitFiles, Remembered, type Seen } from './git-files.ts';
 import type { SettingsFiles, SettingsSeen } from './settings-files.ts';
+import { StoredObjects } from './stored-objects.ts';
 
 export const UNDER_WAY = ['rebase-merge', 'rebase-apply', 'sequencer', 'BISECT_START'];
 export const IDENTITY_FILE = 'meshwork-identity';
+/** A mark there begins with this while the commit of HEAD is missing. */
+export const DAMAGED = 'damaged ';
 export const STASH_LOG = 'logs/refs/stash';
 /** In `info/exclude` there, this line ends the patterns that the user ignores in all repositories. */
 export const END_OF_EXCLUDES = '\n# meshwork: the patterns above are from core.excludesFile\n';
@@ -59,6 +62,7 @@ export class StateReader {
   readonly #files: GitFiles;
   readonly #settings: SettingsFiles;
   readonly #isHere: boolean;
+  readonly #objects: StoredObjects;
   readonly #names = new Remembered<ReadonlySet<string>>();
   readonly #texts = new Remembered<Seen<string> | null>();
   readonly #indexes = new Remembered<Seen<Uint8Array | null>>();
@@ -69,6 +73,7 @@ export class StateReader {
     this.#files = files;
     this.#settings = settings;
     this.#isHere = isHere;
+    this.#objects = new StoredObjects(places.shared);
   }
 
   look(): Look {
@@ -94,8 +99,11 @@ export class StateReader {
     const excludes = this.#isHere ? this.#settings.excludesFiles(settings.settings).map((file) => this.text(file)) : [];
     const digests = [settings, stash, packed, index, ...loose, ...excludes].map((seen) => seen?.digest);
     const named = [...texts].flatMap(([key, seen]) => (seen === null ? [] : key + seen.digest));
+    const commit = this.#isHere ? null : commitOfHead(head, packed?.value ?? '', loose);
     return {
-      mark: digestOf([head, ...digests, ...named].join(' ')),
+      mark:
+        (commit !== null && this.#objects.lacks(commit) ? DAMAGED : '') +
+        digestOf([head, ...digests, ...named].join(' ')),
       busy: UNDER_WAY.some((name) => names.has(name)) ? 'rebase' : names.has('index.lock') ? 'locked' : null,
       format,
       identity,
@@ -160,6 +168,18 @@ export class StateReader {
     }
     return { ...found, digest: digestOf(found.refs.join(' ')) };
   }
+}
+
+/** Null on a branch without commits. Every look asks, so the packed refs are searched and not parsed. */
+function commitOfHead(head: string, packed: string, loose: readonly RefFolder[]): string | null {
+  const branch = head.slice(SYMBOLIC.length);
+  const ofBranch = (): string => {
+    const own = loose.flatMap(({ refs }) => refs).find(([ref]) => ref === branch);
+    const end = own === undefined ? packed.indexOf(` ${branch}\n`) : -1;
+    return end === -1 ? (own?.[1] ?? '') : packed.slice(packed.lastIndexOf('\n', end) + 1, end);
+  };
+  const value = head.startsWith(SYMBOLIC) ? ofBranch() : head;
+  return REF_VALUE.test(value) && !value.startsWith(SYMBOLIC) ? value : null;
 }
 
 function refsOf(packed: string, loose: readonly RefFolder[], stashLog: string): Map<string, string> {

@@ -18,7 +18,7 @@ import { type ProjectStore, replaceKeys } from './project-store.ts';
 import { namesOfPaths, Report } from './report.ts';
 import { Sender } from './send.ts';
 import { Shelving } from './shelving.ts';
-import { lackedAtStart, tellOfLeft } from './telling.ts';
+import { lackedAtStart, tellOfLeft, tellOfOwedGit } from './telling.ts';
 import { RoundError, TreeClient } from './tree-client.ts';
 
 /** If files change under a round that somebody waits for, it begins again, this often at most. */
@@ -285,6 +285,7 @@ class Round {
       ...left,
       path: textOfBytes(left.path),
     }));
+    tellOfOwedGit(parts, situation);
     await tellOfLeft(parts, situation, decided, isTaken);
   }
 

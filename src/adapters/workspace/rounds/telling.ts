@@ -104,3 +104,13 @@ export function lackedAtStart(
     boundHere: [...mine].flatMap(([top, timeUs]) => (timeUs > (theirs.get(top) ?? -1) ? [shownPath(top)] : [])),
   };
 }
+
+/** Tells a job that has ended, or `apply`, that its commits are still there. */
+export function tellOfOwedGit({ request, report, pair }: RoundParts, { jobs, git }: Situation): void {
+  const ended = jobs.find(({ stage }) => stage !== 'running');
+  if (!pair.facts.owesGit || (ended === undefined && (request.isTick || request.starting.length > 0))) return;
+  const then = ended === undefined ? 'try again' : `\`${ownCommand(`apply ${ended.job}`)}\` brings it`;
+  report.tell(
+    `what changed in git on ${request.nodeName} is not here yet, since ${git.whyUnsettled}: ${then} afterwards`,
+  );
+}

@@ -298,3 +298,75 @@ describe('what would be held back', () => {
     expect((await end()).changes.held_back).toEqual(['CLAUDE.md']);
   });
 });
+
+describe('a commit there while git is locked here', () => {
+  const committed = async () => {
+    const root = temporaryFolder();
+    sh(root, REPOSITORY);
+    const mesh = new RoundTrips(temporaryFolder());
+    const begun = await mesh.begin(root);
+    sh(begun.tree, 'echo 2 > a; git commit -qam there');
+    sh(root, 'touch .git/index.lock');
+    return { ...begun, root, mesh };
+  };
+
+  it('waits, and a notice says how to get it', async () => {
+    const { root, mesh, job, end } = await committed();
+    expect((await end()).notices.join()).toMatch(new RegExp(`index\\.lock.*\`meshwork apply ${job}\``));
+    expect((await mesh.catchUp(root)).notices.join()).toContain('index.lock');
+    sh(root, 'rm .git/index.lock');
+    expect((await mesh.catchUp(root)).notices).toEqual([]);
+    expect(ask(root, 'git log --format=%s; git status --porcelain')).toBe('there\nfirst\n');
+  });
+
+  it('comes without a word if the lock goes soon', async () => {
+    const { root, mesh, end } = await committed();
+    mesh.link = (call, serve) => {
+      sh(root, 'rm -f .git/index.lock');
+      return serve(call);
+    };
+    expect(await end()).toMatchObject({ notices: [], owes: false });
+    expect(ask(root, 'git log --format=%s')).toBe('there\nfirst\n');
+  });
+});
+
+it('`undo` of a commit that others follow is a conflict, and stages nothing', async () => {
+  const root = temporaryFolder();
+  sh(root, `echo 1 > b; ${REPOSITORY}`);
+  const mesh = new RoundTrips(temporaryFolder());
+  const { job } = await mesh.run(root, 'echo 2 > b; git commit -qam there');
+  sh(root, 'echo 2 > a; git commit -qam here');
+  const { changes, notices } = await mesh.take(root, 'undo', job);
+  expect(changes).toMatchObject({ returned: [], conflicts: ['.git'] });
+  expect(notices.join()).toContain('stays in the branch');
+  expect(ask(root, 'git log --format=%s; git status --porcelain')).toBe('here\nthere\nfirst\n');
+  await mesh.take(root, 'undo', job, ['b']);
+  expect(ask(root, 'git status --porcelain')).toBe(' M b\n');
+});
+
+describe('a tree whose repository has lost objects', () => {
+  it.each([
+    ['', 'rm -rf .git/objects/*'],
+    ['git gc -q', 'rm -f .git/objects/pack/*.pack'],
+    ['git gc -q; echo 2 > a; git commit -qam second', 'rm -rf .git/objects/??'],
+  ])('gets them again: %j, %j', async (before, loss) => {
+    const root = temporaryFolder();
+    sh(root, `${REPOSITORY}; ${before}`);
+    const mesh = new RoundTrips(temporaryFolder());
+    const { tree, filled, end } = await mesh.begin(root);
+    expect([...filled.notices, ...(await end()).notices]).toEqual([]);
+    sh(tree, loss);
+    const line = 'git log -p --format=%s; git status --porcelain';
+    expect((await mesh.run(root, line)).stdout).toBe(ask(root, line));
+  });
+
+  it('is told of with a remedy if its commit was never here', async () => {
+    const root = temporaryFolder();
+    sh(root, REPOSITORY);
+    const mesh = new RoundTrips(temporaryFolder());
+    const { applied } = await mesh.run(root, 'git commit -q --allow-empty -m lost; rm -rf .git/objects/*');
+    expect(applied.notices.join()).toContain('rm -rf .git');
+    await mesh.run(root, 'rm -rf .git');
+    expect((await mesh.run(root, 'git log --format=%s')).stdout).toBe('first\n');
+  });
+});
