@@ -159,7 +159,9 @@ async function waitingOf(
   const waiting = waitingChanges(states, rules);
   const held = [...waiting.waits].filter(([, why]) => why === 'runs things' || why === 'mass deletion');
   if (held.length === 0) return waiting;
-  const sets = store.shelf.all.filter(([, { atMs }]) => atMs > sinceMs);
+  // A commit that an earlier job has brought must not vouch for a file that runs things.
+  const runsThings = held.some(([, why]) => why === 'runs things');
+  const sets = store.shelf.all.filter(([, { atMs }]) => runsThings || atMs > sinceMs);
   const cameHome = sets.flatMap(([, set]) => set.git.flatMap(({ change, isApplied }) => (isApplied ? [change] : [])));
   const committed = await git.asInOwnCommits(new Map(held.map(([path]) => [path, states.there.get(path)])), cameHome);
   return waitingChanges(states, { ...rules, committed });

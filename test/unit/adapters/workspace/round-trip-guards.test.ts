@@ -127,6 +127,13 @@ describe('a job', () => {
     expect(sh(root, 'ls; git branch').stdout).toBe('other\n');
   });
 
+  it('gets no protected file in by a commit that an earlier one has brought', async () => {
+    const { root, mesh } = setUp();
+    await mesh.run(root, 'echo x > mise.toml; git add .; git commit -qm 2');
+    const { applied } = await mesh.run(root, 'git reset -q --hard');
+    expect([applied.changes.held_back, sh(root, 'ls mise.toml').stdout]).toEqual([['mise.toml'], '']);
+  });
+
   it('keeps a secret that it made itself', async () => {
     const { root, mesh } = setUp();
     const job = await mesh.begin(root, { isLive: true, ignored });
