@@ -7,7 +7,9 @@ import type { Entries, Entry } from '../../../wire/entry.ts';
 import type { GitMarks } from '../../../wire/git-calls.ts';
 import { isWithin } from '../../../wire/tree-path.ts';
 import { CLOCKS_APART_MS } from '../files/disk-clock.ts';
+import { hashOf } from '../files/file-content.ts';
 import type { LookHere } from '../look/look.ts';
+import { NO_BYTES } from '../side/call-frame.ts';
 import type { Side } from '../side/folder-side.ts';
 import { BATCH_BYTES } from './carry.ts';
 import type { Pair, ProjectStore } from './project-store.ts';
@@ -196,6 +198,8 @@ function confirmSent({ sending, agreed }: Pair, there: Entries): ReadonlySet<str
     const entry = there.get(path);
     if (sent === 'gone') agreed.set(path, entry === undefined ? null : (agreed.get(path) ?? null));
     else if (isSame(entry, sent) || seemsTheSame(entry, sent)) agreed.set(path, sent);
+    // The node died between making the file and writing it, so this is no job's change.
+    else if (entry?.kind === 'file' && entry.size === 0) agreed.set(path, { ...entry, hash: hashOf(NO_BYTES) });
     else if (!isSame(entry, agreed.get(path))) unconfirmed.add(path);
     sending.set(path, null);
   }

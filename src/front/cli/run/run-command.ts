@@ -120,12 +120,8 @@ async function runJob(
     const isOwnEnd = interrupted() !== null || output.isReaderGone || terminal?.hasEndedJob === true;
     if (!json && !isOwnEnd) reportCancellation(result);
     if (expected !== null) printSummary(result, await expected);
-    if (!json)
-      printChanges(
-        addChanges(NOTHING_SEEN, result.changes, result.executed_on, result.notices),
-        spec.cwd,
-        spec.sync?.root ?? null,
-      );
+    const seen = addChanges(NOTHING_SEEN, result.changes, result.executed_on, result.notices);
+    if (!json) printChanges(seen, spec.cwd, spec.sync?.root ?? null);
     if (!json && isTraced) await printTrace(api, result);
     if (output.isReaderGone && result.reason === 'cancelled') return signalExitCode('SIGPIPE');
     const signal = interrupted();
