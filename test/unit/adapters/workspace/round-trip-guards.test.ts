@@ -205,7 +205,7 @@ describe('what changes under a round', () => {
   /** Does something just before the first such call reaches the node. */
   function before(mesh: RoundTrips, op: string, act: () => void): void {
     let isDone = false;
-    mesh.link = (call, serve) => {
+    mesh.link = async (call, serve) => {
       if (!isDone && opOf(call) === op) act();
       isDone ||= opOf(call) === op;
       return serve(call);
