@@ -141,7 +141,7 @@ export interface RoundOutcome {
   readonly boundHere: readonly string[];
   /** Changes that can't be placed here, for people; null if there are none. */
   readonly missing: string | null;
-  /** What stays there since it is over the budget. Paths are text. */
+  /** What stays there since it is over the budget, or since `.meshworkignore` names it. Paths are text. */
   readonly overBudget: readonly LeftThere[];
   /** Globs of the ended jobs' outputs that match no file. */
   readonly unmatched: readonly string[];

@@ -18,7 +18,7 @@ import { type ProjectStore, replaceKeys } from './project-store.ts';
 import { namesOfPaths, Report } from './report.ts';
 import { Sender } from './send.ts';
 import { Shelving } from './shelving.ts';
-import { lackedAtStart, tellOfLeft, tellOfOwedGit } from './telling.ts';
+import { lackedAtStart, tellOfLeft, tellOfOwedGit, unlistedProducts } from './telling.ts';
 import { RoundError, TreeClient } from './tree-client.ts';
 
 /** If files change under a round that somebody waits for, it begins again, this often at most. */
@@ -281,12 +281,13 @@ class Round {
           ? null
           : `${namesOfPaths(failed.map(([path]) => path))} could not be written here (${codes})`;
     const isTaken = (path: string): boolean => outputs.globs.matches(path);
-    this.result.overBudget = leftThereOf(states, Number.POSITIVE_INFINITY, isTaken).map((left) => ({
-      ...left,
-      path: textOfBytes(left.path),
-    }));
     tellOfOwedGit(parts, situation);
     await tellOfLeft(parts, situation, decided, isTaken);
+    const staying = [
+      ...leftThereOf(states, Number.POSITIVE_INFINITY, isTaken),
+      ...unlistedProducts(parts, situation.looks),
+    ];
+    this.result.overBudget = staying.map((left) => ({ ...left, path: textOfBytes(left.path) }));
   }
 
   /** Has both sides tidy up. Git's index is refreshed only where no command of git is likely to meet its lock. */

@@ -73,6 +73,14 @@ export async function tellOfLeft(
   for (const notice of notices) report.tell(notice);
 }
 
+/** What `.meshworkignore` names, and was made there by these jobs or by earlier ones. Routing follows it. */
+export function unlistedProducts({ request, report }: RoundParts, looks: Looks): LeftThere[] {
+  const earlier = request.newerThere.filter((path) => report.leftThere.every((left) => left.path !== path));
+  // Their size is not known any more. Several files stand for something that a command may need.
+  const all = [...report.leftThere, ...earlier.map((path) => ({ path, files: 2, bytes: 0 }))];
+  return all.filter(({ path }) => looks.there.out.get(path) === 'ignore_file');
+}
+
 /** What jobs wrote there that `.meshworkignore` names. */
 async function unlisted({ tree }: RoundParts, looks: Looks, sinceUs: number): Promise<LeftThere[]> {
   const paths = outThere(looks, 'ignore_file').slice(0, PATHS_PER_CALL_MAX);

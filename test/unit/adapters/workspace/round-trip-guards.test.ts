@@ -146,6 +146,7 @@ describe('a job', () => {
     const { root, mesh } = setUp('echo dist/ > .meshworkignore; mkdir dist; echo mine > dist/p');
     const { applied } = await mesh.run(root, 'mkdir -p dist/deep; echo 1 > dist/p; echo 2 > dist/deep/q', { ignored });
     expect(applied.changes.left_there).toEqual([{ path: 'dist', files: 2, bytes: 4 }]);
+    expect(applied.overBudget).toEqual(applied.changes.left_there);
     const { job } = await mesh.run(root, 'echo 3 > dist/p', { ignored, outputs: ['dist/p'] });
     expect(sh(root, 'cat dist/p; ls dist').stdout).toBe('3\np\n');
     await mesh.take(root, 'undo', job);
