@@ -390,6 +390,8 @@ const NINJA_USUALLY = new Set<string>([
  */
 const SPARE: Readonly<Record<string, readonly string[]>> = {
   'ninja: touch on either side': ['ninja; cat app: more work: GEN g.c'],
+  // When a command ends, sources that arrived while it ran are raised above the newest product there.
+  'make: an older build is put back while a command runs there': ['make -s; cat build/p: more work: CC p'],
   'cargo with a build.rs: build there, edit, build here': [`${cargo.build}; ${cargo.show}: more work: Compiling app`],
 };
 
