@@ -79,7 +79,7 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly stage: JobInTree['stage'] | 'lost';
   /** For people, such as `it timed out`; null unless it was cut off. */
   readonly whyCut: string | null;
-  /** `atMs` of the round before its start. */
+  /** When the round before the job's start began, as in `RoundOutcome.atMs`. */
   readonly sinceMs: number;
   /** As in ConsentedPaths. */
   readonly named: readonly string[];

@@ -120,7 +120,7 @@ export const TREE_ANSWERS = {
     running: some(jobIdSchema),
     /** A job has run in the tree, and no round has brought all of its changes home since. */
     isUnsettled: z.boolean(),
-    /** Only if the origin has no agreed state with this tree: what was changed since a round last left it in order. */
+    /** The paths changed since the origin last had all of the tree. It is empty if the two have an agreed state. */
     newer: many(filePathSchema),
   }),
   hash: some(hashedSchema.nullable()),

@@ -101,7 +101,7 @@ class Item {
 interface Folder {
   readonly listing: Listing;
   readonly children: Map<string, Item>;
-  /** The names for which there are children. */
+  /** The listing from which `children` was last made. */
   names: ReadonlySet<string> | null;
   inner: Scope | null;
   /** `around`: the fault may be gone if any of that has changed. */

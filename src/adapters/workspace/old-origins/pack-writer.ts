@@ -44,7 +44,7 @@ export class PackWriter {
     rmSync(`${file}.tmp`);
   }
 
-  /** Adds the content of a file. Null if it is not as `stat` says all the time; nothing is added then. */
+  /** Adds a file's content. If the file differs from `stat` while it is read, adds nothing and returns null. */
   async add(reader: TreeReader, path: TreePath, stat: Stats): Promise<FileEntry | null> {
     const index = reader.indexAt(path, stat);
     const where = reader.folders.find(path);

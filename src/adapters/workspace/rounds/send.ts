@@ -50,7 +50,7 @@ export class Sender {
   readonly #plan: ReadonlyMap<string, At>;
   /** Placings of large files, whose contents are staged there. */
   readonly #staged = new Map<string, Placing>();
-  /** Files that have twins, as they were read. */
+  /** Files that other hard links name as their `twin`, each with the entry that it had when it was read. */
   readonly #read = new Map<string, FileEntry>();
 
   constructor(parts: RoundParts, states: Compared, plan: ReadonlyMap<string, At>) {
