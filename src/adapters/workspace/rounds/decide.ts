@@ -11,6 +11,7 @@ import {
   isLog,
   isSame,
   largestOf,
+  pathsWhere,
   roleOf,
   type SideName,
   sizeOf,
@@ -94,18 +95,17 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
     const all = new Set(paths.flatMap((path) => unitOf.get(path)?.members ?? path));
     return [...all].filter((path) => states[side].get(path)?.kind === 'file');
   };
-  const replacedHere = [...plan.keys()].filter((path) => !hasSameContent(plan.get(path), states.here.get(path)));
-  const touchedThere = [...plan.keys()].filter(
-    (path) => !hasSameContent(states.here.get(path), states.there.get(path)),
-  );
+  const replacedHere = pathsWhere(plan, (entry, path) => !hasSameContent(entry, states.here.get(path)));
   const isRunning = jobs.some(({ stage }) => stage === 'running') || looks.there.running.length > 0;
   const mayRun = isRunning || request.isThorough || parts.pair.owed.all.size > 0;
-  const asked = isOutward
-    ? touchedThere.filter((path) => isSame(states.there.get(path), states.agreed.get(path)))
-    : touchedThere;
+  const isAskedThere = (_: At, path: string): boolean => {
+    const entry = states.there.get(path);
+    if ((entry === undefined && !unitOf.has(path)) || hasSameContent(states.here.get(path), entry)) return false;
+    return !isOutward || isSame(entry, states.agreed.get(path));
+  };
   const [openHere, openThere] = await Promise.all([
     store.side.writing(toAsk('here', isOutward ? replacedHere.filter(isLog) : replacedHere)),
-    tree.writing(mayRun ? toAsk('there', asked) : []),
+    tree.writing(mayRun ? toAsk('there', pathsWhere(plan, isAskedThere)) : []),
   ]).then((lists) => lists.map((paths) => new Set(paths)) as [Set<string>, Set<string>]);
   const limitUs = (Date.now() + Math.max(0, looks.skewMs) + AHEAD_MS_MAX) * 1000;
   const staying = { here: newestStaying(states, 'here', limitUs), there: newestStaying(states, 'there', limitUs) };
@@ -263,8 +263,8 @@ function wantedOf(
     const entry = fileOf(there.get(path));
     if (entry !== undefined && !left.has(path)) wanted.set(path, { path, entry });
   }
-  for (const [path, planned] of plan) {
-    const [entry, mine] = [fileOf(there.get(path)), fileOf(here.get(path))];
+  for (const path of pathsWhere(plan, (planned, one) => planned?.kind === 'file' && there.has(one))) {
+    const [planned, entry, mine] = [plan.get(path), fileOf(there.get(path)), fileOf(here.get(path))];
     if (entry === undefined || left.has(path) || wanted.has(path)) continue;
     if (!hasSameContent(planned, entry) || hasSameContent(entry, mine) || comesWithTwin(entry, plan, here)) continue;
     // A source is appended to in place only if its earlier content is kept, for `undo`.

@@ -1,4 +1,5 @@
-import type { Entry, FileEntry } from '../../../wire/entry.ts';
+import type { FileEntry } from '../../../wire/entry.ts';
+import { folderOf } from '../../../wire/tree-path.ts';
 import {
   type At,
   FOLDER,
@@ -7,6 +8,7 @@ import {
   isFileOrLink,
   isSame,
   largestOf,
+  pathsWhere,
   type SideName,
   type States,
   timeOf,
@@ -76,8 +78,7 @@ export function reconcile(states: States, rules: ReconcileRules): Reconciled {
   }
   for (const path of changed) {
     if (plan.has(path)) continue;
-    const [old, mine, theirs] = [agreed.get(path), here.get(path), there.get(path)];
-    const { entry, lost } = rules.waits.has(path) ? { entry: mine } : decide(path, old, mine, theirs, rules);
+    const { entry, lost } = decide(path, agreed.get(path), here.get(path), there.get(path), rules);
     plan.set(path, entry);
     if (lost !== undefined) losers.push({ path, entry: states[lost].get(path), side: lost });
   }
@@ -91,6 +92,7 @@ interface Decision {
 }
 
 function decide(path: string, agreed: At, here: At, there: At, rules: ReconcileRules): Decision {
+  if (rules.waits.has(path)) return { entry: here };
   const decision = decideContent(path, agreed, here, there, rules);
   const { entry } = decision;
   if (entry?.kind !== 'file' || here?.kind !== 'file' || there?.kind !== 'file') return decision;
@@ -138,16 +140,24 @@ function winnerOfUnit(states: States, { members }: Unit, rules: ReconcileRules):
 /** A folder with new files here beats a file or link that took its place there; new files there lose against one here. */
 function keepFoldersAbove(states: States, plan: Map<string, At>, losers: Loser[], rules: ReconcileRules): void {
   const { agreed, here, there } = states;
-  const sound = new Set<string>();
-  for (const path of [...plan.keys()].sort()) {
+  const planned = (path: string): At => (plan.has(path) ? plan : agreed).get(path);
+  // Most paths lie in folders that stay anyway, and the next path mostly lies in the same one.
+  let sound = '';
+  const endangered = pathsWhere(plan, (entry, path) => {
+    const folder = folderOf(path);
+    if (entry === undefined || folder === sound) return false;
+    if (foldersAbove(path).some((one) => planned(one)?.kind !== 'folder')) return true;
+    sound = folder;
+    return false;
+  });
+  for (const path of endangered.sort()) {
     const entry = plan.get(path);
-    if (entry === undefined || sound.has(path.slice(0, path.lastIndexOf('/') + 1))) continue;
+    if (entry === undefined) continue;
     const isMine = isSame(entry, here.get(path)) && (!isSame(entry, agreed.get(path)) || rules.waits.has(path));
     for (const folder of foldersAbove(path).toReversed()) {
-      const over: Entry | undefined = plan.has(folder) ? plan.get(folder) : agreed.get(folder);
-      if (over?.kind === 'folder') {
-        sound.add(`${folder}/`);
-      } else if (over === undefined) {
+      const over = planned(folder);
+      if (over?.kind === 'folder') continue;
+      if (over === undefined) {
         plan.set(folder, FOLDER);
       } else if (isMine && here.get(folder)?.kind === 'folder') {
         losers.push({ path: folder, entry: over, side: 'there' });

@@ -78,6 +78,15 @@ export function movedTo({ agreed, there, changed }: States, paths: Iterable<stri
   return moved;
 }
 
+/** The keys of a map that pass a test. It copies nothing else, which counts with the files of a large project. */
+export function pathsWhere<T>(map: ReadonlyMap<string, T>, test: (value: T, path: string) => boolean): string[] {
+  const paths: string[] = [];
+  map.forEach((value, path) => {
+    if (test(value, path)) paths.push(path);
+  });
+  return paths;
+}
+
 /** Math.max would overflow the stack with the files of a large project. */
 export function largestOf(numbers: Iterable<number>): number {
   let largest = 0;

@@ -6,6 +6,7 @@ import {
   hasSameContent,
   isFileOrLink,
   largestOf,
+  pathsWhere,
   roleOf,
   type SideName,
   type States,
@@ -49,7 +50,8 @@ interface Late {
 /** Gives entries of the plan later times, and adds entries for agreed sources that move along. @returns those renewed */
 export function raiseSources(states: States, plan: Map<string, At>, rules: TimeRules): readonly string[] {
   const { agreed, here, there } = states;
-  const late = lateFiles(states, plan, rules);
+  // No file is late for a tree that has never had one.
+  const late = agreed.size + there.size === 0 ? [] : lateFiles(states, plan, rules);
   const times = new SourceTimes(states, plan);
   const newestProduct = (entries: Entries, except?: ReadonlyMap<string, At>): number => {
     let newest = 0;
@@ -82,10 +84,10 @@ export function raiseSources(states: States, plan: Map<string, At>, rules: TimeR
   const wasBuiltWithout = (path: string): boolean =>
     rules.staying.here + rules.staying.there > 0 || builtOn.has(here.has(path) ? 'here' : 'there');
   const builtOn = new Set(late.filter(({ isSource }) => !isSource).map(({ side }) => side));
-  const gone = [...plan.keys()].filter((path) => {
-    const wasSource = () =>
-      states.topOf(path) === null && (isFileOrLink(here.get(path)) || isFileOrLink(there.get(path)));
-    return plan.get(path) === undefined && wasSource() && (rules.withdrawn.has(path) || wasBuiltWithout(path));
+  const gone = pathsWhere(plan, (entry, path) => {
+    if (entry !== undefined || states.topOf(path) !== null) return false;
+    const wasSource = isFileOrLink(here.get(path)) || isFileOrLink(there.get(path));
+    return wasSource && (rules.withdrawn.has(path) || wasBuiltWithout(path));
   });
   const renewed = [...rules.renewed, ...[...rules.withdrawn].filter((path) => plan.has(path)), ...times.beside(gone)];
   if (renewed.length + rules.arrived.length === 0) return [];
