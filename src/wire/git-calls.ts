@@ -18,6 +18,8 @@ const mark = z.string().max(64);
 const count = z.int().nonnegative();
 const format = z.enum(['sha1', 'sha256']);
 export type ObjectFormat = z.infer<typeof format>;
+/** The name of an object has this many bytes, and twice as many digits. */
+export const OBJECT_BYTES = { sha1: 20, sha256: 32 };
 
 export const gitMarksSchema = z
   .record(repository, z.object({ mark, busy: z.enum(['locked', 'rebase']).nullable() }))

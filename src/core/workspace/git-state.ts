@@ -1,5 +1,5 @@
 import { folderOf, shownPath, wrongWithFilePath } from '../../wire/tree-path.ts';
-import { allowedValues, hasSameValues } from './git-config.ts';
+import { allowedValues } from './git-config.ts';
 
 /**
  * All of a repository but its objects, in byte strings. Keys and their values:
@@ -105,8 +105,9 @@ export function isAcceptable(key: string, value: string | null, digits: number):
     );
   }
   if (key.startsWith(CONFIG)) {
-    const [name, values] = [key.slice(CONFIG.length), (value ?? 'x').split('\0')];
-    return hasSameValues(allowedValues(values.map((one) => ({ key: name, value: one }))).get(name) ?? [], values);
+    const [name, values] = [key.slice(CONFIG.length), value ?? 'x'];
+    const allowed = allowedValues(values.split('\0').map((one) => ({ key: name, value: one })));
+    return allowed.get(name)?.join('\0') === values;
   }
   if (key === SHALLOW) return linesOf(value).every(isObject);
   if (key !== 'stash' && !GIT_FILES.has(key)) return false;

@@ -5,26 +5,23 @@ import { err, ok, type Result } from '../../../base/result.ts';
 import { signalGroup } from '../../../host/process-table.ts';
 
 const GIT_TIMEOUT_MS = 60_000;
-/** If git takes longer, a reason for which it may wait forever is searched for. */
-const GIT_SLOW_MS = 2000;
-/** Enough for about five million paths. */
+/** This is enough for about five million paths. */
 const GIT_OUTPUT_BYTES_MAX = 256 * 1024 * 1024;
 const GIT_WORDS_BYTES_MAX = 4096;
 const SHOWN_CHARS_MAX = 200;
+const NO_HOME = '/dev/null';
 
 const ENVIRONMENT = { GIT_OPTIONAL_LOCKS: '0', GIT_TERMINAL_PROMPT: '0', GIT_NO_LAZY_FETCH: '1', LC_ALL: 'C' };
 /** Don't add a setting that travels with the project: `git config --list` would show the value from here. */
 const QUIET = ['-c', 'core.fsmonitor=false', '-c', 'core.hooksPath=/dev/null'];
 
-export interface GitOutput {
-  readonly stdout: Buffer;
-  readonly words: string;
-}
+type Environment = Readonly<Record<string, string>>;
+export type GitResult = Result<{ readonly stdout: Buffer }, string>;
 
 export interface GitStreams {
-  /** Bytes, or an open file. Git may run as another account, which could not open that file by its name. */
-  readonly input?: Uint8Array | number;
-  /** An open file that gets the output in the place of `stdout`. */
+  /** The input is bytes or an open file. Git may run as another account, which could not open that file by its name. */
+  readonly input?: Uint8Array | number | undefined;
+  /** This open file gets the output in the place of `stdout`. */
   readonly output?: number;
   readonly timeoutMs?: number;
 }
@@ -33,28 +30,16 @@ export const GIT_IS_MISSING = 'git is not on PATH';
 
 /** Runs git in one work tree. Failures are returned as texts for people, never thrown. */
 export interface Git {
-  readonly env: Readonly<Record<string, string>>;
-  run(
-    args: readonly string[],
-    more?: Readonly<Record<string, string>>,
-    streams?: GitStreams,
-  ): Promise<Result<GitOutput, string>>;
+  readonly env: Environment;
+  run(args: readonly string[], more?: Environment, streams?: GitStreams): Promise<GitResult>;
 }
 
 /**
  * Git runs as the owner of the work tree if possible: it executes what the repository's settings say, and refuses those
  * of other owners. All `GIT_*` variables are dropped, since they can point git to another repository.
- * @param whyItWaits asked once git is slow. A text (for people) ends git with that reason; null lets it go on
  */
-export function createGit(
-  top: string,
-  env: Readonly<Record<string, string | undefined>>,
-  whyItWaits: () => string | null = () => null,
-): Git {
-  const own: Record<string, string> = {};
-  for (const [name, value] of Object.entries(env)) {
-    if (value !== undefined && !name.startsWith('GIT_')) own[name] = value;
-  }
+export function createGit(top: string, env: Environment): Git {
+  const own = Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith('GIT_')));
   Object.assign(own, ENVIRONMENT);
   const owner = foreignOwner(top);
   if (owner !== null) {
@@ -65,14 +50,12 @@ export function createGit(
   return {
     env: own,
     run: (args, more = {}, streams = {}) =>
-      runGit(['-C', top, ...QUIET, ...args], { env: { ...own, ...more }, ...user }, streams, whyItWaits),
+      runGit(['-C', top, ...QUIET, ...args], { env: { ...own, ...more }, ...user }, streams),
   };
 }
 
-/** The owner of the work tree, as whom root runs git. Null if this process is not root, or root owns the tree. */
-export function foreignOwner(
-  top: string,
-): { readonly uid: number; readonly gid: number; readonly home: string } | null {
+/** Finds the owner of the work tree, as whom root runs git. It is null if this process is not root, or root owns the tree. */
+export function foreignOwner(top: string): { uid: number; gid: number; home: string } | null {
   const stats = statSync(top);
   if (process.getuid?.() !== 0 || stats.uid === 0) return null;
   const line = readFileSync('/etc/passwd', 'utf8')
@@ -82,23 +65,19 @@ export function foreignOwner(
   return { uid: stats.uid, gid: stats.gid, home: line?.[5] ?? NO_HOME };
 }
 
-const NO_HOME = '/dev/null';
-
 /** Avoids execa, which takes 2 ms more for each git process of a sync, and 60 ms to load in each new thread. */
 function runGit(
   args: readonly string[],
   options: SpawnOptions,
   { input, output, timeoutMs = GIT_TIMEOUT_MS }: GitStreams,
-  whyItWaits: () => string | null,
-): Promise<Result<GitOutput, string>> {
+): Promise<GitResult> {
   return new Promise((resolve) => {
     const stdin = input instanceof Uint8Array ? 'pipe' : (input ?? 'ignore');
     const child = spawn('git', args, { ...options, detached: true, stdio: [stdin, output ?? 'pipe', 'pipe'] });
     const parts: Buffer[] = [];
     let bytes = 0;
     let words = '';
-    const settle = (result: Result<GitOutput, string>): void => {
-      clearTimeout(slow);
+    const settle = (result: GitResult): void => {
       clearTimeout(late);
       resolve(result);
     };
@@ -106,10 +85,6 @@ function runGit(
       signalGroup(child.pid, 'SIGKILL');
       settle(err(why));
     };
-    const slow = setTimeout(() => {
-      const why = whyItWaits();
-      if (why !== null) stop(why);
-    }, GIT_SLOW_MS);
     const late = setTimeout(stop, timeoutMs, `git did not end within ${timeoutMs / 1000} s`);
     // If git ends before it has read everything, its exit code and its words tell why.
     child.stdin?.on('error', (error) => (words += `\n${messageOf(error)}`));
@@ -126,7 +101,7 @@ function runGit(
       settle(err(systemCodeOf(error) === 'ENOENT' ? GIT_IS_MISSING : `git can't be started: ${messageOf(error)}`)),
     );
     child.on('close', (code, signal) => {
-      if (code === 0) return settle(ok({ stdout: Buffer.concat(parts), words }));
+      if (code === 0) return settle(ok({ stdout: Buffer.concat(parts) }));
       const said = words.trim().split('\n')[0]?.slice(0, SHOWN_CHARS_MAX) ?? '';
       settle(err(signal === null ? `git failed: ${said}` : `git was ended by ${signal}`));
     });

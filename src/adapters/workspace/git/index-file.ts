@@ -1,80 +1,121 @@
-import { createHash } from 'node:crypto';
-import { chownSync, copyFileSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { hash } from 'node:crypto';
+import { chownSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { err, ok, type Result } from '../../../base/result.ts';
-import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../core/workspace/git-config.ts';
-import { type GitIndex, type IndexTools, normaliseGitIndex } from '../../../core/workspace/git-index.ts';
-import { below } from '../../../wire/tree-path.ts';
+import { INDEX } from '../../../core/workspace/git-state.ts';
+import { OBJECT_BYTES, type ObjectFormat } from '../../../wire/git-calls.ts';
 import { lookThroughLinks, pathOf, readBytes } from '../files/byte-files.ts';
 import type { Git } from './command.ts';
 
 /** An index of this size describes about a million files. With a larger one, `.git` is not sent. */
 export const GIT_INDEX_BYTES_MAX = 256 * 1024 * 1024;
-const NO_INDEX: GitIndex = { bytes: new Uint8Array(0), files: [], submodules: [] };
 
-export const SHA1_TOOLS: IndexTools = toolsOf('sha1', 20);
-export const SHA256_TOOLS: IndexTools = toolsOf('sha256', 32);
+/** The offsets within an entry, its bits and its types are those of gitformat-index(5). */
+const AT = { mode: 24, owner: 28, id: 40 };
+const BIT = { assumed: 0x8000, extended: 0x4000, skipped: 0x4000, intended: 0x2000 };
+const TYPE = { folder: 0o4, submodule: 0o16 };
+const HEADER_BYTES = 12;
 
-function toolsOf(algorithm: 'sha1' | 'sha256', hashBytes: number): IndexTools {
-  return {
-    hashBytes,
-    hash: (bytes) => createHash(algorithm).update(bytes).digest(),
-    text: (bytes, start, end) => bufferOf(bytes).toString('latin1', start, end),
-  };
+interface Entry {
+  readonly at: number;
+  readonly flagsAt: number;
+  readonly pathAt: number;
+  readonly pathEnd: number;
 }
 
-const bufferOf = (bytes: Uint8Array): Buffer =>
-  bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+/** An index without stat data and extensions, so that the bytes of two are equal if the same is staged. */
+export interface GitIndex {
+  readonly bytes: Buffer;
+  readonly entries: readonly Entry[];
+}
 
-/** Reads the index as it travels. Formats not parsed here (version 4, split, sparse) are converted by git in a copy. */
-export async function readGitIndex(own: string, git: Git, tools: IndexTools): Promise<Result<GitIndex, string>> {
-  const file = below(own, 'index');
-  const source = readBytes(file, GIT_INDEX_BYTES_MAX);
-  if (source === null) return lookThroughLinks(file) === null ? ok(NO_INDEX) : err("its index can't be read");
-  const read = normaliseGitIndex(source, tools);
-  if (read.ok) return read;
-  if (read.error === 'damaged') return err('its index is damaged');
+/** Fails with `form` if git has to rewrite the index first, because it is of version 4, split or sparse. */
+export function parseGitIndex(source: Buffer, format: ObjectFormat): Result<GitIndex, 'form' | 'damaged'> {
+  const limit = source.length - OBJECT_BYTES[format];
+  if (limit < HEADER_BYTES || source.toString('latin1', 0, 4) !== 'DIRC') return err('damaged');
+  const version = source.readUInt32BE(4);
+  if (version !== 2 && version !== 3) return err(version === 4 ? 'form' : 'damaged');
+  const entries: Entry[] = [];
+  let end = HEADER_BYTES;
+  for (let left = source.readUInt32BE(8); left > 0; left--) {
+    const flagsAt = end + AT.id + OBJECT_BYTES[format];
+    if (flagsAt + 2 > limit) return err('damaged');
+    const pathAt = flagsAt + (source.readUInt16BE(flagsAt) & BIT.extended ? 4 : 2);
+    const entry = { at: end, flagsAt, pathAt, pathEnd: source.indexOf(0, pathAt) };
+    // An entry ends with 1 to 8 NULs, so that its length is a multiple of eight.
+    end += (entry.pathEnd - end + 8) & ~7;
+    if (entry.pathEnd === -1 || end > limit) return err('damaged');
+    // In a split index, entries of which only the stat data changed have no path.
+    if (typeOf(source, entry) === TYPE.folder || entry.pathEnd === pathAt) return err('form');
+    entries.push(entry);
+  }
+  // An extension whose name begins with no capital letter changes what the entries mean.
+  for (let at = end; at + 8 <= limit; at += 8 + source.readUInt32BE(at + 4))
+    if (!/[A-Z]/.test(source.toString('latin1', at, at + 1))) return err('form');
+  const bytes = Buffer.concat([source], end + OBJECT_BYTES[format]);
+  for (const { at } of entries) bytes.fill(0, at, at + AT.mode).fill(0, at + AT.owner, at + AT.id);
+  bytes.set(hash(format, bytes.subarray(0, end), 'buffer'), end);
+  return ok({ bytes, entries });
+}
+
+const typeOf = (bytes: Buffer, { at }: Entry): number => bytes.readUInt32BE(at + AT.mode) >>> 12;
+
+/** Lists each tracked path once, also one in conflict. Submodules end with a slash. */
+export function pathsInIndex({ bytes, entries }: GitIndex): string[] {
+  return entries
+    .map(
+      (one) => bytes.toString('latin1', one.pathAt, one.pathEnd) + (typeOf(bytes, one) === TYPE.submodule ? '/' : ''),
+    )
+    .filter((path, at, paths) => path !== paths[at - 1]);
+}
+
+/** Adds the entries to a repository's state, in the form that core/workspace/git-state.ts describes. */
+export function addIndex(state: Map<string, string>, { bytes, entries }: GitIndex): void {
+  for (const { at, flagsAt, pathAt, pathEnd } of entries) {
+    const bits = bytes.readUInt16BE(flagsAt);
+    const more = bits & BIT.extended ? bytes.readUInt16BE(flagsAt + 2) : 0;
+    const flags = (bits & BIT.assumed ? 'a' : '') + (more & BIT.skipped ? 's' : '') + (more & BIT.intended ? 'i' : '');
+    const mode = bytes.readUInt32BE(at + AT.mode).toString(8);
+    const entry = [mode, bytes.toString('hex', at + AT.id, flagsAt), (bits >> 12) & 3, flags].join(' ');
+    const key = INDEX + bytes.toString('latin1', pathAt, pathEnd);
+    state.set(key, state.has(key) ? `${state.get(key)},${entry}` : entry);
+  }
+}
+
+/** Reads the index in the git folder `own`. Git converts a copy of one that `parseGitIndex` does not understand. */
+export async function readGitIndex(
+  own: string,
+  git: Pick<Git, 'run'>,
+  format: ObjectFormat,
+): Promise<Result<GitIndex, string>> {
+  if (lookThroughLinks(`${own}/index`) === null) return ok({ bytes: Buffer.alloc(0), entries: [] });
+  const source = readBytes(`${own}/index`, GIT_INDEX_BYTES_MAX);
+  if (source === null) return err("its index can't be read");
+  const read = parseGitIndex(source, format);
+  if (read.ok || read.error === 'damaged') return read.ok ? read : err('its index is damaged');
   const folder = mkdtempSync(join(tmpdir(), 'meshwork-index-'));
   try {
     const copy = join(folder, 'index');
-    copyFileSync(pathOf(below(own, 'index')), copy);
-    const owner = statSync(pathOf(own));
-    if (process.getuid?.() === 0 && owner.uid !== 0)
-      for (const path of [folder, copy]) chownSync(path, owner.uid, owner.gid);
+    writeFileSync(copy, source);
+    const { uid, gid } = statSync(pathOf(own));
+    if (process.getuid?.() === 0 && uid !== 0) for (const path of [folder, copy]) chownSync(path, uid, gid);
     const args = ['-c', 'index.sparse=false', '-c', 'core.splitIndex=false', 'update-index', '--no-split-index'];
     const written = await git.run([...args, '--force-write-index', '--index-version', '2'], { GIT_INDEX_FILE: copy });
-    if (!written.ok) return err(`its index can't be read: ${written.error}`);
-    const again = normaliseGitIndex(readFileSync(copy), tools);
-    return again.ok ? again : err(`its index can't be read (${again.error})`);
+    const again = written.ok ? parseGitIndex(readFileSync(copy), format) : written;
+    return again.ok ? again : err(`its index can't be read: ${again.error}`);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
 }
 
-/** The index without git's inode numbers and times, as it travels. Null if the content has no known format. */
+/** Takes the stat data out of an index whose hash function is not known. Returns null if it is not understood. */
 export function normalisedIndex(content: Uint8Array): Uint8Array | null {
-  const tools = toolsFitting(content);
-  if (tools === null) return null;
-  const read = normaliseGitIndex(content, tools);
-  return read.ok ? read.value.bytes : null;
-}
-
-/** SHA-1 or SHA-256? An index ends with the hash of everything before it, or with zeros (index.skipHash). */
-export function toolsFitting(content: Uint8Array): IndexTools | null {
-  const fitting = [SHA1_TOOLS, SHA256_TOOLS].find((tools) => {
-    const end = content.length - tools.hashBytes;
-    return end > 0 && Buffer.from(tools.hash(content.subarray(0, end))).equals(content.subarray(end));
-  });
-  if (fitting !== undefined) return fitting;
-  return content.length > SHA1_TOOLS.hashBytes && content.subarray(-SHA1_TOOLS.hashBytes).every((byte) => byte === 0)
-    ? SHA1_TOOLS
-    : null;
-}
-
-/** A `.git/config` from another node is written only if sanitising changes nothing: so it runs no program. */
-export function isPlainGitConfig(content: Uint8Array): boolean {
-  if (content.length > GIT_CONFIG_BYTES_MAX) return false;
-  const text = Buffer.from(content).toString('latin1');
-  return sanitiseGitConfig(text) === text;
+  const source = Buffer.from(content.buffer, content.byteOffset, content.length);
+  // An index ends with the hash of everything before it, or with zeros (index.skipHash), which count as SHA-1.
+  const endsWithHash = (format: ObjectFormat): boolean =>
+    hash(format, source.subarray(0, -OBJECT_BYTES[format]), 'buffer').equals(source.subarray(-OBJECT_BYTES[format]));
+  const isSha1 = endsWithHash('sha1') || source.subarray(-OBJECT_BYTES.sha1).every((byte) => byte === 0);
+  const read = isSha1 || endsWithHash('sha256') ? parseGitIndex(source, isSha1 ? 'sha1' : 'sha256') : null;
+  return read?.ok === true ? read.value.bytes : null;
 }

@@ -9,7 +9,7 @@ import { lookThroughLinks, readByteText, readIgnoreFile, resolveLinks } from '..
 import { mayBeSince } from '../files/disk-clock.ts';
 import { createGit, type Git } from '../git/command.ts';
 import { filterNotice, filtersInUse } from '../git/filters.ts';
-import { readGitIndex, SHA1_TOOLS, SHA256_TOOLS } from '../git/index-file.ts';
+import { pathsInIndex, readGitIndex } from '../git/index-file.ts';
 import { type GitPlaces, gitPlacesOf } from '../git/places.ts';
 import { IgnoreMatcher } from '../patterns/ignore-matcher.ts';
 import { patternsBelow } from '../patterns/patterns-below.ts';
@@ -266,14 +266,14 @@ async function trackedIn(
   { all, git }: Settings,
   sources: Sources,
 ): Promise<Result<readonly string[], string>> {
-  const tools = valueOf(all, 'extensions.objectformat')?.toLowerCase() === 'sha256' ? SHA256_TOOLS : SHA1_TOOLS;
+  const format = valueOf(all, 'extensions.objectformat')?.toLowerCase() === 'sha256' ? 'sha256' : 'sha1';
   sources.add(`${places.own}/index`);
-  const index = await readGitIndex(places.own, git, tools);
+  const index = await readGitIndex(places.own, git, format);
   if (!index.ok) {
     sources.expire();
     return index;
   }
-  const paths = [...index.value.files, ...index.value.submodules.map((path) => `${path}/`)];
+  const paths = pathsInIndex(index.value);
   if (names.length === 0) return ok(paths);
   const prefix = `${names.join('/')}/`;
   return ok(

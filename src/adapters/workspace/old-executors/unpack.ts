@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { closeSync, fchmodSync, futimesSync, lstatSync, openSync, rmdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { changedSettings, GIT_CONFIG_BYTES_MAX } from '../../../core/workspace/git-config.ts';
+import { GIT_CONFIG_BYTES_MAX, parseGitConfig, refusedKeys } from '../../../core/workspace/git-config.ts';
 import { deltaOf, type GitState, withDelta } from '../../../core/workspace/git-state.ts';
 import { TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
 import { fileOf, foldersAbove } from '../../../core/workspace/rounds/states.ts';
@@ -269,9 +269,7 @@ export class Unpacking {
     const text = content.toString('latin1');
     const textOf = (other: string): string => Buffer.from(mirror.gitState(other) ?? []).toString('latin1');
     if (inside === 'config') {
-      const keys = (changedSettings(textOf(path), text)?.refused ?? []).filter(
-        (key) => key !== 'core.logallrefupdates',
-      );
+      const keys = refusedKeys(parseGitConfig(text)).filter((key) => key !== 'core.logallrefupdates');
       if (keys.length > 0)
         this.notices.push(
           `only harmless settings of git come back: if you need it, change this in ${shownPath(path)}: ${namesOfPaths(keys)}`,

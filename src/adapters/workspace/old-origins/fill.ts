@@ -2,13 +2,12 @@ import { join } from 'node:path';
 import { attemptName } from '../../../base/ids.ts';
 import { err, ok, type Result } from '../../../base/result.ts';
 import { KIB } from '../../../base/units.ts';
-import { GIT_CONFIG_BYTES_MAX } from '../../../core/workspace/git-config.ts';
+import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../core/workspace/git-config.ts';
 import type { OldTalk, WorkspaceRefusal } from '../../../ports/workspace.ts';
 import { encodeWant, objectsOf } from '../../../wire/manifest-codec.ts';
 import type { FileEntry } from '../../../wire/manifest.ts';
 import { folderOf, shownPath } from '../../../wire/tree-path.ts';
 import { SHARED_TREE, type WsOpen } from '../../../wire/workspace.ts';
-import { isPlainGitConfig } from '../git/index-file.ts';
 import { GitSide } from '../repository/git-side.ts';
 import { noteSentSecrets } from '../trees/sent-secrets.ts';
 import type { Surroundings } from '../trees/served-tree.ts';
@@ -108,8 +107,9 @@ async function place(
     if (!(entry.chunks ?? [entry]).every((object) => spool.has(object)))
       return err({ code: 'busy', message: `${path} has changed there while files were sent; nothing has run` });
     if (!isGitFile(entry.path, 'config')) continue;
-    if (entry.size > GIT_CONFIG_BYTES_MAX || !isPlainGitConfig(spool.read(entry)))
-      return refused(`${path} has settings that do not travel`);
+    // The file is written only if sanitising changes nothing, so that it runs no program.
+    const text = entry.size > GIT_CONFIG_BYTES_MAX ? null : Buffer.from(spool.read(entry)).toString('latin1');
+    if (text === null || sanitiseGitConfig(text) !== text) return refused(`${path} has settings that do not travel`);
   }
   noteSentSecrets(
     tree,

@@ -18,11 +18,12 @@ import {
   SYMBOLIC,
   withDelta,
 } from '../../../core/workspace/git-state.ts';
+import { OBJECT_BYTES } from '../../../wire/git-calls.ts';
 import { listNames, lookAt, pathOf } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX } from '../git/index-file.ts';
 import { GitFailure } from './failure.ts';
 import type { Repository, Snapshot } from './repository.ts';
-import { END_OF_EXCLUDES, STASH_LOG, toolsOf, UNDER_WAY } from './state-reader.ts';
+import { END_OF_EXCLUDES, STASH_LOG, UNDER_WAY } from './state-reader.ts';
 
 /** A new repository there gets more refs than this in one file. */
 const LOOSE_REFS_MAX = 32;
@@ -103,7 +104,7 @@ function identityOf(file: string): string | null {
   return stats === null ? null : `${stats.ino} ${stats.size} ${stats.mtimeMs} ${stats.ctimeMs}`;
 }
 
-const zeroOf = ({ format }: Snapshot): string => '00'.repeat(toolsOf(format).hashBytes);
+const zeroOf = ({ format }: Snapshot): string => '00'.repeat(OBJECT_BYTES[format]);
 
 async function underLock<T>({ files, places }: Repository, work: () => Promise<T>): Promise<T | null> {
   const lock = `${places.own}/index.lock`;

@@ -16,6 +16,7 @@ import {
   gitDeltaSchema,
   makeAnswerSchema,
   moveAnswerSchema,
+  OBJECT_BYTES,
   objectIdsSchema,
   readAnswerSchema,
 } from '../../../wire/git-calls.ts';
@@ -25,7 +26,6 @@ import type { GitLink } from './link.ts';
 import { type Needs, needsOf, packFiles, packLooseObjects, receive, writePack } from './packs.ts';
 import type { Repositories } from './repositories.ts';
 import type { Repository, Snapshot } from './repository.ts';
-import { toolsOf } from './state-reader.ts';
 
 /** With more, the receiver is asked first: after a checkout it has most of them in another branch. */
 const BLOBS_UNASKED_MAX = 32;
@@ -62,7 +62,7 @@ export class NodeRepository {
     const [answer, sent] = await this.#link.askForBody(request, null, readAnswerSchema, gitDeltaSchema);
     const base = agreed?.identity === answer.identity && agreed.format === answer.format ? agreed.state : NO_STATE;
     const whole = answer.isWhole ? withDelta(NO_STATE, sent) : withDelta(agreed?.state ?? NO_STATE, sent);
-    const digits = 2 * toolsOf(answer.format).hashBytes;
+    const digits = 2 * OBJECT_BYTES[answer.format];
     const refusedKeys: string[] = [];
     const delta = deltaOf(base, whole).filter(([key, value]) => {
       if (onlyGoesThere(key)) return takesAll && value === null;
@@ -120,7 +120,7 @@ export class NodeRepository {
     const request = { kind: 'move', repository: this.#folder, from: there.mark, endsRebase: overwrites } as const;
     const [answer, missed] = await this.#link.askForBody(request, delta, moveAnswerSchema, gitDeltaSchema);
     if (answer === null) return null;
-    const [asked, digits] = [new Set(delta.map(([key]) => key)), 2 * toolsOf(there.format).hashBytes];
+    const [asked, digits] = [new Set(delta.map(([key]) => key)), 2 * OBJECT_BYTES[there.format]];
     const kept = missed.filter(([key, value]) => asked.has(key) && isAcceptable(key, value, digits));
     return { ...there, mark: answer.mark ?? '', state: withDelta(to, kept) };
   }

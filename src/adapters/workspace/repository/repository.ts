@@ -1,18 +1,17 @@
 import { posix } from 'node:path';
 import { isUtf8, textOfBytes } from '../../../base/byte-text.ts';
-import type { Result } from '../../../base/result.ts';
 import { allowedValues, type GitSetting, parseGitConfigList } from '../../../core/workspace/git-config.ts';
 import { CONFIG, EXCLUDE, type GitState, linesOf, SYMBOLIC } from '../../../core/workspace/git-state.ts';
 import type { ObjectFormat } from '../../../wire/git-calls.ts';
 import { shownPath } from '../../../wire/tree-path.ts';
 import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
-import { createGit, foreignOwner, type Git, type GitOutput, type GitStreams } from '../git/command.ts';
-import { readGitIndex } from '../git/index-file.ts';
+import { createGit, foreignOwner, type Git, type GitResult, type GitStreams } from '../git/command.ts';
+import { addIndex, type GitIndex, readGitIndex } from '../git/index-file.ts';
 import type { GitPlaces } from '../git/places.ts';
 import { GitFailure } from './failure.ts';
 import { GitFiles, type Seen } from './git-files.ts';
 import { SettingsFiles } from './settings-files.ts';
-import { addIndex, type Look, StateReader, toolsOf } from './state-reader.ts';
+import { type Look, StateReader } from './state-reader.ts';
 
 /** These make the repository's form, which is fixed when it is made. */
 const FORM: ReadonlySet<string> = new Set(['core.bare', 'core.repositoryformatversion', 'extensions.objectformat']);
@@ -78,8 +77,7 @@ export class Repository {
     const excludes = this.isHere ? this.#reader.text(this.settingsFiles.excludesFiles(settings).at(-1) ?? '') : null;
     if (excludes !== null && excludes.value !== '') state.set('excludes', excludes.value);
     if (state.get(EXCLUDE) === '') state.delete(EXCLUDE);
-    if (look.index !== null)
-      addIndex(state, look.index.value ?? (await this.#convertIndex(look)), toolsOf(look.format).hashBytes);
+    if (look.index !== null) addIndex(state, look.index.value ?? (await this.#convertIndex(look)));
     const snapshot = { mark: look.mark, state, format: look.format };
     // What git said may be newer than the mark. Then no mark may stand for this state.
     if ((look.index?.value === null || this.isHere) && this.look().mark !== look.mark) return { ...snapshot, mark: '' };
@@ -94,10 +92,7 @@ export class Repository {
     return ran.value.stdout.toString('latin1');
   }
 
-  attempt(
-    args: readonly string[],
-    { input, env = {}, ...streams }: RunOptions = {},
-  ): Promise<Result<GitOutput, string>> {
+  attempt(args: readonly string[], { input, env = {}, ...streams }: RunOptions = {}): Promise<GitResult> {
     const all = [...this.#guards(), ...args];
     const odd = [this.top, ...all].find((arg) => !isUtf8(arg));
     if (odd !== undefined) throw new GitFailure(`${shownPath(odd)} is not UTF-8, so git can't be told about it`);
@@ -203,12 +198,12 @@ export class Repository {
     return this.#listed.value;
   }
 
-  async #convertIndex(look: Look): Promise<Uint8Array> {
+  async #convertIndex(look: Look): Promise<GitIndex> {
     if (this.files.read(`${this.places.own}/index`, Infinity) === null) throw new GitFailure("its index can't be read");
     const git: Git = { env: this.#git.env, run: (args, env = {}) => this.attempt(args, { env }) };
-    const read = await readGitIndex(this.places.own, git, toolsOf(look.format));
+    const read = await readGitIndex(this.places.own, git, look.format);
     if (!read.ok) throw new GitFailure(read.error);
-    return read.value.bytes;
+    return read.value;
   }
 
   #checkForm(settings: readonly GitSetting[]): void {

@@ -1,19 +1,17 @@
 import type { GitSetting } from '../../../core/workspace/git-config.ts';
-import { normaliseGitIndex, type IndexTools } from '../../../core/workspace/git-index.ts';
 import {
   EXCLUDE,
   FILE,
   GIT_FILE_BYTES_MAX,
-  INDEX,
   isRefName,
   linesOf,
   OWN_FILES,
   SHARED_FILES,
   SYMBOLIC,
 } from '../../../core/workspace/git-state.ts';
-import type { GitMarks, ObjectFormat } from '../../../wire/git-calls.ts';
+import { type GitMarks, OBJECT_BYTES, type ObjectFormat } from '../../../wire/git-calls.ts';
 import { listFolder, listNames, lookAt, resolveLinks } from '../files/byte-files.ts';
-import { GIT_INDEX_BYTES_MAX, SHA1_TOOLS, SHA256_TOOLS } from '../git/index-file.ts';
+import { GIT_INDEX_BYTES_MAX, type GitIndex, parseGitIndex } from '../git/index-file.ts';
 import type { GitPlaces } from '../git/places.ts';
 import { digestOf, type GitFiles, Remembered, type Seen } from './git-files.ts';
 import type { SettingsFiles, SettingsSeen } from './settings-files.ts';
@@ -48,13 +46,11 @@ export interface Look {
   readonly ownSettings: readonly GitSetting[];
   readonly settings: SettingsSeen;
   /** Null if there is no index. Its value is null if git has to convert it first. */
-  readonly index: Seen<Uint8Array | null> | null;
+  readonly index: Seen<GitIndex | null> | null;
   /** The state without index and settings. */
   rest(): Map<string, string>;
   locks(): string[];
 }
-
-export const toolsOf = (format: ObjectFormat): IndexTools => (format === 'sha256' ? SHA256_TOOLS : SHA1_TOOLS);
 
 /** Reads a repository's state from its files (gitrepository-layout(5)), and again only those that changed. */
 export class StateReader {
@@ -65,7 +61,7 @@ export class StateReader {
   readonly #objects: StoredObjects;
   readonly #names = new Remembered<ReadonlySet<string>>();
   readonly #texts = new Remembered<Seen<string> | null>();
-  readonly #indexes = new Remembered<Seen<Uint8Array | null>>();
+  readonly #indexes = new Remembered<Seen<GitIndex | null>>();
   readonly #refFolders = new Remembered<RefFolder>();
 
   constructor(places: GitPlaces, files: GitFiles, settings: SettingsFiles, isHere: boolean) {
@@ -95,7 +91,7 @@ export class StateReader {
     // Loose refs are read first, since `git pack-refs` writes the packed ones before it deletes them.
     const loose = this.#refsBelow('refs');
     const packed = this.text(`${shared}/packed-refs`, GIT_INDEX_BYTES_MAX);
-    const index = this.#indexes.of(`${own}/index`, () => this.#index(toolsOf(format)));
+    const index = this.#indexes.of(`${own}/index`, () => this.#index(format));
     const excludes = this.#isHere ? this.#settings.excludesFiles(settings.settings).map((file) => this.text(file)) : [];
     const digests = [settings, stash, packed, index, ...loose, ...excludes].map((seen) => seen?.digest);
     const named = [...texts].flatMap(([key, seen]) => (seen === null ? [] : key + seen.digest));
@@ -139,11 +135,11 @@ export class StateReader {
   }
 
   /** The digest leaves out inodes and times, which `git status` rewrites. */
-  #index(tools: IndexTools): Seen<Uint8Array | null> {
+  #index(format: ObjectFormat): Seen<GitIndex | null> {
     const source = this.#files.read(`${this.#places.own}/index`, GIT_INDEX_BYTES_MAX) ?? Buffer.alloc(0);
-    const read = normaliseGitIndex(source, tools);
+    const read = parseGitIndex(source, format);
     if (!read.ok) return { value: null, digest: digestOf(source) };
-    return { value: read.value.bytes, digest: digestOf(read.value.bytes.subarray(-tools.hashBytes)) };
+    return { value: read.value, digest: digestOf(read.value.bytes.subarray(-OBJECT_BYTES[format])) };
   }
 
   /** Git renames refs into place, which changes their folder. Only branches are also written by hand. */
@@ -200,26 +196,4 @@ function withExcludesApart(state: Map<string, string>): Map<string, string> {
   const end = text.indexOf(END_OF_EXCLUDES);
   if (end !== -1) state.set('excludes', text.slice(0, end)).set(EXCLUDE, text.slice(end + END_OF_EXCLUDES.length));
   return state;
-}
-
-/** Offsets and bits of an entry, see gitformat-index(5). */
-const ENTRY = { first: 12, mode: 24, id: 40, assumed: 0x8000, extended: 0x4000, skipped: 0x4000, intended: 0x2000 };
-
-/** @param index as `normaliseGitIndex` returns it, which has checked its form */
-export function addIndex(state: Map<string, string>, index: Uint8Array, hashBytes: number): void {
-  const bytes = Buffer.from(index.buffer, index.byteOffset, index.length);
-  for (let at = ENTRY.first; at < bytes.length - hashBytes;) {
-    const flagsAt = at + ENTRY.id + hashBytes;
-    const bits = bytes.readUInt16BE(flagsAt);
-    const more = bits & ENTRY.extended ? bytes.readUInt16BE(flagsAt + 2) : 0;
-    const pathAt = flagsAt + (bits & ENTRY.extended ? 4 : 2);
-    const pathEnd = bytes.indexOf(0, pathAt);
-    const key = INDEX + bytes.toString('latin1', pathAt, pathEnd);
-    const flags =
-      (bits & ENTRY.assumed ? 'a' : '') + (more & ENTRY.skipped ? 's' : '') + (more & ENTRY.intended ? 'i' : '');
-    const mode = bytes.readUInt32BE(at + ENTRY.mode).toString(8);
-    const entry = [mode, bytes.toString('hex', at + ENTRY.id, flagsAt), (bits >> 12) & 3, flags].join(' ');
-    state.set(key, state.has(key) ? `${state.get(key)},${entry}` : entry);
-    at += (pathEnd - at + 8) & ~7;
-  }
 }

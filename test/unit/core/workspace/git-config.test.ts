@@ -1,9 +1,10 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
-  changedSettings,
+  allowedValues,
   parseGitConfig,
   parseGitConfigList,
+  refusedKeys,
   sanitiseGitConfig,
   writeGitConfig,
 } from '../../../../src/core/workspace/git-config.ts';
@@ -142,28 +143,32 @@ test('what was sanitised is its own, whatever it was', () => {
   );
 });
 
-const SENT = `${MINIMAL}[remote "o"]\n\turl = "/a"\n[user]\n\tname = "ann"\n`;
-
 test.each([
-  ['[user]\nname = bob', [{ key: 'user.name', from: ['ann'], to: ['bob'] }], []],
-  ['[remote "o"]\nurl = /a\nfetch = a\nfetch = b', [{ key: 'remote.o.fetch', from: [], to: ['a', 'b'] }], []],
-  ['[remote "o"]\nurl = https://me:secret@host/a', [{ key: 'remote.o.url', from: ['/a'], to: ['https://host/a'] }], []],
-  ['[remote "o"]\nurl = "ext::sh -c x"\nuploadpack = x', [], ['remote.o.url', 'remote.o.uploadpack']],
-  ['[core]\nbare = true\nhooksPath = x\n[include]\npath = x', [], ['core.hookspath', 'include.path']],
-  ['[alias]\nx = "!x"\n[submodule "s"]\nupdate = !x', [], ['alias.x', 'submodule.s.update']],
-])('%j changes only what may travel', (more, changes, refused) => {
-  expect(changedSettings(SENT, SENT + more)).toEqual({ changes, refused });
-});
-
-test('a setting that is gone has no value', () => {
-  expect(changedSettings(SENT, SENT.replace(/\[user\][^]*/, ''))?.changes).toEqual([
-    { key: 'user.name', from: ['ann'], to: [] },
-  ]);
+  ['[user]\nname = ann\nname = bob', { 'user.name': ['bob'] }, []],
+  ['[remote "o"]\nfetch = a\nfetch = b', { 'remote.o.fetch': ['a', 'b'] }, []],
+  ['[remote "o"]\nurl = https://me:secret@host/a', { 'remote.o.url': ['https://host/a'] }, []],
+  ['[remote "o"]\nurl = "ext::sh -c x"\nuploadpack = x', {}, ['remote.o.url', 'remote.o.uploadpack']],
+  ['[core]\nhooksPath = x\n[include]\npath = x', {}, ['core.hookspath', 'include.path']],
+  ['[alias]\nx = "!x"\n[submodule "s"]\nupdate = !x', {}, ['alias.x', 'submodule.s.update']],
+  ['[constructor "a"]\nb = c', {}, ['constructor.a.b']],
+])('of %j only what is allowed travels', (text, allowed, refused) => {
+  const settings = parseGitConfig(text);
+  expect([Object.fromEntries(allowedValues(settings)), refusedKeys(settings)]).toEqual([allowed, refused]);
 });
 
 test.each(['[user', '[user]\nname = "b\n', '[user]\nname = \\', '= x', '[core]\nx = \\y\n[user]\nname = b'])(
-  'nothing is taken from a file that git would refuse: %j',
+  'nothing is taken from where git would refuse a file: %j',
   (more) => {
-    expect(changedSettings(SENT, SENT + more)).toBeNull();
+    expect(parseGitConfig(MINIMAL + more)).toEqual(parseGitConfig(MINIMAL));
   },
 );
+
+test.each([
+  ['\xef\xbb\xbf[user]\r\nname = a\r\n', 'a'],
+  ['[user] name =  a  b\t; c', 'a  b'],
+  ['[user]\nname = " a;" \\\n b\\t\\\\', ' a;  b\t\\'],
+  ['[user]\nname = l\xc3\xa0', 'l\xc3\xa0'],
+  ['[user]\nname =', ''],
+])('the value in %j', (text, value) => {
+  expect(parseGitConfig(text)).toEqual([{ key: 'user.name', value }]);
+});

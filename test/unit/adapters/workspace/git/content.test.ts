@@ -1,8 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { SHA1_TOOLS, SHA256_TOOLS } from '../../../../../src/adapters/workspace/git/index-file.ts';
-import { normaliseGitIndex } from '../../../../../src/core/workspace/git-index.ts';
+import { normalisedIndex, parseGitIndex } from '../../../../../src/adapters/workspace/git/index-file.ts';
 import { gitEnvironment, gitRunner } from '../../../../fixtures/git-repositories.ts';
 import { temporaryFolders, writeTree } from '../../../../fixtures/temporary-folder.ts';
 
@@ -24,10 +23,6 @@ function repository(format: 'sha1' | 'sha256' = 'sha1') {
 
 test.each(['sha1', 'sha256'] as const)('an index of %s repositories says the same without stat data', (format) => {
   const { root, git, index } = repository(format);
-  const normalisedIndex = (bytes: Uint8Array): Uint8Array | null => {
-    const read = normaliseGitIndex(bytes, format === 'sha1' ? SHA1_TOOLS : SHA256_TOOLS);
-    return read.ok ? Uint8Array.from(read.value.bytes) : null;
-  };
   const listed = git(root, 'ls-files', '-s');
   const normalised = normalisedIndex(index());
   if (normalised === null) throw new Error('not understood');
@@ -50,12 +45,12 @@ test.each(['sha1', 'sha256'] as const)('an index of %s repositories says the sam
 
 test('foreign bytes are no index, and nothing throws over cut or damaged ones', () => {
   const whole = repository().index();
-  expect(normaliseGitIndex(new Uint8Array(0), SHA1_TOOLS).ok).toBe(false);
-  expect(normaliseGitIndex(Buffer.from('no index at all, but long enough to be one'), SHA1_TOOLS).ok).toBe(false);
-  for (let cut = 0; cut < whole.length; cut += 7) normaliseGitIndex(whole.subarray(0, cut), SHA1_TOOLS);
+  expect(parseGitIndex(Buffer.alloc(0), 'sha1').ok).toBe(false);
+  expect(parseGitIndex(Buffer.from('no index at all, but long enough to be one'), 'sha1').ok).toBe(false);
+  for (let cut = 0; cut < whole.length; cut += 7) parseGitIndex(whole.subarray(0, cut), 'sha1');
   for (let at = 0; at < whole.length - 20; at += 5) {
     const damaged = Buffer.from(whole);
     damaged[at] = (damaged[at] ?? 0) ^ 0xff;
-    normaliseGitIndex(damaged, SHA1_TOOLS);
+    parseGitIndex(damaged, 'sha1');
   }
 });
