@@ -27,13 +27,7 @@ const NAMES: ReadonlySet<string> = new Set([
   'kubeconfig',
   'master.key',
 ]);
-const LONG_NAMES = [
-  '.docker/config.json',
-  '.aws/credentials',
-  '.kube/config',
-  '.cargo/credentials.toml',
-  '.cargo/credentials',
-];
+const LONG_NAME = /(?:^|\/)\.(?:docker\/config\.json|aws\/credentials|kube\/config|cargo\/credentials(?:\.toml)?)$/i;
 /** Keys and certificates share this ending, so the content decides. */
 const MAYBE_KEY = /\.pem$/;
 const PRIVATE_KEY = /-----BEGIN [A-Z0-9 ]*PRIVATE KEY/;
@@ -69,8 +63,7 @@ export function judgeSecret(path: string, isIgnored: boolean): SecretVerdict {
     return MAYBE_KEY.test(name) ? 'content' : 'secret';
   }
   if (ACCOUNT_FILE.test(name) && !TEMPLATE.test(name.replace(/\.\w+$/, ''))) return 'secret';
-  const whole = `/${path.toLowerCase()}`;
-  return LONG_NAMES.some((long) => whole.endsWith(`/${long}`)) ? 'secret' : 'plain';
+  return LONG_NAME.test(path) ? 'secret' : 'plain';
 }
 
 /** A `.pem` file counts as a key unless all that it holds is something else, such as `BEGIN CERTIFICATE` (RFC 7468). */

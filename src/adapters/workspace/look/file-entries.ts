@@ -4,154 +4,153 @@ import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
 import type { Entry, FileEntry } from '../../../wire/entry.ts';
 import { nativePath } from '../files/byte-files.ts';
 import { mayBeSince } from '../files/disk-clock.ts';
-import { StoredMap } from '../files/stored-map.ts';
 import type { Turn } from '../files/turn.ts';
-import { inodeOf, isSameStamp, type Stamp, stampOf, timeUsOf } from './disk-facts.ts';
-import type { Ledger } from './ledger.ts';
+import { inodeOf, isSameStamp, type Stamp, timeUsOf } from './disk-facts.ts';
+import { HashMemory, type Remembered } from './hash-memory.ts';
+import { isAlike, Ledger } from './ledger.ts';
 
 const MODE_MASK = 0o777;
-/** What is remembered of files that are gone is dropped once there are this many more of them than of others. */
-const GONE_FILES_MIN = 1024;
+const head = Buffer.alloc(HEAD_BYTES);
 
-/** What was learned by reading a file. It holds while the stamp is the same. */
-interface Remembered extends Stamp {
-  readonly timeUs: number;
-  readonly hash: string | null;
-  /** The file was read in the tick of its last change, so it may have changed again without a new stamp. */
-  readonly isDoubted?: true;
-  readonly isCode?: boolean;
+/** What the last look found at a path. The stamp is that of a file or a link. */
+export interface Seen extends Stamp {
+  readonly path: string;
+  entry: Entry | null;
 }
 
-interface SeenFile extends Stamp {
-  readonly mode: number;
-  readonly timeUs: number;
-  readonly top: string | null;
-  /** Null unless the file has several names. */
-  readonly inode: string | null;
-}
+/** What an entry says besides the facts of the file itself. */
+type Marks = Pick<FileEntry, 'twin' | 'top' | 'isBuilt'>;
 
 /** Makes the entries of files from what a walk saw and what is remembered of their contents. */
 export class FileEntries {
+  readonly entries = new Ledger<Entry>();
   /** A file has got a second name, which the system does not report for its first one. */
   hasNewLink = false;
   readonly #root: string;
-  readonly #memory: StoredMap<Remembered>;
-  readonly #seen = new Map<string, SeenFile>();
-  readonly #changed = new Set<string>();
-  readonly #linked = new Map<string, string>();
-  #twins = new Map<string, string>();
-  readonly #tops = new Map<string, { readonly files: Set<string>; built: string | null }>();
+  readonly #all: ReadonlyMap<string, Seen>;
+  readonly #memory: HashMemory;
+  /** The inodes of the files that have several names. */
+  readonly #linked = new Map<Seen, string>();
+  readonly #tops = new Map<string, { readonly files: Set<Seen>; built: Seen | undefined }>();
   readonly #changedTops = new Set<string>();
-  readonly #head = Buffer.alloc(HEAD_BYTES);
-  #noted = new Set<string>();
+  #noted: string[] = [];
+  /** Hashes of files that were read in the tick of their last change. They hold only until the next look. */
+  readonly #doubted = new Map<string, string>();
   #lookMs = Date.now();
+  /** Files that were written in one tick share their time, so its microseconds are found out once. */
+  #lastTime = { mtimeMs: 0, timeUs: 0 };
 
-  constructor(root: string, memory: string) {
+  /** @param all what the walker has found, by path */
+  constructor(root: string, memory: string, all: ReadonlyMap<string, Seen>) {
     this.#root = root;
-    this.#memory = new StoredMap(memory);
+    this.#all = all;
+    this.#memory = new HashMemory(memory);
   }
 
-  /** Begins a look. @returns the paths that were noted since the last one */
-  begin(lookMs: number): ReadonlySet<string> {
+  /** Begins a look, and gives noted files their hashes. @returns the noted paths that the last look saw otherwise */
+  begin(lookMs: number): string[] {
     const noted = this.#noted;
-    this.#noted = new Set();
+    this.#noted = [];
+    this.#doubted.clear();
     this.#lookMs = lookMs;
-    return noted;
+    this.#lastTime = { mtimeMs: 0, timeUs: 0 };
+    this.hasNewLink = false;
+    return noted.filter((path) => {
+      const seen = this.#all.get(path);
+      if (seen?.entry?.kind !== 'file') return true;
+      const known = this.#remembered(path, seen);
+      if (known !== null) this.set(seen, entryOf(seen.size, seen.entry.mode, known.timeUs, known.hash, seen.entry));
+      return known === null;
+    });
   }
 
-  see(path: string, stat: Stats, top: string | null): void {
-    const { ino, size, mtimeMs, ctimeMs } = stat;
-    const before = this.#seen.get(path);
+  see(seen: Seen, stat: Stats, top: string | undefined): void {
+    const { path } = seen;
     const known = this.#memory.get(path);
-    if (known?.isDoubted === true) this.#memory.set(path, { ...stampOf(known), timeUs: known.timeUs, hash: null });
     // A new mode or a new link leaves the noted time as it is.
-    const timed = known?.mtimeMs === mtimeMs && known.ino === ino ? known : isSameStamp(before, stat) ? before : null;
-    const timeUs = timed?.timeUs ?? timeUsOf(`${this.#root}/${path}`, stat);
-    const inode = stat.nlink > 1 ? inodeOf(`${this.#root}/${path}`, stat) : null;
-    this.hasNewLink ||= inode !== null && inode !== before?.inode;
-    if (before !== undefined && (before.top !== top || before.inode !== inode)) this.drop(path);
-    this.#seen.set(path, { ino, size, mtimeMs, ctimeMs, mode: stat.mode & MODE_MASK, timeUs, top, inode });
-    this.#changed.add(path);
-    if (inode !== null) this.#linked.set(path, inode);
-    if (top === null) return;
-    const group = this.#tops.get(top) ?? { files: new Set(), built: null };
+    const timeUs = known?.mtimeMs === stat.mtimeMs && known.ino === stat.ino ? known.timeUs : this.#timeOf(path, stat);
+    const hash = known !== null && isSameStamp(known, stat) ? known.hash : null;
+    const inode = stat.nlink > 1 ? inodeOf(`${this.#root}/${path}`, stat) : undefined;
+    if (inode !== undefined && inode !== this.#linked.get(seen)) this.hasNewLink = true;
+    if (seen.entry !== null) this.drop(seen);
+    this.set(seen, entryOf(stat.size, stat.mode & MODE_MASK, timeUs, hash, { top }));
+    if (inode !== undefined) this.#linked.set(seen, inode);
+    if (top === undefined) return;
+    const group = this.#tops.get(top) ?? { files: new Set(), built: undefined };
     this.#tops.set(top, group);
-    group.files.add(path);
+    group.files.add(seen);
     this.#changedTops.add(top);
   }
 
-  drop(path: string): void {
-    const top = this.#seen.get(path)?.top ?? null;
-    if (!this.#seen.delete(path)) return;
-    this.#linked.delete(path);
-    this.#changed.add(path);
-    if (top === null) return;
-    this.#tops.get(top)?.files.delete(path);
-    this.#changedTops.add(top);
+  set(seen: Seen, entry: Entry | null): void {
+    seen.entry = this.entries.set(seen.path, entry);
   }
 
-  /** Ends a look: writes the entries of all files that may have changed. */
-  async finish(entries: Ledger<Entry>, turn: Turn): Promise<void> {
-    if (this.#changed.size === 0) return;
-    this.#findTwins();
+  drop(seen: Seen): void {
+    const top = seen.entry?.top;
+    if (top !== undefined && this.#tops.get(top)?.files.delete(seen) === true) this.#changedTops.add(top);
+    this.#linked.delete(seen);
+    seen.entry = null;
+  }
+
+  /** Ends a look: marks hard links, and one built file of each top. */
+  async finish(turn: Turn): Promise<void> {
+    const firsts = new Map<string, string>();
+    for (const [{ path }, inode] of this.#linked) if (path <= (firsts.get(inode) ?? path)) firsts.set(inode, path);
+    for (const [seen, inode] of this.#linked) {
+      const first = firsts.get(inode);
+      this.#mark(seen, 'twin', first === seen.path ? undefined : first);
+    }
     for (const top of this.#changedTops) await this.#findBuilt(top, turn);
     this.#changedTops.clear();
-    for (const path of this.#changed) {
-      const seen = this.#seen.get(path);
-      if (seen !== undefined) entries.set(path, this.#entryOf(path, seen));
-    }
-    this.#changed.clear();
-    if (this.#memory.all.size <= 2 * this.#seen.size + GONE_FILES_MIN) return;
-    for (const path of this.#memory.all.keys())
-      if (!this.#seen.has(path) && !this.#noted.has(path)) this.#memory.set(path, null);
+    if (this.#noted.length === 0) this.#memory.forgetOthers(this.#all);
   }
 
   note(path: string, { hash, timeUs }: { readonly hash: string; readonly timeUs: number }, stat: Stats): void {
-    const { ino, size, mtimeMs, ctimeMs } = stat;
-    const before = this.#memory.get(path);
+    const { mtimeMs, ctimeMs } = stat;
     // The file was read at some moment since the last look began. If its time is older, any write gives it a new one;
     // only on a disk that stores whole seconds is there time to write and to set that old time again.
     const isDoubted = mayBeSince(ctimeMs, this.#lookMs) && (mayBeSince(mtimeMs, this.#lookMs) || ctimeMs % 1000 === 0);
-    const isCode = before?.isCode !== undefined && isSameStamp(before, stat) ? { isCode: before.isCode } : null;
-    this.#memory.set(path, { ino, size, mtimeMs, ctimeMs, timeUs, hash, ...isCode, ...(isDoubted && { isDoubted }) });
-    this.#noted.add(path);
+    if (isDoubted) this.#doubted.set(path, hash);
+    this.#memory.set(path, stat, timeUs, isDoubted ? null : hash, this.#remembered(path, stat)?.isCode ?? null);
+    this.#noted.push(path);
   }
 
-  /** The entry of a file that was seen or noted with this stat; else null. It also answers in the middle of a look. */
-  known(path: string, stat: Stats, topOf: () => string | null): FileEntry | null {
-    const [seen, known] = [this.#seen.get(path), this.#memory.get(path)];
+  /** `Looker.known`. It also answers in the middle of a look. @param topOf is asked about a file that no look has seen */
+  known(path: string, stat: Stats, topOf: (path: string) => string | null): Entry | null {
+    const seen = this.#all.get(path);
+    const entry = seen?.entry ?? null;
+    if (stat.isDirectory()) return entry?.kind === 'folder' ? entry : null;
+    if (!stat.isFile()) return entry?.kind === 'link' && isSameStamp(seen, stat) ? entry : null;
+    const file = entry?.kind === 'file' ? entry : null;
     const mode = stat.mode & MODE_MASK;
-    if (known === undefined || known.hash === null || !isSameStamp(known, stat)) {
-      return seen?.mode === mode && isSameStamp(seen, stat) ? this.#entryOf(path, seen) : null;
-    }
-    return this.#entryOf(path, { ...known, mode, top: seen === undefined ? topOf() : seen.top, inode: null });
+    const known = this.#remembered(path, stat);
+    const hash = known?.hash ?? this.#doubted.get(path);
+    if (known === null || hash === undefined) return file?.mode === mode && isSameStamp(seen, stat) ? file : null;
+    const noted = entryOf(stat.size, mode, known.timeUs, hash, file ?? { top: topOf(path) ?? undefined });
+    return isAlike(noted, file) ? file : noted;
   }
 
   flush(): void {
     this.#memory.flush();
   }
 
-  #entryOf(path: string, seen: SeenFile): FileEntry {
-    const { size, mode, timeUs, top } = seen;
+  #remembered(path: string, stamp: Stamp): Remembered | null {
     const known = this.#memory.get(path);
-    const hash = known !== undefined && isSameStamp(known, seen) ? known.hash : null;
-    const twin = this.#twins.get(path);
-    const entry: FileEntry = { kind: 'file', size, mode, timeUs, hash };
-    if (top === null && twin === undefined) return entry;
-    const isBuilt = top !== null && this.#tops.get(top)?.built === path;
-    return { ...entry, ...(twin !== undefined && { twin }), ...(top !== null && { top }), ...(isBuilt && { isBuilt }) };
+    return isSameStamp(known, stamp) ? known : null;
   }
 
-  #findTwins(): void {
-    const firsts = new Map<string, string>();
-    for (const [path, inode] of this.#linked) if (path <= (firsts.get(inode) ?? path)) firsts.set(inode, path);
-    const twins = new Map<string, string>();
-    for (const [path, inode] of this.#linked) {
-      const first = firsts.get(inode) ?? path;
-      if (first !== path) twins.set(path, first);
-      if (twins.get(path) !== this.#twins.get(path)) this.#changed.add(path);
-    }
-    this.#twins = twins;
+  #timeOf(path: string, stat: Stats): number {
+    const { mtimeMs } = stat;
+    if (this.#lastTime.mtimeMs !== mtimeMs)
+      this.#lastTime = { mtimeMs, timeUs: timeUsOf(`${this.#root}/${path}`, stat) };
+    return this.#lastTime.timeUs;
+  }
+
+  #mark<Name extends keyof Marks>(seen: Seen | undefined, name: Name, value: Marks[Name]): void {
+    const file = seen?.entry;
+    if (seen === undefined || file?.kind !== 'file' || file[name] === value) return;
+    this.set(seen, entryOf(file.size, file.mode, file.timeUs, file.hash, { ...file, [name]: value }));
   }
 
   async #findBuilt(top: string, turn: Turn): Promise<void> {
@@ -159,47 +158,53 @@ export class FileEntries {
     if (group === undefined) return;
     const { files, built } = group;
     if (files.size === 0) this.#tops.delete(top);
-    if (built !== null && files.has(built) && (isBuildState(built) || this.#isCode(built))) return;
-    const paths = [...files];
-    // First what is known without opening a file.
-    group.built = paths.find((path) => this.#knownAsCode(path) === true || isBuildState(path)) ?? null;
-    for (const path of group.built === null ? paths : []) {
-      if (this.#knownAsCode(path) === false) continue;
-      if (turn.isOver()) await turn.pass();
-      if (!this.#isCode(path)) continue;
-      group.built = path;
-      break;
+    if (built === undefined || !files.has(built) || !(isBuildState(built.path) || this.#isCode(built))) {
+      if (built?.entry?.top === top) this.#mark(built, 'isBuilt', undefined);
+      // First comes what is known without opening a file.
+      group.built = [...files].find((one) => this.#remembered(one.path, one)?.isCode || isBuildState(one.path));
+      for (const file of files) {
+        if (group.built !== undefined) break;
+        if (this.#remembered(file.path, file)?.isCode === false) continue;
+        if (turn.isOver()) await turn.pass();
+        if (this.#isCode(file)) group.built = file;
+      }
     }
-    for (const path of [built, group.built]) if (path !== null) this.#changed.add(path);
+    this.#mark(group.built, 'isBuilt', true);
   }
 
-  #knownAsCode(path: string): boolean | undefined {
-    const known = this.#memory.get(path);
-    return known !== undefined && isSameStamp(this.#seen.get(path), known) ? known.isCode : undefined;
-  }
-
-  #isCode(path: string): boolean {
-    const seen = this.#seen.get(path);
-    if (seen === undefined || seen.size === 0) return false;
-    const isCode = this.#knownAsCode(path) ?? isMachineCode(this.#headOf(path));
-    const known = this.#memory.get(path);
-    const same = known !== undefined && isSameStamp(known, seen) ? known : null;
-    if (same?.isCode === undefined && !mayBeSince(seen.ctimeMs, this.#lookMs)) {
-      this.#memory.set(path, { ...(same ?? { ...stampOf(seen), timeUs: seen.timeUs, hash: null }), isCode });
-    }
+  #isCode(seen: Seen): boolean {
+    const { path, entry } = seen;
+    if (entry?.kind !== 'file' || entry.size === 0) return false;
+    const known = this.#remembered(path, seen);
+    if (known !== null && known.isCode !== null) return known.isCode;
+    const isCode = isMachineCode(headOf(`${this.#root}/${path}`));
+    const { timeUs, hash } = known ?? entry;
+    if (!mayBeSince(seen.ctimeMs, this.#lookMs)) this.#memory.set(path, seen, timeUs, hash, isCode);
     return isCode;
   }
+}
 
-  /** Empty if the file can't be read. A link or a FIFO may have taken its place by now. */
-  #headOf(path: string): string {
-    const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
-    const fd = ifThere(() => openSync(nativePath(`${this.#root}/${path}`), flags), UNREADABLE);
-    if (fd === null) return '';
-    try {
-      const bytes = ifThere(() => readSync(fd, this.#head, 0, HEAD_BYTES, 0), [...UNREADABLE, 'ESPIPE']);
-      return this.#head.toString('latin1', 0, bytes ?? 0);
-    } finally {
-      closeSync(fd);
-    }
+/** Fields are added one by one, since spreading objects would cost more than the `lstat` of the file. */
+function entryOf(size: number, mode: number, timeUs: number, hash: string | null, marks: Marks): FileEntry {
+  const entry: { -readonly [Name in keyof FileEntry]: FileEntry[Name] } = { kind: 'file', size, mode, timeUs, hash };
+  if (marks.twin !== undefined) entry.twin = marks.twin;
+  if (marks.top !== undefined) entry.top = marks.top;
+  if (marks.isBuilt !== undefined) entry.isBuilt = marks.isBuilt;
+  return entry;
+}
+
+/** The first bytes of a file; none if it can't be read. A link or a FIFO may have taken its place by now. */
+function headOf(file: string): string {
+  const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
+  const fd = ifThere(() => openSync(nativePath(file), flags), UNREADABLE);
+  if (fd === null) return '';
+  try {
+    return head.toString(
+      'latin1',
+      0,
+      ifThere(() => readSync(fd, head, 0, HEAD_BYTES, 0), [...UNREADABLE, 'ESPIPE']) ?? 0,
+    );
+  } finally {
+    closeSync(fd);
   }
 }

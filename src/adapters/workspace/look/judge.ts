@@ -22,7 +22,7 @@ export const IGNORE_FILE = '.meshworkignore';
 /** What macOS leaves in folders that it shows, and beside files on disks of other systems. */
 const FINDER_FILE = /(?:^|\/)(?:\.DS_Store|\._[^/]*)$/;
 const LOCKS_WITH_EXCLUDES = [...new Set(RECIPES.flatMap(({ locks }) => locks))].filter(excludesBeside);
-const NO_RULES: OwnRules = { names: new Set(), gitignore: '', meshworkignore: '', repository: null, fault: null };
+const NO_RULES: OwnRules = { names: [], gitignore: '', meshworkignore: '', repository: null, fault: null };
 
 /** What the rules say about a path. */
 export interface Verdict {
@@ -46,7 +46,7 @@ export interface FolderVerdict extends Verdict {
 
 /** What a folder itself holds that bears on the rules in it. */
 export interface OwnRules {
-  readonly names: ReadonlySet<string>;
+  readonly names: readonly string[];
   readonly gitignore: string;
   readonly meshworkignore: string;
   readonly repository: Repository | null;
@@ -127,7 +127,8 @@ export class Judge {
     const excluded = this.#whyExcluded(path, false);
     const isIncluded = this.#isIncluded(scope, path, false);
     const isLeft = !isIncluded && scope.meshworkignore?.match(path, false) === true;
-    if (tracked && excluded === null && !isLeft) return SOURCE;
+    const isOrdinary = tracked || (ignored === null && scope.out === null && !isLink && !this.#isMadeThere(path));
+    if (isOrdinary && excluded === null && !isLeft) return SOURCE;
     const isMade = (ignored !== null || isLeft) && isMadeFile(path);
     const isMadeThere = !tracked && !isIncluded && (isMade || (isLink && this.#leadsToDependencies(path)));
     const isDependency = isMadeThere && scope.ignored === null && scope.out === null;
@@ -215,10 +216,10 @@ export class Judge {
 
   #shownBy(inner: Scope, path: string, { names, gitignore, repository }: OwnRules): 'ignored' | OutReason | null {
     if (inner.repository === null) {
-      const mark = MADE_FOLDER_MARKS.find((name) => names.has(name));
+      const mark = MADE_FOLDER_MARKS.find((name) => names.includes(name));
       return mark === undefined ? null : mark === 'CACHEDIR.TAG' && !isDependencyFolder(path) ? 'cache' : 'dependency';
     }
-    if (repository !== null || names.size === 0 || (gitignore === '' && !isDependencyFolder(path))) return null;
+    if (repository !== null || names.length === 0 || (gitignore === '' && !isDependencyFolder(path))) return null;
     for (const name of names) {
       const child = below(path, name);
       if (isTracked(inner, child, false) || ignoredTop(inner, child, true) === null) return null;
@@ -226,6 +227,10 @@ export class Judge {
         return null;
     }
     return tracksBelow(inner, path) ? null : 'ignored';
+  }
+
+  #isMadeThere(path: string): boolean {
+    return FINDER_FILE.test(path) || this.#prepared.has(path);
   }
 
   #whyExcluded(path: string, isFolder: boolean): OutReason | null {
@@ -278,9 +283,9 @@ export const needsIndex = (scope: Scope, path: string, isFolder: boolean): boole
 function withRules(scope: Scope, folder: string, own: OwnRules & { isPlainTop: boolean }, before: Scope | null): Scope {
   const repository = own.repository ?? scope.repository;
   const hasFiles = own.gitignore !== '' || own.meshworkignore !== '';
-  if (repository !== null && own.repository === null && !hasFiles) return scope;
   const ofGit = repository === null ? [] : [own.repository?.excludes ?? '', own.gitignore];
-  const beside = repository === null ? LOCKS_WITH_EXCLUDES.filter((name) => own.names.has(name)) : [];
+  const beside = repository === null ? LOCKS_WITH_EXCLUDES.filter((name) => own.names.includes(name)) : [];
+  if (own.repository === null && !hasFiles && beside.length === 0 && !scope.isAboveParts) return scope;
   const text = unifiedText(own.meshworkignore);
   const ofProject = [own.isPlainTop ? PLAIN_EXCLUDES : '', ...beside.map((name) => excludesBeside(name) ?? ''), text];
   const isUnclear = (line: string): boolean => !line.startsWith('#') && (line.includes('\0') || !isUtf8(line));

@@ -2,37 +2,35 @@
 export function isAlike<V>(one: V, other: V): boolean {
   if (one === other) return true;
   if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return false;
-  const keys = Object.keys(one) as (keyof V)[];
-  return keys.length === Object.keys(other).length && keys.every((key) => one[key] === other[key]);
+  for (const key in one) if (one[key] !== other[key]) return false;
+  return Object.keys(one).length === Object.keys(other).length;
 }
 
 /** Makes snapshots of a map by paths. A snapshot, and each value in it, is used again unless something differs. */
 export class Ledger<V> {
   #last: ReadonlyMap<string, V> = new Map();
-  readonly #changes = new Map<string, V | null>();
+  #changed = new Map<string, V>();
+  readonly #deleted = new Set<string>();
 
-  /** The value that the next snapshot would have. */
-  get(path: string): V | null {
-    const changed = this.#changes.get(path);
-    return changed === undefined ? (this.#last.get(path) ?? null) : changed;
-  }
-
-  /** Null deletes the path. */
-  set(path: string, value: V | null): void {
-    if (value !== null || this.#last.has(path)) this.#changes.set(path, value);
-    else this.#changes.delete(path);
+  /** Null deletes the path. @returns the value that the next snapshot will have */
+  set<Value extends V | null>(path: string, value: Value): Value {
+    const last = this.#last.get(path) ?? null;
+    const isSame = isAlike<V | null>(last, value);
+    if (value === null && !isSame) this.#deleted.add(path);
+    else if (this.#deleted.size > 0) this.#deleted.delete(path);
+    if (value !== null && !isSame) this.#changed.set(path, value);
+    else if (this.#changed.size > 0) this.#changed.delete(path);
+    return isSame ? (last as Value) : value;
   }
 
   snapshot(): ReadonlyMap<string, V> {
-    let next: Map<string, V> | null = null;
-    for (const [path, value] of this.#changes) {
-      if (isAlike(value, this.#last.get(path) ?? null)) continue;
-      next ??= new Map(this.#last);
-      if (value === null) next.delete(path);
-      else next.set(path, value);
-    }
-    this.#changes.clear();
-    this.#last = next ?? this.#last;
-    return this.#last;
+    if (this.#changed.size + this.#deleted.size === 0) return this.#last;
+    const next = this.#last.size === 0 ? this.#changed : new Map<string, V>();
+    this.#last.forEach((value, path) => this.#deleted.has(path) || next.set(path, value));
+    if (next !== this.#changed) this.#changed.forEach((value, path) => next.set(path, value));
+    this.#changed = new Map();
+    this.#deleted.clear();
+    this.#last = next;
+    return next;
   }
 }

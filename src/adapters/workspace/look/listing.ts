@@ -20,7 +20,7 @@ export function orCode<T extends object>(call: () => T): T | string {
 
 /** The names and ignore files of one folder. Each is read again only if its stamp does not prove it unchanged. */
 export class Listing {
-  names: ReadonlySet<string> = new Set();
+  names: readonly string[] = [];
   readonly #folder: string;
   #stamp: Stamp | null = null;
   #texts: Map<string, { readonly stamp: Stamp; readonly text: string }> | null = null;
@@ -43,13 +43,13 @@ export class Listing {
     // Without types: some file systems have none in their listings.
     const names = orCode(() => readdirSync(nativePath(this.#folder), { encoding: 'latin1' }));
     if (typeof names === 'string') return names;
-    this.names = new Set(names.filter((name) => !isTemporary(name)));
+    this.names = names.filter((name) => !isTemporary(name));
     if (isSettled(stat, lookMs)) this.#stamp = stampOf(stat);
     return null;
   }
 
   textOf(name: string, lookMs: number): string {
-    const stat = this.names.has(name) ? lookAt(`${this.#folder}/${name}`) : null;
+    const stat = this.names.includes(name) ? lookAt(`${this.#folder}/${name}`) : null;
     if (stat === null) return '';
     const known = this.#texts?.get(name);
     if (known !== undefined && isSameStamp(known.stamp, stat)) return known.text;

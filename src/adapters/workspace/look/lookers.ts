@@ -8,7 +8,6 @@ import type { TreeRules } from '../../../wire/tree-rules.ts';
 import { lookAt } from '../files/byte-files.ts';
 import { gitPlacesOf } from '../git/places.ts';
 import { foldsNamesIn, identityOf } from './disk-facts.ts';
-import { FileEntries } from './file-entries.ts';
 import { FolderWatch } from './folder-watch.ts';
 import { Gate } from './gate.ts';
 import { Judge } from './judge.ts';
@@ -73,7 +72,6 @@ interface Sided<Rules, Seen> {
 class FolderLooker<Rules, Seen extends Look> implements Looker<Rules, Seen> {
   readonly #root: string;
   readonly #sided: Sided<Rules, Seen>;
-  readonly #files: FileEntries;
   readonly #walker: Walker;
   readonly #foldsNames = lastOf((_identity: string) => foldsNamesIn(this.#root));
   readonly #refusalOfSize = lastOf(refusalOfSize);
@@ -88,8 +86,7 @@ class FolderLooker<Rules, Seen extends Look> implements Looker<Rules, Seen> {
   constructor({ root, memory }: LookerOptions, sided: Sided<Rules, Seen>) {
     this.#root = bytesOfText(root);
     this.#sided = sided;
-    this.#files = new FileEntries(this.#root, memory);
-    this.#walker = new Walker(this.#root, this.#files);
+    this.#walker = new Walker(this.#root, memory);
   }
 
   look(rules: Rules, depth: LookDepth): Promise<Result<Seen, ScanRefusal>> {
@@ -100,15 +97,15 @@ class FolderLooker<Rules, Seen extends Look> implements Looker<Rules, Seen> {
   }
 
   known(path: string, stat: Stats): Entry | null {
-    return this.#walker.known(path, stat, () => this.#topOf(path));
+    return this.#walker.files.known(path, stat, this.#topOf);
   }
 
   note(path: string, file: { readonly hash: string; readonly timeUs: number }, stat: Stats): void {
-    this.#files.note(path, file, stat);
+    this.#walker.files.note(path, file, stat);
   }
 
   flush(): void {
-    this.#files.flush();
+    this.#walker.files.flush();
   }
 
   rest(): void {

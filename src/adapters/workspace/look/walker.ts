@@ -9,8 +9,8 @@ import { below, folderOf, nameOf, shownPath, wrongWithFilePath } from '../../../
 import { nativePath } from '../files/byte-files.ts';
 import { mayBeSince } from '../files/disk-clock.ts';
 import { Turn } from '../files/turn.ts';
-import { isSameStamp, type Stamp, stampOf } from './disk-facts.ts';
-import type { FileEntries } from './file-entries.ts';
+import { isSameStamp } from './disk-facts.ts';
+import { FileEntries, type Seen } from './file-entries.ts';
 import type { FolderWatch } from './folder-watch.ts';
 import { type FolderVerdict, IGNORE_FILE, type Judge, type OwnRules, type Verdict } from './judge.ts';
 import { isAlike, Ledger } from './ledger.ts';
@@ -77,32 +77,24 @@ interface Fault {
   readonly holds: () => boolean;
 }
 
-/** What the last look found at a path. */
-class Item {
-  readonly path: string;
-  readonly native: string | Buffer;
+/** There is one of these for each file, so it holds its stamp itself and nothing that can be derived. */
+interface Item extends Seen {
+  ino: number;
+  size: number;
+  mtimeMs: number;
+  ctimeMs: number;
   /** The scope by which it was judged; null if it has to be judged again. */
-  scope: Scope | null = null;
-  stamp: Stamp | null = null;
-  /** Null if it has no entry. A folder with a source in it is a source. */
-  holds: 'source' | 'ignored' | null = null;
-  ignoredFiles = 0;
-  out: OutReason | null = null;
-  /** What `Look.out` says: nothing if the folder above is out as a whole. */
-  shownOut: OutReason | null = null;
-  folder: Folder | null = null;
-
-  constructor(root: string, path: string) {
-    this.path = path;
-    this.native = nativePath(path === '' ? root : `${root}/${path}`);
-  }
+  scope: Scope | null;
+  out: OutReason | null;
+  folder: Folder | null;
 }
 
 interface Folder {
   readonly listing: Listing;
-  readonly children: Map<string, Item>;
+  children: readonly Item[];
   /** The listing from which `children` was last made. */
-  names: ReadonlySet<string> | null;
+  names: readonly string[] | null;
+  ignoredFiles: number;
   inner: Scope | null;
   /** `around`: the fault may be gone if any of that has changed. */
   fault: (Fault & { readonly around: object; readonly untilMs: number }) | null;
@@ -120,7 +112,6 @@ interface Way {
 interface Walk extends WalkRequest {
   readonly lookMs: number;
   readonly turn: Turn;
-  readonly noted: ReadonlySet<string>;
   /** Paths to ask the disk about in any case, with the folders above them. */
   readonly suspects: ReadonlySet<string>;
   names: number;
@@ -130,10 +121,10 @@ interface Walk extends WalkRequest {
 
 /** Walks one folder again and again, and does only the work that changes on the disk or of the rules call for. */
 export class Walker {
+  readonly files: FileEntries;
   readonly #root: string;
-  readonly #files: FileEntries;
+  readonly #items = new Map<string, Item>();
   readonly #top: Item;
-  readonly #entries = new Ledger<Entry>();
   readonly #out = new Ledger<OutReason>();
   readonly #remarks = new Ledger<Remark>();
   readonly #scopes = new Ledger<Scope>();
@@ -143,10 +134,10 @@ export class Walker {
   /** The last walk did not get through. */
   #isBroken = false;
 
-  constructor(root: string, files: FileEntries) {
+  constructor(root: string, memory: string) {
     this.#root = root;
-    this.#files = files;
-    this.#top = new Item(root, '');
+    this.files = new FileEntries(root, memory, this.#items);
+    this.#top = this.#itemAt('');
   }
 
   /** A walk that meets far too many sources ends early, and returns those. */
@@ -154,43 +145,38 @@ export class Walker {
     const lookMs = Date.now();
     if (this.#isBroken) this.#clear(this.#top, request.watch);
     this.#isBroken = true;
-    const noted = this.#files.begin(lookMs);
+    // What no look has seen yet is asked about anyway, once the walk comes to its folder.
+    const noted = this.files.begin(lookMs).map((path) => (this.#items.has(path) ? path : folderOf(path)));
     const suspects = new Set<string>();
     for (const paths of [noted, request.reported, this.#restless.keys()])
       for (const path of paths) for (let at = path; !suspects.has(at); at = folderOf(at)) suspects.add(at);
     for (const [path, untilMs] of this.#restless) if (untilMs < lookMs) this.#restless.delete(path);
-    const walk: Walk = { ...request, lookMs, turn: new Turn(), noted, suspects, names: 0, sources: 0, refusal: null };
+    const walk: Walk = { ...request, lookMs, turn: new Turn(), suspects, names: 0, sources: 0, refusal: null };
     const visit = (trusts: boolean): Promise<void> =>
       this.#seeFolder(walk, this.#top, walk.root, walk.side.judge.outermost, {
         trusts,
         isReported: false,
         tally: null,
       });
-    this.#files.hasNewLink = false;
     await visit(request.trusts);
-    if (request.trusts && this.#files.hasNewLink && !isOver(walk)) await visit(false);
+    if (request.trusts && this.files.hasNewLink && !isOver(walk)) await visit(false);
     if (walk.refusal !== null) return walk.refusal;
-    await this.#files.finish(this.#entries, walk.turn);
+    await this.files.finish(walk.turn);
     this.#isBroken = isOver(walk);
     return {
-      entries: this.#entries.snapshot(),
+      entries: this.files.entries.snapshot(),
       out: this.#out.snapshot(),
       remarks: this.#remarks.snapshot(),
       scopes: this.#scopes.snapshot(),
     };
   }
 
-  /** `Looker.known`. @param topOf is asked about a file that no look has seen */
-  known(path: string, stat: Stats, topOf: () => string | null): Entry | null {
-    const entry = this.#entries.get(path);
-    if (stat.isDirectory()) return entry?.kind === 'folder' ? entry : null;
-    if (stat.isFile()) {
-      const file = this.#files.known(path, stat, topOf);
-      return isAlike(entry, file) ? entry : file;
-    }
-    let item: Item | undefined = this.#top;
-    for (const name of path.split('/')) item = item?.folder?.children.get(name);
-    return entry?.kind === 'link' && isSameStamp(item?.stamp, stat) ? entry : null;
+  #itemAt(path: string): Item {
+    let item = this.#items.get(path);
+    if (item !== undefined) return item;
+    item = { path, ino: 0, size: 0, mtimeMs: NaN, ctimeMs: NaN, scope: null, entry: null, out: null, folder: null };
+    this.#items.set(path, item);
+    return item;
   }
 
   async #seeFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, way: Way): Promise<void> {
@@ -200,10 +186,10 @@ export class Walker {
     if (item.folder === null || !first.isEntered) this.#clear(item, walk.watch);
     item.scope = scope;
     if (TOLD_BY_LOCK.has(nameOf(path))) this.#restless.set(path, 0);
-    if (!first.isEntered) return this.#settle(item, first);
+    if (!first.isEntered) return this.#settle(item, first, first.isDependency);
     if (this.#refuseName(item)) return;
     const listing = item.folder?.listing ?? new Listing(path === '' ? this.#root : `${this.#root}/${path}`);
-    const folder = (item.folder ??= { listing, children: new Map(), names: null, inner: null, fault: null });
+    const folder = (item.folder ??= { listing, children: [], names: null, ignoredFiles: 0, inner: null, fault: null });
     const isReported = way.isReported || walk.reported.has(path);
     if (walk.side.mayUnlock) listing.unlock(stat);
     const timesTell = this.#tells(path, stat);
@@ -212,7 +198,7 @@ export class Walker {
     const code = listing.read(stat, walk.lookMs, timesTell && !isWatchNew);
     if (code !== null) return this.#fail(walk, item, { code, verdict: first, scope, isListing: true }, way);
     const own = await this.#ownRules(walk, item, folder, scope, first);
-    const around = { scope, ino: stat.ino, names: own.names.size, rules: own.meshworkignore };
+    const around = { scope, ino: stat.ino, names: own.names.length, rules: own.meshworkignore };
     const known = folder.fault;
     if (known !== null && !(walk.lookMs < known.untilMs && isAlike(known.around, around) && known.holds()))
       folder.fault = null;
@@ -236,31 +222,26 @@ export class Walker {
     const { names } = listing;
     const isRuled = !scope.isAboveParts || walk.side.judge.kindOfPart(path) !== undefined;
     const isOpen = isRuled && verdict.ignored === null;
-    const repository = isOpen ? await walk.side.repositoryAt(path, names.has('.git')) : null;
+    const repository = isOpen ? await walk.side.repositoryAt(path, names.includes('.git')) : null;
     // Nothing in `.git` is watched.
-    if (repository !== null || (isOpen && names.has('.git'))) this.#restless.set(path, 0);
+    if (repository !== null || (isOpen && names.includes('.git'))) this.#restless.set(path, 0);
     const gitignore = isOpen ? listing.textOf('.gitignore', walk.lookMs) : '';
     const meshworkignore = isRuled ? listing.textOf(IGNORE_FILE, walk.lookMs) : '';
     return { names, gitignore, meshworkignore, repository, fault: null };
   }
 
-  #matchChildren(walk: Walk, { path }: Item, folder: Folder, names: ReadonlySet<string> | null): void {
+  #matchChildren(walk: Walk, { path }: Item, folder: Folder, names: readonly string[] | null): void {
     if (folder.names === names) return;
+    const before = folder.children;
     folder.names = names;
-    for (const [name, child] of folder.children) {
-      if (names?.has(name) === true) continue;
-      this.#remove(child, walk.watch);
-      folder.children.delete(name);
-    }
-    for (const name of names ?? []) {
-      if (name !== '.git' && !folder.children.has(name))
-        folder.children.set(name, new Item(this.#root, below(path, name)));
-    }
+    folder.children = (names ?? []).filter((name) => name !== '.git').map((name) => this.#itemAt(below(path, name)));
+    const staying = new Set(before.length === 0 ? [] : folder.children);
+    for (const child of before) if (!staying.has(child)) this.#remove(child, walk.watch);
   }
 
   async #seeChildren(walk: Walk, folder: Folder, scope: Scope, way: Way): Promise<void> {
     const { tally } = way;
-    for (const item of folder.children.values()) {
+    for (const item of folder.children) {
       const filesBefore = tally?.files ?? 0;
       if (!way.trusts || item.scope !== scope || walk.suspects.has(item.path)) {
         if (++walk.names % NAMES_PER_TURN_CHECK === 0 && walk.turn.isOver()) await walk.turn.pass();
@@ -269,7 +250,7 @@ export class Walker {
       }
       if (isOver(walk)) return;
       if (tally === null) continue;
-      tally.files = filesBefore + item.ignoredFiles;
+      tally.files = filesBefore + ignoredFilesOf(item);
       if (tally.files > IGNORED_FILES_MAX) tally.fault ??= { reason: 'too_many', holds: () => true };
       // Once the fault is known, the folder is walked again under another scope, for what must travel all the same.
       if (tally.fault !== null) return;
@@ -279,13 +260,11 @@ export class Walker {
   /** @returns the stat of a folder, which is left to the caller */
   #seeUnlessFolder(walk: Walk, item: Item, scope: Scope, way: Way): Stats | null {
     try {
-      const stat = lstatSync(item.native, IF_THERE);
+      const stat = lstatSync(this.#nativeOf(item), IF_THERE);
       if (stat?.isDirectory() === true) return stat;
       if (stat === undefined) this.#clear(item, walk.watch);
-      else if (item.scope !== scope || !isSameStamp(item.stamp, stat) || walk.noted.has(item.path)) {
-        this.#seeFile(walk, item, stat, scope);
-      }
-      if (item.holds === 'source') walk.sources += 1;
+      else if (item.scope !== scope || !isSameStamp(item, stat)) this.#seeFile(walk, item, stat, scope);
+      if (isSource(item)) walk.sources += 1;
     } catch (error) {
       const code = systemCodeOf(error);
       if (code === '') throw error;
@@ -298,21 +277,20 @@ export class Walker {
   /** @throws the system's error */
   #seeFile(walk: Walk, item: Item, stat: Stats, scope: Scope): void {
     const { path } = item;
-    const target = stat.isSymbolicLink() ? readlinkSync(item.native, { encoding: 'latin1' }) : null;
-    const isSpecial = target === null ? !stat.isFile() : target.length > TREE_PATH_BYTES_MAX;
+    const isFile = stat.isFile();
+    const target = !isFile && stat.isSymbolicLink() ? readlinkSync(this.#nativeOf(item), 'latin1') : null;
+    const isSpecial = target === null ? !isFile : target.length > TREE_PATH_BYTES_MAX;
     const verdict = walk.side.judge.file(scope, path, target !== null);
     const outcome = isSpecial
       ? special(path, scope, verdict)
       : (walk.side.gate?.(scope, path, verdict, target) ?? verdict);
-    const isFile = target === null && outcome.out === null;
-    if (item.folder !== null || (item.stamp !== null && !isFile)) this.#clear(item, walk.watch);
-    if (outcome.out !== null || !this.#refuseName(item)) this.#settle(item, { ...verdict, ...outcome });
-    item.ignoredFiles = item.holds === 'ignored' ? 1 : 0;
+    if (item.folder !== null || !isFile || outcome.out !== null) this.#clear(item, walk.watch);
+    if (outcome.out !== null || !this.#refuseName(item)) this.#settle(item, outcome, verdict.isDependency);
     const { top } = outcome;
-    if (item.holds !== null && target === null) this.#files.see(path, stat, top);
-    else if (item.holds !== null && target !== null)
-      this.#entries.set(path, { kind: 'link', target, ...(top !== null && { top }) });
-    item.stamp = stampOf(stat);
+    if (item.out === null && target === null) this.files.see(item, stat, top ?? undefined);
+    if (item.out === null && target !== null)
+      this.files.set(item, { kind: 'link', target, ...(top !== null && { top }) });
+    ({ ino: item.ino, size: item.size, mtimeMs: item.mtimeMs, ctimeMs: item.ctimeMs } = stat);
     // What a link leads to may decide about it, and a change in the same tick would leave the stamp as it is.
     const isOpen = (target !== null && dependsOnTarget(path)) || mayBeSince(stat.ctimeMs, walk.lookMs);
     item.scope = isOpen ? null : scope;
@@ -322,27 +300,27 @@ export class Walker {
   }
 
   #closeFolder(item: Item, folder: Folder, verdict: FolderVerdict): void {
-    let holds: Item['holds'] = null;
-    let ignoredFiles = 0;
-    for (const child of folder.children.values()) {
-      if (holds !== 'source') holds = child.holds ?? holds;
-      ignoredFiles += child.ignoredFiles;
-    }
-    const out = holds === null ? verdict.out : null;
-    const top = holds === 'source' ? null : verdict.top;
-    for (const child of folder.children.values()) this.#showOut(child, out === null ? child.out : null);
-    this.#settle(item, { ...verdict, out, top });
-    item.ignoredFiles = ignoredFiles;
-    if (item.path === '') return;
-    const isHollow = holds === null && folder.listing.names.size > 0;
+    const { children, listing } = folder;
+    const isBare = children.every(({ entry }) => entry === null);
+    const out = isBare ? verdict.out : null;
+    // A folder with a source in it is a source.
+    const top = children.some(isSource) ? null : verdict.top;
+    // What lies in a folder that is out as a whole is not named.
+    for (const child of children) this.#out.set(child.path, out === null ? child.out : null);
+    this.#settle(item, { out, top }, verdict.isDependency);
+    folder.ignoredFiles = children.reduce((sum, child) => sum + ignoredFilesOf(child), 0);
+    const isHollow = isBare && listing.names.length > 0;
     const entry: Entry = { kind: 'folder', ...(isHollow && { isHollow }), ...(top !== null && { top }) };
-    this.#entries.set(item.path, out === null ? entry : null);
+    if (item.path !== '') this.files.set(item, out === null ? entry : null);
   }
 
-  #settle(item: Item, { out, top, remark, isDependency }: Outcome & Partial<Verdict>): void {
+  #settle(item: Item, { out, remark }: Outcome, isDependency = false): void {
     item.out = out;
-    item.holds = out !== null ? null : top === null ? 'source' : 'ignored';
-    this.#remarks.set(item.path, isDependency === true ? 'dependency' : (remark ?? null));
+    this.#remarks.set(item.path, isDependency ? 'dependency' : (remark ?? null));
+  }
+
+  #nativeOf({ path }: Item): string | Buffer {
+    return nativePath(`${this.#root}/${path}`);
   }
 
   /** Leaves out a path that can't travel. */
@@ -355,7 +333,8 @@ export class Walker {
 
   /** Deals with a path whose `lstat` or listing failed. */
   #fail(walk: Walk, item: Item, failure: Failure, { tally }: Way): void {
-    const { path, native } = item;
+    const { path } = item;
+    const native = this.#nativeOf(item);
     const { code, verdict, scope, isListing } = failure;
     this.#clear(item, walk.watch);
     this.#restless.set(path, 0);
@@ -369,10 +348,10 @@ export class Walker {
       };
     } else if (GONE.has(code)) return;
     else if (isNeeded && walk.side.gate !== null) walk.refusal = unreadable(path, code);
-    else if (verdict.out !== null) this.#settle(item, verdict);
+    else if (verdict.out !== null) this.#settle(item, verdict, verdict.isDependency);
     else if (verdict.top === null) this.#settle(item, { out: 'unreadable', top: null, remark: { notice } });
     else {
-      this.#settle(item, { ...verdict, out: 'unreadable' });
+      this.#settle(item, { out: 'unreadable', top: null }, verdict.isDependency);
       const holds = (): boolean => orCode(() => (isListing ? readdirSync(native) : lstatSync(native))) === code;
       if (tally !== null) tally.fault ??= { reason: 'unreadable', holds };
     }
@@ -384,29 +363,25 @@ export class Walker {
     return tells;
   }
 
-  #showOut(item: Item, out: OutReason | null): void {
-    if (item.shownOut !== out) this.#out.set(item.path, out);
-    item.shownOut = out;
-  }
-
   #remove(item: Item, watch: FolderWatch | null): void {
     this.#clear(item, watch);
-    this.#showOut(item, null);
+    this.#out.set(item.path, null);
+    this.#items.delete(item.path);
   }
 
   /** Forgets what was found at and below the path. */
   #clear(item: Item, watch: FolderWatch | null): void {
     const { path, folder } = item;
     if (folder !== null) {
-      for (const child of folder.children.values()) this.#remove(child, watch);
+      for (const child of folder.children) this.#remove(child, watch);
       this.#scopes.set(path, null);
       watch?.remove(path);
     }
-    this.#files.drop(path);
-    this.#entries.set(path, null);
+    this.files.drop(item);
+    this.files.set(item, null);
     this.#remarks.set(path, null);
     this.#restless.delete(path);
-    Object.assign(item, { scope: null, stamp: null, holds: null, ignoredFiles: 0, out: null, folder: null });
+    Object.assign(item, { scope: null, ctimeMs: NaN, out: null, folder: null });
   }
 }
 
@@ -416,6 +391,10 @@ interface Failure {
   readonly scope: Scope;
   readonly isListing: boolean;
 }
+
+const isSource = ({ entry }: Item): boolean => entry !== null && entry.top === undefined;
+
+const ignoredFilesOf = ({ folder, entry }: Item): number => folder?.ignoredFiles ?? (entry?.top === undefined ? 0 : 1);
 
 const isOver = (walk: Walk): boolean => walk.refusal !== null || walk.sources > walk.filesMax * BEYOND_LIMIT;
 

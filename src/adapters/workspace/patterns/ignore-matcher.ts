@@ -4,6 +4,9 @@ import { matchesPath, pathPattern, type PathPattern } from './path-pattern.ts';
 
 /** The part of a pattern before its first wildcard. Git compares it as plain text. */
 const LITERAL = /^[^\\*?[]*/;
+/** The last characters of a pattern that stand for themselves. Most names are told from it by these. */
+const PLAIN_END = /[\w.-]*$/;
+const PLAIN_END_CHARS_MAX = 16;
 
 /**
  * Tells which files of a tree are ignored, as `git check-ignore --no-index` does. Paths are bytes, see TreePath.
@@ -116,6 +119,7 @@ interface PatternRule {
   /** True if the pattern is compared with the whole path below the file's folder, false if only with the last name. */
   readonly isTied: boolean;
   readonly start: string;
+  readonly end: string;
   readonly patterns: readonly PathPattern[];
 }
 
@@ -127,6 +131,7 @@ class RuleFile {
   readonly #literalFolders = new Map<string, Rule>();
   readonly #patterns: PatternRule[] = [];
   #count = 0;
+  #hasTied = false;
 
   constructor(folder: string) {
     this.#folder = folder;
@@ -146,24 +151,32 @@ class RuleFile {
     if (text.startsWith('/')) text = text.slice(1);
     const start = LITERAL.exec(text)?.[0] ?? '';
     if (start === text) {
+      this.#hasTied ||= isTied;
       (foldersOnly ? this.#literalFolders : this.#literal).set(isTied ? `/${text}` : text, rule);
       return;
     }
+    const end = PLAIN_END.exec(text.slice(-PLAIN_END_CHARS_MAX))?.[0] ?? '';
     const patterns = (isTied ? gitPatterns(text, start) : [text]).map(pathPattern);
-    if (patterns.every(({ isWhole }) => isWhole)) this.#patterns.push({ rule, foldersOnly, isTied, start, patterns });
+    if (patterns.every(({ isWhole }) => isWhole))
+      this.#patterns.push({ rule, foldersOnly, isTied, start, end, patterns });
   }
 
   lastMatch(path: string, isFolder: boolean): Rule | undefined {
     const below = this.#folder === '' ? path : path.slice(this.#folder.length + 1);
     const name = nameOf(below);
-    let last = lastOf(this.#literal.get(name), this.#literal.get(`/${below}`));
+    let last = lastOf(this.#literal.get(name), this.#hasTied ? this.#literal.get(`/${below}`) : undefined);
     if (isFolder) last = lastOf(last, lastOf(this.#literalFolders.get(name), this.#literalFolders.get(`/${below}`)));
     const lastName = [name];
     let names: readonly string[] | undefined;
     for (let index = this.#patterns.length - 1; index >= 0; index--) {
       const one = this.#patterns[index];
       if (one === undefined || one.rule.order < (last?.order ?? 0)) break;
-      if ((one.foldersOnly && !isFolder) || !(one.isTied ? below : name).startsWith(one.start)) continue;
+      if (
+        (one.foldersOnly && !isFolder) ||
+        !name.endsWith(one.end) ||
+        !(one.isTied ? below : name).startsWith(one.start)
+      )
+        continue;
       const subject = one.isTied ? (names ??= below.split('/')) : lastName;
       for (const { parts } of one.patterns) if (matchesPath(parts, subject, true)) return one.rule;
     }

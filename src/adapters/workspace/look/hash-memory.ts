@@ -1,0 +1,116 @@
+import { appendFileSync, mkdirSync, readFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { ifThere } from '../../../host/if-there.ts';
+import { replaceFile } from '../../../host/replace-file.ts';
+import type { Stamp } from './disk-facts.ts';
+
+/** Outdated rows, and rows of files that are gone, are dropped once there are this many more of them than of others. */
+const OUTDATED_MIN = 1024;
+const ROWS_PER_BLOCK_MAX = 1024;
+const NUMBERS_PER_ROW = 6;
+const ROW_BYTES = NUMBERS_PER_ROW * Float64Array.BYTES_PER_ELEMENT;
+const HEADER_BYTES = 8;
+
+/** What was learned by reading a file. It holds while the stamp is the same. */
+export interface Remembered extends Stamp {
+  readonly timeUs: number;
+  readonly hash: string | null;
+  /** Whether the file is machine code; null if nobody has asked yet. */
+  readonly isCode: boolean | null;
+}
+
+/**
+ * Remembers what is known of files, by path, as a log of rows of which the newest one of a path holds. The file has the
+ * same rows in blocks: the count of rows and of bytes of text, the numbers, and the texts with a NUL between them.
+ * An object and a line of JSON for each file would cost ten times as much.
+ */
+export class HashMemory {
+  readonly #file: string;
+  readonly #newest = new Map<string, number>();
+  #numbers: number[] = [];
+  /** The path and the hash of each row. */
+  #texts: string[] = [];
+  #rowsInFile = 0;
+  /** The file ends with half a block, so nothing can be appended to it. */
+  #isTorn = false;
+
+  /** Reads the file if there is one. A block that a crash has cut off is dropped, with all that follows it. */
+  constructor(file: string) {
+    this.#file = file;
+    let rest = ifThere(() => readFileSync(file)) ?? Buffer.alloc(0);
+    while (rest.length > HEADER_BYTES) {
+      const rows = rest.readUInt32LE(0);
+      const textAt = HEADER_BYTES + rows * ROW_BYTES;
+      const end = textAt + rest.readUInt32LE(4);
+      const texts = end > rest.length ? [''] : rest.toString('latin1', textAt, end).split('\0');
+      if (texts.length !== 2 * rows) break;
+      for (let row = 0; row < rows; row++) this.#newest.set(texts[2 * row] ?? '', this.#rowsInFile++);
+      this.#texts.push(...texts);
+      this.#numbers.push(...new Float64Array(new Uint8Array(rest.subarray(HEADER_BYTES, textAt)).buffer));
+      rest = rest.subarray(end);
+    }
+    this.#isTorn = rest.length > 0;
+  }
+
+  get(path: string): Remembered | null {
+    const row = this.#newest.get(path);
+    if (row === undefined) return null;
+    const numbers = this.#numbers;
+    const at = row * NUMBERS_PER_ROW;
+    return {
+      ino: numbers[at] ?? 0,
+      size: numbers[at + 1] ?? 0,
+      mtimeMs: numbers[at + 2] ?? 0,
+      ctimeMs: numbers[at + 3] ?? 0,
+      timeUs: numbers[at + 4] ?? 0,
+      isCode: numbers[at + 5] === -1 ? null : numbers[at + 5] === 1,
+      hash: this.#texts[2 * row + 1] || null,
+    };
+  }
+
+  set(path: string, stamp: Stamp, timeUs: number, hash: string | null, isCode: boolean | null): void {
+    this.#newest.set(path, this.#texts.length / 2);
+    this.#numbers.push(stamp.ino, stamp.size, stamp.mtimeMs, stamp.ctimeMs, timeUs, Number(isCode ?? -1));
+    this.#texts.push(path, hash ?? '');
+  }
+
+  /** Forgets the paths that are not among `present`, once they have become many. */
+  forgetOthers(present: ReadonlyMap<string, unknown>): void {
+    if (this.#newest.size <= 2 * present.size + OUTDATED_MIN) return;
+    for (const path of this.#newest.keys()) if (!present.has(path)) this.#newest.delete(path);
+  }
+
+  /** @throws the system's error, such as for a full disk. The rows are then written by the next call */
+  flush(): void {
+    const rows = this.#texts.length / 2;
+    if (rows === this.#rowsInFile) return;
+    if (this.#rowsInFile === 0) mkdirSync(dirname(this.#file), { recursive: true, mode: 0o700 });
+    const isWhole = this.#isTorn || rows > 2 * this.#newest.size + OUTDATED_MIN;
+    if (isWhole) this.#dropOutdated();
+    this.#isTorn = true;
+    if (isWhole) replaceFile(this.#file, this.#unwritten());
+    else appendFileSync(this.#file, this.#unwritten(), { mode: 0o600 });
+    this.#isTorn = false;
+    this.#rowsInFile = this.#texts.length / 2;
+  }
+
+  #dropOutdated(): void {
+    const kept = [...this.#newest.keys()].map((path) => [path, this.get(path)] as const);
+    [this.#numbers, this.#texts, this.#rowsInFile] = [[], [], 0];
+    for (const [path, one] of kept) if (one !== null) this.set(path, one, one.timeUs, one.hash, one.isCode);
+  }
+
+  #unwritten(): Buffer {
+    const parts: Uint8Array[] = [];
+    for (let row = this.#rowsInFile; 2 * row < this.#texts.length; row += ROWS_PER_BLOCK_MAX) {
+      const end = row + ROWS_PER_BLOCK_MAX;
+      const numbers = new Float64Array(this.#numbers.slice(row * NUMBERS_PER_ROW, end * NUMBERS_PER_ROW));
+      const text = Buffer.from(this.#texts.slice(2 * row, 2 * end).join('\0'), 'latin1');
+      const header = Buffer.alloc(HEADER_BYTES);
+      header.writeUInt32LE(numbers.length / NUMBERS_PER_ROW, 0);
+      header.writeUInt32LE(text.length, 4);
+      parts.push(header, new Uint8Array(numbers.buffer), text);
+    }
+    return Buffer.concat(parts);
+  }
+}
