@@ -82,7 +82,7 @@ export class ProjectRequests {
     // Looking must not change the project, so only a round that would hold the job's changes back is run for it.
     const owed = projects.returns.owedNotice(job);
     const late = offset > 0 || !isFinished ? null : (owed ?? (await projects.returns.catchUp(job).catch(messageOf)));
-    const [shelved] = await files.findShelved({ prefix: job });
+    const [shelved] = await files.findShelved(job);
     const report =
       shelved === undefined
         ? { job, notices: [this.#whyNotShelved(job)], git: [], files: [], more: 0 }
@@ -98,7 +98,7 @@ export class ProjectRequests {
     unwarnedSinceMs?: number,
   ): Promise<Taken | null> {
     const { files, projects } = this.#options;
-    const [shelved] = await files.findShelved({ prefix: job });
+    const [shelved] = await files.findShelved(job);
     if (shelved === undefined) return null;
     const paths = named?.map((path) => pathInProject(shelved, path)) ?? null;
     const taken = await files.take({
@@ -130,8 +130,8 @@ export class ProjectRequests {
     const { files } = this.#options;
     // A folder that `--sync` named is no project by itself.
     const found = await files.findProject(cwd, null);
-    const [last] = await files.findShelved({ root: (found.ok ? found.value?.root : null) ?? cwd });
-    if (last !== undefined) return last.job;
+    const last = await files.lastShelved((found.ok ? found.value?.root : null) ?? cwd);
+    if (last !== null) return last;
     const { root } = await this.#projectAround(cwd);
     throw new MeshError(
       'job_unknown',
@@ -251,7 +251,7 @@ export class ProjectRequests {
     const prefix = name.toUpperCase();
     const records = this.#options.find(prefix);
     // The shelf may outlast a job's record.
-    const [job, ...more] = (records.length > 0 ? records : await this.#options.files.findShelved({ prefix })).map(
+    const [job, ...more] = (records.length > 0 ? records : await this.#options.files.findShelved(prefix)).map(
       (one) => one.job,
     );
     if (job === undefined) {

@@ -16,8 +16,10 @@ export interface ProjectFiles {
   survey(request: SurveyRequest): Promise<Result<Survey, ScanRefusal>>;
   /** Runs one round between a project and a tree. Rounds, `take` and `sweepProjects` of a project wait for each other. */
   round(request: RoundRequest, ask: Ask): Promise<RoundOutcome>;
-  /** Finds jobs with sets on the shelf, by the beginning of their id; without one, the project's last that changed sources. */
-  findShelved(wanted: { readonly prefix: string } | { readonly root: string }): Promise<readonly ShelvedJob[]>;
+  /** Finds jobs and batches with sets on the shelf, by the beginning of their id. */
+  findShelved(prefix: string): Promise<readonly ShelvedJob[]>;
+  /** The job that last changed files of the project at `root`, or its batch if it has one. */
+  lastShelved(root: string): Promise<string | null>;
   /** Applies or undoes what the shelf holds of a job. */
   take(request: TakeRequest): Promise<Result<Taken, ScanRefusal>>;
   /** @param offset the index of the first file */
@@ -106,6 +108,8 @@ export interface RoundRequest {
   readonly jobs: readonly RoundJob[];
   /** The jobs that start after it. */
   readonly starting: readonly JobId[];
+  /** The batch to which the shelf ascribes what comes home, see `JobSpec.batch`. */
+  readonly batch?: string | undefined;
   readonly isSamePlace: boolean;
   /** Null: no ignored file travels, and `overwrite` removes all of them there. */
   readonly budget: Budget | null;

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { isJobId } from '../base/ids.ts';
 import { ARCH_NAMES, OS_NAMES } from './facts.ts';
 import { nodeIdSchema } from './trust.ts';
 
@@ -125,6 +126,8 @@ export const jobSpecSchema = z.object({
   sync: syncSpecSchema.nullable(),
   /** Nodes that automatic routing avoids, because another copy of the job runs there. */
   avoid: z.array(nodeIdSchema).max(AVOID_MAX),
+  /** Names the `map` or `parallel_execute` that the job is an item of. `diff`, `undo` and `apply` take it like a job's id. */
+  batch: z.string().refine(isJobId).optional(),
 });
 export type JobSpec = z.infer<typeof jobSpecSchema>;
 

@@ -141,6 +141,19 @@ describe('commands that overlap', () => {
     ).toEqual(words.toSorted());
   });
 
+  it('`diff` and `undo` after a `map` on two nodes take all its items, and nothing from before it', async () => {
+    const p = await mesh.project(LETTERS);
+    await p.run('n1', 'echo before > all.txt');
+    const words = Array.from({ length: 12 }, (_, at) => `item${at}`);
+    const made = (): string[] => words.filter((word) => p.text(`${word}.txt`) !== null);
+    await p.must('map', '-j3', ...ON_ALIKE, '--', 'echo {} | tee {}.txt >> all.txt', ':::', ...words);
+    expect((await p.must('diff')).match(/^\+\+\+ b\/item/gm)).toHaveLength(words.length);
+    const [, batch = ''] = /apply (\w+)/.exec(await p.must('undo')) ?? [];
+    expect([made(), p.text('all.txt')]).toEqual([[], 'before\n']);
+    await p.must('apply', batch);
+    expect([made(), p.text('all.txt')?.match(/item/g)?.length]).toEqual([words, words.length]);
+  });
+
   it.each([
     ['a restart here', (): Promise<void> => mesh.restart('here', 'in order')],
     ['a restart there', (): Promise<void> => mesh.restart('n1', 'in order')],

@@ -74,25 +74,24 @@ export class OriginOperations implements ProjectFiles, MirrorFiles {
     return this.#using(project, (store) => diffOf(store, job, offset));
   }
 
-  async findShelved(wanted: Parameters<ProjectFiles['findShelved']>[0]): Promise<readonly ShelvedJob[]> {
-    const found = this.#projects().flatMap((project) => {
-      const folders = [project.root, ...(project.parts ?? []).map(({ folder }) => join(project.root, folder))];
-      if ('root' in wanted && !folders.includes(wanted.root)) return [];
-      const shelf =
-        this.#stores.get(project.key)?.store.shelf ?? new Shelf(join(this.#folder, project.key, SHELF_FILE));
-      return shelf.all.flatMap(([, set]) => set.jobs.toReversed().map((job) => ({ job, project, set })));
+  async findShelved(prefix: string): Promise<readonly ShelvedJob[]> {
+    return this.#projects().flatMap((project) => {
+      const names = this.#setsOf(project).flatMap(({ jobs, batch }) => jobs.concat(batch ?? []));
+      return [...new Set(names)].filter((job) => job.startsWith(prefix)).map((job) => ({ job, project }));
     });
-    if ('root' in wanted)
-      return found
-        .filter(({ set }) => changesFiles(set))
-        .sort((a, b) => a.set.atMs - b.set.atMs)
-        .slice(-1)
-        .map(shelvedOf);
-    return [
-      ...new Map(
-        found.filter(({ job }) => job.startsWith(wanted.prefix)).map((one) => [one.job, shelvedOf(one)]),
-      ).values(),
-    ];
+  }
+
+  async lastShelved(root: string): Promise<string | null> {
+    const isAround = (project: Project): boolean =>
+      [{ folder: '' }, ...(project.parts ?? [])].some(({ folder }) => join(project.root, folder) === root);
+    const sets = this.#projects()
+      .filter(isAround)
+      .flatMap((project) => this.#setsOf(project));
+    const last = sets
+      .filter(changesFiles)
+      .sort((one, other) => one.atMs - other.atMs)
+      .at(-1);
+    return last?.batch ?? last?.jobs[0] ?? null;
   }
 
   async sweepProjects({
@@ -149,6 +148,11 @@ export class OriginOperations implements ProjectFiles, MirrorFiles {
     return { ...scan, secrets: { ...sentSecrets(this.#settings.folder, scan.project.root), ...scan.secrets } };
   }
 
+  #setsOf({ key }: Project): ShelfSet[] {
+    const shelf = this.#stores.get(key)?.store.shelf ?? new Shelf(join(this.#folder, key, SHELF_FILE));
+    return shelf.all.map(([, set]) => set);
+  }
+
   #projects(): Project[] {
     return (ifThere(() => readdirSync(this.#folder)) ?? []).flatMap((key) => {
       const text = ifThere(() => readFileSync(join(this.#folder, key, PROJECT_FILE), 'utf8'), ['ENOENT', 'ENOTDIR']);
@@ -157,7 +161,7 @@ export class OriginOperations implements ProjectFiles, MirrorFiles {
   }
 }
 
-const shelvedOf = ({ job, project }: ShelvedJob): ShelvedJob => ({ job, project });
-
-const changesFiles = ({ why, files, git }: ShelfSet): boolean =>
-  why !== 'no job' && (git.length > 0 || files.some(({ before, after }) => [before, after].some(isFileOrLink)));
+const changesFiles = ({ why, jobs, files, git }: ShelfSet): boolean =>
+  why !== 'no job' &&
+  jobs.length > 0 &&
+  (git.length > 0 || files.some(({ before, after }) => [before, after].some(isFileOrLink)));

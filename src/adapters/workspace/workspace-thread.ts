@@ -66,6 +66,7 @@ export class WorkspaceThread implements MirrorFiles, ProjectFiles, WorkspaceFile
   survey = this.#forward('survey');
   round = this.#forward('round');
   findShelved = this.#forward('findShelved');
+  lastShelved = this.#forward('lastShelved');
   take = this.#forward('take');
   diff = this.#forward('diff');
   sweepProjects = this.#forward('sweepProjects');

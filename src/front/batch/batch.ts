@@ -1,4 +1,6 @@
+import { randomBytes } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { makeJobId } from '../../base/ids.ts';
 import type { RunReport } from '../../node/api/refusal.ts';
 import { Durations } from './durations.ts';
 import { haltReached, type Halt } from './halt.ts';
@@ -68,7 +70,8 @@ export class Batch<T, O extends JobOutput> {
 
   constructor(api: BatchApi, plan: BatchPlan<T, O>) {
     this.#api = api;
-    this.#plan = plan;
+    const batch = makeJobId(Date.now(), randomBytes(16));
+    this.#plan = { ...plan, specOf: (item) => ({ ...plan.specOf(item), batch }) };
   }
 
   /** Resolves when every started job has ended and was printed. @throws what the items, `onEnd` or `print` threw */

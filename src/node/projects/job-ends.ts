@@ -9,8 +9,8 @@ import { type Ended, endedByItself, type Outcome } from '../../wire/jobs.ts';
 import { nowMs } from '../runtime/core-loop.ts';
 import { sendCommand } from './consented-paths.ts';
 import { fromOwnFolder } from './parts.ts';
-import type { Rounds } from './rounds.ts';
-import type { TreeJob, TreeJobs, TreeTerms } from './tree-jobs.ts';
+import type { Rounds, Wish } from './rounds.ts';
+import type { TreeJob, TreeJobs } from './tree-jobs.ts';
 
 /** How long the answer to a job waits for an executor that went away with the job's changes. */
 export const PATIENCE_MS = 30_000;
@@ -19,6 +19,8 @@ export const APPLY_PATIENCE_MS = 5000;
 export const LOOK_AGAIN_MS = 200;
 /** A round that went on for so long has had answers, so the patience begins anew. */
 const TALKING_MS_MIN = 5000;
+/** An item of a batch that has succeeded sooner than this after its start waits until then for the ends of others. */
+const LINGERS_MS = 500;
 const WITHHELD_NAMES_MAX = 4;
 
 /** Only an executor that got the job's files as a manifest tells of `changes`. */
@@ -71,7 +73,10 @@ export class JobEnds {
         false,
       );
     const why = terms.isSecondCopy && !isWhole ? 'discard' : 'end';
-    const round = returns && !isOver ? await this.#roundFor(key.job, terms, why, PATIENCE_MS) : null;
+    // A failure is told at once, since it may halt its batch.
+    const mayLinger = terms.batch !== undefined && outcome.kind === 'exited' && outcome.code === 0;
+    const lingersMs = mayLinger ? Math.min(LINGERS_MS, begun.sinceMs + LINGERS_MS - Date.now()) : 0;
+    const round = returns && !isOver ? await this.#roundFor(key.job, { terms, why, lingersMs }, PATIENCE_MS) : null;
     const job = this.#jobs.get(key) ?? begun;
     const notices = [...lackedNotices(job, outcome), ...job.notices];
     const { changes } = job;
@@ -131,8 +136,7 @@ export class JobEnds {
     const { nodeName } = due.terms;
     const { fault, changes, notices, missing, running } = await this.#roundFor(
       job,
-      due.terms,
-      'end',
+      { terms: due.terms, why: 'end' },
       APPLY_PATIENCE_MS,
     );
     if (fault?.code === 'gone') this.#jobs.forget(due);
@@ -165,13 +169,13 @@ export class JobEnds {
   }
 
   /** Tries again while the node is out of reach or git is at work, until it has brought nothing for `patienceMs`. */
-  async #roundFor(job: JobId, terms: TreeTerms, why: 'end' | 'discard', patienceMs: number): Promise<RoundOutcome> {
+  async #roundFor(job: JobId, wish: Wish, patienceMs: number): Promise<RoundOutcome> {
     const control = new AbortController();
     this.#waiting.set(job, control);
     try {
       for (let awaySinceMs: number | null = null; ; await pause(LOOK_AGAIN_MS, control.signal)) {
         const beganMs = nowMs();
-        const outcome = await this.#rounds.run({ terms, why, signal: control.signal });
+        const outcome = await this.#rounds.run({ ...wish, signal: control.signal });
         if (awaySinceMs === null || nowMs() - beganMs > TALKING_MS_MIN) awaySinceMs = nowMs();
         const mayPass = outcome.fault?.code === 'away' || outcome.fault?.code === 'locked';
         if (!mayPass || control.signal.aborted || nowMs() - awaySinceMs > patienceMs) return outcome;

@@ -177,7 +177,7 @@ export class JobStarts {
     const all = this.#termsOf(start, looked, SHARED_TREE, link.ownPaths);
     // The first release takes no ignored files. The second gives a job without them a tree of its own.
     const terms = link.protocol === 1 || all.isSecondCopy ? { ...all, budget: null } : all;
-    start.notices = await this.#roundsBeside(terms);
+    start.notices = await this.#roundsBeside(terms, looked.item);
     if (over.signal.aborted) return;
     await old.send({
       wish: this.#wishOf(start, looked),
@@ -207,6 +207,7 @@ export class JobStarts {
       budget: project.budget,
       prepared: project.prepare.flatMap(({ makes }) => makes),
       isSecondCopy: isSecondCopy(spec),
+      batch: spec.batch,
     };
   }
 
@@ -241,7 +242,7 @@ export class JobStarts {
     }
     start.stage = 'filling';
     const terms = this.#termsOf(start, project, taken.tree, taken.is_own_path);
-    start.notices = await this.#roundsBeside(terms);
+    start.notices = await this.#roundsBeside(terms, project.item);
     const onProgress = (progress: RoundProgress): void =>
       this.#progress(start, 'syncing', progressText(progress, nowMs() - start.startedAtMs));
     const onFilled = (outcome: RoundOutcome): void =>
@@ -249,6 +250,7 @@ export class JobStarts {
     const { fault } = await rounds.run({
       terms,
       why: 'start',
+      item: project.item,
       starting: { job: key.job, onProgress, onFilled },
       signal: over.signal,
     });
@@ -256,7 +258,7 @@ export class JobStarts {
   }
 
   /** @returns notices about nodes whose changes the job may lack */
-  async #roundsBeside({ key }: TreeTerms): Promise<string[]> {
+  async #roundsBeside({ key }: TreeTerms, item: JobProject['item']): Promise<string[]> {
     const { rounds, jobs } = this.#options;
     const isBeside = ({ project, node, tree }: TreeTerms['key']): boolean =>
       project === key.project && tree === SHARED_TREE && (node !== key.node || key.tree !== SHARED_TREE);
@@ -264,7 +266,7 @@ export class JobStarts {
     const trees = [...new Map(others.map(({ node, terms }) => [node, terms])).values()];
     const notices = trees.map(async (terms) => {
       const isBusy = others.some(({ node, stage }) => node === terms.key.node && stage === 'running');
-      const { fault } = await rounds.run({ terms, why: 'beside' });
+      const { fault } = await rounds.run({ terms, why: 'beside', item });
       const what = `what commands on ${terms.nodeName} have written lately may be missing`;
       return fault === null || !isBusy
         ? []

@@ -3,12 +3,14 @@ import { MeshError, messageOf } from '../../base/errors.ts';
 import type { JobId, NodeId } from '../../base/ids.ts';
 import type { Logger } from '../../base/log.ts';
 import { namesOf } from '../../base/names.ts';
+import { RecentMap } from '../../base/recent-map.ts';
 import { bindsProject } from '../../core/workspace/newest-products.ts';
 import type { Ask, ProjectFiles, RoundFault, RoundOutcome, RoundProgress, RoundRequest } from '../../ports/rounds.ts';
 import type { Project, ScanRequest } from '../../ports/workspace.ts';
 import { isUnchanged, joinedChanges, NO_CHANGES } from '../../wire/changes.ts';
 import { SHARED_TREE } from '../../wire/workspace.ts';
 import type { Config } from '../runtime/config-schema.ts';
+import { nowMs } from '../runtime/core-loop.ts';
 import { TreeChannel, type WorkspaceLink } from '../workspaces/tree-channel.ts';
 import type { ProjectBook } from './book.ts';
 import { decisionsOf } from './parts.ts';
@@ -20,6 +22,9 @@ const PATIENCE_MS = 30_000;
 const SHORT_PATIENCE_MS = 2000;
 /** A job that ends sooner than this among others of its project is taken for one of a batch. */
 const SHORT_JOB_MS = 1000;
+/** For so long, the round before one item of a batch also serves the items that were submitted before it began. */
+const SERVES_MS = 1000;
+const SERVING_MAX = 256;
 const NOTICES_MAX = 16;
 const LEFT_NAMES_MAX = 3;
 
@@ -51,12 +56,23 @@ export interface Wish {
     /** Called before the project's next round begins, so that this one knows of the job. */
     readonly onFilled: (outcome: RoundOutcome) => void;
   };
+  /** For `start` and `beside`: the job that is about to start is an item of a batch. The time is monotonic. */
+  readonly item?: { readonly batch: string; readonly submittedMs: number } | undefined;
+  /** For `end`: how long it may wait for a round that others ask for, as long as enough jobs wait for a slot. */
+  readonly lingersMs?: number;
   /** Ends the round if no other wish shares it. */
   readonly signal?: AbortSignal;
 }
 
 interface Waiting extends Wish {
   readonly resolve: (outcome: RoundOutcome) => void;
+  isLingering: boolean;
+}
+
+/** A tree's last round before a start. */
+interface Serving extends Pick<Wish, 'why' | 'item'> {
+  readonly beganMs: number;
+  readonly outcome: RoundOutcome;
 }
 
 /** The queues of rounds, one for each project. No other code moves a project's files between nodes. */
@@ -64,56 +80,96 @@ export class Rounds {
   /** Trees that may hold more of a batch than its last round saw. */
   readonly unclosed = new Map<string, TreeTerms>();
   readonly #options: RoundsOptions;
-  readonly #queues = new Map<string, Waiting[]>();
+  readonly #waiting = new Set<Waiting>();
+  /** The keys of the projects that have a round now. */
+  readonly #working = new Set<string>();
+  readonly #serving = new RecentMap<string, Serving>(SERVING_MAX);
   readonly #channels = new WeakMap<WorkspaceLink['mux'], TreeChannel>();
 
   constructor(options: RoundsOptions) {
     this.#options = options;
   }
 
-  /** Resolves after a round that began after this call. Never rejects. */
+  /** Resolves after a round that began after this call, or for an item of a batch after its submission. Never rejects. */
   run(wish: Wish): Promise<RoundOutcome> {
-    const { project } = wish.terms.key;
+    const { terms, lingersMs = 0 } = wish;
     return new Promise((resolve) => {
-      const queue = this.#queues.get(project);
-      if (queue !== undefined) return void queue.push({ ...wish, resolve });
-      this.#queues.set(project, [{ ...wish, resolve }]);
-      void this.#work(project);
+      const waiting = { ...wish, resolve, isLingering: lingersMs > 0 };
+      const hurry = (): void => {
+        waiting.isLingering = false;
+        void this.#work(terms.scan.project);
+      };
+      if (waiting.isLingering) setTimeout(hurry, lingersMs).unref();
+      this.#waiting.add(waiting);
+      void this.#work(terms.scan.project);
     });
   }
 
   /** The jobs whose changes no full round has brought yet, the oldest first. */
   jobsIn({ key }: TreeTerms): TreeJob[] {
-    const isDue = ({ stage, returns }: TreeJob): boolean => returns && stage !== 'home' && stage !== 'owed';
-    return this.#options.jobs.all.filter((job) => isSameTree(job.terms.key, key) && isDue(job));
+    return this.#options.jobs.all.filter((job) => isSameTree(job.terms.key, key) && job.returns && isDue(job.stage));
   }
 
-  async #work(project: string): Promise<void> {
-    for (let queue = this.#queues.get(project) ?? []; queue[0] !== undefined; queue = this.#queues.get(project) ?? []) {
-      const { key } = queue[0].terms;
-      const wishes = queue.filter(({ terms }) => isSameTree(terms.key, key));
-      this.#queues.set(
-        project,
-        queue.filter((wish) => !wishes.includes(wish)),
-      );
+  async #work(project: Project): Promise<void> {
+    if (this.#working.has(project.key)) return;
+    this.#working.add(project.key);
+    for (let wishes = this.#takeDue(project); wishes.length > 0; wishes = this.#takeDue(project)) {
       const wanted = wishes.filter(({ signal }) => signal?.aborted !== true);
       const outcome = await this.#round(wanted).catch((error: unknown) => {
         if (!(error instanceof MeshError)) this.#options.log.error('a round failed', { error: messageOf(error) });
-        return failed({ code: 'io', message: messageOf(error) });
+        return withoutRound({ code: 'io', message: messageOf(error) });
       });
       for (const { resolve } of wishes) resolve(outcome);
     }
-    this.#queues.delete(project);
+    this.#working.delete(project.key);
+  }
+
+  /** Takes the wishes for the project's next round out of the queue, after those that need no round were granted. */
+  #takeDue(project: Project): Waiting[] {
+    const all = [...this.#waiting].filter(
+      (wish) => wish.terms.key.project === project.key && !this.#grantIfServed(wish),
+    );
+    // A batch submits an item for each that has returned. Ends that linger must not let its queue run dry.
+    const mayLinger = this.#underWay(project).waiting > all.length;
+    const first = all.find(({ isLingering }) => !isLingering || !mayLinger);
+    const due = first === undefined ? [] : all.filter(({ terms }) => isSameTree(terms.key, first.terms.key));
+    for (const wish of due) this.#waiting.delete(wish);
+    return due;
+  }
+
+  /** How many jobs of the project have not started in a tree, and how many run in one. */
+  #underWay(project: Project): { readonly waiting: number; readonly running: number } {
+    const { jobs, jobsOf } = this.#options;
+    const started = jobs.all.filter(({ terms, stage }) => terms.key.project === project.key && stage !== 'owed');
+    const running = started.filter(({ stage }) => stage === 'running').length;
+    return { waiting: Math.max(0, jobsOf(project) - started.length), running };
+  }
+
+  /** Lets an item of a batch start without a round of its own, if the last one before a start has served it, too. */
+  #grantIfServed(wish: Waiting): boolean {
+    const { terms, why, item, starting, signal } = wish;
+    const last = item === undefined ? undefined : this.#serving.get(JSON.stringify(terms.key));
+    if (item === undefined || last?.item?.batch !== item.batch || (why === 'start' && last.why !== 'start'))
+      return false;
+    if (last.beganMs <= Math.max(item.submittedMs, nowMs() - SERVES_MS)) return false;
+    // What a job left that was cut off must be held back before another one works on it.
+    if (this.jobsIn(terms).some(({ stage }) => stage === 'cut' || stage === 'lost')) return false;
+    const { atMs, startNotices, boundHere } = last.outcome;
+    const outcome = { ...withoutRound(null), atMs: Math.max(atMs, Date.now() - 1), startNotices, boundHere };
+    this.#waiting.delete(wish);
+    if (signal?.aborted !== true) starting?.onFilled(outcome);
+    wish.resolve(outcome);
+    return true;
   }
 
   async #round(wishes: readonly Wish[]): Promise<RoundOutcome> {
     const terms = (wishes.findLast(({ why }) => why === 'start') ?? wishes.at(-1))?.terms;
-    if (terms === undefined) return failed({ code: 'away', message: 'it was given up' });
+    if (terms === undefined) return withoutRound({ code: 'away', message: 'it was given up' });
     const link = this.#options.link(terms.key.node);
-    if (link === null) return failed({ code: 'away', message: 'the link is down' });
+    if (link === null) return withoutRound({ code: 'away', message: 'the link is down' });
     const isNeeded = wishes.some(({ why }) => why === 'start');
     const channel = this.#channelOf(link);
-    if (!isNeeded && channel.isSilent) return failed({ code: 'away', message: 'it does not answer' });
+    if (!isNeeded && channel.isSilent) return withoutRound({ code: 'away', message: 'it does not answer' });
     const jobs = this.jobsIn(terms);
     const request = this.#requestOf(terms, wishes, jobs, link);
     const ask: Ask = async (call, progress) => {
@@ -122,7 +178,12 @@ export class Rounds {
       if (progress !== null) for (const { starting } of wishes) starting?.onProgress(progress);
       return channel.call(call, isNeeded ? PATIENCE_MS : SHORT_PATIENCE_MS);
     };
+    const beganMs = nowMs();
     const outcome = await this.#options.files.round(request, ask);
+    const served = wishes.findLast(({ why }) => why === 'start') ?? wishes.findLast(({ why }) => why === 'beside');
+    const name = JSON.stringify(terms.key);
+    if (outcome.fault !== null || request.kind === 'overwrite') this.#serving.delete(name);
+    else if (served !== undefined) this.#serving.set(name, { why: served.why, item: served.item, beganMs, outcome });
     this.#note(terms, request, jobs, outcome);
     for (const { starting, signal } of wishes) if (signal?.aborted !== true) starting?.onFilled(outcome);
     return outcome;
@@ -136,7 +197,7 @@ export class Rounds {
   }
 
   #requestOf(terms: TreeTerms, wishes: readonly Wish[], jobs: readonly TreeJob[], link: WorkspaceLink): RoundRequest {
-    const { config, conflicts, secrets, book, jobsOf } = this.#options;
+    const { config, conflicts, secrets, book } = this.#options;
     const { key, scan } = terms;
     const has = (wanted: Wish['why']): boolean => wishes.some(({ why }) => why === wanted);
     const all = [...jobs, ...wishes].map((one) => one.terms);
@@ -144,7 +205,8 @@ export class Rounds {
     const isTick = wishes.every(({ why }) => why === 'tick');
     const isOverwritten = key.tree !== SHARED_TREE && (has('start') || has('discard'));
     const isOutward = isTick && ended.length === 0 && !jobs.some(({ isLive }) => isLive);
-    const isBatch = jobsOf(scan.project) > 1 && ended.every(({ sinceMs }) => Date.now() - sinceMs < SHORT_JOB_MS);
+    const { waiting, running } = this.#underWay(scan.project);
+    const isBatch = waiting + running > 0 && ended.every(({ sinceMs }) => Date.now() - sinceMs < SHORT_JOB_MS);
     const budgets = all.flatMap(({ budget }) => budget ?? []).sort((one, other) => other.bytesMax - one.bytesMax);
     const products = book.productsAt(scan.project);
     return {
@@ -157,6 +219,7 @@ export class Rounds {
       isThorough: has('closing') || isOverwritten || (ended.length > 0 && !(isBatch && key.tree === SHARED_TREE)),
       jobs: isOverwritten ? [] : jobs.map(roundJobOf),
       starting: wishes.flatMap(({ starting }) => starting?.job ?? []),
+      batch: (ended[0] ?? jobs[0] ?? wishes.find(({ why }) => why === 'closing'))?.terms.batch,
       budget: budgets[0] ?? null,
       prepared: [...new Set(all.flatMap(({ prepared }) => prepared))],
       newerThere: products?.node === key.node ? products.paths.map(bytesOfText) : [],
@@ -213,6 +276,8 @@ export class Rounds {
   }
 }
 
+const isDue = (stage: TreeJob['stage']): boolean => stage !== 'home' && stage !== 'owed';
+
 const roundJobOf = ({ job, stage, isLive, whyCut, sinceMs, named, removed, cleared, outputs }: TreeJob) => ({
   job,
   isLive,
@@ -247,7 +312,7 @@ export function unmatchedNotices(
   return globs.length === 0 ? [] : [text];
 }
 
-const failed = (fault: RoundFault): RoundOutcome => ({
+const withoutRound = (fault: RoundFault | null): RoundOutcome => ({
   fault,
   atMs: Date.now(),
   changes: NO_CHANGES,

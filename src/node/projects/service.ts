@@ -7,7 +7,9 @@ import { MeshError, messageOf } from '../../base/errors.ts';
 import type { JobId, NodeId } from '../../base/ids.ts';
 import { literalGlob } from '../../base/literal-glob.ts';
 import { ownCommand } from '../../base/own-command.ts';
+import { RecentMap } from '../../base/recent-map.ts';
 import { err, ok, type Result } from '../../base/result.ts';
+import { Turns } from '../../base/turns.ts';
 import { formatSize } from '../../base/units.ts';
 import type { Classification } from '../../core/policy/classify.ts';
 import { isLive } from '../../core/policy/live.ts';
@@ -27,8 +29,9 @@ import type { Project, ScanRefusal, ScanRequest } from '../../ports/workspace.ts
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../wire/changes.ts';
 import type { Command, JobSpec, SyncSpec } from '../../wire/job-spec.ts';
 import type { PrepareStep } from '../../wire/workspace.ts';
-import type { ProjectBook } from './book.ts';
+import { PROJECTS_MAX, type ProjectBook } from './book.ts';
 import { planPreparation } from './preparation-plan.ts';
+import type { Wish } from './rounds.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import { sendCommand } from './consented-paths.ts';
 import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './parts.ts';
@@ -40,7 +43,6 @@ import { nowMs } from '../runtime/core-loop.ts';
 const SCAN_AGE_MS_MAX = 1000;
 /** A scan may be this many times as old as it took: on a slow disk, newer ones would outlast the slot's lease. */
 const SCAN_AGE_PER_DURATION = 2;
-const APPLIED_MAX = 256;
 const NAMES_SHOWN_MAX = 5;
 
 export interface ProjectServiceOptions {
@@ -63,6 +65,7 @@ export interface JobProject {
   /** Limit for ignored files; null: none travel. */
   readonly budget: Budget | null;
   readonly isLive: boolean;
+  readonly item: Wish['item'];
   readonly scan: ScanRequest;
   readonly survey: Survey;
   /** The nodes that `survey.warm` is about. */
@@ -80,7 +83,7 @@ export class ProjectService {
   readonly #scans: ScanQueue;
   readonly #jobs = new Map<JobId, JobProject>();
   /** When changes of jobs were last applied, in monotonic ms, by the project's key. */
-  readonly #appliedAtMs = new Map<string, number>();
+  readonly #appliedAtMs = new RecentMap<string, number>(PROJECTS_MAX);
   /** Jobs that may make new products, if the newest products of their project are on another node. */
   readonly #makers = new Map<JobId, Pick<Project, 'key' | 'root'>>();
 
@@ -100,6 +103,7 @@ export class ProjectService {
     outside: (roots: readonly string[]) => Promise<StaysHere | null> = async () => null,
   ): Promise<WorkspaceTerms | null> {
     const { sync } = spec;
+    const submittedMs = nowMs();
     const jobClass = classified.class;
     if (jobClass === 'heavy' || jobClass === 'other') this.#noteAsMaker(job, spec.cwd);
     if (sync === null || !this.#mayLeave(spec, jobClass)) return null;
@@ -113,7 +117,9 @@ export class ProjectService {
     }
     const folder = await folderBelow(project, spec.cwd);
     const settings = settingsOf(project);
-    const looked = await this.#scanProject({ project, folder, sync, settings, isLive: isLive(spec, classified) }, spec);
+    const item = spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs };
+    const asked = { project, folder, sync, settings, item, isLive: isLive(spec, classified) };
+    const looked = await this.#scanProject(asked, spec, submittedMs);
     if (!looked.ok) return cannotBeSent(looked.error);
     this.#jobs.set(job, looked.value);
     const terms = this.#termsOf(looked.value, spec);
@@ -126,9 +132,10 @@ export class ProjectService {
     if (known === undefined) return null;
     const ageMaxMs = Math.max(SCAN_AGE_MS_MAX, SCAN_AGE_PER_DURATION * known.scanTookMs);
     // A job may have changed a lockfile since, which decides what is prepared.
-    const isOutdated = known.scanTookMs <= SCAN_AGE_MS_MAX && known.scannedAtMs <= this.#appliedTo(known.project);
-    if (!isOutdated && nowMs() - known.scannedAtMs <= ageMaxMs) return ok(known);
-    const looked = await this.#scanProject({ ...known, settings: settingsOf(known.project) }, spec);
+    const appliedMs = known.scanTookMs <= SCAN_AGE_MS_MAX ? this.#appliedAtMs.get(known.project.key) : undefined;
+    const afterMs = Math.max(nowMs() - ageMaxMs, appliedMs ?? Number.NEGATIVE_INFINITY);
+    if (known.scannedAtMs > afterMs) return ok(known);
+    const looked = await this.#scanProject({ ...known, settings: settingsOf(known.project) }, spec, afterMs);
     if (looked.ok) this.#jobs.set(job, looked.value);
     if (looked.ok) return ok(looked.value);
     const { error } = looked;
@@ -139,14 +146,7 @@ export class ProjectService {
 
   /** Notes that a job's changes were applied to the project. If scans are fast, the next `fresh` scans it again. */
   noteApplied({ key }: Project): void {
-    this.#appliedAtMs.delete(key);
     this.#appliedAtMs.set(key, nowMs());
-    const [oldest = key] = this.#appliedAtMs.keys();
-    if (this.#appliedAtMs.size > APPLIED_MAX) this.#appliedAtMs.delete(oldest);
-  }
-
-  #appliedTo({ key }: Project): number {
-    return this.#appliedAtMs.get(key) ?? Number.NEGATIVE_INFINITY;
   }
 
   /** How many jobs of the project have not finished, of those whose files may be sent. */
@@ -235,8 +235,9 @@ export class ProjectService {
 
   /** Scans the project and plans its preparation. @throws MeshError `bad_argument`, `limit` if globs are wrong */
   async #scanProject(
-    of: Pick<JobProject, 'project' | 'folder' | 'sync' | 'settings' | 'isLive'>,
+    of: Pick<JobProject, 'project' | 'folder' | 'sync' | 'settings' | 'isLive' | 'item'>,
     spec: JobSpec,
+    afterMs: number,
   ): Promise<Result<JobProject, Refusal>> {
     const { project, folder, sync, settings } = of;
     const astray = [...sync.include, ...sync.exclude].find(leadsUp);
@@ -247,7 +248,8 @@ export class ProjectService {
     const budget = this.#budgetOf(spec);
     const scan = this.scanRequest(project, settings, sync);
     const warm = this.#options.book.warm(project);
-    const { result, atMs, tookMs } = await this.#scans.scan({ scan, budget, warm, isBusy: this.jobsOf(project) > 0 });
+    const request = { scan, budget, warm, isBusy: this.jobsOf(project) > 0 };
+    const { result, atMs, tookMs } = await this.#scans.scan(request, afterMs);
     if (!result.ok) return result;
     const plan = planPreparation(project.root, result.value, settings, spec.command, folder);
     if (!plan.ok) return plan;
@@ -259,11 +261,7 @@ export class ProjectService {
       throw new MeshError('limit', `more than ${OUTPUT_GLOBS_MAX} globs of outputs; nothing was run`);
     }
     return ok({
-      project,
-      folder,
-      sync,
-      settings,
-      isLive: of.isLive,
+      ...of,
       budget,
       scan,
       survey: result.value,
@@ -433,54 +431,34 @@ function undecidedText(files: readonly string[]): string {
   return `${names}${more} ${verb} not tracked, and nobody has decided whether such secrets go along: \`${sendCommand(shown)}\` sends them with this project, \`${ownCommand('secrets skip …')}\` leaves them out`;
 }
 
-export interface Scanned {
+interface Scanned {
   readonly result: Result<Survey, ScanRefusal>;
   /** When the scan began, in monotonic ms. Everything written before that is in the result. */
   readonly atMs: number;
   readonly tookMs: number;
 }
 
-interface Running {
-  readonly done: Promise<Scanned>;
-  next: Promise<Scanned> | null;
-}
-
-/** Runs one scan at a time per request. All who ask during a scan share the next, which has what they wrote before. */
+/** Runs one scan at a time for each request. All for whom a scan begins late enough share it. */
 export class ScanQueue {
   readonly #files: Pick<ProjectFiles, 'survey'>;
-  readonly #running = new Map<string, Running>();
+  readonly #turns = new Turns();
+  readonly #last = new RecentMap<string, { atMs: number; readonly done: Promise<Scanned> }>(PROJECTS_MAX);
 
   constructor(files: Pick<ProjectFiles, 'survey'>) {
     this.#files = files;
   }
 
-  scan(request: SurveyRequest): Promise<Scanned> {
+  /** @param afterMs the scan has all that was written until this moment, in monotonic ms */
+  scan(request: SurveyRequest, afterMs: number): Promise<Scanned> {
     const key = JSON.stringify(request);
-    const running = this.#running.get(key);
-    if (running === undefined) return this.#start(key, request);
-    running.next ??= this.#after(running.done, key, request);
-    return running.next;
-  }
-
-  /** Starts the next scan even if the one before failed: only those who waited for that one get its error. */
-  #after(done: Promise<Scanned>, key: string, request: SurveyRequest): Promise<Scanned> {
-    const start = (): Promise<Scanned> => this.#start(key, request);
-    return done.then(start, start);
-  }
-
-  #start(key: string, request: SurveyRequest): Promise<Scanned> {
-    const running: Running = { done: this.#scan(request), next: null };
-    this.#running.set(key, running);
-    const over = (): void => {
-      if (this.#running.get(key) === running && running.next === null) this.#running.delete(key);
+    const last = this.#last.get(key);
+    if (last !== undefined && last.atMs > afterMs) return last.done;
+    const run = async (): Promise<Scanned> => {
+      const atMs = (next.atMs = nowMs());
+      return { result: await this.#files.survey(request), atMs, tookMs: nowMs() - atMs };
     };
-    running.done.then(over, over);
-    return running.done;
-  }
-
-  async #scan(request: SurveyRequest): Promise<Scanned> {
-    const atMs = nowMs();
-    const result = await this.#files.survey(request);
-    return { result, atMs, tookMs: nowMs() - atMs };
+    const next = { atMs: Number.POSITIVE_INFINITY, done: this.#turns.take(key, run) };
+    this.#last.set(key, next);
+    return next.done;
   }
 }

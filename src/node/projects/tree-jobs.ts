@@ -20,7 +20,7 @@ export interface TreeKey {
 /** What a job asks of the rounds of its tree. */
 export interface TreeTerms extends Pick<
   RoundRequest,
-  'scan' | 'nodeName' | 'isSamePlace' | 'budget' | 'prepared' | 'isSecondCopy'
+  'scan' | 'nodeName' | 'isSamePlace' | 'budget' | 'prepared' | 'isSecondCopy' | 'batch'
 > {
   readonly key: TreeKey;
 }

@@ -35,6 +35,7 @@ const LATER_HERE: readonly string[] = [
   'request:params.passing_peers',
   'request:params.paths',
   'request:params.spec.sync.live',
+  'request:params.spec.batch',
   'runner.ended:lost',
   'runner.cancel:signal',
 ];

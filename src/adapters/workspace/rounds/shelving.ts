@@ -94,7 +94,8 @@ export class Shelving {
 
   #change(why: ShelfSet['why'], change: (set: ShelfSet) => ShelfSet): void {
     const { store, request } = this.#parts;
-    const empty = { jobs: this.#jobsOf(why), nodeName: request.nodeName, why, atMs: this.#atMs, files: [], git: [] };
+    const { batch, nodeName } = request;
+    const empty = { jobs: this.#jobsOf(why), batch, nodeName, why, atMs: this.#atMs, files: [], git: [] };
     const set = change(this.#sets.get(why) ?? empty);
     this.#sets.set(why, set);
     this.#ids.set(why, store.shelf.put(set, this.#ids.get(why)));

@@ -64,7 +64,7 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
     }
     const looked = await store.looker.look(request.scan, 'thorough');
     if (!looked.ok) return looked;
-    if (set.jobs.length > 1)
+    if (set.jobs.length > 1 && set.batch !== job)
       report.tell(
         `${set.jobs.length} commands ran in the project on ${set.nodeName} before this came home, and their changes go together`,
       );

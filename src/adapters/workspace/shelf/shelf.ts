@@ -23,6 +23,8 @@ export interface ShelfFile {
 export interface ShelfSet {
   /** The jobs that ran in the tree. If there were several, nobody knows which of them made what. */
   readonly jobs: readonly string[];
+  /** The batch of which the first of them is an item. Its name finds the set, too. */
+  readonly batch?: string | undefined;
   readonly nodeName: string;
   readonly why: 'came home' | 'conflict' | WaitReason;
   readonly atMs: number;
@@ -49,7 +51,7 @@ export class Shelf {
   }
 
   of(job: string): (readonly [string, ShelfSet])[] {
-    return this.all.filter(([, { jobs }]) => jobs.includes(job));
+    return this.all.filter(([, { jobs, batch }]) => jobs.includes(job) || batch === job);
   }
 
   /** Writes a set to the disk. Null or an empty one removes it. @returns its id */

@@ -78,6 +78,8 @@ export class RoundsRig {
   readonly away = new Set<string>();
   readonly silent = new Set<string>();
   roundMs = 10;
+  /** The batch of the jobs that are submitted from now on. */
+  batch: JobId | undefined;
   tell: (request: RoundRequest) => Partial<RoundOutcome> = () => ({});
   /** The most rounds that have run at the same time. */
   mostAtOnce = 0;
@@ -138,6 +140,7 @@ export class RoundsRig {
       cwd: this.home,
       target: { kind: 'node', node: name },
       sync: { ...SHIPPED, ...sync },
+      batch: this.batch,
     });
     this.open.add(job);
     await this.#service.terms(job, spec, { class: 'heavy', servesOrWatches: false });

@@ -1,5 +1,7 @@
 import { expect, test, vi } from 'vitest';
+import { Turns } from '../../../../src/base/turns.ts';
 import { pause } from '../../../../src/host/pause.ts';
+import type { Outcome } from '../../../../src/wire/jobs.ts';
 import { jobId } from '../../core/scheduling/origin-world.ts';
 import { awaited, bringing, roundsRigs } from './rounds-rig.ts';
 
@@ -36,6 +38,66 @@ test('200 short jobs share their rounds, and only a handful of those look at eve
   expect(rig.requests.at(-1)).toMatchObject({ kind: 'full', isThorough: true });
   expect(rig.jobs.all).toEqual([]);
 });
+
+test('a batch of 1,000 short items needs a few dozen rounds, and each item returns after one that followed its end', async () => {
+  const rig = newRig();
+  rig.batch = jobId(5000);
+  const [waiting, slots] = [numbersTo(1000), new Turns()];
+  const line = async (): Promise<void> => {
+    for (let number = waiting.shift(); number !== undefined; number = waiting.shift()) {
+      const before = rig.requests.length;
+      const grant = await rig.submit(number);
+      await slots.take(String(number % 2), () => grant().then(() => pause(20)));
+      expect(rig.requests.slice(before).some(({ starting }) => starting.length > 0)).toBe(true);
+      const ended = rig.requests.length;
+      await rig.end(number);
+      expect(rig.requests[ended]?.jobs.find(({ job }) => job === jobId(number))?.stage).toBe('done');
+    }
+  };
+  await awaited(Promise.all(numbersTo(64).map(line)));
+  expect(rig.requests.length).toBeLessThan(70);
+  expect(rig.requests.filter(({ isThorough }) => isThorough).length).toBeLessThanOrEqual(5);
+  expect(rig.requests.at(-1)).toMatchObject({ kind: 'full', isThorough: true, batch: rig.batch });
+});
+
+test.each([
+  { what: 'an item of a batch', isItem: true, waitsMs: 0, outcome: null, starts: 1 },
+  { what: 'a single command', isItem: false, waitsMs: 0, outcome: null, starts: 2 },
+  { what: 'an item that has waited long', isItem: true, waitsMs: 1500, outcome: null, starts: 2 },
+  { what: 'an item after one that timed out', isItem: true, waitsMs: 0, outcome: { kind: 'timeout' }, starts: 2 },
+] as const)(
+  'with $what as the second, two jobs start after $starts rounds',
+  async ({ isItem, waitsMs, outcome, starts }) => {
+    const rig = newRig();
+    rig.batch = isItem ? jobId(5000) : undefined;
+    const [first, second] = [await rig.submit(1), await rig.submit(2)];
+    await vi.advanceTimersByTimeAsync(1);
+    await awaited(first());
+    await vi.advanceTimersByTimeAsync(waitsMs);
+    rig.tell = ({ starting }) =>
+      outcome !== null && starting.length === 0 ? { fault: { code: 'io', message: '' } } : {};
+    if (outcome !== null) await awaited(rig.end(1, outcome as Outcome));
+    expect(await awaited(second())).toMatchObject({ kind: 'synced' });
+    expect(rig.requests.filter(({ starting }) => starting.length > 0)).toHaveLength(starts);
+  },
+);
+
+test.each([
+  { code: 0, queued: 5, waitsMs: 500 },
+  { code: 0, queued: 0, waitsMs: 0 },
+  { code: 1, queued: 5, waitsMs: 0 },
+])(
+  'with $queued items behind it, one that exits with $code waits $waitsMs ms for their ends',
+  async ({ code, queued, waitsMs }) => {
+    const rig = newRig();
+    [rig.batch, rig.roundMs] = [jobId(5000), 1];
+    for (const number of numbersTo(queued)) await rig.submit(number + 1);
+    await rig.start(1);
+    const endedMs = Date.now();
+    await awaited(rig.end(1, { kind: 'exited', code }));
+    expect(Date.now() - endedMs).toBeCloseTo(waitsMs, -1);
+  },
+);
 
 test('a job that ends during a round gets a later one, and hears of all that came while it ran', async () => {
   const rig = newRig();

@@ -1,7 +1,9 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { ok } from '../../../../src/base/result.ts';
 import type { SurveyRequest } from '../../../../src/ports/rounds.ts';
 import { ScanQueue } from '../../../../src/node/projects/service.ts';
+import { nowMs } from '../../../../src/node/runtime/core-loop.ts';
 import { SURVEY } from './plain-survey.ts';
 
 const request = (root: string): SurveyRequest => ({
@@ -23,20 +25,24 @@ test('who asks while a scan is under way shares the next one; other projects do 
     survey: ({ scan: { project } }) =>
       new Promise((resolve) => begun.push({ root: project.root, finish: () => resolve(ok(SURVEY)) })),
   });
-  const first = queue.scan(request('/p'));
-  const second = queue.scan(request('/p'));
-  const third = queue.scan(request('/p'));
-  const other = queue.scan(request('/q'));
+  const first = queue.scan(request('/p'), nowMs());
+  await nextTurn();
+  const second = queue.scan(request('/p'), nowMs());
+  const third = queue.scan(request('/p'), nowMs());
+  const other = queue.scan(request('/q'), nowMs());
+  await nextTurn();
   expect(begun.map(({ root }) => root)).toEqual(['/p', '/q']);
   begun[0]?.finish();
   await first;
-  await new Promise((resolve) => setImmediate(resolve));
+  await nextTurn();
   expect(begun.map(({ root }) => root)).toEqual(['/p', '/q', '/p']);
   begun[2]?.finish();
   expect(await second).toBe(await third);
   begun[1]?.finish();
   await other;
-  void queue.scan(request('/p'));
+  expect(await queue.scan(request('/p'), (await second).atMs - 1)).toBe(await second);
+  void queue.scan(request('/p'), nowMs());
+  await nextTurn();
   expect(begun).toHaveLength(4);
 });
 
@@ -45,8 +51,9 @@ test('a scan that fails is told to those who wait for it, not to those after it'
   const queue = new ScanQueue({
     survey: () => (fails ? Promise.reject(new Error('broken')) : Promise.resolve(ok(SURVEY))),
   });
-  const first = queue.scan(request('/p'));
-  const second = queue.scan(request('/p'));
+  const first = queue.scan(request('/p'), nowMs());
+  await Promise.resolve();
+  const second = queue.scan(request('/p'), nowMs());
   fails = false;
   await expect(first).rejects.toThrow('broken');
   expect((await second).result).toMatchObject({ ok: true });
