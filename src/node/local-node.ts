@@ -112,7 +112,7 @@ export class LocalNode {
     receive: (from, message) => this.#receive(from, message),
   });
   readonly #control: MeshControl;
-  readonly #files: WorkspaceThread;
+  readonly #thread: WorkspaceThread;
   readonly #views: PathViews;
   readonly #projects: LocalProjects;
   readonly #down: Promise<Ending>;
@@ -153,7 +153,7 @@ export class LocalNode {
       log,
       onLost: (message) => this.#executors.runnerLost(message),
     });
-    this.#files = new WorkspaceThread({
+    this.#thread = new WorkspaceThread({
       folder: options.home.workspaces,
       home: options.login.home,
       env: options.login.env,
@@ -231,7 +231,7 @@ export class LocalNode {
     await within(this.#executors.whenIdle(), COLLECT_MS_MAX);
     await this.#control.stop(why);
     this.#loop.stop();
-    await Promise.all([this.#executors.close(), this.#origins.release(), this.#files.stop()]);
+    await Promise.all([this.#executors.close(), this.#origins.release(), this.#thread.stop()]);
     await this.#views.tidy();
   }
 
@@ -243,7 +243,7 @@ export class LocalNode {
     this.#loop.stop();
     this.#projects.stop();
     this.#views.close();
-    await Promise.all([this.#executors.close(), this.#origins.release(), this.#files.stop()]);
+    await Promise.all([this.#executors.close(), this.#origins.release(), this.#thread.stop()]);
     this.#runner.release();
     await this.#control.stop(why);
   }
@@ -252,7 +252,7 @@ export class LocalNode {
     const control = this.#control;
     const { directory } = this.#jobs;
     const projects = new ProjectRequests({
-      files: this.#files,
+      files: this.#thread.files,
       projects: this.#projects,
       find: (prefix) => this.#origins.find(prefix),
       noteApplied: (job) => this.#origins.noteApplied(job),
@@ -419,7 +419,7 @@ export class LocalNode {
   #newProjects(): LocalProjects {
     return new LocalProjects({
       ...this.#options,
-      files: this.#files,
+      files: this.#thread.files,
       views: this.#views,
       isIdle: () => this.#executors.runningJobs.length === 0,
       runner: () => this.#runner.runner,
@@ -517,7 +517,7 @@ export class LocalNode {
       submitted: () => this.#origins.records(),
       executor: this.#executors,
       sentTo: () => this.#projects.sentTo,
-      files: this.#files,
+      files: this.#thread.files,
       askToForget: (node) => this.#jobs.askToForget(node),
       keepDays: this.#options.config.jobs.keep_days,
     });

@@ -204,7 +204,7 @@ export class LocalProjects implements ProjectCarrier {
     const stateDays = Math.max(shelfDays, config.workspaces.keep_days);
     try {
       this.returns.sweep(Date.now() - stateDays * DAY_MS);
-      for (const jobs of await files.sweepProjects({ shelfDays, stateDays }))
+      for (const jobs of await files.sweepProjects(shelfDays, stateDays))
         log.info('the shelf let go of old changes', { jobs });
       this.#oldOrigins.packs.sweep({ keepDays: shelfDays, quotaBytes: config.workspaces.quota_bytes }, Date.now());
       await files.sweep(config.workspaces.keep_days);

@@ -4,18 +4,9 @@ import type { Result } from '../../base/result.ts';
 import { Turns } from '../../base/turns.ts';
 import { isFileOrLink } from '../../core/workspace/rounds/states.ts';
 import { ifThere } from '../../host/if-there.ts';
-import type {
-  Ask,
-  MirrorFiles,
-  ProjectFiles,
-  RoundRequest,
-  ShelvedJob,
-  SurveyRequest,
-  TakeRequest,
-} from '../../ports/rounds.ts';
+import type { Ask, ProjectFiles, RoundRequest, ShelvedJob, SurveyRequest, TakeRequest } from '../../ports/rounds.ts';
 import type { Project, ScanRefusal, ScanRequest } from '../../ports/workspace.ts';
 import { findProject, homeFolders } from './look/project-root.ts';
-import { MirrorOperations } from './old-executors/mirror-operations.ts';
 import { diffOf } from './rounds/diff.ts';
 import { PROJECT_FILE, ProjectStore, SHELF_FILE } from './rounds/project-store.ts';
 import { runRound } from './rounds/round.ts';
@@ -30,24 +21,17 @@ const DAY_MS = 86_400_000;
 const IDLE_STORES_MAX = 8;
 
 /** The work on projects of this node, see `ProjectFiles`. */
-export class OriginOperations implements ProjectFiles, MirrorFiles {
+export class OriginOperations implements ProjectFiles {
   readonly #settings: ThreadSettings;
   readonly #folder: string;
   /** By the project's key, the one used last at the end. */
   readonly #stores = new Map<string, { readonly store: ProjectStore; users: number }>();
   readonly #turns = new Turns();
-  readonly #mirrors: MirrorFiles;
 
   constructor(settings: ThreadSettings) {
     this.#settings = settings;
     this.#folder = join(settings.folder, 'projects');
-    this.#mirrors = new MirrorOperations(settings, (project, work) => this.inTurn(project, work));
   }
-
-  fillMirror: MirrorFiles['fillMirror'] = (...args) => this.#mirrors.fillMirror(...args);
-  sendMirror: MirrorFiles['sendMirror'] = (...args) => this.#mirrors.sendMirror(...args);
-  bringPack: MirrorFiles['bringPack'] = (...args) => this.#mirrors.bringPack(...args);
-  sweepMirrors: MirrorFiles['sweepMirrors'] = (...args) => this.#mirrors.sweepMirrors(...args);
 
   async findProject(cwd: string, named: string | null): Promise<Result<Project | null, ScanRefusal>> {
     return findProject(cwd, named, homeFolders([this.#settings.home]));
@@ -94,10 +78,7 @@ export class OriginOperations implements ProjectFiles, MirrorFiles {
     return last?.batch ?? last?.jobs[0] ?? null;
   }
 
-  async sweepProjects({
-    shelfDays,
-    stateDays,
-  }: Parameters<ProjectFiles['sweepProjects']>[0]): Promise<readonly string[]> {
+  async sweepProjects(shelfDays: number, stateDays: number): Promise<readonly string[]> {
     const lines: string[] = [];
     for (const project of this.#projects()) {
       await this.inTurn(project, (store) => {

@@ -1,26 +1,94 @@
 import { MeshError, messageOf, systemCodeOf, type ErrorCode } from '../../base/errors.ts';
-import type { Result } from '../../base/result.ts';
-import type { MirrorFiles, ProjectFiles } from '../../ports/rounds.ts';
-import type { WorkspaceFiles } from '../../ports/workspace.ts';
+import { YoungGarbage } from '../../host/young-garbage.ts';
 
-/** Shapes are not checked: both ends are of one build. Byte arrays are transferred: a copy takes the whole buffer. */
-export type ToWorkspaceThread =
+/** Both ends are of one build, so shapes are not checked. */
+export type ThreadMessage =
   | {
       readonly t: 'call';
       readonly id: number;
-      readonly op: string;
-      /** A function can't be sent. Null takes its place, and its calls come back as `ask`. */
+      /** The name of an operation, or the id of the receiver's own call whose function is called back. */
+      readonly op: string | number;
       readonly args: readonly unknown[];
-      /** Position of the function among the arguments; -1 if there is none. */
+      /** A function can't be sent, so this tells its position among the arguments. It is -1 if there is none. */
       readonly callback: number;
     }
-  | { readonly t: 'answer'; readonly ask: number; readonly answer: Result<unknown, string> }
-  | { readonly t: 'stop' };
-
-export type FromWorkspaceThread =
   | { readonly t: 'done'; readonly id: number; readonly value: unknown }
-  | { readonly t: 'failed'; readonly id: number; readonly code: ErrorCode; readonly message: string }
-  | { readonly t: 'ask'; readonly id: number; readonly ask: number; readonly args: readonly unknown[] };
+  | { readonly t: 'failed'; readonly id: number; readonly code: ErrorCode; readonly message: string };
+
+interface OpenCall {
+  readonly resolve: (value: unknown) => void;
+  readonly reject: (error: MeshError) => void;
+  readonly callback: unknown;
+}
+
+type Post = (message: ThreadMessage, transfer: ArrayBuffer[]) => void;
+type Run = (op: string, args: readonly unknown[]) => Promise<unknown>;
+
+/** One end of the calls between the daemon and its workspace thread. A function among the arguments is called back. */
+export class ThreadCalls {
+  readonly #post: Post;
+  readonly #run: Run | undefined;
+  readonly #open = new Map<number, OpenCall>();
+  readonly #garbage = new YoungGarbage();
+  #lastId = 0;
+
+  /** @param run carries out the operations that the other end calls by name */
+  constructor(post: Post, run?: Run) {
+    this.#post = post;
+    this.#run = run;
+  }
+
+  /** How many calls of this end wait for their answer. */
+  get size(): number {
+    return this.#open.size;
+  }
+
+  /** Byte arrays with a buffer to themselves are transferred, not copied, and so lost to the caller. */
+  call(op: string | number, given: readonly unknown[]): Promise<unknown> {
+    const id = ++this.#lastId;
+    const callback = given.findIndex((arg) => typeof arg === 'function');
+    const transfer: ArrayBuffer[] = [];
+    const args = given.map((arg, at) => (at === callback ? null : detachable(arg, transfer)));
+    return new Promise((resolve, reject) => {
+      this.#send({ t: 'call', id, op, args, callback }, transfer);
+      this.#open.set(id, { resolve, reject, callback: given[callback] });
+    });
+  }
+
+  receive(message: ThreadMessage): void {
+    if (message.t === 'call') return void this.#answer(message);
+    const call = this.#open.get(message.id);
+    this.#open.delete(message.id);
+    if (message.t === 'failed') return call?.reject(new MeshError(message.code, message.message));
+    call?.resolve(message.value);
+    this.#garbage.passed(bytesIn([message.value]));
+  }
+
+  rejectAll(error: MeshError): void {
+    for (const { reject } of this.#open.values()) reject(error);
+    this.#open.clear();
+  }
+
+  async #answer({ id, op, args: plain, callback }: Extract<ThreadMessage, { t: 'call' }>): Promise<void> {
+    const args = plain.map((arg, at) => (at === callback ? (...given: unknown[]) => this.call(id, given) : arg));
+    const called = typeof op === 'string' ? this.#run : this.#open.get(op)?.callback;
+    if (typeof called !== 'function') return;
+    const bytes = bytesIn(args);
+    try {
+      const value: unknown = await Reflect.apply(called, null, typeof op === 'string' ? [op, args] : args);
+      const transfer: ArrayBuffer[] = [];
+      this.#send({ t: 'done', id, value: detachable(value, transfer) }, transfer, bytes);
+    } catch (error) {
+      this.#post({ t: 'failed', id, code: codeOf(error), message: messageOf(error) }, []);
+    }
+  }
+
+  #send(message: ThreadMessage, transfer: ArrayBuffer[], usedBytes = 0): void {
+    const bytes = usedBytes + bytesIn(transfer);
+    this.#post(message, transfer);
+    this.#garbage.passed(bytes);
+  }
+}
 
 /** Byte arrays are found down to this depth in arguments and results: a Result, and its value. */
 const DEPTH_MAX = 2;
@@ -39,14 +107,15 @@ export function detachable(value: unknown, transfer: ArrayBuffer[], depth = 0): 
   return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, detachable(field, transfer, depth + 1)]));
 }
 
-export const byteLengthIfBuffer = (value: unknown): number =>
-  value instanceof Uint8Array || value instanceof ArrayBuffer ? value.byteLength : 0;
+const bytesIn = (values: readonly unknown[]): number =>
+  values.reduce<number>(
+    (sum, one) => sum + (one instanceof Uint8Array || one instanceof ArrayBuffer ? one.byteLength : 0),
+    0,
+  );
 
-/** Converts an error for sending. System errors get the code `io`, unexpected ones `internal`. */
-export function failureOf(error: unknown): { readonly code: ErrorCode; readonly message: string } {
-  if (error instanceof MeshError) return { code: error.code, message: error.message };
-  return { code: systemCodeOf(error) === '' ? 'internal' : 'io', message: messageOf(error) };
-}
+/** Errors of the system get the code `io`, and unexpected ones `internal`. */
+export const codeOf = (error: unknown): ErrorCode =>
+  error instanceof MeshError ? error.code : systemCodeOf(error) === '' ? 'internal' : 'io';
 
 export interface ThreadSettings {
   readonly folder: string;
@@ -60,51 +129,4 @@ export interface ThreadSettings {
   readonly quotaBytes: number;
   /** As for `nameOwnHome`. */
   readonly namedHome?: string | null;
-}
-
-export type Operations = MirrorFiles & ProjectFiles & WorkspaceFiles;
-export type OperationName = keyof Operations;
-
-const EXECUTOR_OPERATIONS: Readonly<Record<keyof WorkspaceFiles, true>> = {
-  open: true,
-  serve: true,
-  fillOld: true,
-  collectOld: true,
-  settleOld: true,
-  begin: true,
-  digest: true,
-  readNote: true,
-  writeNote: true,
-  siblings: true,
-  close: true,
-  reopen: true,
-  releaseAllBut: true,
-  list: true,
-  remove: true,
-  removeGone: true,
-  sweep: true,
-};
-
-/** Creates each side's operations at first use. */
-export class OperationTable {
-  readonly #makeOrigin: () => ProjectFiles;
-  readonly #makeExecutor: () => WorkspaceFiles;
-  #origin: ProjectFiles | null = null;
-  #executor: WorkspaceFiles | null = null;
-
-  constructor(makeOrigin: () => ProjectFiles, makeExecutor: () => WorkspaceFiles) {
-    this.#makeOrigin = makeOrigin;
-    this.#makeExecutor = makeExecutor;
-  }
-
-  /** @throws MeshError `internal` for an unknown name, else what the operation rejects with */
-  async run(name: string, args: readonly unknown[]): Promise<unknown> {
-    const target = Object.hasOwn(EXECUTOR_OPERATIONS, name)
-      ? (this.#executor ??= this.#makeExecutor())
-      : (this.#origin ??= this.#makeOrigin());
-    const operation: unknown = Reflect.get(target, name);
-    if (typeof operation !== 'function') throw new MeshError('internal', `the workspace thread has no "${name}"`);
-    const value: unknown = await Reflect.apply(operation, target, args);
-    return value;
-  }
 }

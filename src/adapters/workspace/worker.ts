@@ -1,20 +1,12 @@
+import { inspect } from 'node:util';
 import { parentPort, workerData } from 'node:worker_threads';
-import { assert, unreachable } from '../../base/assert.ts';
+import { assert } from '../../base/assert.ts';
 import { nameOwnHome } from '../../base/own-command.ts';
-import type { Result } from '../../base/result.ts';
-import { ExecutorOperations } from './executor-operations.ts';
-import {
-  byteLengthIfBuffer,
-  detachable,
-  failureOf,
-  type FromWorkspaceThread,
-  type ToWorkspaceThread,
-  OperationTable,
-  type ThreadSettings,
-} from './thread-messages.ts';
-import { OriginOperations } from './origin-operations.ts';
 import { fullDiskFault } from '../../host/file-fault.ts';
-import { YoungGarbage } from '../../host/young-garbage.ts';
+import { ExecutorOperations } from './executor-operations.ts';
+import { MirrorOperations } from './old-executors/mirror-operations.ts';
+import { OriginOperations } from './origin-operations.ts';
+import { codeOf, ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-messages.ts';
 
 /** Entry point of the thread that works on projects' files: a bundle of its own, started by `workspace-thread.ts`. */
 
@@ -22,65 +14,26 @@ assert(parentPort !== null, 'this file runs as a thread of the daemon');
 const port = parentPort;
 const settings = workerData as ThreadSettings;
 nameOwnHome(settings.namedHome ?? null);
-const table = new OperationTable(
-  () => new OriginOperations(settings),
-  () => new ExecutorOperations(settings),
-);
+const origin = new OriginOperations(settings);
+const mirrors = new MirrorOperations(settings, (project, work) => origin.inTurn(project, work));
+let executor: ExecutorOperations | undefined;
 
-const garbage = new YoungGarbage();
-
-const post = (message: FromWorkspaceThread, transfer: ArrayBuffer[] = []): void => port.postMessage(message, transfer);
-
-/** The calls of functions that the daemon gave as arguments, which wait for its answer. */
-const asks = new Map<number, (answer: Result<unknown, string>) => void>();
-let lastAsk = 0;
-
-async function askDaemon(id: number, given: readonly unknown[]): Promise<unknown> {
-  const ask = ++lastAsk;
-  const transfer: ArrayBuffer[] = [];
-  const bytes = given.reduce<number>((sum, one) => sum + byteLengthIfBuffer(one), 0);
-  const args = given.map((arg) => detachable(arg, transfer));
-  const answered = new Promise<Result<unknown, string>>((resolve) => asks.set(ask, resolve));
-  post({ t: 'ask', id, ask, args }, transfer);
-  const answer = await answered;
-  asks.delete(ask);
-  if (!answer.ok) throw new Error(answer.error);
-  garbage.passed(bytes + byteLengthIfBuffer(answer.value));
-  return answer.value;
-}
-
-async function call(message: Extract<ToWorkspaceThread, { t: 'call' }>): Promise<void> {
-  const { id, op, callback } = message;
-  const ask = (...given: readonly unknown[]): Promise<unknown> => askDaemon(id, given);
-  const args = message.args.map((arg, index) => (index === callback ? ask : arg));
+async function run(op: string, args: readonly unknown[]): Promise<unknown> {
   try {
-    const transfer: ArrayBuffer[] = [];
-    const value = detachable(await table.run(op, args), transfer);
-    const bytes = [...args, ...transfer].reduce<number>((sum, one) => sum + byteLengthIfBuffer(one), 0);
-    post({ t: 'done', id, value }, transfer);
-    garbage.passed(bytes);
+    const target = [origin, mirrors].find((one) => op in one) ?? (executor ??= new ExecutorOperations(settings));
+    const operation: unknown = Reflect.get(target, op);
+    assert(typeof operation === 'function', `the workspace thread has an operation "${op}"`);
+    return await Reflect.apply(operation, target, args);
   } catch (error) {
-    post({ t: 'failed', id, ...failureOf(fullDiskFault(error, settings.folder) ?? error) });
     // An unexpected error is printed with its stack: the daemon logs the thread's stderr.
-    if (failureOf(error).code === 'internal') process.stderr.write(`${op}: ${describe(error)}\n`);
+    if (codeOf(error) === 'internal') process.stderr.write(`${op}: ${inspect(error)}\n`);
+    throw fullDiskFault(error, settings.folder) ?? error;
   }
 }
 
-const describe = (error: unknown): string => (error instanceof Error ? (error.stack ?? error.message) : String(error));
+const calls = new ThreadCalls((message, transfer) => port.postMessage(message, transfer), run);
 
-port.on('message', (message: ToWorkspaceThread) => {
-  switch (message.t) {
-    case 'call':
-      void call(message);
-      return;
-    case 'answer':
-      asks.get(message.ask)?.(message.answer);
-      return;
-    case 'stop':
-      // Operations stop at their last `await`, which is safe: a crash at any moment does no harm to any file.
-      process.exit(0);
-      return;
-    default:
-      unreachable(message);
-  }
-});
+// Operations stop at their last `await`, which is safe: a crash at any moment does no harm to any file.
+port.on('message', (message: ThreadMessage | { t: 'stop' }) =>
+  message.t === 'stop' ? process.exit(0) : calls.receive(message),
+);

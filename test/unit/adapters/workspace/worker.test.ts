@@ -49,13 +49,15 @@ it('finds a project, surveys it, and fills a tree that the same thread serves me
   const [node, job] = ['a'.repeat(52) as NodeId, makeJobId(1, new Uint8Array(16))];
   const thread = started();
   try {
-    const found = await thread.findProject(root, root);
+    const found = await thread.files.findProject(root, root);
     if (!found.ok || found.value === null) throw new Error('The folder was not taken for a project.');
     const project = found.value;
     const ship = { include: [], exclude: [], ignored: [], git: true };
     const scan = { project, ship, secrets: {}, filesMax: 1000, bytesMax: 1e9 };
-    expect(await thread.survey({ scan, isBusy: false, budget: null, warm: [] })).toMatchObject({ value: { files: 4 } });
-    const opened = await thread.open({
+    expect(await thread.files.survey({ scan, isBusy: false, budget: null, warm: [] })).toMatchObject({
+      value: { files: 4 },
+    });
+    const opened = await thread.files.open({
       job,
       attempt: 1,
       origin: node,
@@ -85,7 +87,7 @@ it('finds a project, surveys it, and fills a tree that the same thread serves me
       shelfBytesMax: 1e9,
       conflicts: temporaryFolder(),
     };
-    const outcome = await thread.round(request, (call) => thread.serve(node, call));
+    const outcome = await thread.files.round(request, (call) => thread.files.serve(node, call));
     expect(outcome).toMatchObject({ fault: null, sent: { files: 4 } });
     expect(readFileSync(join(opened.value.tree, 'large')).equals(large)).toBe(true);
   } finally {

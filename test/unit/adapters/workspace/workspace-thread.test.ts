@@ -49,7 +49,7 @@ describe('WorkspaceThread', () => {
     const thread = threadWith(`reply({ ok: true, value: message.args })`);
     const big = new Uint8Array(1000).map((_, index) => index);
     const slice = big.subarray(10, 20);
-    const answer: unknown = await thread.serve(ORIGIN, slice);
+    const answer: unknown = await thread.files.serve(ORIGIN, slice);
     expect(answer).toEqual({ ok: true, value: [ORIGIN, slice] });
     expect(slice.length).toBe(10);
   });
@@ -57,21 +57,21 @@ describe('WorkspaceThread', () => {
   it('hands a call over without a copy if it has its memory to itself', async () => {
     const thread = threadWith(`reply(message.args[1])`);
     const call = new Uint8Array(10).fill(7);
-    expect(await thread.serve(ORIGIN, call)).toEqual(new Uint8Array(10).fill(7));
+    expect(await thread.files.serve(ORIGIN, call)).toEqual(new Uint8Array(10).fill(7));
     expect(call.buffer.byteLength).toBe(0);
   });
 
   it('calls the function that was given, and tells the thread its result or its error', async () => {
     const thread = threadWith(`
-      if (message.t === 'call') parentPort.postMessage({ t: 'ask', id: message.id, ask: message.id, args: [Uint8Array.of(1), null] });
-      else parentPort.postMessage({ t: 'done', id: message.ask, value: message.answer });`);
-    expect(await thread.round(ROUND, async (call) => Uint8Array.of(...call, 2))).toEqual({
-      ok: true,
+      if (message.t === 'call') parentPort.postMessage({ t: 'call', id: message.id, op: message.id, args: [Uint8Array.of(1), null], callback: -1 });
+      else parentPort.postMessage({ t: 'done', id: message.id, value: message });`);
+    expect(await thread.files.round(ROUND, async (call) => Uint8Array.of(...call, 2))).toMatchObject({
+      t: 'done',
       value: Uint8Array.of(1, 2),
     });
-    expect(await thread.round(ROUND, () => Promise.reject(new Error('the link is down')))).toEqual({
-      ok: false,
-      error: 'the link is down',
+    expect(await thread.files.round(ROUND, () => Promise.reject(new Error('the link is down')))).toMatchObject({
+      t: 'failed',
+      message: 'the link is down',
     });
   });
 
@@ -79,7 +79,7 @@ describe('WorkspaceThread', () => {
     const thread = threadWith(
       `parentPort.postMessage({ t: 'failed', id: message.id, code: 'io', message: 'disk trouble' })`,
     );
-    await expect(thread.list()).rejects.toMatchObject({ name: 'MeshError', code: 'io', message: 'disk trouble' });
+    await expect(thread.files.list()).rejects.toMatchObject({ name: 'MeshError', code: 'io', message: 'disk trouble' });
   });
 
   it.each([
@@ -90,22 +90,22 @@ describe('WorkspaceThread', () => {
     const thread = threadWith(
       `if (message.op === 'close') { ${fault} } else if (message.op === 'readNote') reply('x')`,
     );
-    const open = thread.list();
-    const closing = thread.close('here');
+    const open = thread.files.list();
+    const closing = thread.files.close('here');
     await expect(closing).rejects.toMatchObject({ code: 'internal', message: expect.stringContaining(text) });
     await expect(open).rejects.toMatchObject({ code: 'internal' });
-    expect(await thread.readNote('here', 'a')).toBe('x');
+    expect(await thread.files.readNote('here', 'a')).toBe('x');
   });
 
   it('ends when idle, not while a call is open, and starts again', async () => {
     // Of the timers alone: when the thread's own has fired is no question of how fast this machine is.
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
     const thread = threadWith(`if (message.op !== 'close') reply(threadId)`, IDLE_MS);
-    const id = async (): Promise<unknown> => thread.list();
+    const id = async (): Promise<unknown> => thread.files.list();
     const first = await id();
     vi.advanceTimersByTime(IDLE_MS);
     expect(await id()).not.toBe(first);
-    const open = expect(thread.close('here')).rejects.toMatchObject({ code: 'internal' });
+    const open = expect(thread.files.close('here')).rejects.toMatchObject({ code: 'internal' });
     const second = await id();
     vi.advanceTimersByTime(2 * IDLE_MS);
     expect(await id()).toBe(second);
@@ -116,18 +116,18 @@ describe('WorkspaceThread', () => {
 
   it('bounds the calls that are open', async () => {
     const thread = threadWith('');
-    const open = Array.from({ length: CALLS_OPEN_MAX }, async () => thread.close('here').catch(() => 'rejected'));
-    await expect(thread.close('one more')).rejects.toMatchObject({ code: 'limit' });
+    const open = Array.from({ length: CALLS_OPEN_MAX }, async () => thread.files.close('here').catch(() => 'rejected'));
+    await expect(thread.files.close('one more')).rejects.toMatchObject({ code: 'limit' });
     await thread.stop();
     expect(new Set(await Promise.all(open))).toEqual(new Set(['rejected']));
   });
 
   it('stops: what is open rejects, and nothing more is taken', async () => {
     const thread = threadWith('');
-    const open = expect(thread.list()).rejects.toMatchObject({ code: 'internal' });
+    const open = expect(thread.files.list()).rejects.toMatchObject({ code: 'internal' });
     await thread.stop();
     await open;
-    await expect(thread.list()).rejects.toMatchObject({ code: 'internal' });
+    await expect(thread.files.list()).rejects.toMatchObject({ code: 'internal' });
     await thread.stop();
   });
 });
