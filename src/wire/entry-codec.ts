@@ -63,7 +63,7 @@ export function writePaths(writer: ByteWriter, paths: readonly TreePath[]): void
 }
 
 /** `previous`: the path of the entry before it, or ''. */
-export function writeEntry(writer: ByteWriter, entry: ManifestEntry, previous: string): void {
+function writeEntry(writer: ByteWriter, entry: ManifestEntry, previous: string): void {
   switch (entry.kind) {
     case 'file':
       writer.byte(FILE);

@@ -1,6 +1,6 @@
 import { err, ok, type Result } from '../base/result.ts';
 import { ByteReader, ByteWriter, Malformed } from './byte-codec.ts';
-import { ENTRY_BYTES_TYPICAL, readEntries, readEntriesInSteps, writeEntries, writeEntry } from './entry-codec.ts';
+import { ENTRY_BYTES_TYPICAL, readEntries, readEntriesInSteps, writeEntries } from './entry-codec.ts';
 import { type Chunk, type Manifest, MANIFEST_ENTRIES_MAX, type ManifestEntry, type ObjectHash } from './manifest.ts';
 
 /** A manifest in binary form: `MWMF`, version, entries (`entry-codec.ts`). Each manifest has exactly one encoding. */
@@ -13,11 +13,6 @@ export function encodeManifest(manifest: Manifest): Uint8Array {
   writeMagic(writer, MAGIC, VERSION);
   writeEntries(writer, manifest.entries);
   return writer.finish();
-}
-
-export function writeManifestHead(writer: ByteWriter, entries: number): void {
-  writeMagic(writer, MAGIC, VERSION);
-  writer.varint(entries);
 }
 
 /** Checks another node's manifest. It is safe to place, except for names that differ only in case (`foldedPath`). */
@@ -93,54 +88,6 @@ export function refusing<T>(what: string, decode: () => T): Result<T, string> {
 function refusal(what: string, error: unknown): Result<never, string> {
   if (error instanceof Malformed) return err(`${what} is malformed: ${error.message}`);
   throw error;
-}
-
-/** Spare room, so that a few more entries don't make the writer double its buffer. */
-const SPARE_BYTES = 16 * 1024;
-
-/** A manifest with its encoding and the position of each entry, so that the next encoding can copy from it. */
-export interface EncodedManifest {
-  readonly manifest: Manifest;
-  readonly bytes: Uint8Array;
-  readonly starts: Uint32Array;
-}
-
-/** Encodes a manifest. Where a run of entries was taken over from `base`, their bytes are copied from there. */
-export function encodeAfter(base: EncodedManifest | null, manifest: Manifest): EncodedManifest {
-  const { entries } = manifest;
-  const expected = base === null ? entries.length * ENTRY_BYTES_TYPICAL : base.bytes.length;
-  const writer = new ByteWriter(expected + SPARE_BYTES);
-  writeManifestHead(writer, entries.length);
-  const starts = new Uint32Array(entries.length);
-  const before = base?.manifest.entries ?? [];
-  let row = 0;
-  for (let index = 0; index < entries.length;) {
-    const entry = entries[index];
-    if (entry === undefined) break;
-    row = rowOf(before, row, entry);
-    const previous = entries[index - 1]?.path ?? '';
-    const isCopied = before[row] === entry && (before[row - 1]?.path ?? '') === previous;
-    if (base === null || !isCopied) {
-      starts[index++] = writer.length;
-      writeEntry(writer, entry, previous);
-      continue;
-    }
-    const first = row;
-    const from = base.starts[first] ?? 0;
-    const moved = writer.length - from;
-    for (; index < entries.length && before[row] === entries[index]; row++) {
-      starts[index++] = (base.starts[row] ?? 0) + moved;
-    }
-    writer.raw(base.bytes.subarray(from, base.starts[row] ?? base.bytes.length));
-  }
-  return { manifest, bytes: writer.finish(), starts };
-}
-
-/** @returns the first row, from `row` on, whose path does not come before the entry's */
-function rowOf(before: readonly ManifestEntry[], row: number, entry: ManifestEntry): number {
-  let at = row;
-  for (let old = before[at]; old !== undefined && old !== entry && old.path < entry.path; old = before[at]) at++;
-  return at;
 }
 
 /** Encodes `ws.want`: a bit for each of `objectsOf`, from the lowest of the first byte on. Unused bits are 0. */

@@ -1,16 +1,7 @@
 import type { Result } from '../base/result.ts';
-import { ByteReader, Malformed, ByteWriter } from './byte-codec.ts';
-import {
-  ENTRY_BYTES_TYPICAL,
-  ParentWatch,
-  PathBounds,
-  readEntries,
-  readPaths,
-  sharedPrefixLength,
-  writeEntries,
-  writePaths,
-} from './entry-codec.ts';
-import { readMagic, refusing, writeMagic } from './manifest-codec.ts';
+import { ByteReader, Malformed } from './byte-codec.ts';
+import { ParentWatch, PathBounds, readEntries, readPaths, sharedPrefixLength } from './entry-codec.ts';
+import { readMagic, refusing } from './manifest-codec.ts';
 import {
   type Manifest,
   MANIFEST_ENTRIES_MAX,
@@ -23,31 +14,6 @@ import { shownPath } from './tree-path.ts';
 /** The difference of two manifests in binary form: `MWMD`, version, hash of the base, removed paths, put entries. */
 const MAGIC = 'MWMD';
 const VERSION = 1;
-
-export interface ManifestDifference {
-  readonly removed: readonly TreePath[];
-  readonly put: readonly ManifestEntry[];
-}
-
-export function compareManifests(base: Manifest, next: Manifest): ManifestDifference {
-  const removed: TreePath[] = [];
-  const put: ManifestEntry[] = [];
-  let at = 0;
-  for (const entry of next.entries) {
-    let old = base.entries[at];
-    while (old !== undefined && old.path < entry.path) {
-      removed.push(old.path);
-      old = base.entries[++at];
-    }
-    if (old === undefined || old.path !== entry.path) put.push(entry);
-    else {
-      if (!isSameEntry(old, entry)) put.push(entry);
-      at++;
-    }
-  }
-  for (const old of base.entries.slice(at)) removed.push(old.path);
-  return { removed, put };
-}
 
 /** Whether two entries are equal in all that is sent, modification times included. */
 export function isSameEntry(one: ManifestEntry, other: ManifestEntry): boolean {
@@ -63,15 +29,6 @@ export function isSameContent(one: ManifestEntry, other: ManifestEntry): boolean
   }
   if (one.kind === 'link') return other.kind === 'link' && one.target === other.target;
   return other.kind === 'folder';
-}
-
-export function encodeDifference(base: ManifestHash, difference: ManifestDifference): Uint8Array {
-  const writer = new ByteWriter(difference.put.length * ENTRY_BYTES_TYPICAL + 1024);
-  writeMagic(writer, MAGIC, VERSION);
-  writer.hex(base);
-  writePaths(writer, difference.removed);
-  writeEntries(writer, difference.put);
-  return writer.finish();
 }
 
 export function isDifference(bytes: Uint8Array): boolean {

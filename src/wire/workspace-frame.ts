@@ -33,13 +33,6 @@ export function encodeFrameHeader(kind: WorkspaceFrame['kind'], payloadBytes: nu
   return header;
 }
 
-export function encodeChangedHeader(manifestBytes: number, packBytes: number): Uint8Array {
-  const header = new Uint8Array(HEADER_BYTES + LENGTH_BYTES);
-  header.set(encodeFrameHeader('changed', LENGTH_BYTES + manifestBytes + packBytes));
-  new DataView(header.buffer).setUint32(HEADER_BYTES, manifestBytes);
-  return header;
-}
-
 /** Puts frames together as bytes arrive. Memory for a pack is taken at once, so its bytes are copied only once. */
 export class WorkspaceFrameDecoder {
   #pieces: Uint8Array[] = [];

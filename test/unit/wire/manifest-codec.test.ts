@@ -8,14 +8,10 @@ import {
   encodeChangeList,
 } from '../../../src/wire/change-pack.ts';
 import { decodeManifest, encodeManifest, objectsOf, sortEntries } from '../../../src/wire/manifest-codec.ts';
-import {
-  applyDifference,
-  compareManifests,
-  encodeDifference,
-  isDifference,
-} from '../../../src/wire/manifest-difference.ts';
+import { applyDifference, isDifference } from '../../../src/wire/manifest-difference.ts';
 import type { Manifest, ManifestEntry, ManifestHash, ObjectHash, TreePath } from '../../../src/wire/manifest.ts';
 import { parsePack } from '../../../src/wire/object-pack.ts';
+import { compareManifests, encodeDifference } from '../../fixtures/old-encoders.ts';
 import { sized, soak } from '../../fixtures/soak.ts';
 
 const RUNS = sized(10_000, 500);

@@ -1,12 +1,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import {
-  encodeChangedHeader,
-  encodeFrameHeader,
-  type WorkspaceFrame,
-  WorkspaceFrameDecoder,
-} from '../../../src/wire/workspace-frame.ts';
+import { encodeFrameHeader, type WorkspaceFrame, WorkspaceFrameDecoder } from '../../../src/wire/workspace-frame.ts';
 import { CHANGED_PACK_BYTES_MAX, MANIFEST_BYTES_MAX, PACK_BYTES_MAX } from '../../../src/wire/workspace.ts';
+import { encodeChangedHeader } from '../../fixtures/old-encoders.ts';
 
 const frame = (kind: WorkspaceFrame['kind'], payload: Uint8Array = new Uint8Array()): Uint8Array =>
   Buffer.concat([encodeFrameHeader(kind, payload.length), payload]);

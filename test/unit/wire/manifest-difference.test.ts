@@ -1,8 +1,9 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { encodeAfter, decodeManifest, encodeManifest, sortEntries } from '../../../src/wire/manifest-codec.ts';
-import { applyDifference, encodeDifference } from '../../../src/wire/manifest-difference.ts';
+import { decodeManifest, encodeManifest, sortEntries } from '../../../src/wire/manifest-codec.ts';
+import { applyDifference } from '../../../src/wire/manifest-difference.ts';
 import type { Manifest, ManifestEntry, ManifestHash, ObjectHash, TreePath } from '../../../src/wire/manifest.ts';
+import { encodeDifference } from '../../fixtures/old-encoders.ts';
 import { sized } from '../../fixtures/soak.ts';
 
 const BASE = 'ba'.repeat(32) as ManifestHash;
@@ -40,51 +41,6 @@ function tree(entries: readonly ManifestEntry[]): Manifest {
 }
 
 const anyTree = fc.array(anyEntry, { maxLength: 24 }).map(tree);
-
-/** Some of the entries left out, some put in or instead; all others are the same objects. */
-const anyNext = fc
-  .record({ base: anyTree, dropped: fc.array(fc.nat(23), { maxLength: 3 }), put: fc.array(anyEntry, { maxLength: 4 }) })
-  .map(({ base, dropped, put }) => {
-    const paths = new Set(put.map(({ path }) => path));
-    const rest = base.entries.filter((entry, index) => !dropped.includes(index) && !paths.has(entry.path));
-    return { base, next: tree([...rest, ...put]) };
-  });
-
-describe('an encoding after another', () => {
-  it('has the bytes of one that is made anew, and says where each entry begins', () => {
-    fc.assert(
-      fc.property(anyNext, ({ base, next }) => {
-        const after = encodeAfter(encodeAfter(null, base), next);
-        const anew = encodeAfter(null, next);
-        expect(Buffer.compare(after.bytes, encodeManifest(next))).toBe(0);
-        expect(Buffer.compare(anew.bytes, after.bytes)).toBe(0);
-        expect(after.starts).toEqual(anew.starts);
-      }),
-      { numRuns: sized(1000, 200) },
-    );
-  });
-
-  it('serves for the next one, and that for the one after it', () => {
-    fc.assert(
-      fc.property(anyTree, fc.array(fc.array(anyEntry, { maxLength: 3 }), { maxLength: 6 }), (first, changes) => {
-        let latest = encodeAfter(null, first);
-        for (const put of changes) {
-          const paths = new Set(put.map(({ path }) => path));
-          const next = tree([...latest.manifest.entries.filter(({ path }) => !paths.has(path)), ...put]);
-          latest = encodeAfter(latest, next);
-          expect(Buffer.compare(latest.bytes, encodeManifest(next))).toBe(0);
-        }
-      }),
-      { numRuns: 200 },
-    );
-  });
-
-  it('does not take entries that are alike but not the same objects for copies of each other', () => {
-    const base = tree([{ kind: 'folder', path: 'a' as TreePath }]);
-    const next = tree([{ kind: 'folder', path: 'a' as TreePath }]);
-    expect(Buffer.compare(encodeAfter(encodeAfter(null, base), next).bytes, encodeManifest(next))).toBe(0);
-  });
-});
 
 describe('what a difference puts', () => {
   it('is refused exactly where the whole manifest is', () => {
