@@ -6,6 +6,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import type { NodeId } from '../../src/base/ids.ts';
 import { caselessDisk, whyNoCaselessDisk } from '../fixtures/caseless-disk.ts';
 import { filesOf, namesIn } from '../fixtures/folder-state.ts';
 import { sleepWords, startProgram, until } from '../fixtures/nodes.ts';
@@ -406,6 +407,23 @@ describe('private trees', () => {
     for (const node of ['n1', 'n2'] as const) expect((await p.play(node, 'cat last.txt')).stdout).toBe('quick\n');
     expect(p.text('last.txt')).toBe('quick\n');
   });
+
+  it.each(['lost the race', 'lost its link'])(
+    'the private tree of a second copy that %s is free again, and nothing of it comes home',
+    async (fate) => {
+      const p = await mesh.project(LETTERS);
+      const copy = await p.start('n1', { idempotent: true, avoid: ['a'.repeat(52) as NodeId] });
+      await copy.only('echo loser > loser.txt');
+      const trees = join(mesh.node('n1').home, 'workspaces');
+      const isKept = (): boolean => spawnSync('find', [trees, '-path', '*/2.slot/uncollected']).stdout.length > 0;
+      expect(isKept()).toBe(true);
+      if (fate === 'lost its link') await mesh.node('n1').crash();
+      await copy.cancel();
+      await mesh.mend();
+      await until('the tree may be used again or removed', () => !isKept());
+      expect(p.text('loser.txt')).toBeNull();
+    },
+  );
 });
 
 describe('what a command on a node cannot do to this machine', () => {
