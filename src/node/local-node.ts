@@ -316,7 +316,7 @@ export class LocalNode {
 
   /** How many jobs a job is inside of. Commands that prepare a workspace get the maximum, so they can't submit any. */
   #depthOf(job: string): number | null {
-    if (this.#projects.preparer.isPreparing(job)) return NESTING_MAX;
+    if (this.#projects.preparer.running.has(job)) return NESTING_MAX;
     return isJobId(job) ? (this.#executors.nestingOf(job) ?? this.#origins.nestingOf(job)) : null;
   }
 

@@ -24,7 +24,7 @@ import type { Config } from '../runtime/config-schema.ts';
 import { nowMs, type CoreLoop } from '../runtime/core-loop.ts';
 import { COMPACTION_MS } from '../runtime/state-journal.ts';
 import { environmentHere, jobEnvironment } from '../runtime/job-environment.ts';
-import { takeOverWorkspaces, type AttemptWorkspaces } from '../workspaces/attempt-workspaces.ts';
+import { takeOverWorkspaces, type AttemptWorkspaces } from '../workspaces/sessions.ts';
 import type { ProjectPlace } from '../workspaces/place.ts';
 
 const OUTCOME_CHARS_MAX = 200;
@@ -336,7 +336,7 @@ export class ExecutorService implements ExecutorJobs {
       this.#held.delete(attemptName(start));
       const obstacle = answers ? this.#run(effect, link) : RUNNER_SILENT;
       if (obstacle !== null) {
-        if (isShipped) this.#options.workspaces?.release(attemptKey(start));
+        if (isShipped) this.#options.workspaces?.release(attemptKey(start), true);
         this.#post({ kind: 'not_run', ...attemptKey(start), reason: { code: 'other', text: obstacle } });
       }
       for (const each of later) this.#carryOut(each);

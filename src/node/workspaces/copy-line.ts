@@ -23,6 +23,8 @@ same() {
   cmp -s -- "$1" "$2" || { [ ! -e "$1" ] && [ ! -e "$2" ]; }
 }`;
 
+const wordOf = (tree: string, path: string): string => quoteWord(join(tree, textOfBytes(path)));
+
 /** Cargo leaves this file in its build folder (bford.info/cachedir). */
 const BUILD_MARK = 'CACHEDIR.TAG';
 /** To copy a larger build folder may take longer than to build. */
@@ -33,7 +35,7 @@ const BUILD_KIB_MAX = 2 * KIB * KIB;
  * fails. Copied files are dated before all source files, so that the build tool makes anew what depends on these.
  */
 export function copyBuildLine(trees: readonly string[], to: string, path: string): string {
-  const [place, ...others] = [to, ...trees].map((tree) => quoteWord(join(tree, textOfBytes(path))));
+  const [place, ...others] = [to, ...trees].map((tree) => wordOf(tree, path));
   return `${FUNCTIONS}
 rm -rf -- ${place}
 for from in ${others.join(' ')}; do
@@ -44,9 +46,14 @@ done
 exit 1`;
 }
 
+/** Has a shell line remove these paths first, so that this happens with the rights that commands have. */
+export function afterRemoving(tree: string, paths: readonly string[], line: string): string {
+  return paths.length === 0 ? line : `rm -rf -- ${paths.map((path) => wordOf(tree, path)).join(' ')} && {\n${line}\n}`;
+}
+
 /** The shell line that copies what a step has made to another tree, and fails if the step's inputs differ there. */
 export function copyLine(from: string, to: string, { inputs, makes }: Pick<PrepareStep, 'inputs' | 'makes'>): string {
-  const both = (path: string): string => [from, to].map((tree) => quoteWord(join(tree, textOfBytes(path)))).join(' ');
+  const both = (path: string): string => `${wordOf(from, path)} ${wordOf(to, path)}`;
   // What follows a `#` is a hash that is no part of the file's name, see `prepareSteps`.
   const files = inputs.filter((path) => !path.includes('#'));
   const steps = [...files.map((path) => `same ${both(path)}`), ...makes.map((path) => `copy ${both(path)}`)];

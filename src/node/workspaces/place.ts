@@ -1,12 +1,16 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import type { PathView, PathViews } from '../../adapters/process/path-views.ts';
-import { shownFolders, translated, whyNotShown, type ShownFolder } from '../../core/workspace/own-path.ts';
-import type { Command } from '../../wire/job-spec.ts';
-import type { TreeWish } from '../../wire/workspace.ts';
+import type { PathViews } from '../../adapters/process/path-views.ts';
+import { TreeFolders, type TreeOwner } from '../../adapters/workspace/files/tree-folders.ts';
 import { textOfBytes } from '../../base/byte-text.ts';
+import { messageOf } from '../../base/errors.ts';
 import { isAtOrBelow } from '../../base/path-below.ts';
+import { err, ok, type Result } from '../../base/result.ts';
+import { shownFolders, translated, whyNotShown } from '../../core/workspace/own-path.ts';
 import { ifThere } from '../../host/if-there.ts';
+import type { Command } from '../../wire/job-spec.ts';
+import { parseTreePath } from '../../wire/tree-path.ts';
+import type { TreeWish } from '../../wire/workspace.ts';
 
 /** How a command sees the project that it works on. */
 export interface ProjectPlace {
@@ -14,62 +18,21 @@ export interface ProjectPlace {
   readonly cwd: string;
   /** The real path of the project, which compilers write into their products, is the one at its origin. */
   readonly isOwnPath: boolean;
-  /** Changes a command so that it finds its project at `root`. @param cwd another directory, as the command sees it */
-  enter(command: Command, cwd?: string): Command;
+  /** Changes a command so that it finds its project at `root`. @param cwd its directory, as the command sees it */
+  enter(command: Command, cwd: string): Command;
   /** Turns an absolute path that the command uses into the path on this machine. */
   toTree(path: string): string;
   /** Turns an absolute path on this machine into the one that the command uses. */
   fromTree(path: string): string;
-  /** Called when no further command starts there. */
+  /** Call this when no further command starts there. */
   release(): void;
 }
 
 /** The part of an origin's request that says where the project lies at the origin. */
 export type AskedPlace = Pick<TreeWish, 'root' | 'folder' | 'typed' | 'parts'>;
 
-/**
- * Shows a project at the path that it has at its origin: by a view for the command alone, else by a link at that path,
- * else by other paths in the command's words. @param kept folders that must stay visible
- */
-export async function placeOf(
-  { root, folder, typed, parts }: AskedPlace,
-  { tree, cwd }: { readonly tree: string; readonly cwd: string },
-  views: PathViews,
-  kept: readonly string[],
-): Promise<ProjectPlace> {
-  const below = textOfBytes(folder);
-  const own = below === '' ? root : `${root}/${below}`;
-  const shown = shownFolders(root, below, typed ?? own, parts?.map(textOfBytes));
-  const isAllowed = shown.every(({ path }) => whyNotShown(path, kept) === null);
-  const view = isAllowed ? await views.open(tree, shown) : null;
-  const there = { root, cwd: typed ?? own };
-  if (view !== null) return viewedPlace(view, views, there, { tree, shown });
-  if (isAllowed && views.link(tree, shown)) return linkedPlace(there);
-  const real = ifThere(() => realpathSync(tree)) ?? tree;
-  return placeByChangedWords(shown, real, `${real}${cwd.slice(tree.length)}`);
-}
-
-type At = Pick<ProjectPlace, 'root' | 'cwd'>;
-
-const viewedPlace = (
-  view: PathView,
-  views: PathViews,
-  at: At,
-  { tree, shown }: { readonly tree: string; readonly shown: readonly ShownFolder[] },
-): ProjectPlace => ({
-  ...at,
-  isOwnPath: true,
-  toTree: (path) => {
-    const found = shown.find((one) => isAtOrBelow(one.path, path));
-    return found === undefined ? path : join(tree, found.folder, path.slice(found.path.length));
-  },
-  fromTree: (path) => (isAtOrBelow(tree, path) ? `${at.root}${path.slice(tree.length)}` : path),
-  enter: (command, cwd = at.cwd) => view.enter(command, cwd),
-  release: () => views.release(view),
-});
-
 /** Without a view, the command sees the same files as every process of this machine, and paths stay as they are. */
-const PLAIN: Omit<ProjectPlace, keyof At> = {
+const WITHOUT_VIEW: Omit<ProjectPlace, 'root' | 'cwd'> = {
   isOwnPath: false,
   enter: (command) => command,
   toTree: (path) => path,
@@ -77,16 +40,62 @@ const PLAIN: Omit<ProjectPlace, keyof At> = {
   release: () => undefined,
 };
 
-const linkedPlace = (at: At): ProjectPlace => ({ ...PLAIN, ...at });
-
-function placeByChangedWords(shown: readonly ShownFolder[], tree: string, cwd: string): ProjectPlace {
+/**
+ * Shows a project at the path that it has at its origin: by a view for the command alone, else by a link at that path,
+ * else by other paths in the command's words. `visible` names the folders of this machine that must not be covered.
+ */
+export async function placeOf(
+  { root, folder, typed, parts }: AskedPlace,
+  tree: string,
+  { views, visible }: { readonly views: PathViews; readonly visible: readonly string[] },
+): Promise<ProjectPlace> {
+  const below = textOfBytes(folder);
+  const cwd = typed ?? (below === '' ? root : `${root}/${below}`);
+  const shown = shownFolders(root, below, cwd, parts?.map(textOfBytes));
+  const isAllowed = shown.every(({ path }) => whyNotShown(path, visible) === null);
+  const view = isAllowed ? await views.open(tree, shown) : null;
+  if (view !== null) {
+    return {
+      root,
+      cwd,
+      isOwnPath: true,
+      enter: (command, within) => view.enter(command, within),
+      toTree: (path) => {
+        const found = shown.find((one) => isAtOrBelow(one.path, path));
+        return found === undefined ? path : join(tree, found.folder, path.slice(found.path.length));
+      },
+      fromTree: (path) => (isAtOrBelow(tree, path) ? `${root}${path.slice(tree.length)}` : path),
+      release: () => views.release(view),
+    };
+  }
+  if (isAllowed && views.link(tree, shown)) return { ...WITHOUT_VIEW, root, cwd };
+  const real = ifThere(() => realpathSync(tree)) ?? tree;
   const here = (text: string): string =>
-    shown.reduce((known, { folder, path }) => translated(known, path, join(tree, folder)), text);
-  return {
-    ...PLAIN,
-    root: tree,
-    cwd,
-    enter: (command) =>
-      command.kind === 'line' ? { ...command, line: here(command.line) } : { ...command, argv: command.argv.map(here) },
-  };
+    shown.reduce((known, one) => translated(known, one.path, join(real, one.folder)), text);
+  const enter = (command: Command): Command =>
+    command.kind === 'line' ? { ...command, line: here(command.line) } : { ...command, argv: command.argv.map(here) };
+  return { ...WITHOUT_VIEW, root: real, cwd: join(real, below), enter };
+}
+
+/**
+ * Finds a folder within a tree, never through a link. Most empty folders are not sent, so a missing one is made.
+ * @param folder has one character per byte, and '' is the tree itself @returns its path, or what is wrong with it
+ */
+export function folderWithin(tree: string, folder: string, owner: TreeOwner): Result<string, string> {
+  if (folder === '') return ok(tree);
+  const parsed = parseTreePath(folder);
+  if (!parsed.ok) return parsed;
+  const path = join(tree, textOfBytes(folder));
+  let folders: TreeFolders | undefined;
+  try {
+    folders = new TreeFolders(tree, owner);
+    folders.make(folder, (_, name) => {
+      throw new Error(`${textOfBytes(name)} is not a folder`);
+    });
+    return ok(path);
+  } catch (error) {
+    return err(`${path} cannot be used: ${messageOf(error)}`);
+  } finally {
+    folders?.close();
+  }
 }

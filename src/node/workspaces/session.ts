@@ -1,16 +1,17 @@
-import { messageOf } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { SYNC_SIGN_MS } from '../../core/timings.ts';
 import type { PathViews } from '../../adapters/process/path-views.ts';
+import type { TreeOwner } from '../../adapters/workspace/files/tree-folders.ts';
+import { messageOf } from '../../base/errors.ts';
+import { attemptKey, type NodeId } from '../../base/ids.ts';
+import type { Logger } from '../../base/log.ts';
+import { ok, type Result } from '../../base/result.ts';
+import type { LeaseInput, LeaseKey } from '../../core/jobs/executor-state.ts';
+import { SYNC_SIGN_MS } from '../../core/timings.ts';
 import type { OldJob, OpenedWorkspace, WorkspaceFiles, WorkspaceRefusal } from '../../ports/workspace.ts';
 import { REASON_CHARS_MAX } from '../../wire/jobs.ts';
-import type { TreeWish, WorkspaceMessageOf, WsOpen } from '../../wire/workspace.ts';
+import type { WorkspaceMessageOf, WsOpen } from '../../wire/workspace.ts';
 import { nowMs } from '../runtime/core-loop.ts';
-import { folderWithin } from './folder.ts';
-import { type AskedPlace, placeOf, type ProjectPlace } from './place.ts';
-import type { Prepared, WorkspacePreparer } from './preparer.ts';
+import { type AskedPlace, folderWithin, placeOf, type ProjectPlace } from './place.ts';
+import type { WorkspacePreparer } from './preparer.ts';
 import type { WorkspaceLink } from './tree-channel.ts';
 
 const PROGRESS_MS_MIN = 200;
@@ -18,6 +19,10 @@ const NOTICES_MAX = 16;
 const LINE_CHARS_MAX = 200;
 /** An origin that has a slot and does not fill the tree loses it after this time. */
 const FILL_MS_MAX = 6 * 3_600_000;
+/** How long a lease lasts after each sign of life of its session. */
+const RENEW_MS = 4 * SYNC_SIGN_MS;
+/** How long an origin may take from `ws.ready` to `job.start`. */
+const READY_MS = 10_000;
 
 export type Progress = Omit<WorkspaceMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
 export type Wish = WorkspaceMessageOf<'ws.tree' | 'ws.open'>;
@@ -30,233 +35,176 @@ export interface Filler {
 
 export interface SessionOptions {
   readonly files: WorkspaceFiles;
-  readonly preparer: Pick<WorkspacePreparer, 'prepare'>;
+  readonly preparer: WorkspacePreparer;
   readonly log: Logger;
-  readonly user: { readonly uid: number; readonly gid: number } | null;
+  readonly user: TreeOwner;
   readonly views: PathViews;
   /** Folders of this machine that must stay visible to commands. */
   readonly visible: readonly string[];
   /** Called when the job is likely to start within moments, so that the runner can get ready. */
   readonly expect: () => void;
-  readonly renew: () => void;
-  /** Called when everything is in place: the attempt may start, in the directory `cwd`. */
-  readonly ready: (cwd: string) => void;
-  /** The session failed, which frees the slot. `wasted`: it was the origin's fault and counts against it. */
-  readonly unlease: (wasted: boolean) => void;
+  readonly post: (input: LeaseInput) => void;
+  readonly filler: (from: NodeId, open: WsOpen, link: WorkspaceLink) => Filler;
 }
 
-/** What the next daemon needs to take a running job's workspace over. */
+/** What the next daemon needs to take over a running job's tree. `asked` is null if the first release started the job. */
 export interface SessionNote {
-  /** Null for a job that the first release has started. */
   readonly asked: AskedPlace | null;
   readonly old?: OldJob | undefined;
 }
 
-export interface ReadyWorkspace {
+/** A tree that is kept for one attempt. */
+export interface TakenTree {
   readonly workspace: OpenedWorkspace;
-  readonly place: ProjectPlace;
-  readonly old: OldJob | undefined;
+  place: ProjectPlace | null;
+  old?: OldJob | undefined;
+}
+
+/** Frees a tree, whose files stay. Never throws. @param isUnused the attempt's command has never started */
+export async function letGo(taken: TakenTree, isUnused: boolean, { files, log }: SessionOptions): Promise<void> {
+  const { id } = taken.workspace;
+  taken.place?.release();
+  await files
+    .close(id, isUnused)
+    .catch((error: unknown) => log.error('a workspace could not be released', { id, error: messageOf(error) }));
 }
 
 /** Gets a tree ready for one attempt, from `ws.tree` to `ws.ready`. The origin fills it meanwhile, by a round. */
 export class WorkspaceSession {
   readonly from: NodeId;
-  readonly wish: TreeWish;
-  readonly #isPrivate: boolean;
-  readonly #old: OldJob | undefined;
+  readonly key: LeaseKey;
+  /** Call this when the origin's round has ended. */
+  filled: () => void = () => undefined;
+  readonly #wish: Wish;
   readonly #filler: Filler | null;
   readonly #options: SessionOptions;
   readonly #link: WorkspaceLink;
   readonly #over = new AbortController();
-  readonly #lifeSign: NodeJS.Timeout;
   readonly #startedMs = nowMs();
-  #opened: OpenedWorkspace | null = null;
-  #place: ProjectPlace | null = null;
-  #released: Promise<void> = Promise.resolve();
-  #ready: ReadyWorkspace | null = null;
-  #onFilled: () => void = () => undefined;
+  #taken: TakenTree | null = null;
+  #isReady = false;
   #progress: Progress = { phase: 'receiving', files: 0, bytes: 0, line: '' };
   #toldAtMs = 0;
 
-  constructor(from: NodeId, wish: Wish, link: WorkspaceLink, filler: Filler | null, options: SessionOptions) {
+  constructor(from: NodeId, wish: Wish, link: WorkspaceLink, options: SessionOptions) {
     this.from = from;
-    this.wish = wish;
-    this.#isPrivate = wish.t === 'ws.tree' ? wish.is_private : wish.clean || !wish.returns;
-    this.#old = wish.t === 'ws.open' ? oldJobOf(wish) : undefined;
-    this.#filler = filler;
+    this.key = { ...attemptKey(wish), lease: wish.lease };
+    this.#wish = wish;
+    this.#filler = wish.t === 'ws.open' ? options.filler(from, wish, link) : null;
     this.#link = link;
     this.#options = options;
-    this.#lifeSign = setInterval(() => this.#tell(true), SYNC_SIGN_MS);
   }
 
-  /** The workspace once it is ready; null before, and after the session has been closed. */
-  get ready(): ReadyWorkspace | null {
-    return this.isOver ? null : this.#ready;
+  /** The tree once it is ready. It is null before that, and after the session has been closed. */
+  get ready(): TakenTree | null {
+    return this.#isReady && !this.#isOver ? this.#taken : null;
   }
 
-  get isOver(): boolean {
+  get #isOver(): boolean {
     return this.#over.signal.aborted;
   }
 
-  /** Resolves when the workspace is ready, or when the session is over and its workspace free. */
+  /** Resolves when the tree is ready, or when the session is over and its tree is free. */
   async serve(): Promise<void> {
-    try {
-      const served = await this.#serve();
-      if (this.isOver) await this.#release();
-      else if (!served.ok) await this.#fail(served.error);
-    } catch (error) {
-      if (this.isOver) return await this.#release();
-      this.#options.log.error('a workspace session failed', { error: messageOf(error) });
-      await this.#fail({ code: 'io', message: messageOf(error) });
-    } finally {
-      clearInterval(this.#lifeSign);
-    }
-  }
-
-  /** The origin's round has ended. */
-  filled(): void {
-    this.#onFilled();
-  }
-
-  /** Ends the session. Its workspace is free as soon as the running step has stopped. */
-  close(why: string): void {
-    if (this.isOver) return;
-    const { job, attempt } = this.wish;
-    this.#options.log.info('workspace given up', { job, attempt, why });
-    this.#over.abort();
-    this.#onFilled();
-    this.#filler?.close(why);
-    clearInterval(this.#lifeSign);
-    if (this.#ready !== null) void this.#release();
-  }
-
-  async #serve(): Promise<Result<null, WorkspaceRefusal>> {
-    const { files, user, log } = this.#options;
-    const { wish } = this;
-    const { project, label, root, repository, job, attempt, folder, typed, parts } = wish;
-    const opened = await files.open({
-      origin: this.from,
-      project,
-      label,
-      root,
-      repository,
-      job,
-      attempt,
-      isPrivate: this.#isPrivate,
+    const { log, post } = this.#options;
+    post({ kind: 'renew', ...this.key, ttlMs: RENEW_MS });
+    const lifeSign = setInterval(() => this.#tell(), SYNC_SIGN_MS);
+    const refusal = await this.#getReady().catch((error: unknown): WorkspaceRefusal => {
+      if (!this.#isOver) log.error('a workspace session failed', { error: messageOf(error) });
+      return { code: 'io', message: messageOf(error) };
     });
-    if (!opened.ok) return opened;
-    const workspace = (this.#opened = opened.value);
-    // Whether the project is seen at its own path decides which of its files the origin sends.
-    const early = await this.#placeIn(workspace, null);
+    clearInterval(lifeSign);
+    if (this.#isReady) return;
+    const hasFailed = refusal !== null && !this.#isOver;
+    this.close('the session failed');
+    if (this.#taken !== null) await letGo(this.#taken, true, this.#options);
+    if (!hasFailed) return;
+    post({ kind: 'unlease', ...this.key, wasted: false });
+    const message = refusal.message.slice(0, REASON_CHARS_MAX * 8);
+    this.#link.send({ t: 'ws.failed', ...attemptKey(this.key), code: refusal.code, message });
+  }
+
+  /** Ends the session. Its tree is free as soon as the running step has stopped. */
+  close(why: string): void {
+    if (this.#isOver) return;
+    this.#options.log.info('workspace given up', { ...attemptKey(this.key), why });
+    if (this.ready !== null) void letGo(this.ready, true, this.#options);
+    this.#over.abort();
+    this.filled();
+    this.#filler?.close(why);
+  }
+
+  /** @returns null if the tree is ready, or if the session was closed meanwhile */
+  async #getReady(): Promise<WorkspaceRefusal | null> {
+    const [wish, { files, preparer, user, log, post }] = [this.#wish, this.#options];
+    const { project, label, root, repository, job, attempt, folder, typed, parts } = wish;
+    const isPrivate = wish.t === 'ws.tree' ? wish.is_private : wish.clean || !wish.returns;
+    const old = wish.t === 'ws.open' ? oldJobOf(wish) : undefined;
+    const opened = await files.open({ origin: this.from, project, label, root, repository, job, attempt, isPrivate });
+    if (!opened.ok) return opened.error;
+    const workspace = opened.value;
+    const taken: TakenTree = (this.#taken = { workspace, place: null, old });
+    // Whether the project is seen at its own path decides which of its files the origin sends. Until the round has
+    // ended, only the project's own folders are shown, which it never replaces.
+    for (const part of parts ?? []) folderWithin(workspace.tree, part, user);
+    const early = (taken.place = await placeOf({ root, folder: '', parts }, workspace.tree, this.#options));
     if (wish.build_tree !== undefined && early.root !== root) {
-      return err({
-        code: 'refused',
-        message: `${wish.build_tree} works at ${root} only, and this node cannot show the project there`,
-      });
+      const message = `${wish.build_tree} works at ${root} only, and this node cannot show the project there`;
+      return { code: 'refused', message };
     }
-    if (this.isOver) return ok(null);
+    if (this.#isOver) return null;
     const filling = this.#fill(workspace, early);
     if (wish.prepare.length === 0) this.#options.expect();
     const filled = await filling;
-    if (!filled.ok || this.isOver) return filled;
-    const note: SessionNote = { asked: { root, folder, typed, parts }, old: this.#old };
-    const [cwd] = await Promise.all([
-      folderWithin(workspace.tree, folder, user),
-      // No round takes changes out of a private tree, so it need not wait for one.
-      files.begin(workspace.id, JSON.stringify(note), wish.returns && !(this.#isPrivate && this.#old !== undefined)),
-    ]);
-    if (!cwd.ok) return err({ code: 'refused', message: cwd.error });
-    const place = await this.#placeIn(workspace, cwd.value);
-    const prepared = this.isOver ? null : await this.#prepare(workspace, place);
-    if (prepared === null || this.isOver) return ok(null);
-    if (!prepared.ok) return prepared;
-    this.#ready = { workspace, place, old: this.#old };
+    if (!filled.ok) return filled.error;
+    if (this.#isOver) return null;
+
+    const cwd = folderWithin(workspace.tree, folder, user);
+    if (!cwd.ok) return { code: 'refused', message: cwd.error };
+    const asked = { root, folder, typed, parts };
+    // An old origin runs no round that would take changes out of a private tree, so that tree need not wait for one.
+    const awaitsRound = wish.returns && !(isPrivate && old !== undefined);
+    await files.begin(workspace.id, JSON.stringify({ asked, old } satisfies SessionNote), awaitsRound);
+    const place = (taken.place = await placeOf(asked, workspace.tree, this.#options));
+    early.release();
+    if (this.#isOver) return null;
+    const onProgress = (line: string): void =>
+      this.#noteProgress({ phase: 'preparing', files: 0, bytes: 0, line: line.slice(-LINE_CHARS_MAX) });
+    const signal = this.#over.signal;
+    const prepared = await preparer.prepare({ by: this.from, wish, workspace, place, signal, onProgress });
+    if (!prepared.ok) return prepared.error;
+    if (this.#isOver) return null;
+
+    this.#isReady = true;
     log.info('workspace ready', { job, ready_ms: Math.round(nowMs() - this.#startedMs) });
-    this.#options.ready(cwd.value);
+    post({ kind: 'ready', ...this.key, cwd: cwd.value, ttlMs: READY_MS });
     const notices = prepared.value.notices.slice(0, NOTICES_MAX).map((notice) => notice.slice(0, REASON_CHARS_MAX));
-    this.#send({ t: 'ws.ready', job, attempt, cwd: place.cwd, notices, prepare_ms: prepared.value.ms });
-    return ok(null);
+    this.#link.send({ t: 'ws.ready', job, attempt, cwd: place.cwd, notices, prepare_ms: prepared.value.ms });
+    return null;
   }
 
   #fill({ id, name }: OpenedWorkspace, { isOwnPath }: ProjectPlace): Promise<Result<null, WorkspaceRefusal>> {
     if (this.#filler !== null) return this.#filler.fill(id, (progress) => this.#noteProgress(progress));
-    const { job, attempt } = this.wish;
     return new Promise((resolve) => {
-      this.#onFilled = () => resolve(ok(null));
-      this.#send({ t: 'ws.taken', job, attempt, tree: name, is_own_path: isOwnPath });
+      this.filled = () => resolve(ok(null));
+      this.#link.send({ t: 'ws.taken', ...attemptKey(this.key), tree: name, is_own_path: isOwnPath });
     });
   }
 
-  /** Shows the tree at the project's path. @param cwd the job's directory in the tree; null before the tree is filled */
-  async #placeIn({ tree }: OpenedWorkspace, cwd: string | null): Promise<ProjectPlace> {
-    const { views, visible, user } = this.#options;
-    const { root, folder, typed, parts } = this.wish;
-    // Before the round only the project's own folders are shown, which it never replaces.
-    if (cwd === null) for (const part of parts ?? []) await folderWithin(tree, part, user);
-    const asked = cwd === null ? { root, folder: '', parts } : { root, folder, typed, parts };
-    const place = await placeOf(asked, { tree, cwd: cwd ?? tree }, views, visible);
-    this.#place?.release();
-    this.#place = place;
-    return place;
-  }
-
-  async #prepare(workspace: OpenedWorkspace, place: ProjectPlace): Promise<Result<Prepared, WorkspaceRefusal>> {
-    const { prepare, builds = [] } = this.wish;
-    if (prepare.length + builds.length === 0) return ok({ notices: [], ms: 0, prepared: [] });
-    this.#noteProgress({ phase: 'preparing', files: 0, bytes: 0, line: '' });
-    const onLine = (line: string): void => this.#noteProgress({ ...this.#progress, line: line.slice(-LINE_CHARS_MAX) });
-    return this.#options.preparer.prepare(this.from, workspace, place, this.wish, onLine, this.#over.signal);
-  }
-
-  /** Ends the session, frees its workspace and slot, and tells the origin. */
-  async #fail(refusal: WorkspaceRefusal): Promise<void> {
-    const { job, attempt } = this.wish;
-    this.#over.abort();
-    this.#filler?.close('the session failed');
-    await this.#release();
-    this.#options.unlease(false);
-    const message = refusal.message.slice(0, REASON_CHARS_MAX * 8);
-    this.#send({ t: 'ws.failed', job, attempt, code: refusal.code, message });
-  }
-
-  /** Frees the workspace. Files that have arrived are kept there. */
-  #release(): Promise<void> {
-    const opened = this.#opened;
-    this.#opened = null;
-    this.#place?.release();
-    this.#place = null;
-    if (opened !== null) this.#released = this.#closeOrLog(opened);
-    return this.#released;
-  }
-
-  async #closeOrLog({ id }: OpenedWorkspace): Promise<void> {
-    try {
-      await this.#options.files.close(id, this.#old !== undefined || this.#isPrivate);
-    } catch (error) {
-      this.#options.log.error('a workspace could not be released', { id, error: messageOf(error) });
-    }
-  }
-
-  /** Also tells the origin of it, at a limited rate. */
+  /** A new phase is told at once, and other progress at a limited rate. */
   #noteProgress(progress: Progress): void {
     const isNewPhase = progress.phase !== this.#progress.phase;
     this.#progress = progress;
-    this.#tell(isNewPhase);
+    if (isNewPhase || nowMs() - this.#toldAtMs >= PROGRESS_MS_MIN) this.#tell();
   }
 
-  /** Tells the origin of the progress and renews the lease, at a limited rate unless `force` is true. */
-  #tell(force: boolean): void {
-    if (this.isOver || this.#ready !== null) return;
-    if (!force && nowMs() - this.#toldAtMs < PROGRESS_MS_MIN) return;
+  /** Tells the origin of the progress, and renews the lease. */
+  #tell(): void {
+    if (this.#isOver || this.#isReady) return;
     if (this.#progress.phase === 'receiving' && nowMs() - this.#startedMs > FILL_MS_MAX) return;
     this.#toldAtMs = nowMs();
-    this.#options.renew();
-    const { job, attempt } = this.wish;
-    this.#send({ t: 'ws.progress', job, attempt, ...this.#progress });
-  }
-
-  #send(message: Parameters<WorkspaceLink['send']>[0]): void {
-    if (!this.#link.send(message)) this.#options.log.debug('not sent: no link', { message: message.t });
+    this.#options.post({ kind: 'renew', ...this.key, ttlMs: RENEW_MS });
+    this.#link.send({ t: 'ws.progress', ...attemptKey(this.key), ...this.#progress });
   }
 }
 

@@ -13,7 +13,7 @@ import {
 import { silentLogger } from '../../../../src/base/log.ts';
 import { Executor } from '../../../../src/core/jobs/executor.ts';
 import { AttemptJournal } from '../../../../src/node/executor/attempt-journal.ts';
-import type { AttemptWorkspaces } from '../../../../src/node/workspaces/attempt-workspaces.ts';
+import type { AttemptWorkspaces } from '../../../../src/node/workspaces/sessions.ts';
 import type { AuditEntry } from '../../../../src/node/runtime/audit-log.ts';
 import { CoreLoop } from '../../../../src/node/runtime/core-loop.ts';
 import { ExecutorService } from '../../../../src/node/executor/service.ts';

@@ -2,11 +2,10 @@ import { createHash } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { isJobId, type JobId, type NodeId } from '../../../../src/base/ids.ts';
+import { isJobId, type JobId, makeJobId, type NodeId } from '../../../../src/base/ids.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { err, ok } from '../../../../src/base/result.ts';
 import type { AuditEntry } from '../../../../src/node/runtime/audit-log.ts';
-import { prepare, type PrepareContext, type PrepareRequest } from '../../../../src/node/workspaces/preparer.ts';
+import { type PrepareRequest, WorkspacePreparer } from '../../../../src/node/workspaces/preparer.ts';
 import type { DetectedFacts } from '../../../../src/ports/system.ts';
 import type { SiblingTree } from '../../../../src/ports/workspace.ts';
 import type { PrepareStep } from '../../../../src/wire/workspace.ts';
@@ -49,7 +48,8 @@ let siblings: readonly SiblingTree[];
 let audited: AuditEntry[];
 let hasTool: boolean;
 let whenLooked: () => Promise<void>;
-const running = new Set<JobId>();
+/** The running steps of the last call of `run`. */
+let running: ReadonlySet<string>;
 
 beforeEach(() => {
   tree = folder();
@@ -87,28 +87,14 @@ function put(path: string, text: string): void {
 
 const runs = (): string[] => (existsSync(log) ? readFileSync(log, 'utf8').trim().split('\n') : []);
 
-function run(
-  steps: readonly PrepareStep[] = [STEP],
-  request: Partial<PrepareRequest> = {},
-  context: Partial<PrepareContext> = {},
-) {
-  const whole: PrepareRequest = {
-    workspaceId: 'w',
-    tree,
-    place: { root: tree, enter: (command) => command },
-    steps,
-    env: { ...BASE_ENV, PATH: `${bin}:${BASE_ENV['PATH']}`, LOG: log, NODE_ENV: 'production', ...request.env },
-    umask: 0o022,
-    user: null,
-    by: 'origin' as NodeId,
-    signal: new AbortController().signal,
-    onProgress: () => undefined,
-    builds: request.builds ?? [],
-    ...(request.signal === undefined ? {} : { signal: request.signal }),
-    ...(request.onProgress === undefined ? {} : { onProgress: request.onProgress }),
-  };
-  return prepare(whole, {
-    runner: rig.runner,
+type Asked = Partial<Pick<PrepareRequest, 'signal' | 'onProgress'> & Pick<PrepareRequest['wish'], 'env' | 'builds'>>;
+
+/** Each call has a preparer of its own, as after a restart of the daemon. */
+function run(steps: readonly PrepareStep[] = [STEP], asked: Asked = {}, deny: string[] = []) {
+  const { env = {}, builds, signal = new AbortController().signal, onProgress = () => undefined } = asked;
+  const loginEnv = { ...BASE_ENV, PATH: `${bin}:${BASE_ENV['PATH']}`, LOG: log, NODE_ENV: 'production' };
+  const preparer = new WorkspacePreparer({
+    runner: () => rig.runner,
     files: {
       digest: (_, paths) =>
         Promise.resolve(
@@ -128,12 +114,20 @@ function run(
       siblings: () => Promise.resolve(siblings),
     },
     probe: { facts: () => facts, whenLooked: () => whenLooked(), hasTool: () => Promise.resolve(hasTool) },
-    judge: () => ok(null),
+    exec: { mode: 'shell', allow: [], deny, env_allow: ['*'] },
+    login: { env: loginEnv, home: tree, user: 'me', warning: null },
+    user: null,
     audit: { append: (entry) => audited.push(entry), close: () => undefined },
-    running,
-    userName: 'me',
     log: silentLogger,
-    ...context,
+  });
+  running = preparer.running;
+  return preparer.prepare({
+    by: 'origin' as NodeId,
+    wish: { job: makeJobId(1, new Uint8Array(16)), prepare: [...steps], builds, env, umask: 0o022 },
+    workspace: { id: 'w', tree },
+    place: { root: tree, enter: (command) => command },
+    signal,
+    onProgress: (line) => line === '' || onProgress(line),
   });
 }
 
@@ -146,11 +140,11 @@ async function failure(...args: Parameters<typeof run>) {
 describe('a step', () => {
   it('is run once, and not again while nothing changed', async () => {
     const first = await run();
-    expect(first).toMatchObject({ ok: true, value: { prepared: ['node_modules'] } });
+    expect(first).toMatchObject({ ok: true });
     expect(first.ok && first.value.notices).toEqual([expect.stringMatching(/^prepared there: `npm ci` \(\d/)]);
     expect(runs()).toEqual([`${tree} ci`]);
     const second = await run();
-    expect(second).toMatchObject({ ok: true, value: { notices: [], prepared: ['node_modules'] } });
+    expect(second).toMatchObject({ ok: true, value: { notices: [] } });
     expect(runs()).toHaveLength(1);
   });
 
@@ -229,10 +223,7 @@ describe('a step', () => {
   it('runs below its folder, after those before it', async () => {
     put('a b/package-lock.json', 'x');
     const below = { ...STEP, folder: 'a b', inputs: ['a b/package-lock.json'], makes: ['a b/node_modules'] };
-    expect(await run([STEP, below])).toMatchObject({
-      ok: true,
-      value: { prepared: ['node_modules', 'a b/node_modules'] },
-    });
+    expect(await run([STEP, below])).toMatchObject({ ok: true });
     expect(runs()).toEqual([`${tree} ci`, `${tree}/a b ci`]);
     put('a b/package-lock.json', 'y');
     await run([STEP, below]);
@@ -323,7 +314,7 @@ describe('another work tree of the repository', () => {
     siblings = [{ tree: sibling, note: null, isInUse: true }];
     tree = folder();
     const build = (): ReturnType<typeof run> => run([], { builds: ['target'] });
-    expect(await build()).toMatchObject({ ok: true, value: { notices: [], prepared: [] } });
+    expect(await build()).toMatchObject({ ok: true, value: { notices: [] } });
     siblings = [{ tree: folder(), note: null, isInUse: false }, ...siblings.map((one) => ({ ...one, isInUse: false }))];
     const copied = await build();
     expect(copied.ok && copied.value.notices).toEqual([expect.stringMatching(/another work tree: target \(/)]);
@@ -402,8 +393,11 @@ describe('a failure', () => {
   });
 
   it('of this node, where its policy forbids the command', async () => {
-    const error = await failure([STEP], {}, { judge: () => err({ code: 'denied', text: 'no' }) });
-    expect(error).toEqual({ code: 'needs_prepare', message: '`npm ci` is not run here: no' });
+    const error = await failure([STEP], {}, ['npm']);
+    expect(error).toEqual({
+      code: 'needs_prepare',
+      message: expect.stringMatching(/^`npm ci` is not run here: .*npm/),
+    });
     expect(runs()).toEqual([]);
   });
 });
@@ -439,7 +433,7 @@ describe('a running preparation', () => {
     const cancel = new AbortController();
     const result = failure([STEP], { env: { HANG: '1' }, signal: cancel.signal });
     await until('it runs', () => existsSync(`${log}.env`) && runs().length === 1);
-    const [cookie] = [...running];
+    const [cookie] = [...running] as JobId[];
     if (cookie === undefined) throw new Error('nothing runs');
     const begun = note;
     note = (begun ?? '').replaceAll(tree, '/elsewhere');
