@@ -148,7 +148,7 @@ export class ProjectRequests {
 
   /** Lists the trees of other nodes' projects that are kept here. */
   async workspaces(): Promise<ApiResults['workspaces']> {
-    const { workspaces, storeBytes } = await this.#options.files.list();
+    const { workspaces } = await this.#options.files.list();
     return {
       notices: [],
       workspaces: workspaces.map(({ name, origin, root, slots, inUse, bytes, usedMs }) => ({
@@ -161,7 +161,8 @@ export class ProjectRequests {
         bytes,
         used_ms: usedMs,
       })),
-      store_bytes: storeBytes,
+      // Earlier releases had a store of contents beside the trees.
+      store_bytes: 0,
     };
   }
 

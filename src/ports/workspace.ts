@@ -167,13 +167,13 @@ export interface WorkspaceFiles {
   writeNote(id: string, name: string, text: string): Promise<void>;
   /** Finds the trees of other work trees of the same repository, the last used first, each with its note of that name. */
   siblings(id: string, note: string): Promise<readonly SiblingTree[]>;
-  /** @param isUnused the command of an old origin has never started */
+  /** Frees the workspace, whose files stay. @param isUnused its command has never started */
   close(id: string, isUnused?: boolean): Promise<void>;
   /** Finds the workspace of an attempt again after a restart of the daemon; null if there is none. */
   reopen(key: AttemptKey): Promise<(OpenedWorkspace & { readonly note: string | null }) | null>;
   /** Frees workspaces that an earlier daemon left open. Those of `attempts` go on. */
   releaseAllBut(attempts: readonly AttemptKey[]): Promise<void>;
-  list(): Promise<{ readonly workspaces: readonly KeptWorkspace[]; readonly storeBytes: number }>;
+  list(): Promise<{ readonly workspaces: readonly KeptWorkspace[] }>;
   /**
    * Removes these trees; null: all unused ones without changes that their origin lacks. Returns their names.
    * @param of only those of this origin; with null as names also those with such changes

@@ -14,8 +14,7 @@ import type {
   WorkspaceRefusal,
 } from '../../ports/workspace.ts';
 import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../wire/tree-calls.ts';
-import type { WsOpen } from '../../wire/workspace.ts';
-import { SHARED_TREE } from '../../wire/workspace.ts';
+import { SHARED_TREE, type WsOpen } from '../../wire/workspace.ts';
 import { isDiskFull } from './files/file-content.ts';
 import { OldTrees } from './old-origins/old-trees.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from './side/call-frame.ts';
@@ -27,7 +26,7 @@ import type { Tree } from './trees/tree.ts';
 import { Trees, TREES_PER_PROJECT_MAX } from './trees/trees.ts';
 
 const KEY_CHARS_SHOWN = 8;
-/** Trees whose lists stay in memory and whose folders stay watched although no command uses them. */
+/** So many trees keep their lists in memory and their folders watched although no command uses them. */
 const IDLE_SERVED_MAX = 8;
 const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as const;
 
@@ -56,7 +55,7 @@ export class ExecutorOperations implements WorkspaceFiles {
     }
     let tree: Tree | null;
     try {
-      tree = this.#trees.lease(request, Date.now());
+      tree = this.#trees.lease(request);
     } catch (error) {
       if (isDiskFull(error)) return err(DISK_FULL);
       throw error;
@@ -109,9 +108,8 @@ export class ExecutorOperations implements WorkspaceFiles {
   }
 
   async begin(id: string, note: string, returns: boolean): Promise<void> {
-    const { id: treeId } = this.#treeOf(id);
-    // In turn, since files that are being placed count on no command running.
-    await this.#turns.take(treeId, async () => {
+    // This waits for its turn, since files that are being placed count on no command running.
+    await this.#turns.take(this.#treeOf(id).id, async () => {
       this.#old.noteJob(this.#treeOf(id));
       this.#treeOf(id).begin(attemptOf(id), note, returns);
     });
@@ -136,10 +134,12 @@ export class ExecutorOperations implements WorkspaceFiles {
 
   async close(id: string, isUnused = false): Promise<void> {
     const tree = this.#trees.find(id);
-    tree?.release(attemptOf(id));
-    tree?.update({ usedMs: Date.now() });
-    if (tree !== null && isUnused) await this.#old.giveUp(tree, attemptOf(id));
-    if (tree !== null && isUnused && tree.name !== SHARED_TREE) tree.settle();
+    if (tree === null) return;
+    tree.release(attemptOf(id));
+    tree.update({ usedMs: Date.now() });
+    // No round will come for a private tree whose command has never started.
+    if (isUnused && tree.name !== SHARED_TREE) tree.settle();
+    if (isUnused) await this.#old.giveUp(tree, attemptOf(id));
   }
 
   async reopen(key: AttemptKey): ReturnType<WorkspaceFiles['reopen']> {
@@ -165,7 +165,7 @@ export class ExecutorOperations implements WorkspaceFiles {
       const usedMs = Math.max(...trees.map(({ record }) => record.usedMs));
       workspaces.push({ name, origin, root, slots: trees.length, inUse, bytes, usedMs });
     }
-    return { workspaces, storeBytes: 0 };
+    return { workspaces };
   }
 
   async remove(names: readonly string[] | null, of?: NodeId): ReturnType<WorkspaceFiles['remove']> {

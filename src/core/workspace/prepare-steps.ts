@@ -1,4 +1,5 @@
 import { textOfBytes } from '../../base/byte-text.ts';
+import { namesOf } from '../../base/names.ts';
 import { err, ok, type Result } from '../../base/result.ts';
 import { PREPARE_INPUTS_MAX, PREPARE_STEPS_MAX, type PrepareStep } from '../../wire/workspace.ts';
 import { walkCommand, toolsOf } from '../policy/command-walk.ts';
@@ -19,7 +20,7 @@ export interface DependencyFacts {
 
 /** `[prepare]` of .meshwork.toml, with paths as bytes. */
 export interface PrepareSettings {
-  /** Null: lockfiles decide; false: nothing is prepared. */
+  /** With null the lockfiles decide, and with false nothing is prepared. */
   readonly run: readonly string[] | false | null;
   readonly inputs: readonly string[];
   readonly makes: readonly string[];
@@ -32,7 +33,7 @@ export interface PrepareRefusal {
 
 const SHOWN_FOLDERS_MAX = 5;
 
-/** Steps that make the dependencies: those of the settings, else one per install made here, outer folders first. */
+/** Plans the steps that make the dependencies: that of the settings, else one per install, outer folders first. */
 export function prepareSteps(
   facts: DependencyFacts,
   settings: PrepareSettings,
@@ -49,16 +50,15 @@ export function prepareSteps(
       continue;
     }
     const key = `${found.folder}\0${found.run}`;
-    const known = steps.get(key);
+    // The inputs from the settings come first, because the list is cut at its limit.
+    const known = steps.get(key) ?? { ...found, inputs: bounded([...settings.inputs, ...found.inputs]) };
     // The install of the root also makes the node_modules of its packages.
-    if (known === undefined) steps.set(key, withInputs(found, settings.inputs));
-    else if (known.makes.length < PREPARE_INPUTS_MAX && !known.makes.includes(folder)) {
-      steps.set(key, { ...known, makes: [...known.makes, folder] });
-    }
+    steps.set(key, { ...known, makes: bounded([...known.makes, folder]) });
   }
   if (unknown.length > 0) return refuseFoldersWithoutLock(unknown);
-  if (steps.size > PREPARE_STEPS_MAX) return refuseTooManyFolders(steps.size);
-  return ok([...steps.values()]);
+  if (steps.size <= PREPARE_STEPS_MAX) return ok([...steps.values()]);
+  const message = `${steps.size} folders have dependencies of their own; at most ${PREPARE_STEPS_MAX} are prepared. Say in .meshwork.toml what to run for all of them: [prepare] run = "COMMAND"`;
+  return err({ code: 'needs_prepare', message });
 }
 
 /** Leaves out the steps that the command itself begins with, such as `npm ci`. `folder` is its directory. */
@@ -79,12 +79,8 @@ type Names = ReadonlyMap<string, ReadonlySet<string>>;
 
 function namesByFolder(files: readonly string[]): Names {
   const names = new Map<string, Set<string>>();
-  for (const file of files) {
-    const folder = folderOf(file);
-    const known = names.get(folder);
-    if (known === undefined) names.set(folder, new Set([nameOf(file)]));
-    else known.add(nameOf(file));
-  }
+  for (const file of files)
+    names.set(folderOf(file), (names.get(folderOf(file)) ?? new Set<string>()).add(nameOf(file)));
   return names;
 }
 
@@ -109,17 +105,13 @@ function stepFor(
     );
     if (names !== undefined && locked.length > 0) {
       const recipe = recipeAmong(locked, names, used.get(lockFolder));
-      const step = recipe === null ? null : stepOf(recipe, lockFolder, folder, [...names].sort());
-      const list = lists.get(folder);
-      if (step === null || list === undefined) return step;
-      // The list is not sent. Its hash becomes part of an input's name, so executors of any release notice a change.
-      return { ...step, inputs: [...step.inputs, `${below(folder, recipe?.list ?? '')}#${list}`] };
+      return recipe && stepOf(recipe, lockFolder, folder, [...names].sort(), lists.get(folder));
     }
     if (lockFolder === '') return null;
   }
 }
 
-/** The recipe `used` here, or the first that fits the files beside the lockfile. Null if several for JavaScript do. */
+/** Picks the recipe `used` here, or the first that fits the files beside the lockfile; none if several for JavaScript do. */
 function recipeAmong(
   locked: readonly DependencyRecipe[],
   names: ReadonlySet<string>,
@@ -132,21 +124,24 @@ function recipeAmong(
 
 /** The step that makes `folder`; null if the recipe has no command. `names`: the files beside the lockfile, sorted. */
 function stepOf(
-  { tool, run, inputs }: DependencyRecipe,
+  { tool, run, inputs, list = '' }: DependencyRecipe,
   lockFolder: string,
   folder: string,
   names: readonly string[],
+  listHash: string | undefined,
 ): PrepareStep | null {
   if (run === null) return null;
-  // Only inputs that are sent: an executor would count others as missing.
+  // Only inputs that are sent count, since an executor would find the others missing.
   const decisive = inputs.flatMap((input) =>
     names.filter((name) => (typeof input === 'string' ? name === input : input.test(name))),
   );
+  // The list is not sent. Its hash becomes part of an input's name, so executors of any release notice a change.
+  const listed = listHash === undefined ? [] : [`${below(folder, list)}#${listHash}`];
   return {
     folder: lockFolder,
     run: typeof run === 'string' ? run : run(nameOf(folder), names),
     tool,
-    inputs: [...new Set(decisive)].map((name) => below(lockFolder, name)),
+    inputs: [...decisive.map((name) => below(lockFolder, name)), ...listed],
     makes: [folder],
   };
 }
@@ -161,32 +156,20 @@ function ownStep(lines: readonly string[], facts: DependencyFacts, settings: Pre
     folder: '',
     run,
     tool: toolsOf(walk.invocations)[0] ?? '',
-    inputs: [...inputs].sort(outerFirst).slice(0, PREPARE_INPUTS_MAX),
-    makes: [...makes].sort(outerFirst).slice(0, PREPARE_INPUTS_MAX),
+    inputs: inputs.toSorted(outerFirst).slice(0, PREPARE_INPUTS_MAX),
+    makes: makes.toSorted(outerFirst).slice(0, PREPARE_INPUTS_MAX),
   };
 }
 
-/** The inputs from the settings come first, because the list is cut at its limit. */
-function withInputs(step: PrepareStep, inputs: readonly string[]): PrepareStep {
-  return { ...step, inputs: [...new Set([...inputs, ...step.inputs])].slice(0, PREPARE_INPUTS_MAX) };
-}
+const bounded = (paths: readonly string[]): string[] => [...new Set(paths)].slice(0, PREPARE_INPUTS_MAX);
 
 function refuseFoldersWithoutLock(folders: readonly string[]): Result<never, PrepareRefusal> {
   const names = folders.map(textOfBytes);
-  const shown = names.slice(0, SHOWN_FOLDERS_MAX).join(', ');
-  const more = names.length > SHOWN_FOLDERS_MAX ? ` and ${names.length - SHOWN_FOLDERS_MAX} more` : '';
   const [are, them] = names.length === 1 ? ['is', 'it'] : ['are', 'them'];
   const example = JSON.stringify(names.slice(0, SHOWN_FOLDERS_MAX));
   return err({
     code: 'needs_prepare',
-    message: `${shown}${more} ${are} ignored, so not sent, and no lockfile beside or above tells how to make ${them} on another node. Say it in .meshwork.toml: [prepare] run = "COMMAND" makes ${them}, run = false does without; [ship] ignored = ${example} sends ${them}`,
-  });
-}
-
-function refuseTooManyFolders(count: number): Result<never, PrepareRefusal> {
-  return err({
-    code: 'needs_prepare',
-    message: `${count} folders have dependencies of their own; at most ${PREPARE_STEPS_MAX} are prepared. Say in .meshwork.toml what to run for all of them: [prepare] run = "COMMAND"`,
+    message: `${namesOf(names, names.length, SHOWN_FOLDERS_MAX)} ${are} ignored, so not sent, and no lockfile beside or above tells how to make ${them} on another node. Say it in .meshwork.toml: [prepare] run = "COMMAND" makes ${them}, run = false does without; [ship] ignored = ${example} sends ${them}`,
   });
 }
 

@@ -23,7 +23,7 @@ function leavings(options: Partial<LeavingsOptions> = {}) {
     submitted: () => [ranOn(SELF), ranOn(DESK), ranOn(GONE)],
     executor: { records: () => [jobRecord({ ...ended, mesh: MESH, origin_id: DESK }), ranOn(SELF)] },
     sentTo: () => [TOWER],
-    files: { list: async () => ({ workspaces: [{ origin: TOWER, bytes: 2048 } as never], storeBytes: 0 }) },
+    files: { list: async () => ({ workspaces: [{ origin: TOWER, bytes: 2048 } as never] }) },
     askToForget: async (node) => {
       asked.push(node);
       return node === DESK ? null : 'it is not reachable';
@@ -55,7 +55,7 @@ test('with --purge the others remove it, and who does not is named with the reas
 
 test('says nothing where nothing is left, and keeps nobody where the disk fails', async () => {
   const none = { submitted: () => [], sentTo: () => [], executor: { records: () => [] } };
-  const empty = { list: async () => ({ workspaces: [], storeBytes: 0 }) };
+  const empty = { list: async () => ({ workspaces: [] }) };
   expect(await leavings({ ...none, files: empty }).settled.settle(false)).toEqual([]);
   const broken = { list: () => Promise.reject(new Error('EIO')) };
   expect(await leavings({ files: broken }).settled.settle(false)).toEqual([expect.stringMatching(/could not.*EIO/)]);

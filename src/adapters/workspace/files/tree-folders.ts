@@ -328,7 +328,7 @@ export class Remover {
   /** @returns its name in the trash folder */
   #moveToTrash(prefix: string, name: string): string {
     let target = String(this.#next++);
-    while (existsSync(at(this.#trash, target))) target = String(this.#next++);
+    while (lstatSync(at(this.#trash, target), { throwIfNoEntry: false })) target = String(this.#next++);
     try {
       renameSync(at(prefix, name), at(this.#trash, target));
     } catch (error) {

@@ -1,6 +1,6 @@
 import { lstatSync, readlinkSync } from 'node:fs';
-import { systemCodeOf } from '../../../base/errors.ts';
 import { installPartOf } from '../../../core/workspace/package-json.ts';
+import { ifThere, whenThere } from '../../../host/if-there.ts';
 import { WHOLE_FILE_BYTES_MAX } from '../../../wire/manifest.ts';
 import { nameOf } from '../../../wire/tree-path.ts';
 import { hashFileInTurns, hashOf, readRegular, withReadable } from '../files/file-content.ts';
@@ -9,7 +9,7 @@ import { Turn } from '../files/turn.ts';
 
 const FOLDER_DIGEST = 'folder';
 
-/** SHA-256 of a file (package.json: its `installPartOf`) or a link's target, or FOLDER_DIGEST. Null: can't be read. */
+/** Hashes what of each path decides an install: a file's content, or a link's target. Null stands for an unreadable one. */
 export async function digestsOf(tree: string, paths: readonly string[]): Promise<(string | null)[]> {
   const folders = new TreeFolders(tree, null);
   const turn = new Turn();
@@ -29,14 +29,11 @@ async function digestOf(folders: TreeFolders, path: string, turn: Turn): Promise
   if (where === null || stat === undefined) return null;
   if (stat.isDirectory()) return FOLDER_DIGEST;
   if (stat.isSymbolicLink()) return hashOf(readlinkSync(where, 'buffer'));
-  try {
-    if (nameOf(path) === 'package.json' && stat.size <= WHOLE_FILE_BYTES_MAX) {
-      const content = withReadable(where, stat.mode, () => readRegular(where, WHOLE_FILE_BYTES_MAX));
-      return content === null ? null : hashOf(Buffer.from(installPartOf(content.toString('utf8'))));
-    }
-    return await hashFileInTurns(where, stat.mode, turn);
-  } catch (error) {
-    if (systemCodeOf(error) !== 'EACCES') throw error;
-    return null;
-  }
+  if (nameOf(path) !== 'package.json' || stat.size > WHOLE_FILE_BYTES_MAX)
+    return whenThere(hashFileInTurns(where, stat.mode, turn), ['EACCES']);
+  const text = ifThere(
+    () => withReadable(where, stat.mode, () => readRegular(where, WHOLE_FILE_BYTES_MAX)),
+    ['EACCES'],
+  );
+  return text === null ? null : hashOf(Buffer.from(installPartOf(text.toString('utf8'))));
 }

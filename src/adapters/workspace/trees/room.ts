@@ -15,7 +15,7 @@ import type { Trees } from './trees.ts';
 const FREE_BYTES_MIN = 64 * MIB;
 const FREE_SHARE_MIN = 1 / 16;
 const DAY_MS = 86_400_000;
-/** Limit for the projects of one origin, since even a small project needs folders and records. */
+/** The projects of one origin are limited, since even a small project needs folders and records. */
 const PROJECTS_MAX = 1024;
 /** The sum of an origin's trees is made again after so many bytes, and not for each call. */
 const UNCOUNTED_BYTES_MAX = 64 * MIB;
@@ -24,7 +24,7 @@ const UNCOUNTED_BYTES_MAX = 64 * MIB;
 export class Room {
   readonly #trees: Trees;
   readonly #quotaBytes: number;
-  /** By origin: how much more it may write before its trees are counted again. */
+  /** How much more each origin may write before its trees are counted again. */
   readonly #granted = new Map<NodeId, number>();
 
   constructor(trees: Trees, quotaBytes: number) {
@@ -49,7 +49,7 @@ export class Room {
     return null;
   }
 
-  /** Removes an origin's least recently used project if there are too many for `project`. False if none is spare. */
+  /** Removes an origin's least recently used project if there are too many for `project`. @returns false if none is spare. */
   async makeRoomFor(origin: NodeId, project: string): Promise<boolean> {
     const projects = this.#trees.projects(origin);
     if (projects.includes(project) || projects.length < PROJECTS_MAX) return true;
@@ -69,8 +69,7 @@ export class Room {
       else if (tree.leases.size === 0) await this.bytesOf(tree);
     }
     for (const origin of this.#trees.origins()) {
-      for (const project of this.#trees.projects(origin))
-        await this.#trees.removeUnfinished(origin, project, new Turn());
+      for (const project of this.#trees.projects(origin)) await this.#trees.removeUnfinished(origin, project);
       await this.#shrink(origin, this.#quotaBytes, null);
     }
   }
@@ -78,11 +77,11 @@ export class Room {
   /** @returns the freed bytes; 0 if the tree is in use or gone by now */
   async remove(tree: Tree): Promise<number> {
     if (this.#trees.find(tree.id) !== tree || tree.leases.size > 0) return 0;
-    await this.#trees.discard(tree, new Turn());
+    await this.#trees.discard(tree);
     return tree.record.bytes;
   }
 
-  /** The size of a tree. It is measured if it may have changed since the last time. */
+  /** Tells the size of a tree, and measures it if it may have changed since the last time. */
   async bytesOf(tree: Tree): Promise<number> {
     if (tree.record.measuredMs >= tree.record.usedMs && tree.leases.size === 0) return tree.record.bytes;
     tree.update({ bytes: await sizeOf(tree.root), measuredMs: Date.now() });

@@ -1,8 +1,8 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import type { NodeId } from '../../../base/ids.ts';
+import { attemptName, isJobId, type NodeId } from '../../../base/ids.ts';
 import { ifThere, UNSEEN } from '../../../host/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../../host/replace-file.ts';
 
@@ -20,9 +20,9 @@ const recordSchema = z.looseObject({
   bytes: z.number(),
   measuredMs: z.number(),
   /** The first release noted the tree's one command here. */
-  lease: z.object({ job: z.string(), attempt: z.number() }).nullish(),
+  lease: z.object({ job: z.string().refine(isJobId), attempt: z.number() }).nullish(),
 });
-export type TreeRecord = z.infer<typeof recordSchema>;
+type TreeRecord = z.infer<typeof recordSchema>;
 
 /** Earlier releases noted `wanted` until the files were in place. */
 const leaseSchema = z.object({ wanted: z.unknown().optional(), note: z.string().optional() });
@@ -51,16 +51,16 @@ export class Tree {
     this.holder = join(projectFolder, key.name);
     this.meta = `${this.holder}.slot`;
     this.#record = record;
-    if (this.#firstLease !== null) this.#leases.set(this.#firstLease, { hasBegun: true, note: null });
+    if (record.lease) this.#leases.set(attemptName(record.lease), { hasBegun: true, note: null });
     for (const file of ifThere(() => readdirSync(this.meta), UNSEEN) ?? []) {
       const attempt = LEASE_FILE.exec(file)?.[1];
-      const lease = attempt === undefined ? null : readRecord(join(this.meta, LEASE + attempt), leaseSchema);
-      if (attempt !== undefined)
-        this.#leases.set(attempt, { hasBegun: (lease?.wanted ?? null) === null, note: lease?.note ?? null });
+      if (attempt === undefined) continue;
+      const lease = readRecord(join(this.meta, LEASE + attempt), leaseSchema);
+      this.#leases.set(attempt, { hasBegun: (lease?.wanted ?? null) === null, note: lease?.note ?? null });
     }
   }
 
-  /** Null if there is no such tree, or its record is damaged. */
+  /** @returns null if there is no such tree, or if its record is damaged. */
   static read(projectFolder: string, key: Pick<Tree, 'origin' | 'project' | 'name'>): Tree | null {
     const record = readRecord(join(projectFolder, `${key.name}.slot`, 'slot.json'), recordSchema);
     return record === null ? null : new Tree(projectFolder, key, record);
@@ -102,7 +102,7 @@ export class Tree {
     this.#leases.set(attempt, { hasBegun: false, note: null });
   }
 
-  /** @param returns the command's changes are to go home, so the tree is kept until they have */
+  /** Notes that a command may run from now on. If it `returns` its changes, the tree is kept until they are home. */
   begin(attempt: string, note: string, returns: boolean): void {
     if (!this.isUnsettled) this.#touchRested();
     if (returns && !this.isUnsettled) writeFileSync(this.#unsettled, '');
@@ -112,7 +112,8 @@ export class Tree {
 
   release(attempt: string): void {
     this.#leases.delete(attempt);
-    if (attempt === this.#firstLease) {
+    const { lease } = this.#record;
+    if (lease && attempt === attemptName(lease)) {
       this.update({ lease: undefined });
       this.save();
     }
@@ -150,11 +151,6 @@ export class Tree {
     replaceRecord(this.#noteFile(name), text);
   }
 
-  get #firstLease(): string | null {
-    const { lease = null } = this.#record;
-    return lease === null ? null : `${lease.job}.${lease.attempt}`;
-  }
-
   /** The file is empty, so that it can be made even if the disk is full. */
   get #unsettled(): string {
     return join(this.meta, 'uncollected');
@@ -166,7 +162,7 @@ export class Tree {
 
   /** Names of notes may contain any characters, so their files are named by a hash. */
   #noteFile(name: string): string {
-    return join(this.meta, 'notes', createHash('sha256').update(name).digest('hex').slice(0, 32));
+    return join(this.meta, 'notes', hash('sha256', name, 'hex').slice(0, 32));
   }
 }
 

@@ -1,17 +1,18 @@
 import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { z } from 'zod';
 import { bytesOfText } from '../../../base/byte-text.ts';
 import { attemptName, isNodeId, type NodeId } from '../../../base/ids.ts';
+import { Turns } from '../../../base/turns.ts';
 import { ifThere, UNSEEN } from '../../../host/if-there.ts';
 import { restorePlainPath } from '../../../host/plain-path.ts';
 import type { OpenRequest } from '../../../ports/workspace.ts';
 import { projectKeySchema, SHARED_TREE, treeNameSchema } from '../../../wire/workspace.ts';
 import { Remover, type TreeOwner } from '../files/tree-folders.ts';
-import type { Turn } from '../files/turn.ts';
+import { Turn } from '../files/turn.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, Tree } from './tree.ts';
 
-/** More than any machine has job slots; each tree is a folder. */
+/** This is more than any machine has job slots. */
 export const TREES_PER_PROJECT_MAX = 1024;
 const SIBLINGS_MAX = 8;
 const TRAVERSABLE_FOLDER_MODE = 0o711;
@@ -28,7 +29,8 @@ export class Trees {
   onRemove: (tree: Tree) => void = () => undefined;
   readonly #top: string;
   readonly #known = new Map<string, Tree>();
-  readonly #removers = new Map<string, Remover>();
+  /** A project's trash is emptied by one caller at a time. */
+  readonly #emptying = new Turns();
 
   /** @param owner the account that commands run as, if it is not the daemon's own */
   constructor(workspaces: string, owner: TreeOwner) {
@@ -70,7 +72,7 @@ export class Trees {
     return readRecord(join(this.#folderOf(origin, project), 'project.json'), projectRecordSchema);
   }
 
-  /** The shared trees of other work trees of the same repository, the last used first. */
+  /** Lists the shared trees of other work trees of the same repository, the last used first. */
   siblings({ origin, project }: Tree): Tree[] {
     const repository = this.recordOf(origin, project)?.repository;
     const others = repository === undefined ? [] : this.projects(origin).filter((other) => other !== project);
@@ -81,8 +83,8 @@ export class Trees {
       .slice(0, SIBLINGS_MAX);
   }
 
-  /** Gives a command the project's shared tree, or a private one if it needs that. Null: there are too many of those. */
-  lease(request: OpenRequest, nowMs: number): Tree | null {
+  /** Gives a command the project's shared tree, or a private one. @returns null if there are too many private ones */
+  lease(request: OpenRequest): Tree | null {
     const { origin, project, label, root, repository } = request;
     const folder = this.#folderOf(origin, project);
     const known = this.recordOf(origin, project);
@@ -92,21 +94,21 @@ export class Trees {
     }
     const name = request.isPrivate ? this.#privateName(origin, project) : SHARED_TREE;
     if (name === null) return null;
-    let tree = this.find(`${origin}/${project}/${name}`);
-    if (tree === null) {
-      tree = new Tree(
-        folder,
-        { origin, project, name },
-        { folder: folderNameOf(label), usedMs: nowMs, bytes: 0, measuredMs: 0 },
-      );
-      for (const left of [tree.holder, tree.meta])
-        this.#removerFor(folder).remove(bytesOfText(`${folder}/`), basename(left));
-      tree.save();
-      this.#known.set(tree.id, tree);
-    }
+    const tree = this.find(`${origin}/${project}/${name}`) ?? this.#make(request, name);
     this.makeRoot(tree);
     tree.lease(attemptName(request));
-    tree.update({ usedMs: nowMs });
+    tree.update({ usedMs: Date.now() });
+    return tree;
+  }
+
+  #make({ origin, project, label }: OpenRequest, name: string): Tree {
+    const folder = this.#folderOf(origin, project);
+    // A tree whose record is damaged may lie there. The next sweep deletes it.
+    moveToTrash(folder, [name]);
+    const record = { folder: folderNameOf(label), usedMs: Date.now(), bytes: 0, measuredMs: 0 };
+    const tree = new Tree(folder, { origin, project, name }, record);
+    tree.save();
+    this.#known.set(tree.id, tree);
     return tree;
   }
 
@@ -123,7 +125,7 @@ export class Trees {
     chownSync(root, this.owner.uid, this.owner.gid);
   }
 
-  /** Finds a folder above the tree that its owner can't pass through. Null if the way is free. */
+  /** Finds a folder above the tree that its owner can't pass through. @returns null if the way is free. */
   blockedAt({ holder }: Tree): string | null {
     for (let folder = holder; this.owner !== null; folder = dirname(folder)) {
       const stat = statSync(folder);
@@ -134,27 +136,29 @@ export class Trees {
   }
 
   /** Removes a tree and its records at once, then deletes their files with pauses. */
-  async discard(tree: Tree, turn: Turn): Promise<void> {
-    const folder = dirname(tree.holder);
+  discard(tree: Tree): Promise<void> {
     this.#forget(tree);
-    await this.#removerFor(folder).removeInTurns(bytesOfText(`${folder}/`), [basename(tree.meta), tree.name], turn);
-    this.#removeIfEmpty(tree.origin, tree.project);
+    return this.#remove(tree.origin, tree.project, [tree.name]);
   }
 
   /** Removes trees that a lost thread had not finished making or deleting. */
-  async removeUnfinished(origin: NodeId, project: string, turn: Turn): Promise<void> {
+  removeUnfinished(origin: NodeId, project: string): Promise<void> {
+    const names = treeNamesIn(this.#folderOf(origin, project));
+    const unfinished = names.filter((name) => this.find(`${origin}/${project}/${name}`) === null);
+    return this.#remove(origin, project, unfinished);
+  }
+
+  /** The folders of a project and of its origin go with their last tree. */
+  async #remove(origin: NodeId, project: string, names: readonly string[]): Promise<void> {
     const folder = this.#folderOf(origin, project);
-    // Trash of this thread is being deleted already.
-    if (!this.#removers.has(folder) && namesIn(join(folder, 'trash')).length > 0) {
-      const remover = new Remover(join(folder, 'trash'), 'kept');
-      this.#removers.set(folder, remover);
-      await remover.emptyInTurns(turn);
-    }
-    for (const name of this.#treeNames(folder)) {
-      if (this.find(`${origin}/${project}/${name}`) !== null) continue;
-      await this.#removerFor(folder).removeInTurns(bytesOfText(`${folder}/`), [`${name}.slot`, name], turn);
-    }
-    this.#removeIfEmpty(origin, project);
+    const trash = join(folder, 'trash');
+    moveToTrash(folder, names);
+    await this.#emptying.take(folder, async () => {
+      if (namesIn(trash).length > 0) await new Remover(trash, 'kept').emptyInTurns(new Turn());
+      if (treeNamesIn(folder).length > 0 || namesIn(trash).length > 0) return;
+      rmSync(folder, { recursive: true, force: true });
+      if (this.projects(origin).length === 0) rmSync(join(this.#top, origin), { recursive: true, force: true });
+    });
   }
 
   #forget(tree: Tree): void {
@@ -162,15 +166,7 @@ export class Trees {
     this.#known.delete(tree.id);
   }
 
-  #removeIfEmpty(origin: NodeId, project: string): void {
-    const folder = this.#folderOf(origin, project);
-    if (this.#treeNames(folder).length > 0 || namesIn(join(folder, 'trash')).length > 0) return;
-    this.#removers.delete(folder);
-    rmSync(folder, { recursive: true, force: true });
-    if (this.projects(origin).length === 0) rmSync(join(this.#top, origin), { recursive: true, force: true });
-  }
-
-  /** That of the private tree that was used last and is free, else a new one. */
+  /** Names the spare private tree that was used last, or else a new one. */
   #privateName(origin: NodeId, project: string): string | null {
     const trees = this.of(origin, project).filter(({ name }) => name !== SHARED_TREE);
     const [free] = trees.filter(({ isSpare }) => isSpare).sort((a, b) => b.record.usedMs - a.record.usedMs);
@@ -181,27 +177,23 @@ export class Trees {
     return null;
   }
 
-  #treeNames(projectFolder: string): string[] {
-    return namesIn(projectFolder).filter((name) => treeNameSchema.safeParse(name).success);
-  }
-
   #folderOf(origin: NodeId, project: string): string {
     return join(this.#top, origin, project);
   }
 
-  /** Also lets the owner pass through the folders from MESHWORK_HOME on. */
+  /** Makes a project's folder, and lets the owner pass through the folders from MESHWORK_HOME on. */
   #makeFolders(projectFolder: string): void {
     restorePlainPath(this.#top);
     mkdirSync(projectFolder, { recursive: true, mode: PRIVATE_FOLDER_MODE });
     const above = [dirname(dirname(this.#top)), dirname(this.#top), this.#top, dirname(projectFolder), projectFolder];
     if (this.owner !== null) for (const folder of above) chmodSync(folder, TRAVERSABLE_FOLDER_MODE);
   }
+}
 
-  #removerFor(projectFolder: string): Remover {
-    const remover = this.#removers.get(projectFolder) ?? new Remover(join(projectFolder, 'trash'));
-    this.#removers.set(projectFolder, remover);
-    return remover;
-  }
+function moveToTrash(projectFolder: string, names: readonly string[]): void {
+  const entries = names.flatMap((name) => [`${name}.slot`, name]);
+  if (entries.length > 0)
+    new Remover(join(projectFolder, 'trash'), 'kept').moveAway(bytesOfText(`${projectFolder}/`), entries);
 }
 
 /** Turns a project's name into a valid folder name. Several projects may get the same one. */
@@ -214,4 +206,6 @@ function folderNameOf(label: string): string {
   return cut === '' || cut === '.' || cut === '..' || /^\.git$/i.test(cut) ? 'project' : cut;
 }
 
+const treeNamesIn = (folder: string): string[] =>
+  namesIn(folder).filter((name) => treeNameSchema.safeParse(name).success);
 const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder), UNSEEN) ?? [];

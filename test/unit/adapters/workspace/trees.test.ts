@@ -1,0 +1,70 @@
+import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { beforeEach, expect, it } from 'vitest';
+import { ExecutorOperations } from '../../../../src/adapters/workspace/executor-operations.ts';
+import type { JobId, NodeId } from '../../../../src/base/ids.ts';
+import type { OpenedWorkspace } from '../../../../src/ports/workspace.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+
+const temporary = temporaryFolders();
+const origin = 'a'.repeat(52) as NodeId;
+const project = '0'.repeat(32);
+
+let folder: string;
+let executor: ExecutorOperations;
+let jobs = 0;
+
+function restart(): void {
+  executor = new ExecutorOperations({ folder, home: '/nonexistent', env: {}, user: null, quotaBytes: 1e10 });
+}
+
+beforeEach(() => {
+  folder = temporary();
+  restart();
+});
+
+async function open(isPrivate: boolean): Promise<OpenedWorkspace> {
+  const job = String(++jobs).padStart(26, '0') as JobId;
+  const opened = await executor.open({ origin, project, label: 'app', root: '/app', job, attempt: 1, isPrivate });
+  if (!opened.ok) throw new Error(opened.error.message);
+  return opened.value;
+}
+
+const origins = (): string[] => readdirSync(join(folder, 'for'));
+
+it('keeps a private tree for its round only if the command has started', async () => {
+  const [started, unused] = [await open(true), await open(true)];
+  for (const { id } of [started, unused]) await executor.begin(id, '{}', true);
+  await executor.close(started.id);
+  await executor.close(unused.id, true);
+  await executor.sweep(-1);
+  expect([existsSync(started.tree), existsSync(unused.tree)]).toEqual([true, false]);
+});
+
+it('leaves nothing of trees that two callers remove at once, even if a job has put a link in the place of one', async () => {
+  const trees = [await open(false), await open(true), await open(true)];
+  for (const { id, tree } of trees) {
+    mkdirSync(join(tree, 'a/b'), { recursive: true });
+    await executor.close(id);
+  }
+  const holder = dirname(trees[0]?.tree ?? '');
+  rmSync(holder, { recursive: true });
+  symlinkSync('nowhere', holder);
+  await Promise.all([executor.removeGone(origin, [project]), executor.remove(null)]);
+  expect(origins()).toEqual([]);
+});
+
+it('begins anew where the record of a tree is damaged, and sweeps the old files away', async () => {
+  const { id, tree } = await open(false);
+  await executor.close(id);
+  writeFileSync(join(tree, 'old'), '');
+  writeFileSync(`${dirname(tree)}.slot/slot.json`, '{');
+  restart();
+  const again = await open(false);
+  expect(readdirSync(again.tree)).toEqual([]);
+  await executor.sweep(1);
+  expect(readdirSync(join(tree, '../../trash'))).toEqual([]);
+  await executor.close(again.id);
+  await executor.sweep(-1);
+  expect(origins()).toEqual([]);
+});
