@@ -1,93 +1,65 @@
-import { textOfBytes } from '../../base/byte-text.ts';
-import { escapeControls } from '../../base/escape.ts';
-import { formatSize } from '../../base/units.ts';
+import { formatSize, MIB } from '../../base/units.ts';
+import { shownPath } from '../../wire/tree-path.ts';
 
-export const LARGEST_SHOWN_MAX = 10;
+const SHOWN_MAX = 10;
 
-export interface Weight {
+interface Weighed {
   readonly path: string;
-  readonly files: number;
-  readonly bytes: number;
+  readonly weight: number;
 }
 
-interface Folder {
-  readonly path: string;
-  files: number;
-  bytes: number;
+interface Folder extends Weighed {
+  weight: number;
   readonly below: Map<string, Folder>;
 }
 
-/** Finds the folders that make a project large, for messages. No file counts in two of them. */
-export function largestFolders(files: Iterable<Pick<Weight, 'path' | 'bytes'>>, by: 'files' | 'bytes'): Weight[] {
-  const root: Folder = { path: '', files: 0, bytes: 0, below: new Map() };
-  for (const file of files) addFile(root, file.path, file.bytes);
-  let shown: Folder[] = [root];
-  for (;;) {
-    const largest = shown
-      .filter((folder) => folder.below.size > 0)
-      .reduce<Folder | null>((best, folder) => (best === null || folder[by] > best[by] ? folder : best), null);
-    if (largest === null) break;
+/** Finds the folders that make a project large, the largest first. No file counts in two of them. */
+export function largestFolders(files: Iterable<Weighed>): Weighed[] {
+  const root: Folder = { path: '', weight: 0, below: new Map() };
+  for (const file of files) addFile(root, file);
+  let shown = [root];
+  for (
+    let largest: Folder | undefined = root;
+    largest !== undefined;
+    largest = shown.find(({ below }) => below.size > 0)
+  ) {
     const parts = [...largest.below.values()];
-    const own: Folder = {
-      path: largest.path,
-      files: largest.files - sum(parts, 'files'),
-      bytes: largest.bytes - sum(parts, 'bytes'),
-      below: new Map(),
-    };
-    const next = [...shown.filter((folder) => folder !== largest), ...parts, ...(own.files > 0 ? [own] : [])];
+    const weight = parts.reduce((rest, part) => rest - part.weight, largest.weight);
+    const own = weight > 0 ? [{ path: largest.path, weight, below: new Map() }] : [];
+    const next: Folder[] = [...shown.toSpliced(shown.indexOf(largest), 1), ...parts, ...own];
     // A folder of many small parts says more by its own name.
-    if (largest !== root && (next.length > 2 * LARGEST_SHOWN_MAX || shown.length >= LARGEST_SHOWN_MAX)) break;
-    shown = next;
+    if (largest !== root && (next.length > 2 * SHOWN_MAX || shown.length >= SHOWN_MAX)) break;
+    shown = next.toSorted((one, other) => other.weight - one.weight || (one.path < other.path ? -1 : 1));
   }
-  return shown
-    .toSorted((a, b) => b[by] - a[by] || (a.path < b.path ? -1 : 1))
-    .slice(0, LARGEST_SHOWN_MAX)
-    .map(({ path, files: count, bytes }) => ({ path, files: count, bytes }));
+  return shown.slice(0, SHOWN_MAX).map(({ path, weight }) => ({ path, weight }));
 }
 
 /** Counts the file in every folder above it. */
-function addFile(root: Folder, path: string, bytes: number): void {
+function addFile(root: Folder, { path, weight }: Weighed): void {
   let folder = root;
   for (let slash = path.indexOf('/'); ; slash = path.indexOf('/', slash + 1)) {
-    folder.files += 1;
-    folder.bytes += bytes;
+    folder.weight += weight;
     if (slash === -1) return;
-    const below = path.slice(0, slash);
-    let next = folder.below.get(below);
-    if (next === undefined) folder.below.set(below, (next = { path: below, files: 0, bytes: 0, below: new Map() }));
+    const next = folder.below.get(path.slice(0, slash)) ?? { path: path.slice(0, slash), weight: 0, below: new Map() };
+    folder.below.set(next.path, next);
     folder = next;
   }
 }
 
-const sum = (folders: readonly Folder[], by: 'files' | 'bytes'): number =>
-  folders.reduce((total, folder) => total + folder[by], 0);
+const grouped = (count: number): string => count.toLocaleString('en-US');
+const mib = (bytes: number): string => `${grouped(Math.ceil(bytes / MIB))} MiB`;
 
-const grouped = (count: number): string => String(count).replaceAll(/\B(?=(?:\d{3})+$)/g, ',');
-const mib = (bytes: number): string => `${grouped(Math.ceil(bytes / (1024 * 1024)))} MiB`;
+const LIMITS = {
+  files_max: { ofAll: (count: number): string => `${grouped(count)} files`, ofMax: grouped, ofFolder: grouped },
+  project_bytes_max: { ofAll: mib, ofMax: mib, ofFolder: formatSize },
+};
 
-/** The message for a project with more than `filesMax` files, which is not sent; else null. */
-export function tooManyFiles(paths: readonly string[], filesMax: number): string | null {
-  if (paths.length <= filesMax) return null;
-  const largest = largestFolders(
-    paths.map((path) => ({ path, bytes: 0 })),
-    'files',
+/** The message for a project that is beyond a limit. @param files weighed in the unit of that limit */
+export function whyTooLarge(files: readonly Weighed[], limit: keyof typeof LIMITS, max: number): string {
+  const { ofAll, ofMax, ofFolder } = LIMITS[limit];
+  const all = ofAll(files.reduce((sum, { weight }) => sum + weight, 0));
+  const largest = largestFolders(files).map(
+    ({ path, weight }) => `${shownPath(path) || 'the root itself'} (${ofFolder(weight)})`,
   );
-  return tooLarge(
-    `${grouped(paths.length)} files, more than the ${grouped(filesMax)} of workspaces.files_max`,
-    largest.map((folder) => `${shown(folder.path)} (${grouped(folder.files)})`),
-  );
+  return `the project has ${all}, more than the ${ofMax(max)} of workspaces.${limit}; nothing was sent. Its largest folders: ${largest.join(', ')}. Leave some out (.meshworkignore, --exclude), or raise that setting.`;
 }
-
-export function tooManyBytes(files: readonly Pick<Weight, 'path' | 'bytes'>[], bytesMax: number): string | null {
-  const total = files.reduce((bytes, file) => bytes + file.bytes, 0);
-  if (total <= bytesMax) return null;
-  return tooLarge(
-    `${mib(total)}, more than the ${mib(bytesMax)} of workspaces.project_bytes_max`,
-    largestFolders(files, 'bytes').map((folder) => `${shown(folder.path)} (${formatSize(folder.bytes)})`),
-  );
-}
-
-const shown = (path: string): string => (path === '' ? 'the root itself' : escapeControls(textOfBytes(path)));
-
-const tooLarge = (what: string, largest: readonly string[]): string =>
-  `the project has ${what}; nothing was sent. Its largest folders: ${largest.join(', ')}. Leave some out (.meshworkignore, --exclude), or raise that setting.`;

@@ -1,22 +1,5 @@
-import type { ManifestEntry } from '../../wire/manifest.ts';
-
 /** System folders. No other node's project is shown in them: commands take programs and settings from there. */
-const SYSTEM_FOLDERS = [
-  'bin',
-  'boot',
-  'dev',
-  'etc',
-  'lib',
-  'lib32',
-  'lib64',
-  'libx32',
-  'proc',
-  'run',
-  'sbin',
-  'sys',
-  'usr',
-];
-const SYSTEM = new RegExp(`^/(?:${SYSTEM_FOLDERS.join('|')})(?:/|$)`);
+const SYSTEM = /^\/(?:bin|boot|dev|etc|lib(?:32|64|x32)?|proc|run|sbin|sys|usr)(?:\/|$)/;
 /** Folders in which people and services have their own. None of them is a project. */
 const SHARED = new Set(['/', '/home', '/media', '/mnt', '/opt', '/root', '/srv', '/tmp', '/var', '/Users', '/Volumes']);
 const SYSTEM_OF_VAR = /^\/var\/(?:(?:cache|lib|lock|log|mail|run|spool)(?:\/|$)|tmp\/?$)/;
@@ -77,8 +60,8 @@ export function translated(text: string, root: string, tree: string): string {
 /** Files in which CMake, autotools and Meson write the project's path. */
 const BUILD_TREE = /(?:^|\/)(?:CMakeCache\.txt|config\.status|meson-private\/coredata\.dat)$/;
 
-/** Whether the entry works only where the project is seen at its own path. @param root that path, a byte string */
-export const needsOwnPath = (entry: ManifestEntry, root: string): boolean =>
-  BUILD_TREE.test(entry.path) || (entry.kind === 'link' && `${entry.target}/`.startsWith(`${root}/`));
+/** Whether a file, or a link with that target, works only where the project is seen at `root`. All are bytes. */
+export const needsOwnPath = (path: string, target: string | null, root: string): boolean =>
+  BUILD_TREE.test(path) || (target !== null && `${target}/`.startsWith(`${root}/`));
 
 export const namesPath = (text: string, root: string): boolean => translated(text, root, '') !== text;

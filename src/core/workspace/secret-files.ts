@@ -1,11 +1,11 @@
 import { nameOf } from '../../wire/tree-path.ts';
-import { bytesOfText, isUtf8, textOfBytes } from '../../base/byte-text.ts';
+import { bytesOfText, isUtf8 } from '../../base/byte-text.ts';
 
 /** Only untracked files are judged: what git tracks is in every clone already. Paths are bytes as in TreePath. */
 
 const KEY_FILE = /\.(?:key|p12|pfx|pkcs12|p8|ppk|jks|keystore|kdbx|asc\.key|ovpn|mobileprovision)$/;
 /** ssh-keygen(1)'s names; the public half ends in .pub. */
-const SSH_KEY = /^id_(?:rsa|dsa|ecdsa|ed25519)(?:_sk)?(?:[._-](?!pub$)[^/]*)?$/;
+const SSH_KEY = /^id_(?:rsa|dsa|ecdsa|ed25519)(?:_sk)?(?:[._-].*)?(?<!\.pub)$/s;
 const ENV_FILE = /^\.env(?:rc)?(?:[._-].+)?$|^[^/]+\.env$/;
 /** Templates with placeholders, which a project hands out. */
 const TEMPLATE = /[._-](?:examples?|sample|template|tmpl|dist|defaults?|schema)$/;
@@ -48,7 +48,7 @@ const TOKEN =
 /** `token=${NAME}` takes the value from the environment, so it holds no secret. */
 const FROM_ENVIRONMENT = /[:=]\s*["']?\$\{?[A-Za-z_]\w*[^}\s]*\}?["']?\s*$/gm;
 
-/** `content`: the file has to be read, see `holdsSecret`. */
+/** With `content`, the file has to be read: see `holdsSecret`. */
 type SecretVerdict = 'secret' | 'content' | 'plain';
 
 /** Judges an untracked file by its name. A `.key` file among test data is plain, unless it `isIgnored`. */
@@ -81,45 +81,30 @@ export type SecretDecision = 'send' | 'skip';
  * itself has another one. Paths are bytes, or text if a person typed them.
  */
 export class DecidedSecrets {
-  readonly #decisions: Readonly<Record<string, SecretDecision>>;
-  /** Paths are bytes and end in a slash. */
-  readonly #folders = new Map<string, SecretDecision>();
-  readonly isEmpty: boolean;
+  /** What the user decided to send, as bytes. */
+  readonly sent: readonly string[];
+  readonly #byPath: ReadonlyMap<string, SecretDecision>;
 
   constructor(decisions: Readonly<Record<string, SecretDecision>>) {
-    this.#decisions = decisions;
-    const paths = Object.entries(decisions);
-    this.isEmpty = paths.length === 0;
-    for (const [path, decision] of paths) if (path.endsWith('/')) this.#folders.set(asBytes(path), decision);
+    const all = Object.entries(decisions);
+    this.sent = all.filter(([, decision]) => decision === 'send').map(([path]) => asBytes(path));
+    // A key does not tell whether it is text or bytes, so it is taken for both.
+    this.#byPath = new Map([...all.map(([path, decision]) => [bytesOfText(path), decision] as const), ...all]);
   }
 
   /** The decision about the file itself. `path` is bytes. */
   ofName(path: string): SecretDecision | null {
-    if (this.isEmpty) return null;
-    for (const name of [path, textOfBytes(path)]) {
-      if (Object.hasOwn(this.#decisions, name)) return this.#decisions[name] ?? null;
-    }
-    return null;
+    return this.#byPath.get(path) ?? null;
   }
 
   /** The decision of the nearest folder above the file. `path` is bytes. */
   ofFolders(path: string): SecretDecision | null {
-    if (this.#folders.size === 0) return null;
+    if (this.#byPath.size === 0) return null;
     for (let slash = path.lastIndexOf('/'); slash > 0; slash = path.lastIndexOf('/', slash - 1)) {
-      const decision = this.#folders.get(path.slice(0, slash + 1));
+      const decision = this.#byPath.get(path.slice(0, slash + 1));
       if (decision !== undefined) return decision;
     }
     return null;
-  }
-
-  /** As bytes, without the slash at the end. */
-  get sentFolders(): string[] {
-    return [...this.#folders].filter(([, decision]) => decision === 'send').map(([path]) => path.slice(0, -1));
-  }
-
-  get sentFiles(): string[] {
-    const files = Object.keys(this.#decisions).filter((path) => !path.endsWith('/'));
-    return files.filter((path) => this.#decisions[path] === 'send').map(asBytes);
   }
 }
 

@@ -1,14 +1,16 @@
-import { lstatSync, rmSync, type Stats, writeFileSync } from 'node:fs';
+import { lstatSync, rmSync, statfsSync, type Stats, writeFileSync } from 'node:fs';
 import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
 import { listNames, lookAt, nativePath, temporaryName } from '../files/byte-files.ts';
 
 /** The bits of a double after its first one. */
 const MANTISSA_BITS = 52;
+/** On these, a folder's times always change with its names: ext2 to ext4, XFS, Btrfs, tmpfs, F2FS, ZFS, overlayfs. */
+const TELLING_FILE_SYSTEMS: ReadonlySet<number> = new Set([
+  0xef53, 0x58465342, 0x9123683e, 0x01021994, 0xf2f52010, 0x2fc12fc1, 0x794c7630,
+]);
 
 /** What tells one state of a file or folder from the next. */
 export type Stamp = Pick<Stats, 'ino' | 'size' | 'mtimeMs' | 'ctimeMs'>;
-
-export const stampOf = ({ ino, size, mtimeMs, ctimeMs }: Stamp): Stamp => ({ ino, size, mtimeMs, ctimeMs });
 
 export const isSameStamp = (one: Stamp | null | undefined, other: Stamp): boolean =>
   one?.ctimeMs === other.ctimeMs && one.mtimeMs === other.mtimeMs && one.size === other.size && one.ino === other.ino;
@@ -30,11 +32,11 @@ export function timeUsOf(path: string | Buffer, { mtimeMs }: Pick<Stats, 'mtimeM
   return Math.abs(exactUs - timeUs) <= 1 ? Math.min(exactUs, Number.MAX_SAFE_INTEGER) : timeUs;
 }
 
-/** The same for all hard links to a file. Some file systems have numbers of inodes that a double can't hold. */
+/** Names a file alike for all its hard links. Some file systems have numbers of inodes that a double can't hold. */
 export const inodeOf = (path: string, stat: Stats): string =>
   `${stat.dev}:${Number.isSafeInteger(stat.ino) ? stat.ino : (exactStat(path)?.ino ?? path)}`;
 
-/** The number of the device is no part of it, since that may change when the machine starts. */
+/** Tells a folder from another that takes its place. The device's number is left out: it may change at a restart. */
 export function identityOf(stat: Stats): string {
   // Where Linux refuses statx(2), Node.js gives the time of the last change for that of birth, even for /proc.
   const proc = process.platform === 'linux' ? lookAt('/proc') : null;
@@ -42,10 +44,17 @@ export function identityOf(stat: Stats): string {
   return hasBirth ? `${stat.ino}:${stat.birthtimeMs}` : `${stat.ino}`;
 }
 
+/** Whether the times of folders on this folder's disk show that their names have changed. */
+export function doTimesTell(folder: string): boolean {
+  const type = ifThere(() => statfsSync(nativePath(folder)).type, [...UNREADABLE, 'ENOSYS']);
+  // macOS numbers file systems as it loads them. The one of its system disk tells.
+  return (process.platform === 'darwin' && type === statfsSync('/').type) || TELLING_FILE_SYSTEMS.has(type ?? 0);
+}
+
 const otherSpelling = (name: string): string =>
   name.replaceAll(/[a-z]/gi, (letter) => (letter < 'a' ? letter.toLowerCase() : letter.toUpperCase()));
 
-/** Asks for a name in the folder by another spelling. Only if no name has a letter is a file made for that. */
+/** Whether the disk folds names. It asks for a name by another spelling. Only if no name has a letter is a file made for that. */
 export function foldsNamesIn(folder: string): boolean {
   const names = listNames(folder);
   const has = (name: string): boolean => lookAt(`${folder}/${name}`) !== null;

@@ -12,7 +12,7 @@ import { isAlike, Ledger } from './ledger.ts';
 const MODE_MASK = 0o777;
 const head = Buffer.alloc(HEAD_BYTES);
 
-/** What the last look found at a path. The stamp is that of a file or a link. */
+/** What the last look found at a path. `ctimeMs` is NaN while the stamp proves nothing. */
 export interface Seen extends Stamp {
   readonly path: string;
   entry: Entry | null;

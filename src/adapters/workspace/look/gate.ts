@@ -1,49 +1,57 @@
 import { bytesOfText } from '../../../base/byte-text.ts';
 import { isDependencyFolder, tellingLocks } from '../../../core/workspace/dependency-recipes.ts';
 import { meansTheSame } from '../../../core/workspace/own-path.ts';
-import { DecidedSecrets, holdsSecret, judgeSecret } from '../../../core/workspace/secret-files.ts';
+import { type DecidedSecrets, holdsSecret, judgeSecret } from '../../../core/workspace/secret-files.ts';
 import type { ScanRequest } from '../../../ports/workspace.ts';
 import type { TreePath } from '../../../wire/manifest.ts';
 import { folderOf, isPortableLink, shownPath } from '../../../wire/tree-path.ts';
 import { lookThroughLinks, readByteText } from '../files/byte-files.ts';
+import type { Patterns } from '../patterns/ignore-matcher.ts';
 import { patternsOf, type Verdict } from './judge.ts';
-import { isTracked, type Patterns, type Scope } from './scope.ts';
-import type { Outcome } from './walker.ts';
+import { isTracked, type Scope } from './scope.ts';
 
 /** A file that might be a secret and is larger than this counts as one without being read. */
 const SECRET_BYTES_MAX = 1024 * 1024;
 
+/** What the user may have to be told about a path. With `decided`, it is tracked, so a decision about it has no effect. */
+export type Remark =
+  | ('dependency' | 'sent' | 'withheld' | 'undecided' | 'withheld_inside' | 'decided')
+  | { readonly notice: string; readonly isOutward?: true };
+
+export interface Outcome extends Pick<Verdict, 'out' | 'top'> {
+  readonly remark?: Remark;
+}
+
 /** Keeps here what the rules would let go: secrets without the user's consent, and links that lead out of the project. */
 export class Gate {
-  readonly decided: DecidedSecrets;
+  readonly #decided: DecidedSecrets;
   readonly #root: string;
   readonly #typed: ReadonlySet<string>;
   readonly #asIs: Patterns | null;
 
-  constructor(root: string, { secrets, typedInclude = [], ship }: ScanRequest) {
+  constructor(root: string, { typedInclude = [], ship }: ScanRequest, decided: DecidedSecrets) {
     this.#root = root;
-    this.decided = new DecidedSecrets(secrets);
+    this.#decided = decided;
     this.#typed = new Set(typedInclude.map((pattern) => bytesOfText(pattern).replace(/^\//, '')));
     this.#asIs = patternsOf(ship.ignored.map(bytesOfText));
   }
 
-  /** @param target null for a file */
-  readonly check = (scope: Scope, path: string, verdict: Verdict, target: string | null): Outcome => {
+  /** @param target is null unless the path is a link */
+  check(scope: Scope, path: string, verdict: Verdict, target: string | null): Outcome {
     const outcome = this.#checkSecret(scope, path, verdict);
     if (outcome.out !== null || target === null) return outcome;
     if (isPortableLink(path as TreePath, target) || meansTheSame(target, this.#root)) return outcome;
     const notice = `The link ${shownPath(path)} is not sent: it leads out of the project, to ${shownPath(target)}.`;
     return { out: 'outward', top: null, remark: { notice, isOutward: true } };
-  };
+  }
 
   #checkSecret(scope: Scope, path: string, verdict: Verdict): Outcome {
-    const { decided } = this;
     if (verdict.out !== null) {
       const isSecret = verdict.out === 'ignore_file' && !scope.isAboveParts && judgeSecret(path, true) === 'secret';
       return isSecret ? { out: 'secret', top: null } : verdict;
     }
-    const own = decided.ofName(path);
-    const decision = own ?? decided.ofFolders(path);
+    const own = this.#decided.ofName(path);
+    const decision = own ?? this.#decided.ofFolders(path);
     if (isTracked(scope, path, false)) {
       const isDecided = own !== null || (decision === 'skip' && this.#isSecret(path, true));
       return isDecided ? { ...verdict, remark: 'decided' } : verdict;

@@ -14,9 +14,10 @@ import type { OutReason } from '../../../wire/entry.ts';
 import { below, folderOf, shownPath } from '../../../wire/tree-path.ts';
 import type { TreeRules } from '../../../wire/tree-rules.ts';
 import { lookAt, lookThroughLinks } from '../files/byte-files.ts';
+import { Patterns } from '../patterns/ignore-matcher.ts';
 import { OutputGlobs } from '../patterns/output-globs.ts';
 import { isAlike } from './ledger.ts';
-import { isTracked, PathSet, Patterns, type Repository, type Scope, tracksBelow } from './scope.ts';
+import { isTracked, PathSet, type Repository, type Scope, tracksBelow } from './scope.ts';
 
 export const IGNORE_FILE = '.meshworkignore';
 /** What macOS leaves in folders that it shows, and beside files on disks of other systems. */
@@ -27,9 +28,9 @@ const NO_RULES: OwnRules = { names: [], gitignore: '', meshworkignore: '', repos
 /** What the rules say about a path. */
 export interface Verdict {
   readonly out: OutReason | null;
-  /** `Entry.top`. */
+  /** The topmost ignored folder above the path, or the path itself if that alone is ignored. It is null for a source. */
   readonly top: string | null;
-  /** The same, but also for what travels as a source although git ignores it. */
+  /** This is like `top`, but it is also set for what travels as a source although git ignores it. */
   readonly ignored: string | null;
   /** Preparation has to make it on another node. */
   readonly isDependency: boolean;
@@ -54,14 +55,14 @@ export interface OwnRules {
   readonly fault: OutReason | null;
 }
 
-export type JudgedRules = Omit<TreeRules, 'repositories' | 'tracked'>;
+type JudgedRules = Omit<TreeRules, 'repositories' | 'tracked'>;
 
 const SOURCE: Verdict = { out: null, top: null, ignored: null, isDependency: false };
 const OPEN: FolderVerdict = { ...SOURCE, isEntered: true, mayInclude: true, isSent: false, overrules: false };
 const NO_PART: FolderVerdict = { ...OPEN, out: 'ignore_file', isEntered: false };
 
 export const patternsOf = (lines: readonly string[]): Patterns | null =>
-  lines.length === 0 ? null : new Patterns(null, '', [lines.join('\n')]);
+  lines.length === 0 ? null : new Patterns().add('', lines.join('\n'));
 
 /**
  * Classes paths, alike on both sides. Excluding options win over all, then come the user's decisions, including
@@ -88,7 +89,6 @@ export class Judge {
   readonly #exclude: Patterns | null;
   readonly #typedExclude: Patterns | null;
   readonly #includes: readonly Patterns[];
-  readonly #wanted: readonly string[];
   readonly #sent: PathSet;
   readonly #outputs: OutputGlobs;
   readonly #prepared: ReadonlySet<string>;
@@ -99,7 +99,6 @@ export class Judge {
     this.#exclude = patternsOf(rules.exclude);
     this.#typedExclude = patternsOf(rules.typedExclude);
     this.#includes = [patternsOf(rules.include), patternsOf(rules.asIs)].filter((patterns) => patterns !== null);
-    this.#wanted = [...rules.include, ...rules.asIs];
     this.#sent = new PathSet(rules.sent);
     this.#outputs = new OutputGlobs(outputs);
     this.#prepared = new Set(prepared);
@@ -127,22 +126,24 @@ export class Judge {
     const excluded = this.#whyExcluded(path, false);
     const isIncluded = this.#isIncluded(scope, path, false);
     const isLeft = !isIncluded && scope.meshworkignore?.match(path, false) === true;
-    const isOrdinary = tracked || (ignored === null && scope.out === null && !isLink && !this.#isMadeThere(path));
-    if (isOrdinary && excluded === null && !isLeft) return SOURCE;
+    const isLitter = !tracked && FINDER_FILE.test(path);
+    // Nearly all files end here, without a new object.
+    const isOrdinary = ignored === null && scope.out === null && !isLink && !isLitter && !this.#prepared.has(path);
+    if ((tracked || isOrdinary) && excluded === null && !isLeft) return SOURCE;
     const isMade = (ignored !== null || isLeft) && isMadeFile(path);
     const isMadeThere = !tracked && !isIncluded && (isMade || (isLink && this.#leadsToDependencies(path)));
     const isDependency = isMadeThere && scope.ignored === null && scope.out === null;
     const verdict = (out: OutReason | null, top = ignored): Verdict => ({ out, top, ignored, isDependency });
     if (excluded !== null) return verdict(excluded);
     if (!tracked && this.#sent.has(path, false)) return { ...SOURCE, ignored };
-    if (!tracked && FINDER_FILE.test(path)) return verdict('cache');
+    if (isLitter) return verdict('cache');
     if (isIncluded || (scope.isSent && !isLeft)) return verdict(null, null);
     const out = scope.out ?? this.#whyOut(path, isDependency, ignored !== null, isLeft);
     const isOutput = mayBeOutput(out) && !this.#outputs.isEmpty && this.#outputs.matches(path);
     return isOutput || isMadeAgain(out) ? verdict(isOutput ? null : out, ignored ?? path) : verdict(out);
   }
 
-  /** @param shown what the folder's own content shows: git ignores all of it, or a tool has marked it as its own */
+  /** Judges a folder by its path and, once it has been listed, by what `#shownBy` found in it. */
   folder(scope: Scope, path: string, shown: 'ignored' | OutReason | null = null): FolderVerdict {
     if (scope.isAboveParts) {
       return path === '' || this.rules.parts.some(({ folder }) => `${folder}/`.startsWith(`${path}/`)) ? OPEN : NO_PART;
@@ -174,7 +175,7 @@ export class Judge {
     return { out, top, ignored, isDependency, isEntered, mayInclude, isSent, overrules: isSent && isLeft };
   }
 
-  /** The last word on a folder, and the scope within it. @param before that scope at the last look */
+  /** Judges a folder again by what it holds, and makes the scope within it. @param before that scope at the last look */
   enter(
     scope: Scope,
     path: string,
@@ -184,7 +185,7 @@ export class Judge {
   ): { readonly verdict: FolderVerdict; readonly inner: Scope } {
     const part = scope.isAboveParts ? this.kindOfPart(path) : undefined;
     if (scope.isAboveParts && part === undefined) return { verdict: first, inner: scope };
-    const ruled = withRules(scope, path, { ...own, isPlainTop: part === 'plain' }, before);
+    const ruled = withRules(scope, path, own, part === 'plain', before);
     const shown = part === undefined && first.ignored === null ? this.#shownBy(ruled, path, own) : null;
     const judged = shown === null ? first : this.folder(scope, path, shown);
     const verdict = own.fault === null ? judged : { ...judged, out: own.fault };
@@ -214,6 +215,7 @@ export class Judge {
     return find;
   }
 
+  /** What a folder's own content shows: that git ignores all of it, or that a tool has marked it as its own. */
   #shownBy(inner: Scope, path: string, { names, gitignore, repository }: OwnRules): 'ignored' | OutReason | null {
     if (inner.repository === null) {
       const mark = MADE_FOLDER_MARKS.find((name) => names.includes(name));
@@ -227,10 +229,6 @@ export class Judge {
         return null;
     }
     return tracksBelow(inner, path) ? null : 'ignored';
-  }
-
-  #isMadeThere(path: string): boolean {
-    return FINDER_FILE.test(path) || this.#prepared.has(path);
   }
 
   #whyExcluded(path: string, isFolder: boolean): OutReason | null {
@@ -250,7 +248,7 @@ export class Judge {
 
   /** Dependencies are searched only for patterns that begin with their path, and only sources for bare names. */
   #mayIncludeBelow(folder: string, holdsSources: boolean): boolean {
-    return this.#wanted.some((pattern) => {
+    return [...this.rules.include, ...this.rules.asIs].some((pattern) => {
       const plain = pattern.replace(/^\//, '');
       if (holdsSources && !pattern.slice(0, -1).includes('/')) return true;
       if (!plain.includes('/')) return false;
@@ -259,7 +257,7 @@ export class Judge {
     });
   }
 
-  /** A link to the dependencies of another work tree. They are made anew on another node. */
+  /** Whether a link leads to the dependencies of another work tree. They are made anew on another node. */
   #leadsToDependencies(link: string): boolean {
     return isDependencyFolder(link) && lookThroughLinks(`${this.#root}/${link}`)?.isDirectory() === true;
   }
@@ -280,14 +278,14 @@ export const needsIndex = (scope: Scope, path: string, isFolder: boolean): boole
   ignoredTop(scope, path, isFolder) !== null || FINDER_FILE.test(path) || isDependencyFolder(path);
 
 /** Adds a folder's ignore files to the scope around it. */
-function withRules(scope: Scope, folder: string, own: OwnRules & { isPlainTop: boolean }, before: Scope | null): Scope {
+function withRules(scope: Scope, folder: string, own: OwnRules, isPlainTop: boolean, before: Scope | null): Scope {
   const repository = own.repository ?? scope.repository;
   const hasFiles = own.gitignore !== '' || own.meshworkignore !== '';
-  const ofGit = repository === null ? [] : [own.repository?.excludes ?? '', own.gitignore];
   const beside = repository === null ? LOCKS_WITH_EXCLUDES.filter((name) => own.names.includes(name)) : [];
   if (own.repository === null && !hasFiles && beside.length === 0 && !scope.isAboveParts) return scope;
+  const ofGit = repository === null ? [] : [own.repository?.excludes ?? '', own.gitignore];
   const text = unifiedText(own.meshworkignore);
-  const ofProject = [own.isPlainTop ? PLAIN_EXCLUDES : '', ...beside.map((name) => excludesBeside(name) ?? ''), text];
+  const ofProject = [isPlainTop ? PLAIN_EXCLUDES : '', ...beside.map((name) => excludesBeside(name) ?? ''), text];
   const isUnclear = (line: string): boolean => !line.startsWith('#') && (line.includes('\0') || !isUtf8(line));
   const line = text.split('\n').findIndex(isUnclear) + 1;
   return {

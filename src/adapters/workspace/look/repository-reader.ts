@@ -1,4 +1,5 @@
 import { dirname, isAbsolute } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { bytesOfText, isUtf8, textOfBytes } from '../../../base/byte-text.ts';
 import { escapeControls } from '../../../base/escape.ts';
 import { err, ok, type Result } from '../../../base/result.ts';
@@ -11,10 +12,10 @@ import { createGit, type Git } from '../git/command.ts';
 import { filterNotice, filtersInUse } from '../git/filters.ts';
 import { pathsInIndex, readGitIndex } from '../git/index-file.ts';
 import { type GitPlaces, gitPlacesOf } from '../git/places.ts';
-import { IgnoreMatcher } from '../patterns/ignore-matcher.ts';
+import { Patterns } from '../patterns/ignore-matcher.ts';
 import { patternsBelow } from '../patterns/patterns-below.ts';
-import { isSameStamp, type Stamp, stampOf } from './disk-facts.ts';
-import { PathSet, type Repository } from './scope.ts';
+import { isSameStamp, type Stamp } from './disk-facts.ts';
+import { NO_GIT, PathSet, type Repository } from './scope.ts';
 
 /** If git could not be asked, it is tried again after this time. One that hangs costs a minute each time. */
 const RETRY_MS = 300_000;
@@ -28,15 +29,16 @@ class Sources {
   readonly #beganMs = Date.now();
   #untilMs = Infinity;
 
-  /** Notes the file's stamp. If it changed since the reading began, or just before, nothing is taken for the same. */
+  /** Notes the file's stamp, and returns its path. If it changed since the reading began, or just before, nothing is taken for the same. */
   add(file: string): string {
     const stat = lookThroughLinks(file);
-    this.#stamps.set(file, stat && stampOf(stat));
+    this.#stamps.set(file, stat);
     if (stat !== null && mayBeSince(stat.ctimeMs, this.#beganMs) && stat.ctimeMs < Date.now() + RETRY_MS)
       this.#untilMs = 0;
     return file;
   }
 
+  /** Has the reading tried again after a while, since it failed. */
   expire(): void {
     this.#untilMs = Math.min(this.#untilMs, Date.now() + RETRY_MS);
   }
@@ -58,6 +60,7 @@ interface WorkTree {
 }
 
 interface Settings {
+  readonly tree: WorkTree;
   readonly git: Git;
   readonly all: readonly GitSetting[];
   /** Why git could not be asked for them; else null. */
@@ -70,7 +73,6 @@ export class RepositoryReader {
   readonly #folder: string;
   readonly #absolute: string;
   readonly #env: Environment;
-  #where = '';
   #settings: Settings | null = null;
   #sources: Sources | null = null;
   #last: Repository | null = null;
@@ -81,39 +83,36 @@ export class RepositoryReader {
     this.#env = env;
   }
 
-  /** @param isPart git's rules hold in the folder even if it is not the top of a work tree. Else that gives null */
+  /** Returns null unless the folder is the top of a work tree, or `isPart` says that git's rules hold in it anyway. */
   async read(isPart: boolean): Promise<Repository | null> {
     const tree = workTreeOf(this.#absolute, isPart);
     if (tree === null) return isPart ? this.#keep({}) : null;
-    const where = JSON.stringify(tree);
-    if (where !== this.#where || this.#settings?.sources.areSame() !== true) {
+    if (!isDeepStrictEqual(tree, this.#settings?.tree) || this.#settings?.sources.areSame() !== true) {
       this.#sources = null;
       this.#settings = await settingsOf(tree, this.#env);
-      this.#where = where;
     }
     if (this.#sources?.areSame() === true) return this.#last;
     const sources = new Sources();
-    const repository = await this.#readAnew(tree, this.#settings, sources);
+    const repository = await this.#readAnew(this.#settings, sources);
     this.#sources = sources;
     return repository;
   }
 
-  async #readAnew(tree: WorkTree, settings: Settings, sources: Sources): Promise<Repository> {
+  async #readAnew(settings: Settings, sources: Sources): Promise<Repository> {
     const name = this.#folder === '' ? 'the repository' : shownPath(this.#folder);
     const without = (why: string): string => `${name}: ${why}; its files were listed without git`;
-    const { all, failure } = settings;
-    const rules = rulesAround(tree, settings, sources);
-    const excludes = rules.flatMap(({ text, depth }) => patternsBelow(text, tree.names.slice(depth))).join('\n');
+    const { tree, all, failure } = settings;
+    const rules = rulesAround(settings, sources);
+    const excludes = rules.flatMap(([depth, text]) => patternsBelow(text, tree.names.slice(depth))).join('\n');
     if (hasWorkTreeElsewhere(tree, all)) {
       const why = 'the work tree of its repository is another folder (core.worktree)';
       return this.#keep({ excludes, notices: [`${without(why)}, and .git stays here`] });
     }
-    const tracked = await trackedIn(tree, settings, sources);
+    const tracked = await trackedIn(settings, sources);
     const paths = tracked.ok ? tracked.value : [];
     if (paths.length === 0 && isIgnoredAround(tree, rules)) {
-      return this.#keep({
-        notices: [`${without('its folder is ignored by the repository around it')}, and .git stays here`],
-      });
+      const why = 'its folder is ignored by the repository around it';
+      return this.#keep({ notices: [`${without(why)}, and .git stays here`] });
     }
     const storage = valueOf(all, 'extensions.refstorage') ?? 'files';
     const isPartial = all.some(({ key }) => /^(?:extensions\.partialclone|remote\..*\.promisor)$/i.test(key));
@@ -133,21 +132,12 @@ export class RepositoryReader {
     return this.#keep({ excludes, foldsCase, isCarried, notices, standing }, fromRoot);
   }
 
-  /** Git rewrites its index often without a change of the paths in it. */
-  #keep(found: Partial<Omit<Repository, 'tracked'>>, paths: readonly string[] = []): Repository {
-    const next = {
-      folder: this.#folder,
-      excludes: '',
-      foldsCase: false,
-      isCarried: false,
-      notices: [],
-      standing: [],
-      ...found,
-    };
+  /** Returns the last repository again if it is equal. Git rewrites its index often without a change of its paths. */
+  #keep(found: Partial<Repository>, paths: readonly string[] = []): Repository {
+    const next = { ...NO_GIT, folder: this.#folder, ...found };
     const last = this.#last;
-    const isSame =
-      last?.tracked.paths.length === paths.length && last.tracked.paths.every((path, at) => path === paths[at]);
-    if (isSame && JSON.stringify({ ...last, tracked: undefined }) === JSON.stringify(next)) return last;
+    if (last !== null && isDeepStrictEqual({ ...last, tracked: last.tracked.paths }, { ...next, tracked: paths }))
+      return last;
     this.#last = { ...next, tracked: new PathSet(paths, next.foldsCase) };
     return this.#last;
   }
@@ -156,15 +146,7 @@ export class RepositoryReader {
 function workTreeOf(folder: string, mayLieAbove: boolean): WorkTree | null {
   for (let top = folder; ; top = dirname(top)) {
     const places = gitPlacesOf(top);
-    if (places !== null)
-      return {
-        top,
-        places,
-        names: folder
-          .slice(top.length)
-          .split('/')
-          .filter((name) => name !== ''),
-      };
+    if (places !== null) return { top, places, names: folder.slice(top.length).match(/[^/]+/g) ?? [] };
     if (!mayLieAbove || top === dirname(top)) return null;
   }
 }
@@ -182,7 +164,8 @@ function pathOfSetting(value: string, folder: string, env: Environment): string 
   return isAbsolute(path) ? path : below(folder, path);
 }
 
-async function settingsOf({ top, places }: WorkTree, ownEnv: Environment): Promise<Settings> {
+async function settingsOf(tree: WorkTree, ownEnv: Environment): Promise<Settings> {
+  const { top, places } = tree;
   const why = isUtf8(top) ? 'its folder is gone' : 'the name of its folder is not UTF-8';
   const made = isUtf8(top) ? ifThere(() => createGit(textOfBytes(top), ownEnv), UNSEEN) : null;
   const git: Git = made ?? { env: ownEnv, run: () => Promise.resolve(err(why)) };
@@ -199,12 +182,8 @@ async function settingsOf({ top, places }: WorkTree, ownEnv: Environment): Promi
   const listed = await git.run(['config', '--list', '-z', '--includes', '--show-origin']);
   if (!listed.ok) {
     sources.expire();
-    return {
-      git,
-      sources,
-      failure: listed.error,
-      all: usual.flatMap((file) => parseGitConfig(readByteText(file) ?? '')),
-    };
+    const all = usual.flatMap((file) => parseGitConfig(readByteText(file) ?? ''));
+    return { tree, git, sources, failure: listed.error, all };
   }
   // git-config(1): the origin of each setting stands before it, and each ends with a NUL.
   const words = listed.value.stdout.toString('latin1').split('\0');
@@ -222,35 +201,26 @@ async function settingsOf({ top, places }: WorkTree, ownEnv: Environment): Promi
     }
   }
   for (const file of others) if (!usual.includes(file)) sources.add(file);
-  return { git, sources, failure: null, all };
+  return { tree, git, sources, failure: null, all };
 }
 
 /** An ignore file that holds from the folder `depth` names below the top of the work tree. */
-interface RulesAround {
-  readonly text: string;
-  readonly depth: number;
-}
+type RulesAround = readonly [depth: number, text: string];
 
-/** Weakest first: the user's own patterns, info/exclude, and .gitignore files above the folder. */
-function rulesAround({ top, places, names }: WorkTree, { all, git }: Settings, sources: Sources): RulesAround[] {
+/** The weakest come first: the user's own patterns, info/exclude, and .gitignore files above the folder. */
+function rulesAround({ tree: { top, places, names }, all, git }: Settings, sources: Sources): RulesAround[] {
   const ofUser = pathOfSetting(valueOf(all, 'core.excludesfile') ?? `${userFolderOf(git.env)}/ignore`, top, git.env);
   const above = names.map((_, depth) => [top, ...names.slice(0, depth), '.gitignore'].join('/'));
   return [
-    ...[ofUser, `${places.shared}/info/exclude`].map((file) => ({
-      text: readByteText(sources.add(file)) ?? '',
-      depth: 0,
-    })),
-    ...above.map((file, depth) => ({ text: readIgnoreFile(sources.add(file)), depth })),
+    ...[ofUser, `${places.shared}/info/exclude`].map((file) => [0, readByteText(sources.add(file)) ?? ''] as const),
+    ...above.map((file, depth) => [depth, readIgnoreFile(sources.add(file))] as const),
   ];
 }
 
 function isIgnoredAround({ names }: WorkTree, rules: readonly RulesAround[]): boolean {
-  const files = rules.map(({ text, depth }) => ({
-    folder: names.slice(0, depth).join('/'),
-    text,
-    source: 'project' as const,
-  }));
-  return names.length > 0 && new IgnoreMatcher(false, files).isIgnored(names.join('/'), true);
+  const patterns = new Patterns();
+  for (const [depth, text] of rules) patterns.add(names.slice(0, depth).join('/'), text);
+  return names.length > 0 && patterns.match(names.join('/'), true);
 }
 
 function hasWorkTreeElsewhere({ top, places: { own, shared } }: WorkTree, settings: readonly GitSetting[]): boolean {
@@ -261,11 +231,8 @@ function hasWorkTreeElsewhere({ top, places: { own, shared } }: WorkTree, settin
 }
 
 /** The tracked paths below the folder, from there. Submodules end with a slash. */
-async function trackedIn(
-  { places, names }: WorkTree,
-  { all, git }: Settings,
-  sources: Sources,
-): Promise<Result<readonly string[], string>> {
+async function trackedIn({ tree, all, git }: Settings, sources: Sources): Promise<Result<readonly string[], string>> {
+  const { places, names } = tree;
   const format = valueOf(all, 'extensions.objectformat')?.toLowerCase() === 'sha256' ? 'sha256' : 'sha1';
   sources.add(`${places.own}/index`);
   const index = await readGitIndex(places.own, git, format);
@@ -276,9 +243,8 @@ async function trackedIn(
   const paths = pathsInIndex(index.value);
   if (names.length === 0) return ok(paths);
   const prefix = `${names.join('/')}/`;
-  return ok(
-    paths.filter((path) => path.startsWith(prefix) && path !== prefix).map((path) => path.slice(prefix.length)),
-  );
+  const within = paths.filter((path) => path.startsWith(prefix) && path !== prefix);
+  return ok(within.map((path) => path.slice(prefix.length)));
 }
 
 /** Warns that the project is only a folder of a repository, so that git finds none on the other node. */

@@ -1,22 +1,22 @@
-import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
+import { chmodSync, lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
 import { systemCodeOf } from '../../../base/errors.ts';
 import { isDependencyFolder, RECIPES } from '../../../core/workspace/dependency-recipes.ts';
 import { judgeSecret } from '../../../core/workspace/secret-files.ts';
+import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
 import type { ScanRefusal } from '../../../ports/workspace.ts';
 import type { Entries, Entry, OutReason } from '../../../wire/entry.ts';
 import { TREE_PATH_BYTES_MAX } from '../../../wire/manifest.ts';
 import { below, folderOf, nameOf, shownPath, wrongWithFilePath } from '../../../wire/tree-path.ts';
-import { nativePath } from '../files/byte-files.ts';
-import { mayBeSince } from '../files/disk-clock.ts';
+import { isTemporary, nativePath, readIgnoreFile } from '../files/byte-files.ts';
+import { isSettled, mayBeSince } from '../files/disk-clock.ts';
 import { Turn } from '../files/turn.ts';
-import { isSameStamp } from './disk-facts.ts';
+import { doTimesTell, isSameStamp } from './disk-facts.ts';
 import { FileEntries, type Seen } from './file-entries.ts';
 import type { FolderWatch } from './folder-watch.ts';
+import type { Gate, Outcome, Remark } from './gate.ts';
 import { type FolderVerdict, IGNORE_FILE, type Judge, type OwnRules, type Verdict } from './judge.ts';
 import { isAlike, Ledger } from './ledger.ts';
-import { Listing, orCode } from './listing.ts';
 import { type Repository, type Scope, tracksBelow } from './scope.ts';
-import { tellingDevice } from './telling-folders.ts';
 
 /** An ignored folder with more files is out as a whole. */
 const IGNORED_FILES_MAX = 200_000;
@@ -32,24 +32,19 @@ const NAMES_PER_TURN_CHECK = 64;
 const GONE: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP']);
 /** Whether a folder of such a name holds dependencies depends on the files beside it. */
 const TOLD_BY_LOCK = new Set(RECIPES.flatMap(({ onlyBesideLock, makes }) => (onlyBesideLock ? makes.map(nameOf) : [])));
+const NO_NAMES: readonly string[] = [];
 const IF_THERE = { throwIfNoEntry: false } as const;
-
-/** What the user may have to be told about a path. `decided`: it is tracked, so a decision about it has no effect. */
-export type Remark =
-  | ('dependency' | 'sent' | 'withheld' | 'undecided' | 'withheld_inside' | 'decided')
-  | { readonly notice: string; readonly isOutward?: true };
-
-export interface Outcome extends Pick<Verdict, 'out' | 'top'> {
-  readonly remark?: Remark;
-}
+const OWNER_READS = 0o500;
+const OWNER_ALL = 0o700;
 
 /** What differs between the user's folder and a tree on an executor. */
 export interface Side {
   readonly judge: Judge;
-  /** Set for the user's folder, which has the last word on files and links, and refuses sources that can't be read. */
-  readonly gate: ((scope: Scope, path: string, verdict: Verdict, target: string | null) => Outcome) | null;
-  readonly mayUnlock: boolean;
-  /** Asked about folders that are not ignored. */
+  /** Only the user's folder has a gate. It refuses sources that can't be read, while a tree makes them readable. */
+  readonly gate: Gate | null;
+  readonly filesMax: number;
+  readonly bytesMax: number;
+  /** It is asked about folders that are not ignored. */
   repositoryAt(folder: string, hasDotGit: boolean): Promise<Repository | null> | Repository | null;
 }
 
@@ -57,18 +52,8 @@ export interface Walked {
   readonly entries: Entries;
   readonly out: ReadonlyMap<string, OutReason>;
   readonly remarks: ReadonlyMap<string, Remark>;
-  /** Of the folders in which other rules hold than around them. */
+  /** The scopes of those folders in which other rules hold than around them. */
   readonly scopes: ReadonlyMap<string, Scope>;
-}
-
-export interface WalkRequest {
-  readonly side: Side;
-  readonly root: Stats;
-  readonly filesMax: number;
-  readonly watch: FolderWatch | null;
-  readonly reported: ReadonlySet<string>;
-  /** What was not reported is taken for unchanged. */
-  readonly trusts: boolean;
 }
 
 /** Why an ignored folder is out as a whole. */
@@ -77,12 +62,8 @@ interface Fault {
   readonly holds: () => boolean;
 }
 
-/** There is one of these for each file, so it holds its stamp itself and nothing that can be derived. */
+/** There is one of these for each file, so it holds nothing that can be derived. */
 interface Item extends Seen {
-  ino: number;
-  size: number;
-  mtimeMs: number;
-  ctimeMs: number;
   /** The scope by which it was judged; null if it has to be judged again. */
   scope: Scope | null;
   out: OutReason | null;
@@ -90,29 +71,32 @@ interface Item extends Seen {
 }
 
 interface Folder {
-  readonly listing: Listing;
+  names: readonly string[];
+  /** The names from which `children` was last made. */
+  matched: readonly string[];
   children: readonly Item[];
-  /** The listing from which `children` was last made. */
-  names: readonly string[] | null;
   ignoredFiles: number;
   inner: Scope | null;
-  /** `around`: the fault may be gone if any of that has changed. */
+  /** The fault may be gone if anything in `around` has changed. */
   fault: (Fault & { readonly around: object; readonly untilMs: number }) | null;
 }
 
 /** What holds from a folder downwards during one walk. */
 interface Way {
+  /** What was not reported is taken for unchanged. */
   readonly trusts: boolean;
   /** This folder or one above it was reported, so its watch may belong to another folder. */
   readonly isReported: boolean;
-  /** Counts for the topmost ignored folder; null outside of one. */
+  /** It counts for the topmost ignored folder, and is null outside of one. */
   readonly tally: { files: number; fault: Fault | null } | null;
 }
 
-interface Walk extends WalkRequest {
+interface Walk extends Side {
+  readonly watch: FolderWatch | null;
+  readonly reported: ReadonlySet<string>;
   readonly lookMs: number;
   readonly turn: Turn;
-  /** Paths to ask the disk about in any case, with the folders above them. */
+  /** The disk is asked about these paths in any case. The folders above them are among them. */
   readonly suspects: ReadonlySet<string>;
   names: number;
   sources: number;
@@ -124,12 +108,12 @@ export class Walker {
   readonly files: FileEntries;
   readonly #root: string;
   readonly #items = new Map<string, Item>();
-  readonly #top: Item;
   readonly #out = new Ledger<OutReason>();
   readonly #remarks = new Ledger<Remark>();
   readonly #scopes = new Ledger<Scope>();
   /** Paths that may change without a report, and until when. */
   readonly #restless = new Map<string, number>();
+  /** By device, whether the times of a folder show that its names have changed. */
   readonly #timesTell = new Map<number, boolean>();
   /** The last walk did not get through. */
   #isBroken = false;
@@ -137,29 +121,35 @@ export class Walker {
   constructor(root: string, memory: string) {
     this.#root = root;
     this.files = new FileEntries(root, memory, this.#items);
-    this.#top = this.#itemAt('');
   }
 
-  /** A walk that meets far too many sources ends early, and returns those. */
-  async walk(request: WalkRequest): Promise<Walked | ScanRefusal> {
+  /**
+   * A walk that meets far too many sources ends early, and returns those.
+   * @param reported the paths at or below which the system saw changes @param trusts nothing else has changed
+   */
+  async walk(
+    side: Side,
+    root: Stats,
+    watch: FolderWatch | null,
+    reported: ReadonlySet<string>,
+    trusts: boolean,
+  ): Promise<Walked | ScanRefusal> {
     const lookMs = Date.now();
-    if (this.#isBroken) this.#clear(this.#top, request.watch);
+    const top = this.#itemAt('');
+    if (this.#isBroken) this.#clear(top, watch);
     this.#isBroken = true;
     // What no look has seen yet is asked about anyway, once the walk comes to its folder.
     const noted = this.files.begin(lookMs).map((path) => (this.#items.has(path) ? path : folderOf(path)));
     const suspects = new Set<string>();
-    for (const paths of [noted, request.reported, this.#restless.keys()])
+    for (const paths of [noted, reported, this.#restless.keys()])
       for (const path of paths) for (let at = path; !suspects.has(at); at = folderOf(at)) suspects.add(at);
     for (const [path, untilMs] of this.#restless) if (untilMs < lookMs) this.#restless.delete(path);
-    const walk: Walk = { ...request, lookMs, turn: new Turn(), suspects, names: 0, sources: 0, refusal: null };
-    const visit = (trusts: boolean): Promise<void> =>
-      this.#seeFolder(walk, this.#top, walk.root, walk.side.judge.outermost, {
-        trusts,
-        isReported: false,
-        tally: null,
-      });
-    await visit(request.trusts);
-    if (request.trusts && this.files.hasNewLink && !isOver(walk)) await visit(false);
+    const turn = new Turn();
+    const walk: Walk = { ...side, watch, reported, lookMs, turn, suspects, names: 0, sources: 0, refusal: null };
+    const way: Way = { trusts, isReported: false, tally: null };
+    await this.#seeFolder(walk, top, root, side.judge.outermost, way);
+    if (trusts && this.files.hasNewLink && !isOver(walk))
+      await this.#seeFolder(walk, top, root, side.judge.outermost, { ...way, trusts: false });
     if (walk.refusal !== null) return walk.refusal;
     await this.files.finish(walk.turn);
     this.#isBroken = isOver(walk);
@@ -181,23 +171,30 @@ export class Walker {
 
   async #seeFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, way: Way): Promise<void> {
     const { path } = item;
-    const { judge } = walk.side;
+    const { judge } = walk;
     const first = judge.folder(scope, path);
     if (item.folder === null || !first.isEntered) this.#clear(item, walk.watch);
     item.scope = scope;
     if (TOLD_BY_LOCK.has(nameOf(path))) this.#restless.set(path, 0);
     if (!first.isEntered) return this.#settle(item, first, first.isDependency);
     if (this.#refuseName(item)) return;
-    const listing = item.folder?.listing ?? new Listing(path === '' ? this.#root : `${this.#root}/${path}`);
-    const folder = (item.folder ??= { listing, children: [], names: null, ignoredFiles: 0, inner: null, fault: null });
+    item.folder ??= { names: NO_NAMES, matched: NO_NAMES, children: [], ignoredFiles: 0, inner: null, fault: null };
+    const { folder } = item;
     const isReported = way.isReported || walk.reported.has(path);
-    if (walk.side.mayUnlock) listing.unlock(stat);
-    const timesTell = this.#tells(path, stat);
+    if (walk.gate === null) unlock(this.#nativeOf(item), stat);
+    const timesTell = this.#timesTell.get(stat.dev) ?? doTimesTell(`${this.#root}/${path}`);
+    this.#timesTell.set(stat.dev, timesTell);
     if (!timesTell) walk.watch?.end();
     const isWatchNew = walk.watch?.add(path, isReported) === true;
-    const code = listing.read(stat, walk.lookMs, timesTell && !isWatchNew);
-    if (code !== null) return this.#fail(walk, item, { code, verdict: first, scope, isListing: true }, way);
-    const own = await this.#ownRules(walk, item, folder, scope, first);
+    if (isWatchNew || !timesTell || !isSameStamp(item, stat)) {
+      // The names are read without their types, since some file systems have none in their listings.
+      const names = orCode(() => readdirSync(this.#nativeOf(item), 'latin1'));
+      if (typeof names === 'string') return this.#fail(walk, item, scope, way, names, first);
+      folder.names = names.filter((name) => !isTemporary(name));
+      setStamp(item, stat);
+      if (!isSettled(stat, walk.lookMs)) item.ctimeMs = NaN;
+    }
+    const own = await this.#ownRules(walk, path, folder.names, scope, first);
     const around = { scope, ino: stat.ino, names: own.names.length, rules: own.meshworkignore };
     const known = folder.fault;
     if (known !== null && !(walk.lookMs < known.untilMs && isAlike(known.around, around) && known.holds()))
@@ -209,7 +206,7 @@ export class Walker {
       folder.inner = inner;
       this.#scopes.set(path, inner === scope ? null : inner);
       const tally = verdict.ignored === path && fault === null ? { files: 0, fault: null as Fault | null } : null;
-      this.#matchChildren(walk, item, folder, verdict.isEntered ? listing.names : null);
+      this.#matchChildren(walk, item, folder, verdict.isEntered ? folder.names : NO_NAMES);
       await this.#seeChildren(walk, folder, inner, { trusts, isReported, tally: tally ?? way.tally });
       if (fault !== null) this.#restless.set(path, 0);
       if (tally === null || tally.fault === null) return this.#closeFolder(item, folder, verdict);
@@ -218,23 +215,30 @@ export class Walker {
     }
   }
 
-  async #ownRules(walk: Walk, { path }: Item, { listing }: Folder, scope: Scope, verdict: Verdict): Promise<OwnRules> {
-    const { names } = listing;
-    const isRuled = !scope.isAboveParts || walk.side.judge.kindOfPart(path) !== undefined;
+  async #ownRules(
+    walk: Walk,
+    path: string,
+    names: readonly string[],
+    scope: Scope,
+    verdict: Verdict,
+  ): Promise<OwnRules> {
+    const isRuled = !scope.isAboveParts || walk.judge.kindOfPart(path) !== undefined;
     const isOpen = isRuled && verdict.ignored === null;
-    const repository = isOpen ? await walk.side.repositoryAt(path, names.includes('.git')) : null;
+    const repository = isOpen ? await walk.repositoryAt(path, names.includes('.git')) : null;
     // Nothing in `.git` is watched.
     if (repository !== null || (isOpen && names.includes('.git'))) this.#restless.set(path, 0);
-    const gitignore = isOpen ? listing.textOf('.gitignore', walk.lookMs) : '';
-    const meshworkignore = isRuled ? listing.textOf(IGNORE_FILE, walk.lookMs) : '';
+    const textOf = (name: string): string =>
+      names.includes(name) ? readIgnoreFile(`${this.#root}/${below(path, name)}`) : '';
+    const gitignore = isOpen ? textOf('.gitignore') : '';
+    const meshworkignore = isRuled ? textOf(IGNORE_FILE) : '';
     return { names, gitignore, meshworkignore, repository, fault: null };
   }
 
-  #matchChildren(walk: Walk, { path }: Item, folder: Folder, names: readonly string[] | null): void {
-    if (folder.names === names) return;
+  #matchChildren(walk: Walk, { path }: Item, folder: Folder, names: readonly string[]): void {
+    if (folder.matched === names) return;
     const before = folder.children;
-    folder.names = names;
-    folder.children = (names ?? []).filter((name) => name !== '.git').map((name) => this.#itemAt(below(path, name)));
+    folder.matched = names;
+    folder.children = names.filter((name) => name !== '.git').map((name) => this.#itemAt(below(path, name)));
     const staying = new Set(before.length === 0 ? [] : folder.children);
     for (const child of before) if (!staying.has(child)) this.#remove(child, walk.watch);
   }
@@ -268,8 +272,7 @@ export class Walker {
     } catch (error) {
       const code = systemCodeOf(error);
       if (code === '') throw error;
-      const verdict = walk.side.judge.file(scope, item.path, false);
-      this.#fail(walk, item, { code, verdict, scope, isListing: false }, way);
+      this.#fail(walk, item, scope, way, code, null);
     }
     return null;
   }
@@ -280,17 +283,17 @@ export class Walker {
     const isFile = stat.isFile();
     const target = !isFile && stat.isSymbolicLink() ? readlinkSync(this.#nativeOf(item), 'latin1') : null;
     const isSpecial = target === null ? !isFile : target.length > TREE_PATH_BYTES_MAX;
-    const verdict = walk.side.judge.file(scope, path, target !== null);
+    const verdict = walk.judge.file(scope, path, target !== null);
     const outcome = isSpecial
       ? special(path, scope, verdict)
-      : (walk.side.gate?.(scope, path, verdict, target) ?? verdict);
+      : (walk.gate?.check(scope, path, verdict, target) ?? verdict);
     if (item.folder !== null || !isFile || outcome.out !== null) this.#clear(item, walk.watch);
     if (outcome.out !== null || !this.#refuseName(item)) this.#settle(item, outcome, verdict.isDependency);
     const { top } = outcome;
     if (item.out === null && target === null) this.files.see(item, stat, top ?? undefined);
     if (item.out === null && target !== null)
       this.files.set(item, { kind: 'link', target, ...(top !== null && { top }) });
-    ({ ino: item.ino, size: item.size, mtimeMs: item.mtimeMs, ctimeMs: item.ctimeMs } = stat);
+    setStamp(item, stat);
     // What a link leads to may decide about it, and a change in the same tick would leave the stamp as it is.
     const isOpen = (target !== null && dependsOnTarget(path)) || mayBeSince(stat.ctimeMs, walk.lookMs);
     item.scope = isOpen ? null : scope;
@@ -300,7 +303,7 @@ export class Walker {
   }
 
   #closeFolder(item: Item, folder: Folder, verdict: FolderVerdict): void {
-    const { children, listing } = folder;
+    const { children, names } = folder;
     const isBare = children.every(({ entry }) => entry === null);
     const out = isBare ? verdict.out : null;
     // A folder with a source in it is a source.
@@ -309,7 +312,7 @@ export class Walker {
     for (const child of children) this.#out.set(child.path, out === null ? child.out : null);
     this.#settle(item, { out, top }, verdict.isDependency);
     folder.ignoredFiles = children.reduce((sum, child) => sum + ignoredFilesOf(child), 0);
-    const isHollow = isBare && listing.names.length > 0;
+    const isHollow = isBare && names.length > 0;
     const entry: Entry = { kind: 'folder', ...(isHollow && { isHollow }), ...(top !== null && { top }) };
     if (item.path !== '') this.files.set(item, out === null ? entry : null);
   }
@@ -320,7 +323,7 @@ export class Walker {
   }
 
   #nativeOf({ path }: Item): string | Buffer {
-    return nativePath(`${this.#root}/${path}`);
+    return nativePath(path === '' ? this.#root : `${this.#root}/${path}`);
   }
 
   /** Leaves out a path that can't travel. */
@@ -331,23 +334,22 @@ export class Walker {
     return true;
   }
 
-  /** Deals with a path whose `lstat` or listing failed. */
-  #fail(walk: Walk, item: Item, failure: Failure, { tally }: Way): void {
+  /** Deals with a path whose `lstat` failed, or with a folder, judged as `ofFolder`, that can't be listed. */
+  #fail(walk: Walk, item: Item, scope: Scope, { tally }: Way, code: string, ofFolder: Verdict | null): void {
     const { path } = item;
     const native = this.#nativeOf(item);
-    const { code, verdict, scope, isListing } = failure;
+    const isListing = ofFolder !== null;
+    const verdict = ofFolder ?? walk.judge.file(scope, path, false);
     this.#clear(item, walk.watch);
     this.#restless.set(path, 0);
     const notice = `${shownPath(path)} can't be read: what it holds is left out`;
     const isNeeded =
       code !== 'ENAMETOOLONG' && (isListing ? tracksBelow(scope, path) : verdict.out === null && verdict.top === null);
     if (path === '' || (isListing && scope.isAboveParts)) {
-      walk.refusal = {
-        code: 'no_project',
-        message: `${shownPath(below(this.#root, path))} cannot be read (${code}); nothing was sent.`,
-      };
+      const message = `${shownPath(below(this.#root, path))} cannot be read (${code}); nothing was sent.`;
+      walk.refusal = { code: 'no_project', message };
     } else if (GONE.has(code)) return;
-    else if (isNeeded && walk.side.gate !== null) walk.refusal = unreadable(path, code);
+    else if (isNeeded && walk.gate !== null) walk.refusal = unreadable(path, code);
     else if (verdict.out !== null) this.#settle(item, verdict, verdict.isDependency);
     else if (verdict.top === null) this.#settle(item, { out: 'unreadable', top: null, remark: { notice } });
     else {
@@ -355,12 +357,6 @@ export class Walker {
       const holds = (): boolean => orCode(() => (isListing ? readdirSync(native) : lstatSync(native))) === code;
       if (tally !== null) tally.fault ??= { reason: 'unreadable', holds };
     }
-  }
-
-  #tells(path: string, { dev }: Stats): boolean {
-    const tells = this.#timesTell.get(dev) ?? orCode(() => [tellingDevice(`${this.#root}/${path}`)])[0] === dev;
-    this.#timesTell.set(dev, tells);
-    return tells;
   }
 
   #remove(item: Item, watch: FolderWatch | null): void {
@@ -385,11 +381,24 @@ export class Walker {
   }
 }
 
-interface Failure {
-  readonly code: string;
-  readonly verdict: Verdict;
-  readonly scope: Scope;
-  readonly isListing: boolean;
+function setStamp(item: Item, stat: Stats): void {
+  ({ ino: item.ino, size: item.size, mtimeMs: item.mtimeMs, ctimeMs: item.ctimeMs } = stat);
+}
+
+/** Runs a call of the system. @returns the code of its error if it fails */
+function orCode<T extends object>(call: () => T): T | string {
+  try {
+    return call();
+  } catch (error) {
+    if (systemCodeOf(error) === '') throw error;
+    return systemCodeOf(error);
+  }
+}
+
+/** Gives back what a job took from a folder's permissions. Root needs none, and a link could mislead it. */
+function unlock(folder: string | Buffer, { mode, uid }: Stats): void {
+  if ((mode & OWNER_READS) === OWNER_READS || uid === 0 || uid !== process.geteuid?.()) return;
+  ifThere(() => chmodSync(folder, (mode & 0o7777) | OWNER_ALL), UNREADABLE);
 }
 
 const isSource = ({ entry }: Item): boolean => entry !== null && entry.top === undefined;
@@ -400,6 +409,7 @@ const isOver = (walk: Walk): boolean => walk.refusal !== null || walk.sources > 
 
 const dependsOnTarget = (link: string): boolean => isDependencyFolder(link) || judgeSecret(link, true) === 'content';
 
+/** Leaves out a FIFO, a socket or a device. */
 function special(path: string, scope: Scope, verdict: Verdict): Outcome {
   if (verdict.out !== null) return verdict;
   if (nameOf(path) !== '.gitignore' || scope.repository === null) return { out: 'special', top: null };

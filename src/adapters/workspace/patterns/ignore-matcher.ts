@@ -1,4 +1,4 @@
-import { folderOf, nameOf } from '../../../wire/tree-path.ts';
+import { folderOf } from '../../../wire/tree-path.ts';
 import type { IgnoreRules } from '../../../wire/workspace.ts';
 import { matchesPath, pathPattern, type PathPattern } from './path-pattern.ts';
 
@@ -8,113 +8,124 @@ const LITERAL = /^[^\\*?[]*/;
 const PLAIN_END = /[\w.-]*$/;
 const PLAIN_END_CHARS_MAX = 16;
 
-/**
- * Tells which files of a tree are ignored, as `git check-ignore --no-index` does. Paths are bytes, see TreePath.
- * The package `ignore` would take five times as long, and never end for hostile patterns: it uses regular expressions.
- */
+/** Judges a tree for an origin of an earlier release, by the rules that it sent and the .gitignore files that are found. */
 export class IgnoreMatcher {
-  readonly #project = new RuleStack('');
-  /** Deepest first. A repository within another follows only its own rules. */
-  #repositories: RuleStack[] = [];
+  readonly #project = new Patterns();
+  /** By their top folders, the deepest first. A repository within another follows only its own rules. */
+  readonly #repositories: readonly (readonly [top: string, rules: Patterns])[];
 
   /** @param isGit true if .gitignore files count @param rules what counts besides those files */
   constructor(isGit: boolean, rules: IgnoreRules) {
-    if (isGit) this.#repositories.push(new RuleStack(''));
+    const repositories = new Map(isGit ? [['', new Patterns()]] : []);
     for (const { folder, text, source } of rules) {
-      if (source === 'project') this.#project.addRules(folder, text);
-      else this.#learnRepository(folder, text);
+      if (source === 'project') this.#project.add(folder, text);
+      else repositories.set(folder, (repositories.get(folder) ?? new Patterns()).add(folder, text));
     }
+    this.#repositories = [...repositories].toSorted(([one], [other]) => other.length - one.length);
   }
 
   /** Adds a .gitignore file that was found on the way. Call it before asking about anything in that folder. */
   learnGitignore(folder: string, text: string): void {
-    this.#repositories.find(({ top }) => folder === top || isBelow(folder, top))?.addRules(folder, text);
+    this.#repositoryOf(`${folder}/`)?.add(folder, text);
   }
 
-  learnProjectRules(folder: string, text: string): void {
-    this.#project.addRules(folder, text);
-  }
-
-  /** True if git's rules or the project's own ignore the path or a folder above it. @param path relative to the root */
+  /** True if git's rules or the project's own ignore the path or a folder above it. */
   isIgnored(path: string, isFolder: boolean): boolean {
-    if (this.#project.isIgnored(path, isFolder)) return true;
-    return this.#repositories.find(({ top }) => isBelow(path, top))?.isIgnored(path, isFolder) === true;
+    return this.isLeftOut(path, isFolder) || this.#repositoryOf(path)?.match(path, isFolder) === true;
   }
 
   /** True if the project's own rules leave the path out: .meshworkignore, options, defaults. */
   isLeftOut(path: string, isFolder: boolean): boolean {
-    return this.#project.isIgnored(path, isFolder);
+    return this.#project.match(path, isFolder);
   }
 
-  #learnRepository(top: string, excludes: string): void {
-    const known = this.#repositories.find((one) => one.top === top);
-    const repository = known ?? new RuleStack(top);
-    repository.addRules(top, excludes);
-    if (known !== undefined) return;
-    this.#repositories = [...this.#repositories, repository].toSorted((a, b) => b.top.length - a.top.length);
+  #repositoryOf(path: string): Patterns | undefined {
+    return this.#repositories.find(([top]) => top === '' || path.startsWith(`${top}/`))?.[1];
   }
 }
-
-const isBelow = (path: string, top: string): boolean => top === '' || path.startsWith(`${top}/`);
 
 interface FolderRules {
   readonly isIgnored: boolean;
-  readonly rules: readonly RuleFile[];
+  /** The ignore files that hold in the folder, the strongest first. */
+  readonly files: readonly RuleFile[];
 }
 
-/** The ignore files of one repository, or the project's own. Deeper rules win, but not within an ignored folder. */
-class RuleStack {
-  readonly top: string;
-  readonly #files = new Map<string, RuleFile>();
+/**
+ * Ignore files of one kind, which judge paths as `git check-ignore --no-index` does: deeper rules win, but not within an
+ * ignored folder. Paths are bytes, from the project's root.
+ * The package `ignore` would take five times as long, and never end for hostile patterns: it uses regular expressions.
+ */
+export class Patterns {
+  #foldsCase = false;
+  #files = new Map<string, readonly RuleFile[]>();
   readonly #known = new Map<string, FolderRules>();
+  #madeOf: { readonly above: Patterns | null; readonly own: string } | null = null;
 
-  constructor(top: string) {
-    this.top = top;
+  /**
+   * The rules of `above` and, stronger than those, a folder's own `texts`. To keep scopes the same objects, it returns
+   * `above` if the texts are empty, and `before` if that says the same. @param foldsCase git's core.ignoreCase
+   */
+  static below(
+    above: Patterns | null,
+    { folder, texts, foldsCase }: { folder: string; texts: readonly string[]; foldsCase: boolean },
+    before: Patterns | null,
+  ): Patterns | null {
+    if (texts.every((text) => text === '')) return above;
+    const own = [folder, foldsCase, ...texts].join('\0');
+    if (before !== null && before.#madeOf?.above === above && before.#madeOf.own === own) return before;
+    const patterns = new Patterns();
+    patterns.#madeOf = { above, own };
+    patterns.#foldsCase = foldsCase;
+    if (above !== null) patterns.#files = new Map(above.#files);
+    for (const text of texts) if (text !== '') patterns.add(folder, text);
+    return patterns;
   }
 
-  /** Rules added later for the same folder win. The order of folders does not matter. */
-  addRules(folder: string, text: string): void {
-    const file = this.#files.get(folder) ?? new RuleFile(folder);
-    file.add(text);
-    this.#files.set(folder, file);
+  /** Rules that are added later for the same folder win. The order of folders does not matter. */
+  add(folder: string, text: string): this {
+    const key = this.#fold(folder);
+    this.#files.set(key, [new RuleFile(key, this.#fold(text)), ...(this.#files.get(key) ?? [])]);
     this.#known.clear();
+    return this;
   }
 
-  isIgnored(path: string, isFolder: boolean): boolean {
-    if (this.#files.size === 0) return false;
-    const { isIgnored, rules } = this.#rulesAppliedIn(folderOf(path));
-    return isIgnored || isIgnoredBy(rules, path, isFolder);
+  /** Also true for all that lies in a folder that matches. */
+  match(path: string, isFolder: boolean): boolean {
+    const folded = this.#fold(path);
+    const folder = folderOf(folded);
+    const { isIgnored, files } = this.#rulesIn(folder);
+    if (isIgnored) return true;
+    const name = folder === '' ? folded : folded.slice(folder.length + 1);
+    for (const file of files) {
+      const rule = file.lastMatch(folded, name, isFolder);
+      if (rule !== undefined) return !rule.isNegative;
+    }
+    return false;
   }
 
-  #rulesAppliedIn(folder: string): FolderRules {
-    const known = this.#known.get(folder);
-    if (known !== undefined) return known;
-    const above = folder === this.top ? { isIgnored: false, rules: [] } : this.#rulesAppliedIn(folderOf(folder));
+  #rulesIn(folder: string): FolderRules {
+    let rules = this.#known.get(folder);
+    if (rules !== undefined) return rules;
+    const above = folder === '' ? [] : this.#rulesIn(folderOf(folder)).files;
     const own = this.#files.get(folder);
-    const found = {
-      isIgnored: above.isIgnored || (folder !== this.top && isIgnoredBy(above.rules, folder, true)),
-      rules: own === undefined ? above.rules : [own, ...above.rules],
+    rules = {
+      isIgnored: folder !== '' && this.match(folder, true),
+      files: own === undefined ? above : [...own, ...above],
     };
-    this.#known.set(folder, found);
-    return found;
+    this.#known.set(folder, rules);
+    return rules;
   }
-}
 
-/** The first file with a matching rule decides. `files` are ordered from the deepest folder up. */
-function isIgnoredBy(files: readonly RuleFile[], path: string, isFolder: boolean): boolean {
-  for (const file of files) {
-    const rule = file.lastMatch(path, isFolder);
-    if (rule !== undefined) return !rule.isNegative;
+  #fold(text: string): string {
+    return this.#foldsCase ? text.replaceAll(/[A-Z]+/g, (letters) => letters.toLowerCase()) : text;
   }
-  return false;
 }
 
 interface Rule {
   readonly order: number;
   readonly isNegative: boolean;
 }
-interface PatternRule {
-  readonly rule: Rule;
+interface WildRule extends Rule {
   readonly foldersOnly: boolean;
   /** True if the pattern is compared with the whole path below the file's folder, false if only with the last name. */
   readonly isTied: boolean;
@@ -123,64 +134,60 @@ interface PatternRule {
   readonly patterns: readonly PathPattern[];
 }
 
-/** The rules of one ignore file. Asked about paths from the root of the tree, not from the file's folder. */
+/** The rules of one ignore file. It is asked about paths from the project's root, not from the file's folder. */
 class RuleFile {
-  readonly #folder: string;
-  /** Rules without wildcards, which are most, by the name that they match, or by `/` and the path. */
+  readonly #prefix: string;
+  /** Rules without wildcards, which are most, by the name that they match, or by a slash and the path. */
   readonly #literal = new Map<string, Rule>();
   readonly #literalFolders = new Map<string, Rule>();
-  readonly #patterns: PatternRule[] = [];
-  #count = 0;
+  /** The other rules, the last one first. */
+  readonly #wild: readonly WildRule[];
   #hasTied = false;
 
-  constructor(folder: string) {
-    this.#folder = folder;
+  constructor(folder: string, text: string) {
+    this.#prefix = folder === '' ? '' : `${folder}/`;
+    this.#wild = patternLines(text)
+      .flatMap((line, order) => this.#parse(line, order))
+      .toReversed();
   }
 
-  add(text: string): void {
-    for (const line of patternLines(text)) this.#addLine(line);
-  }
-
-  #addLine(line: string): void {
+  #parse(line: string, order: number): WildRule[] {
     const isNegative = line.startsWith('!');
     const foldersOnly = line.endsWith('/');
-    let text = line.slice(isNegative ? 1 : 0, foldersOnly ? -1 : undefined);
-    const rule = { order: this.#count++, isNegative };
+    const written = line.slice(isNegative ? 1 : 0, foldersOnly ? -1 : undefined);
     // gitignore(5): with a slash anywhere but at the end, a pattern is relative to the file's folder.
-    const isTied = text.includes('/');
-    if (text.startsWith('/')) text = text.slice(1);
+    const isTied = written.includes('/');
+    const text = written.replace(/^\//, '');
     const start = LITERAL.exec(text)?.[0] ?? '';
     if (start === text) {
       this.#hasTied ||= isTied;
-      (foldersOnly ? this.#literalFolders : this.#literal).set(isTied ? `/${text}` : text, rule);
-      return;
+      (foldersOnly ? this.#literalFolders : this.#literal).set(isTied ? `/${text}` : text, { order, isNegative });
+      return [];
     }
     const end = PLAIN_END.exec(text.slice(-PLAIN_END_CHARS_MAX))?.[0] ?? '';
-    const patterns = (isTied ? gitPatterns(text, start) : [text]).map(pathPattern);
-    if (patterns.every(({ isWhole }) => isWhole))
-      this.#patterns.push({ rule, foldersOnly, isTied, start, end, patterns });
+    const patterns = (isTied ? gitPatterns(text, start) : [text]).map((one) => pathPattern(one));
+    return patterns.every(({ isWhole }) => isWhole)
+      ? [{ order, isNegative, foldersOnly, isTied, start, end, patterns }]
+      : [];
   }
 
-  lastMatch(path: string, isFolder: boolean): Rule | undefined {
-    const below = this.#folder === '' ? path : path.slice(this.#folder.length + 1);
-    const name = nameOf(below);
-    let last = lastOf(this.#literal.get(name), this.#hasTied ? this.#literal.get(`/${below}`) : undefined);
-    if (isFolder) last = lastOf(last, lastOf(this.#literalFolders.get(name), this.#literalFolders.get(`/${below}`)));
-    const lastName = [name];
-    let names: readonly string[] | undefined;
-    for (let index = this.#patterns.length - 1; index >= 0; index--) {
-      const one = this.#patterns[index];
-      if (one === undefined || one.rule.order < (last?.order ?? 0)) break;
-      if (
-        (one.foldersOnly && !isFolder) ||
-        !name.endsWith(one.end) ||
-        !(one.isTied ? below : name).startsWith(one.start)
-      )
-        continue;
-      const subject = one.isTied ? (names ??= below.split('/')) : lastName;
-      for (const { parts } of one.patterns) if (matchesPath(parts, subject, true)) return one.rule;
+  lastMatch(path: string, name: string, isFolder: boolean): Rule | undefined {
+    const below = path.slice(this.#prefix.length);
+    let last = this.#literalFor(name, isFolder);
+    if (this.#hasTied) last = lastOf(last, this.#literalFor(`/${below}`, isFolder));
+    let tiedNames: readonly string[] | undefined;
+    for (const rule of this.#wild) {
+      if (rule.order < (last?.order ?? 0)) break;
+      const subject = rule.isTied ? below : name;
+      if ((rule.foldersOnly && !isFolder) || !name.endsWith(rule.end) || !subject.startsWith(rule.start)) continue;
+      const names = rule.isTied ? (tiedNames ??= below.split('/')) : [name];
+      for (const pattern of rule.patterns) if (matchesPath(pattern, names)) return rule;
     }
     return last;
+  }
+
+  #literalFor(key: string, isFolder: boolean): Rule | undefined {
+    return lastOf(this.#literal.get(key), isFolder ? this.#literalFolders.get(key) : undefined);
   }
 }
 

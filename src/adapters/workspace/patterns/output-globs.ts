@@ -16,9 +16,7 @@ export class OutputGlobs {
   readonly #globs: readonly Glob[];
 
   constructor(globs: readonly string[]) {
-    this.#globs = globs
-      .flatMap((glob) => expandBraces(bytesOfText(glob)).map((one) => parseGlob(glob, one)))
-      .filter((glob) => glob !== null);
+    this.#globs = globs.flatMap((glob) => expandBraces(bytesOfText(glob)).flatMap((one) => parseGlob(glob, one)));
   }
 
   get isEmpty(): boolean {
@@ -27,37 +25,34 @@ export class OutputGlobs {
 
   matches(path: string): boolean {
     const names = path.split('/');
-    let isMatch = false;
-    for (const glob of this.#globs)
-      if (glob.isNegative === isMatch && matchesPath(glob.parts, names, false)) isMatch = !glob.isNegative;
-    return isMatch;
+    return this.#globs.findLast((glob) => matchesPath(glob, names))?.isNegative === false;
   }
 
   /** The globs that match none of the paths, for a notice. Globs with `!` don't count. */
   unmatchedBy(paths: Iterable<string>): string[] {
-    const open = new Set(this.#globs.flatMap(({ source, isNegative }) => (isNegative ? [] : [source])));
-    for (const path of open.size === 0 ? [] : paths) {
+    let open = this.#globs.filter(({ isNegative }) => !isNegative);
+    for (const path of paths) {
+      if (open.length === 0) break;
       const names = path.split('/');
-      for (const { source, parts } of this.#globs)
-        if (open.has(source) && matchesPath(parts, names, false)) open.delete(source);
-      if (open.size === 0) break;
+      const matched = open.filter((glob) => matchesPath(glob, names)).map(({ source }) => source);
+      open = open.filter(({ source }) => !matched.includes(source));
     }
-    return [...open];
+    return [...new Set(open.map(({ source }) => source))];
   }
 
   mayMatchBelow(folder: string): boolean {
     const names = folder.split('/');
-    return this.#globs.some((glob) => !glob.isNegative && mayMatchBelow(glob.parts, names));
+    return this.#globs.some((glob) => !glob.isNegative && mayMatchBelow(glob, names));
   }
 }
 
-function parseGlob(source: string, expanded: string): Glob | null {
+function parseGlob(source: string, expanded: string): Glob[] {
   const isNegative = expanded.startsWith('!');
   const names = expanded
     .slice(isNegative ? 1 : 0)
     .split('/')
     .filter((name) => name !== '' && name !== '.');
-  return names.length === 0 ? null : { source, ...pathPattern(names.join('/')), isNegative };
+  return names.length === 0 ? [] : [{ source, ...pathPattern(names.join('/'), true), isNegative }];
 }
 
 /** Each `{a,b}` multiplies the number of globs. Braces that would make more than ALTERNATIVES_MAX stay literal. */

@@ -5,7 +5,7 @@
 const ANY_DEPTH = '**';
 const ANY_CHARACTERS = 1;
 const ANY_CHARACTER = 2;
-/** `[…]`: the first and last character of each range, one after the other. */
+/** Stands for `[…]`. `ranges` has the first and the last character of each range, one after the other. */
 interface CharacterClass {
   readonly isNegative: boolean;
   readonly ranges: string;
@@ -36,8 +36,11 @@ export interface PathPattern {
   readonly isWhole: boolean;
 }
 
-/** Compiles `*`, `?`, `[…]`, backslashes, and `**` for any number of folders. See `isWhole` for malformed patterns. */
-export function pathPattern(text: string): PathPattern {
+/**
+ * Compiles `*`, `?`, `[…]`, backslashes, and `**` for any number of folders. At the end, `**` needs at least one name.
+ * @param withAllBelow what matches a folder also matches all that is in it
+ */
+export function pathPattern(text: string, withAllBelow = false): PathPattern {
   const parts: PathPart[] = [];
   let tokens: Token[] = [];
   let isWhole = true;
@@ -65,6 +68,8 @@ export function pathPattern(text: string): PathPattern {
       tokens.push(text.charAt(at) || character);
     } else if (character !== '\\') tokens.push(character);
   }
+  if (parts.at(-1) === ANY_DEPTH) parts.splice(-1, 0, [ANY_CHARACTERS]);
+  else if (withAllBelow) parts.push(ANY_DEPTH);
   return { parts, isWhole };
 }
 
@@ -95,62 +100,48 @@ function classAt(text: string, start: number): { readonly token: CharacterClass;
   return null;
 }
 
-/** `**` fits any number of names, at the end at least one. If not `whole`, what matches a folder matches all in it. */
-export function matchesPath(parts: readonly PathPart[], names: readonly string[], whole: boolean): boolean {
-  let part = 0;
-  let at = 0;
-  let star = -1;
-  let starAt = 0;
-  while (at < names.length) {
-    const expected = parts[part];
-    if (expected === undefined && !whole) return true;
-    if (expected === ANY_DEPTH) {
-      if (part === parts.length - 1) return true;
-      star = part++;
-      starAt = at;
-    } else if (expected !== undefined && matchesName(expected, names[at] ?? '')) {
-      part++;
-      at++;
-    } else if (star < 0) return false;
-    else {
-      part = star + 1;
-      at = ++starAt;
-    }
-  }
-  return part === parts.length;
-}
+export const matchesPath = ({ parts }: PathPattern, names: readonly string[]): boolean =>
+  matchesAll(parts, names, ANY_DEPTH, matchesName);
 
-export function mayMatchBelow(parts: readonly PathPart[], folder: readonly string[]): boolean {
+/** Whether a pattern that was compiled `withAllBelow` may match something in the folder that has these names. */
+export function mayMatchBelow({ parts }: PathPattern, folder: readonly string[]): boolean {
   for (const [index, name] of folder.entries()) {
     const part = parts[index];
-    // A pattern that matches a folder further up matches everything below.
     if (part === undefined || part === ANY_DEPTH) return true;
     if (!matchesName(part, name)) return false;
   }
   return true;
 }
 
-function matchesName(pattern: readonly Token[], name: string): boolean {
-  let token = 0;
+const matchesName = (tokens: readonly Token[], name: string): boolean =>
+  matchesAll(tokens, name, ANY_CHARACTERS, matchesCharacter);
+
+/** Matches the names of a path, or the characters of a name. `star` fits any number of them, any other step one. */
+function matchesAll<Step, Star>(
+  steps: readonly (Step | Star)[],
+  subject: ArrayLike<string>,
+  star: Star,
+  fits: (step: Step, one: string) => boolean,
+): boolean {
+  let step = 0;
   let at = 0;
-  let star = -1;
-  let starAt = 0;
-  while (at < name.length) {
-    const expected = pattern[token];
-    if (expected === ANY_CHARACTERS) {
-      star = token++;
-      starAt = at;
-    } else if (expected !== undefined && matchesCharacter(expected, name.charAt(at))) {
-      token++;
+  let lastStar = -1;
+  let lastStarAt = 0;
+  while (at < subject.length) {
+    if (steps[step] === star) {
+      lastStar = step++;
+      lastStarAt = at;
+    } else if (step < steps.length && fits(steps[step] as Step, subject[at] ?? '')) {
+      step++;
       at++;
-    } else if (star < 0) return false;
+    } else if (lastStar < 0) return false;
     else {
-      token = star + 1;
-      at = ++starAt;
+      step = lastStar + 1;
+      at = ++lastStarAt;
     }
   }
-  while (pattern[token] === ANY_CHARACTERS) token++;
-  return token === pattern.length;
+  while (steps[step] === star) step++;
+  return step === steps.length;
 }
 
 function matchesCharacter(token: Exclude<Token, typeof ANY_CHARACTERS>, character: string): boolean {

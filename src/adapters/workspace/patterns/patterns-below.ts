@@ -15,7 +15,7 @@ export function patternsBelow(text: string, names: readonly string[]): string[] 
   });
 }
 
-/** Matches folders with the first parts of a pattern. @returns where in `parts` its rest may begin; empty: no match */
+/** Matches folders with the first parts of a pattern. @returns the places in `parts` at which its rest may begin */
 function startsOfRest(parts: readonly string[], names: readonly string[]): number[] {
   let places = new Set([0]);
   for (const name of names) {
@@ -26,7 +26,7 @@ function startsOfRest(parts: readonly string[], names: readonly string[]): numbe
       if (/^\*\*+$/.test(part)) {
         next.add(place);
         places.add(place + 1);
-      } else if (matchesPath(pathPattern(part).parts, [name], true)) next.add(place + 1);
+      } else if (matchesPath(pathPattern(part), [name])) next.add(place + 1);
     }
     places = next;
   }

@@ -22,8 +22,7 @@ test('a name decides for itself, the nearest folder for what lies in it', () => 
   expect(decided.ofFolders('conf/local/x/.env')).toBe('skip');
   expect(decided.ofFolders('conf/local/deep/.env')).toBe('send');
   expect(decided.ofFolders(bytesOfText('b\u00fccher/.env'))).toBe('skip');
-  expect(decided.sentFolders).toEqual(['conf', 'conf/local/deep']);
-  expect(decided.sentFiles).toEqual(['.env']);
+  expect(decided.sent).toEqual(['.env', 'conf/', 'conf/local/deep/']);
 });
 
 test('nothing is decided about', () => {

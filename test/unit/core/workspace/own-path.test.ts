@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import type { ManifestEntry, TreePath } from '../../../../src/wire/manifest.ts';
 import { needsOwnPath, shownFolders, translated, whyNotShown } from '../../../../src/core/workspace/own-path.ts';
 
 describe('a project is shown at its own path', () => {
@@ -63,6 +62,5 @@ it.each([
   ['/usr/bin/cc', false],
   ['x', false],
 ])('a link to %s works only at the own path of /home/ann/app: %s', (target, expected) => {
-  const link: ManifestEntry = { kind: 'link', path: 'l' as TreePath, target };
-  expect(needsOwnPath(link, '/home/ann/app')).toBe(expected);
+  expect(needsOwnPath('l', target, '/home/ann/app')).toBe(expected);
 });

@@ -39,6 +39,8 @@ test.each([
   '.env.test.example',
   'id_rsa.pub',
   'id_ed25519.pub',
+  'id_ed25519_work.pub',
+  'id_rsa-cert.pub',
   'environment.ts',
   'env',
   'monkey.py',
