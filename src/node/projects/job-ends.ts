@@ -163,9 +163,13 @@ export class JobEnds {
     return `some of what it changed is still on ${due.terms.nodeName}, and is not shown: \`${ownCommand(`apply ${job}`)}\` brings it`;
   }
 
-  /** Forgets jobs whose trees would be gone by now. */
+  /** Forgets jobs whose trees would be gone by now, and frees the trees of second copies that lost. */
   sweep(beforeMs: number): void {
     for (const job of this.#jobs.all) if (job.sinceMs < beforeMs && job.stage !== 'running') this.#jobs.forget(job);
+    // If the round at the end of such a copy failed, nothing else asks for another, and its node keeps the tree for ever.
+    for (const { job, stage, terms } of this.#jobs.all)
+      if (stage === 'cut' && terms.isSecondCopy && !this.#waiting.has(job))
+        void this.#rounds.run({ terms, why: 'discard' });
   }
 
   /** Tries again while the node is out of reach or git is at work, until it has brought nothing for `patienceMs`. */

@@ -86,3 +86,18 @@ test('changes in a tree that is gone are said to be lost, and are not asked for 
   expect((await awaited(rig.end(1))).missing).toBe('what it changed on beta is lost: its tree was removed');
   expect(rig.jobs.all).toEqual([]);
 });
+
+test('frees the tree of a second copy that lost at a later sweep, if its node was away when it ended', async () => {
+  const rig = newRig();
+  await rig.start(1, 'beta', { clean: true });
+  for (const job of rig.jobs.all) rig.jobs.update(job, { terms: { ...job.terms, isSecondCopy: true } });
+  rig.away.add('beta');
+  await awaited(rig.end(1, { kind: 'cancelled', code: null, signal: null }));
+  rig.away.clear();
+  rig.requests.length = 0;
+  for (let sweeps = 0; sweeps < 2; sweeps++) {
+    rig.ends.sweep(0);
+    await vi.advanceTimersByTimeAsync(1000);
+  }
+  expect(rig.requests.map(({ kind }) => kind)).toEqual(['overwrite']);
+});
