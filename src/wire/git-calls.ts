@@ -6,7 +6,6 @@ import { wrongWithFilePath } from './tree-path.ts';
 
 const REPOSITORIES_MAX = 4096;
 const WORDS_CHARS_MAX = 1000;
-export const REFUSED_SETTINGS_MAX = 10;
 /** Larger bodies go in pieces. */
 export const GIT_PIECE_BYTES = 2 * 1024 * 1024;
 
@@ -27,7 +26,7 @@ export const gitMarksSchema = z
 export type GitMarks = z.infer<typeof gitMarksSchema>;
 
 /** Keys of a state with their new values, see core/workspace/git-state.ts. Null removes a key. */
-export const gitDeltaSchema = z.array(z.tuple([z.string(), z.string().nullable()]));
+export const gitDeltaSchema = z.array(z.tuple([z.string(), z.string().nullable()]).readonly()).readonly();
 export const objectIdsSchema = z.array(z.string().regex(/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/));
 export const packOrderSchema = z.object({ wanted: objectIdsSchema, known: objectIdsSchema });
 export type PackOrder = z.infer<typeof packOrderSchema>;
@@ -37,12 +36,12 @@ const requestSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('put') }),
   /** Asks for a piece of the last answer's body. */
   z.object({ kind: z.literal('get'), from: count }),
-  /** The answer's body is a delta. `known` is the mark of a state that the origin has. */
+  /** `known` is the mark of a state that the origin has. */
   z.object({ kind: z.literal('read'), repository, known: mark.nullable() }),
   /** The body is a delta with the settings. The answer says whether the folder exists. */
   z.object({ kind: z.literal('make'), repository, format }),
   z.object({ kind: z.literal('remove'), repository }),
-  /** The body is a list of objects, and the answer's body those that the repository has. */
+  /** The body is a list of objects, and the answer has those that the repository has. */
   z.object({ kind: z.literal('has'), repository }),
   /** The body is a PackOrder, and the answer's body the pack. */
   z.object({ kind: z.literal('pack'), repository }),
@@ -50,7 +49,7 @@ const requestSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('unpack'), repository }),
   /** The body is a file for `objects/pack`, which is stored as it is. */
   z.object({ kind: z.literal('store'), repository, name: z.string().regex(/^pack-[0-9a-f]+\.(?:pack|idx|promisor)$/) }),
-  /** The body is a delta, and the answer's body has the values that git made of it, where they differ. */
+  /** The body is a delta, which is carried out if the repository still has the mark `from`. */
   z.object({ kind: z.literal('move'), repository, from: mark, endsRebase: z.boolean() }),
 ]);
 export type GitRequest = z.infer<typeof requestSchema>;
@@ -58,10 +57,10 @@ export type GitRequest = z.infer<typeof requestSchema>;
 /** `at` is the place of this call's body within the whole body of the request. */
 export const gitCallSchema = z.object({ request: requestSchema, at: count });
 
-/** `bytes` is the size of the answer's whole body, of which the first piece comes at once. */
+/** `bytes` is the size of the answer's whole body, which is a pack or JSON. Its first piece comes at once. */
 export const gitAnswerSchema = z.union([
   z.object({ failed: z.string().max(WORDS_CHARS_MAX) }),
-  z.object({ value: z.unknown(), bytes: count }),
+  z.object({ bytes: count }),
 ]);
 export type GitAnswer = z.infer<typeof gitAnswerSchema>;
 
@@ -71,14 +70,15 @@ export const readAnswerSchema = z.object({
   identity: mark,
   format,
   isLinked: z.boolean(),
-  /** False if the body is the difference from the known state. */
+  /** The delta is either the whole state, or its difference from the known one. */
   isWhole: z.boolean(),
-  /** Settings that were made there and may not travel. */
-  refused: z.array(z.string().max(WORDS_CHARS_MAX)).max(REFUSED_SETTINGS_MAX),
+  delta: gitDeltaSchema,
 });
 export type ReadAnswer = z.infer<typeof readAnswerSchema>;
 
-/** Null if git was busy or had another state. The mark is null if something else changed meanwhile. */
-export const moveAnswerSchema = z.object({ mark: mark.nullable() }).nullable();
-export const makeAnswerSchema = z.boolean();
-export const emptyAnswerSchema = z.null();
+/**
+ * The answer is null if git was busy or had another state. `missed` has the values that git made of the delta, where
+ * they differ. The mark is empty if something else changed meanwhile.
+ */
+export const moveAnswerSchema = z.object({ mark, missed: gitDeltaSchema }).nullable();
+export type MoveAnswer = z.infer<typeof moveAnswerSchema>;

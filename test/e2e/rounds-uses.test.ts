@@ -456,6 +456,14 @@ describe('what a command on a node cannot do to this machine', () => {
     expect(p.text(path)).toBe('');
   });
 
+  it('install a hook of git, which a notice names', async () => {
+    const p = await mesh.project(LETTERS);
+    const job = await p.start('n1');
+    await job.only('echo true > .git/hooks/pre-commit');
+    expect((await job.end()).notices.join('\n')).toContain('.git/hooks/pre-commit');
+    expect(p.text('.git/hooks/pre-commit')).toBeNull();
+  });
+
   it('place a bare repository in a folder of any name', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1');

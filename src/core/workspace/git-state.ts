@@ -1,8 +1,9 @@
-import { folderOf, shownPath, wrongWithFilePath } from '../../wire/tree-path.ts';
+import { shownPath, wrongWithFilePath } from '../../wire/tree-path.ts';
 import { allowedValues } from './git-config.ts';
+import { foldersAbove } from './rounds/states.ts';
 
 /**
- * All of a repository but its objects, in byte strings. Keys and their values:
+ * A state is all of a repository but its objects, in byte strings. These are its keys and their values:
  * - `HEAD` and `refs/…`: an object, or `ref: refs/…`
  * - `index:PATH`: `MODE OBJECT STAGE FLAGS` for each stage, joined by commas. The flags are `a` (assume-unchanged),
  *   `s` (skip-worktree) and `i` (intent-to-add)
@@ -10,6 +11,7 @@ import { allowedValues } from './git-config.ts';
  * - `file:NAME`: the content of one of GIT_FILES
  * - `config:KEY`: the values of a setting that may travel, joined by NULs
  * - `excludes`: the patterns that the user ignores in all repositories
+ * - `hook:PATH` and `refused:KEY`: nothing. They name a hook or a setting in a node's tree that never comes home
  */
 export type GitState = ReadonlyMap<string, string>;
 export type GitDelta = readonly (readonly [key: string, value: string | null])[];
@@ -17,27 +19,24 @@ export type GitDelta = readonly (readonly [key: string, value: string | null])[]
 export const INDEX = 'index:';
 export const FILE = 'file:';
 export const CONFIG = 'config:';
+export const HOOK = 'hook:';
+export const REFUSED = 'refused:';
 export const SYMBOLIC = 'ref: ';
 export const BRANCHES = 'refs/heads/';
+export const TAGS = 'refs/tags/';
 export const SHALLOW = 'file:shallow';
 export const EXCLUDE = 'file:info/exclude';
 export const NO_STATE: GitState = new Map();
 
-const MERGE_FILES = [
-  'MERGE_HEAD',
-  'MERGE_MSG',
-  'MERGE_MODE',
-  'MERGE_AUTOSTASH',
-  'CHERRY_PICK_HEAD',
-  'REVERT_HEAD',
-  'SQUASH_MSG',
-];
+const OTHER_HEADS = ['MERGE_HEAD', 'CHERRY_PICK_HEAD', 'REVERT_HEAD'];
+const MERGE_FILES = [...OTHER_HEADS, 'MERGE_MSG', 'MERGE_MODE', 'MERGE_AUTOSTASH', 'SQUASH_MSG'];
 export const OWN_FILES = [...MERGE_FILES, 'ORIG_HEAD', 'FETCH_HEAD', 'info/sparse-checkout'];
 /** Linked work trees share these. */
 export const SHARED_FILES = ['shallow', 'info/exclude', 'info/attributes'];
 const GIT_FILES: ReadonlySet<string> = new Set([...OWN_FILES, ...SHARED_FILES].map((name) => FILE + name));
 export const GIT_FILE_BYTES_MAX = 4 * 1024 * 1024;
 const REF_BYTES_MAX = 1024;
+const SHORT_ID_CHARS = 7;
 
 const NAMES_OBJECTS = /^(?:stash|file:(?:[A-Z_]+_HEAD|MERGE_AUTOSTASH))$/;
 const REF_THAT_COMES_HOME = /^refs\/(?:heads|tags|remotes|notes)\//;
@@ -57,6 +56,7 @@ export const isIncidental = (key: string): boolean =>
   key === 'file:ORIG_HEAD' || key === 'file:FETCH_HEAD' || key === SHALLOW;
 export const linesOf = (text: string | null | undefined): string[] =>
   (text ?? '').split('\n').filter((line) => line !== '');
+export const textOf = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join('');
 export const firstWord = (line: string): string => /^\S*/.exec(line)?.[0] ?? '';
 
 export function deltaOf(from: GitState, to: GitState): GitDelta {
@@ -81,10 +81,12 @@ export function withDelta(state: GitState, delta: GitDelta): GitState {
 export const onlyGoesThere = (key: string): boolean =>
   isRef(key) ? !REF_THAT_COMES_HOME.test(key) : key === 'excludes' || SETTING_OF_HERE.test(key);
 
-/** Whether a node may give a key this value. @param digits of an object's name in this repository */
+const STAGE = /^1(?:00644|00755|20000|60000) \S+ [0-3] a?s?i?$/;
+const STASH_LINE = /^\S+ [^<>\0]*<[^<>\0]*> \d+ [+-]\d{4}(?:\t[^\0]*)?$/;
+
+/** Tells whether a node may give a key this value, in a repository whose objects have names of so many digits. */
 export function isAcceptable(key: string, value: string | null, digits: number): boolean {
-  if (/[^\0-\xff]/.test(key) || /[^\0-\xff]/.test(value ?? '') || (value?.length ?? 0) > GIT_FILE_BYTES_MAX)
-    return false;
+  if (/[^\0-\xff]/.test(key + value) || (value?.length ?? 0) > GIT_FILE_BYTES_MAX) return false;
   const isObject = (word: string): boolean => word.length === digits && /^0*[1-9a-f][0-9a-f]*$/.test(word);
   const names = (text: string, folder: string): boolean =>
     text.startsWith(SYMBOLIC + folder) && isRefName(text.slice(SYMBOLIC.length));
@@ -94,15 +96,11 @@ export function isAcceptable(key: string, value: string | null, digits: number):
     return folder !== undefined && isRefName(key) && (value === null || isObject(value) || names(value, folder));
   }
   if (isIndex(key)) {
-    if (wrongWithFilePath(key.slice(INDEX.length)) !== null) return false;
-    if (value === null) return true;
     const stages = stagesOf(value);
-    const isWellMade = value.split(',').every((text) => /^1(?:00644|00755|20000|60000) \S+ [0-3] a?s?i?$/.test(text));
-    return (
-      isWellMade &&
-      /^(?:0|1?2?3?)$/.test(stages.map(({ stage }) => stage).join('')) &&
-      stages.every(({ id }) => isObject(id))
-    );
+    const isWellMade =
+      (value?.split(',') ?? []).every((text) => STAGE.test(text)) && stages.every(({ id }) => isObject(id));
+    const isInOrder = /^(?:0|1?2?3?)$/.test(stages.map(({ stage }) => stage).join(''));
+    return isWellMade && isInOrder && wrongWithFilePath(key.slice(INDEX.length)) === null;
   }
   if (key.startsWith(CONFIG)) {
     const [name, values] = [key.slice(CONFIG.length), value ?? 'x'];
@@ -110,23 +108,11 @@ export function isAcceptable(key: string, value: string | null, digits: number):
     return allowed.get(name)?.join('\0') === values;
   }
   if (key === SHALLOW) return linesOf(value).every(isObject);
-  if (key !== 'stash' && !GIT_FILES.has(key)) return false;
-  if (
-    key === 'stash' &&
-    !linesOf(value).every((line) => /^\S+ [^<>\0]*<[^<>\0]*> \d+ [+-]\d{4}(?:\t[^\0]*)?$/.test(line))
-  )
-    return false;
+  if (key === 'stash' ? !linesOf(value).every((line) => STASH_LINE.test(line)) : !GIT_FILES.has(key)) return false;
   return !NAMES_OBJECTS.test(key) || linesOf(value).map(firstWord).every(isObject);
 }
 
-export interface Stage {
-  readonly mode: string;
-  readonly id: string;
-  readonly stage: string;
-  readonly flags: string;
-}
-
-export function stagesOf(value: string | null | undefined): Stage[] {
+export function stagesOf(value: string | null | undefined): Record<'mode' | 'id' | 'stage' | 'flags', string>[] {
   return (value?.split(',') ?? []).map((text) => {
     const [mode = '', id = '', stage = '', flags = ''] = text.split(' ');
     return { mode, id, stage, flags };
@@ -136,21 +122,15 @@ export function stagesOf(value: string | null | undefined): Stage[] {
 export const SUBMODULE_MODE = '160000';
 export const plainEntry = (mode: string, id: string): string => `${mode} ${id} 0 `;
 
-/** The objects that a key names: blobs for the index, else mostly commits. */
-export function objectsOf(key: string, value: string | null): string[] {
-  if (value === null) return [];
-  if (isIndex(key)) {
+/** Lists the objects that a key names: blobs for the index, else mostly commits. */
+export function objectsOf(key: string, value: string | null | undefined): string[] {
+  if (isIndex(key))
     return stagesOf(value).flatMap(({ mode, id, flags }) => (mode === SUBMODULE_MODE || flags.includes('i') ? [] : id));
-  }
-  if (key === 'HEAD' || isRef(key)) return value.startsWith(SYMBOLIC) ? [] : [value];
-  return NAMES_OBJECTS.test(key)
-    ? linesOf(value)
-        .map(firstWord)
-        .filter((word) => /^(?:[0-9a-f]{40}|[0-9a-f]{64})$/.test(word))
-    : [];
+  if (key !== 'HEAD' && !isRef(key) && !NAMES_OBJECTS.test(key)) return [];
+  return value?.match(/(?<=^|\n)(?:[0-9a-f]{40}|[0-9a-f]{64})(?!\S)/g) ?? [];
 }
 
-/** The objects of which a repository in this state has the whole history. */
+/** Lists the objects of which a repository in this state has the whole history. */
 export function tipsOf(state: GitState): string[] {
   const tips = new Set<string>();
   for (const [key, value] of state) {
@@ -164,25 +144,26 @@ export function isEmpty(state: GitState): boolean {
   return tipsOf(state).length === 0;
 }
 
-/** Null if HEAD is detached. */
+/** Returns null if HEAD is detached. */
 export function branchOf(state: GitState): string | null {
   const head = state.get('HEAD') ?? '';
   return head.startsWith(SYMBOLIC) ? head.slice(SYMBOLIC.length) : null;
 }
 
-/** The commit of HEAD; null on a branch that has none yet. */
+/** Returns null on a branch that has no commit yet. */
 export function commitOf(state: GitState): string | null {
   const value = state.get(branchOf(state) ?? 'HEAD');
   return value === undefined || value.startsWith(SYMBOLIC) ? null : value;
 }
 
+export const shortId = (id: string): string => id.slice(0, SHORT_ID_CHARS);
 export const shortName = (ref: string): string => shownPath(ref.replace(/^(?:ref: )?refs\/[^/]+\//, ''));
 
 /** Names what these keys are about, for people. */
 export function namesOfKeys(keys: readonly string[]): string[] {
   const nameOf = (key: string): string => {
     if (key.startsWith(BRANCHES)) return `branch ${shortName(key)}`;
-    if (key.startsWith('refs/tags/')) return `tag ${shortName(key)}`;
+    if (key.startsWith(TAGS)) return `tag ${shortName(key)}`;
     if (isRef(key)) return key.startsWith('refs/notes/') ? 'notes' : 'remote branches';
     if (isOfMerge(key)) return 'merge';
     if (key.startsWith(FILE)) return key.slice(FILE.length);
@@ -197,7 +178,7 @@ export interface GitStates {
   readonly there: GitState;
 }
 
-/** Whether the sides work on different branches, so that the node's files don't belong into the folder here. */
+/** Tells whether the sides work on different branches, so that the node's files don't belong into the folder here. */
 export function areSplit({ agreed, here, there }: GitStates, sourcesChangedThere: boolean): boolean {
   if (agreed.size === 0 || here.get('HEAD') === there.get('HEAD')) return false;
   const isWork = (key: string): boolean =>
@@ -206,23 +187,25 @@ export function areSplit({ agreed, here, there }: GitStates, sourcesChangedThere
   return hasMoved(here) && (hasMoved(there) || (sourcesChangedThere && commitOf(here) !== commitOf(agreed)));
 }
 
-/** What the node had staged beyond its last commit, and its merge under way, as the delta that takes them back. */
+/** Returns the delta that takes back what the node had staged beyond its last commit, and its merge under way. */
 export function withoutUncommitted({ agreed, there }: GitStates, lastCommit: GitState): GitDelta {
   return deltaOf(agreed, there).flatMap(([key]) =>
     isIndex(key) || isOfMerge(key) ? [[key, lastCommit.get(key) ?? null] as const] : [],
   );
 }
 
-export interface Reconciling extends GitStates {
+type Aside = [ref: string, value: string][];
+
+interface Reconciling extends GitStates {
   readonly nodeName: string;
   /** HEAD, the index and a merge under way stay as they are here. */
   readonly isSplit: boolean;
-  /** Branches that must not move, since a work tree here has them checked out. */
+  /** These branches must not move, since a work tree here has them checked out. */
   readonly taken: ReadonlySet<string>;
-  /** Puts the commits of `theirs` on top of `ours`. Null if they don't fit. */
-  replay(ours: string, theirs: string): Promise<string | null>;
-  /** Merges the entries of a path in the index. Null if they conflict. */
-  merge(agreed: string, here: string, there: string): Promise<string | null>;
+  /** Puts the node's commits of a branch on top of those here. Returns null if they don't fit. */
+  replay(agreed: string | null, here: string, there: string): Promise<string | null>;
+  /** Merges the entries of a path in the index. Returns null if they conflict. */
+  merge(agreed: string | null, here: string, there: string): Promise<string | null>;
   tell(notice: string): void;
 }
 
@@ -230,7 +213,7 @@ export interface Reconciling extends GitStates {
 export async function reconcileGit(given: Reconciling): Promise<GitDelta> {
   const { agreed, here, there, isSplit } = given;
   const decided = new Map<string, string | null>();
-  const aside: [ref: string, value: string][] = [];
+  const aside: Aside = [];
   for (const [key, value] of deltaOf(agreed, there)) {
     const mine = here.get(key) ?? null;
     if (mine === value || key === SHALLOW || (agreed.size === 0 && isIndex(key))) continue;
@@ -251,12 +234,8 @@ export async function reconcileGit(given: Reconciling): Promise<GitDelta> {
   return [...decided, ...(followsThere ? deltaOf(here, there).filter(([key]) => isIndex(key)) : [])];
 }
 
-async function decide(
-  given: Reconciling,
-  key: string,
-  theirs: string | null,
-  aside: [string, string][],
-): Promise<string | null> {
+/** Returns the value that a key gets here. A ref of the node that can't have its own name here is added to `aside`. */
+async function decide(given: Reconciling, key: string, theirs: string | null, aside: Aside): Promise<string | null> {
   const [old, mine] = [given.agreed.get(key) ?? null, given.here.get(key) ?? null];
   if (given.taken.has(key)) {
     if (theirs !== null) aside.push([key, theirs]);
@@ -269,9 +248,10 @@ async function decide(
   if (mine === old) return theirs;
   if (key === 'stash') return mergedStashes(old, mine, theirs);
   if (mine === null || theirs === null) return mine ?? theirs;
-  if (isIndex(key)) return (old === null ? null : await given.merge(old, mine, theirs)) ?? mine;
+  if (isIndex(key)) return (await given.merge(old, mine, theirs)) ?? mine;
   if (!isRef(key) || key.startsWith('refs/remotes/') || theirs.startsWith(SYMBOLIC)) return mine;
-  const joined = key.startsWith(BRANCHES) && !mine.startsWith(SYMBOLIC) ? await given.replay(mine, theirs) : null;
+  const isBranch = key.startsWith(BRANCHES) && !mine.startsWith(SYMBOLIC);
+  const joined = isBranch ? await given.replay(objectsOf(key, old)[0] ?? null, mine, theirs) : null;
   if (joined === null) aside.push([key, theirs]);
   return joined ?? mine;
 }
@@ -284,11 +264,6 @@ export function mergedStashes(agreed: string | null, here: string | null, there:
   return kept.length + added.length === 0 ? null : [...kept, ...added].join('\n');
 }
 
-function foldersAbove(path: string): string[] {
-  const folder = folderOf(path);
-  return folder === '' ? [] : [folder, ...foldersAbove(folder)];
-}
-
 /** Returns a test for paths that can't exist beside these, because one would be a folder of the other. */
 export function clashesWith(paths: readonly string[]): (path: string) => boolean {
   const [files, folders] = [new Set(paths), new Set(paths.flatMap(foldersAbove))];
@@ -296,7 +271,7 @@ export function clashesWith(paths: readonly string[]): (path: string) => boolean
 }
 
 /** Gives the node's name to its refs that can't have their own here. */
-function keepApart(given: Reconciling, decided: Map<string, string | null>, aside: [string, string][]): void {
+function keepApart(given: Reconciling, decided: Map<string, string | null>, aside: Aside): void {
   const { here, there, nodeName } = given;
   if (aside.length === 0 && ![...decided.keys()].some(isRef)) return;
   const clashes = clashesWith([...here.keys()].filter((key) => isRef(key) && decided.get(key) !== null));

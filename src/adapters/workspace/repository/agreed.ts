@@ -3,9 +3,9 @@ import type { ObjectFormat } from '../../../wire/git-calls.ts';
 import type { StoredMap } from '../files/stored-map.ts';
 
 export interface Agreement {
-  /** The mark here when the sides were last alike; null while something is left to do. */
+  /** This was the mark here when the sides were last alike. It is null while something is left to do. */
   readonly here: string | null;
-  /** The mark that the node has in the agreed state; null if none is known. */
+  /** The node has this mark in the agreed state. It is null if none is known. */
   readonly there: string | null;
   readonly identity: string;
   readonly format: ObjectFormat;

@@ -7,22 +7,24 @@ import {
   type GitDelta,
   type GitState,
   type GitStates,
+  HOOK,
   INDEX,
   isEmpty,
   isIndex,
   linesOf,
   mergedStashes,
-  namesOfKeys,
   NO_STATE,
+  REFUSED,
   SHALLOW,
   shortName,
   stagesOf,
   SUBMODULE_MODE,
+  textOf,
   withDelta,
   withoutUncommitted,
 } from '../../../core/workspace/git-state.ts';
 import type { GitMarks } from '../../../wire/git-calls.ts';
-import { shownPath } from '../../../wire/tree-path.ts';
+import { below, shownPath } from '../../../wire/tree-path.ts';
 import { listNames, lookAt } from '../files/byte-files.ts';
 import type { AgreedStates } from './agreed.ts';
 import { GitFailure } from './failure.ts';
@@ -34,22 +36,21 @@ import type { Repositories } from './repositories.ts';
 import type { Repository, Snapshot } from './repository.ts';
 import { DAMAGED } from './state-reader.ts';
 
-const REFUSED_SHOWN_MAX = 3;
+const REFUSED_SHOWN_MAX = 10;
 
 export interface ExchangeContext {
   readonly repositories: Repositories;
   readonly agreed: AgreedStates;
   readonly nodeName: string;
   readonly mode: 'full' | 'outward' | 'overwrite';
-
   readonly tell: (notice: string) => void;
-  /** For what stays true from round to round. */
+  /** Tells what stays true from round to round, and must not be repeated by each. */
   readonly tellOnce: (notice: string) => void;
   readonly shelve: (change: GitChange, waits: 'held' | 'another branch' | null) => void;
 }
 
 export interface CommittedFile {
-  /** As git has it: 0o100644, 0o100755, or 0o120000 for a link. */
+  /** The mode is git's: 0o100644, 0o100755, or 0o120000 for a link. */
   readonly mode: number;
   readonly content: Uint8Array;
 }
@@ -59,10 +60,10 @@ type Mark = GitMarks[string] | undefined;
 /** Git's part of a round for one repository. Its steps are called in order, and none after one has failed. */
 export class Exchange {
   readonly folder: string;
-  /** What came home, for people. */
-  readonly moved = new Set<string>();
-  /** False as long as changes there are neither here nor on the shelf. */
+  hasMovedHere = false;
+  /** It is false as long as changes there are neither here nor on the shelf. */
   isSettled: boolean;
+  readonly #name: string;
   readonly #context: ExchangeContext;
   readonly #node: NodeRepository;
   readonly #marks: { readonly here: Mark; readonly there: Mark };
@@ -74,12 +75,13 @@ export class Exchange {
   #isHeld = false;
   #isSplit = false;
   #wasDeletedThere = false;
-  /** The state here before new stashes came. */
-  #start: GitState | null = null;
+  /** This delta takes back the new stashes that came before the files. */
+  #withoutNewStashes: GitDelta = [];
 
   constructor(context: ExchangeContext, folder: string, node: NodeRepository, marks: { here: Mark; there: Mark }) {
     this.#context = context;
     this.folder = folder;
+    this.#name = shownGit(folder);
     this.#node = node;
     this.#isDamaged = marks.here !== undefined && marks.there?.mark.startsWith(DAMAGED) === true;
     // That is the mark which it has once it is mended.
@@ -116,25 +118,20 @@ export class Exchange {
     await this.#fetch();
     const old = commitOf(states.agreed);
     const hasOld = old !== null && (await this.#repository.typesOf([old])).has(old);
-    const [before, after] = await Promise.all([
-      entriesOf(this.#repository, hasOld ? old : null),
-      entriesOf(this.#repository, commitOf(states.there)),
-    ]);
+    const before = await entriesOf(this.#repository, hasOld ? old : null);
+    const after = await entriesOf(this.#repository, commitOf(states.there));
     const changed = paths
       .filter((path) => before.get(INDEX + path) !== after.get(INDEX + path))
       .map((path) => [path, stagesOf(after.get(INDEX + path)).find(({ mode }) => mode !== SUBMODULE_MODE)] as const);
     const contents = await this.#repository.contentsOf(changed.flatMap(([, entry]) => entry?.id ?? []));
-    return new Map(
-      changed.map(([path, entry]) => [
-        path,
-        entry === undefined
-          ? null
-          : { mode: parseInt(entry.mode, 8), content: Buffer.from(contents.get(entry.id) ?? '', 'latin1') },
-      ]),
-    );
+    const fileOf = (mode: string, id: string): CommittedFile => ({
+      mode: parseInt(mode, 8),
+      content: Buffer.from(contents.get(id) ?? '', 'latin1'),
+    });
+    return new Map(changed.map(([path, entry]) => [path, entry === undefined ? null : fileOf(entry.mode, entry.id)]));
   }
 
-  /** The state there, with its objects brought here. Null if it is not known. */
+  /** Returns the state there, with its objects brought here, or null if it is not known. */
   async fetched(): Promise<GitState | null> {
     if (this.#here === null || this.#here.format !== this.#there?.format) return null;
     if (!this.isSettled) await this.#fetch();
@@ -181,7 +178,6 @@ export class Exchange {
   /** Sends all objects again. Nothing there is removed, since it may hold commits that have not come home. */
   async #mend(): Promise<void> {
     const { nodeName, tell } = this.#context;
-    const name = shownGit(this.folder);
     await this.#node.sendAllObjects(this.#repository);
     if ((await this.#node.read(null, true)).mark.startsWith(DAMAGED)) {
       const remedy = ownCommand(`run --on ${nodeName} -- rm -rf .git`);
@@ -189,7 +185,7 @@ export class Exchange {
         `the commit of its HEAD there is lost. After \`${remedy}\` in that repository's top folder, yours is sent anew`,
       );
     }
-    tell(`${name} on ${nodeName} had lost objects, and got them again`);
+    tell(`${this.#name} on ${nodeName} had lost objects, and got them again`);
   }
 
   /** Returns whether it is a linked work tree. */
@@ -203,7 +199,6 @@ export class Exchange {
       return false;
     }
     const there = await this.#node.read(known, mode === 'overwrite');
-    const name = shownGit(this.folder);
     const isReplaced = known !== null && (known.identity !== there.identity || known.format !== there.format);
     this.#there = there;
     this.#agreed = isReplaced ? NO_STATE : (known?.state ?? NO_STATE);
@@ -211,24 +206,34 @@ export class Exchange {
     if (isReplaced) {
       agreed.set(this.folder, null);
       if (this.#here !== null)
-        tellOnce(`another repository took the place of ${name} on ${nodeName}: the one here keeps all its commits`);
+        tellOnce(
+          `another repository took the place of ${this.#name} on ${nodeName}: the one here keeps all its commits`,
+        );
     }
-    if (there.refusedSettings.length > 0) {
-      tellOnce(
-        `only harmless settings of git come back: if you need it, change this in ${name}/config: ${there.refusedSettings.map(shownPath).join(', ')}`,
-      );
-    }
-    if (there.refusedKeys.length > 0) {
-      tellOnce(
-        `${name} on ${nodeName} has what git must not take, and that stays there: ${there.refusedKeys.slice(0, REFUSED_SHOWN_MAX).map(shownPath).join(', ')}`,
-      );
-    }
+    this.#tellOfRefused(there.refused);
     const isNew = this.#agreed.size === 0;
     this.isSettled = isNew
       ? this.#here !== null && isEmpty(there.state)
       : deltaOf(this.#agreed, there.state).length === 0;
     if (this.isSettled) this.#agree(there, null);
     return there.isLinked;
+  }
+
+  #tellOfRefused(keys: readonly string[]): void {
+    const { nodeName, tellOnce } = this.#context;
+    const tell = (words: string, names: readonly string[]): void => {
+      if (names.length > 0) tellOnce(`${words}: ${names.slice(0, REFUSED_SHOWN_MAX).map(shownPath).join(', ')}`);
+    };
+    const after = (start: string): string[] =>
+      keys.flatMap((key) => (key.startsWith(start) ? key.slice(start.length) : []));
+    const hooks = after(HOOK).map((path) => below(this.folder, `.git/${path}`));
+    const others = keys.filter((key) => !key.startsWith(HOOK) && !key.startsWith(REFUSED));
+    tell(`hooks of git never come back from ${nodeName}: if you need it, install this here yourself`, hooks);
+    tell(
+      `only harmless settings of git come back: if you need it, change this in ${this.#name}/config`,
+      after(REFUSED),
+    );
+    tell(`${this.#name} on ${nodeName} has what git must not take, and that stays there`, others);
   }
 
   #agree({ mark, identity, format, state }: NodeSnapshot, markHere: string | null): void {
@@ -261,7 +266,7 @@ export class Exchange {
     tell(
       goes
         ? `the submodule ${shownPath(this.folder)} was removed on ${nodeName}. Its commits stay here, and "git submodule update --init" checks it out again`
-        : `${shownGit(this.folder)} was deleted on ${nodeName}. It stays here with all its commits, until you delete it yourself`,
+        : `${this.#name} was deleted on ${nodeName}. It stays here with all its commits, until you delete it yourself`,
     );
     return goes;
   }
@@ -275,18 +280,13 @@ export class Exchange {
   async #makeHere(): Promise<void> {
     const { repositories, mode, nodeName, tellOnce } = this.#context;
     if (this.isSettled || mode !== 'full' || this.#marks.there?.busy !== null) return;
-    const name = shownGit(this.folder);
     // The shelf can't hold objects without a repository, so this one waits there for a round that brings its files.
-    if (this.#isHeld) tellOnce(`the new repository ${name} stays on ${nodeName} for now`);
-    const hasNoPlace = this.#isHeld || repositories.topOf(this.folder) === null || repositories.hasDotGit(this.folder);
-    if (hasNoPlace || (await this.#readThere())) {
-      if (!hasNoPlace)
-        tellOnce(
-          `the new work tree ${shownPath(this.folder)} can't be used here: run "git worktree add" to have one here, too`,
-        );
-      [this.#there, this.isSettled] = [null, true];
-      return;
-    }
+    if (this.#isHeld) tellOnce(`the new repository ${this.#name} stays on ${nodeName} for now`);
+    const hasPlace = !this.#isHeld && repositories.topOf(this.folder) !== null && !repositories.hasDotGit(this.folder);
+    const isLinked = hasPlace && (await this.#readThere());
+    const remedy = 'run "git worktree add" to have one here, too';
+    if (isLinked) tellOnce(`the new work tree ${shownPath(this.folder)} can't be used here: ${remedy}`);
+    if (!hasPlace || isLinked) [this.#there, this.isSettled] = [null, true];
     const there = this.#there;
     const made = there === null ? null : await repositories.make(this.folder, there.format);
     if (there === null || made === null) return;
@@ -300,29 +300,23 @@ export class Exchange {
       throw error;
     }
     this.#agree({ ...there, mark: '', state: this.#agreed }, null);
-    this.moved.add('new repository');
+    this.hasMovedHere = true;
   }
 
   async #fetch(): Promise<void> {
-    const [here, there] = [this.#here, this.#there];
-    if (this.#hasObjects || here === null || there === null) return;
-    const ends = await this.#node.fetch(this.#repository, {
-      agreed: this.#agreed,
-      here: here.state,
-      there: there.state,
-    });
-    if (ends.join('\n') !== linesOf(here.state.get(SHALLOW)).toSorted().join('\n')) {
-      const moved = await this.#moveHere(here, [[SHALLOW, ends.length === 0 ? null : `${ends.join('\n')}\n`]]);
+    const [here, states] = [this.#here, this.#states()];
+    if (this.#hasObjects || here === null || states === null) return;
+    const ends = textOf(await this.#node.fetch(this.#repository, states));
+    if (ends !== textOf(linesOf(here.state.get(SHALLOW)).toSorted())) {
+      const moved = await this.#moveHere(here, [[SHALLOW, ends === '' ? null : ends]]);
       if (moved === null) throw new GitFailure('git was at work when its history was to be deepened');
     }
     this.#hasObjects = true;
   }
 
   async #moveHere(from: Snapshot, delta: GitDelta): Promise<Snapshot | null> {
-    const moved =
-      delta.length === 0
-        ? from
-        : await move(this.#repository, from, delta, this.#context.nodeName.replaceAll(/[^ -~]/g, '_'));
+    const who = this.#context.nodeName.replaceAll(/[^ -~]/g, '_');
+    const moved = delta.length === 0 ? from : await move(this.#repository, from, delta, who);
     this.#here = moved ?? this.#here;
     return moved;
   }
@@ -335,10 +329,8 @@ export class Exchange {
   }
 
   async #hold(here: Snapshot, there: NodeSnapshot): Promise<void> {
-    const old =
-      this.#agreed.size === 0
-        ? new Map([...here.state].filter(([key]) => isIndex(key) || key === 'HEAD'))
-        : this.#agreed;
+    const isCheckedOut = ([key]: [string, string]): boolean => isIndex(key) || key === 'HEAD';
+    const old = this.#agreed.size > 0 ? this.#agreed : new Map([...here.state].filter(isCheckedOut));
     // What is the same here need not wait, as after a round whose last answer was lost.
     const alike = deltaOf(old, there.state).filter(([key, value]) => (here.state.get(key) ?? null) === value);
     await this.#shelve(withDelta(old, alike), there.state, 'held');
@@ -352,8 +344,8 @@ export class Exchange {
     const withNew = mergedStashes(null, old, there.state.get('stash') ?? null);
     const joined = mergedStashes(old, mine, withNew);
     if (joined === mine || (await this.#moveHere(here, [['stash', joined]])) === null) return;
-    this.#start = here.state;
-    this.moved.add('stash');
+    this.#withoutNewStashes = [['stash', mine]];
+    this.hasMovedHere = true;
     if (this.#agreed.size > 0)
       this.#agree({ ...there, mark: '', state: withDelta(this.#agreed, [['stash', withNew]]) }, null);
   }
@@ -365,16 +357,15 @@ export class Exchange {
     // The files were placed for the branch that was checked out then.
     if (here.state.get('HEAD') !== read.state.get('HEAD')) return;
     const states = { agreed: this.#agreed, here: here.state, there: there.state };
-    const notices: string[] = [];
-    const delta = await reconcile(repository, states, nodeName, this.#isSplit, (notice) => notices.push(notice));
-    const start = withDelta(here.state, this.#start === null ? [] : [['stash', this.#start.get('stash') ?? null]]);
+    const { delta, notices } = await reconcile(repository, states, nodeName, this.#isSplit);
+    const start = withDelta(here.state, this.#withoutNewStashes);
     const planned = changeOf(this.folder, start, withDelta(here.state, delta));
     if (isWorthKeeping(planned)) await pinChange(repository, planned);
     const moved = await this.#moveHere(here, delta);
     if (moved === null) return;
     const done = changeOf(this.folder, start, moved.state);
     if (isWorthKeeping(done)) shelve(done, null);
-    for (const name of namesOfKeys(done.keys.map(([key]) => key))) this.moved.add(name);
+    this.hasMovedHere ||= isWorthKeeping(done);
     if (this.#isSplit && deltaOf(states.agreed, there.state).length > 0) {
       const clean = withoutUncommitted(states, await entriesOf(repository, commitOf(there.state)));
       await this.#shelve(withDelta(there.state, clean), there.state, 'another branch');

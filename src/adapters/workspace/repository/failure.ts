@@ -3,7 +3,7 @@ import { messageOf, systemCodeOf } from '../../../base/errors.ts';
 /** Git's part of a round can't be done for one repository. Its message is for people; files travel all the same. */
 export class GitFailure extends Error {}
 
-/** The words for a failure of git or of the disk. @throws all other errors, which are faults of this program */
+/** Puts a failure of git or of the disk into words. It throws all other errors, which are faults of this program. */
 export function wordsOfFailure(error: unknown): string {
   if (error instanceof GitFailure || (error instanceof Error && 'syscall' in error && systemCodeOf(error) !== ''))
     return messageOf(error);

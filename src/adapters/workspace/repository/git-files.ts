@@ -1,15 +1,25 @@
 import { hash, randomUUID } from 'node:crypto';
-import { closeSync, fchownSync, lchownSync, mkdirSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  fchownSync,
+  lchownSync,
+  mkdirSync,
+  openSync,
+  readSync,
+  renameSync,
+  rmSync,
+  type Stats,
+  writeFileSync,
+} from 'node:fs';
+import { GIT_FILE_BYTES_MAX } from '../../../core/workspace/git-state.ts';
 import { ifThere } from '../../../host/if-there.ts';
+import { GIT_PIECE_BYTES } from '../../../wire/git-calls.ts';
 import { folderOf, shownPath } from '../../../wire/tree-path.ts';
 import { lookAt, lookThroughLinks, pathOf, readBytes, resolveLinks } from '../files/byte-files.ts';
 import { isSettled } from '../files/disk-clock.ts';
 import { GitFailure } from './failure.ts';
 
-export interface Owner {
-  readonly uid: number;
-  readonly gid: number;
-}
+type Owner = { readonly uid: number; readonly gid: number };
 
 /** What was made of a file, with a fingerprint that changes whenever the value does. */
 export interface Seen<T> {
@@ -19,16 +29,40 @@ export interface Seen<T> {
 
 export const digestOf = (content: string | Uint8Array): string => hash('sha1', content, 'hex');
 
+/** The stamp of a file changes whenever the file is written or replaced. */
+export const stampOf = (stats: Stats | null): string =>
+  stats === null ? '' : `${stats.ino} ${stats.size} ${stats.mtimeMs} ${stats.ctimeMs}`;
+
+export async function withFile<T>(
+  file: string | Buffer,
+  flags: string,
+  use: (fd: number) => T | Promise<T>,
+): Promise<T> {
+  const fd = openSync(file, flags, 0o600);
+  try {
+    return await use(fd);
+  } finally {
+    closeSync(fd);
+  }
+}
+
+/** Reads as much of a file of `bytes` as one call carries. */
+export function readPiece(fd: number, at: number, bytes: number): Uint8Array {
+  const piece = Buffer.alloc(Math.max(Math.min(GIT_PIECE_BYTES, bytes - at), 0));
+  if (readSync(fd, piece, 0, piece.length, at) < piece.length) throw new GitFailure('a pack changed while it was read');
+  return piece;
+}
+
 /** Remembers what was made of files or folders, for as long as their stats show that they are unchanged. */
 export class Remembered<T> {
   readonly #known = new Map<string, { readonly stats: string; readonly made: T }>();
 
-  /** Null if the path is missing. */
-  of(path: string, make: () => T): T | null {
+  /** Returns null if the path is missing. What was made for another `question` is made anew. */
+  of(path: string, make: () => T, question = ''): T | null {
     const startedMs = Date.now();
     const found = lookThroughLinks(path);
     const known = this.#known.get(path);
-    const stats = found === null ? '' : `${found.ino} ${found.size} ${found.mtimeMs} ${found.ctimeMs}`;
+    const stats = stampOf(found) + question;
     if (known?.stats === stats) return known.made;
     this.#known.delete(path);
     if (found === null) return null;
@@ -43,17 +77,17 @@ export class GitFiles {
   readonly #owner: Owner | null;
   readonly #followsLinks: boolean;
 
-  /** @param followsLinks for reading. False in a job's tree: this process may be able to read more than the job */
+  /** Links are not followed in a job's tree, since this process may be able to read more than the job. */
   constructor(owner: Owner | null, followsLinks: boolean) {
     this.#owner = owner;
     this.#followsLinks = followsLinks;
   }
 
-  read(path: string, bytesMax: number): Buffer | null {
+  read(path: string, bytesMax = GIT_FILE_BYTES_MAX): Buffer | null {
     return this.#followsLinks || resolveLinks(path) === path ? readBytes(path, bytesMax) : null;
   }
 
-  /** Makes a file that must not exist yet. False if it does, which for a lock means that git is at work. */
+  /** Makes a file that must not exist yet. Returns false if it does, which for a lock means that git is at work. */
   create(path: string, content: string | Uint8Array): boolean {
     this.makeFolder(folderOf(path));
     const fd = ifThere(() => openSync(pathOf(path), 'wx'), ['EEXIST']);
@@ -70,7 +104,7 @@ export class GitFiles {
     return true;
   }
 
-  /** Replaces a file by way of its lock, as git does. Null removes it. */
+  /** Replaces a file by way of its lock, as git does. A content of null removes it. */
   write(path: string, content: string | null): void {
     if (content === null) return this.remove(path);
     if (!this.create(`${path}.lock`, content)) throw new GitFailure(`${shownPath(path)}.lock exists`);
@@ -94,7 +128,7 @@ export class GitFiles {
   }
 
   /** Lends a free name in a git folder, where git can reach it under any account. */
-  async withTemporary<T>(folder: string, use: (path: string) => Promise<T>): Promise<T> {
+  async withTemporary<T>(folder: string, use: (path: string) => T | Promise<T>): Promise<T> {
     const path = `${folder}/meshwork-${randomUUID()}`;
     try {
       return await use(path);

@@ -1,20 +1,19 @@
 import { type GitState, withDelta } from '../../../core/workspace/git-state.ts';
 import { type At, foldersAbove } from '../../../core/workspace/rounds/states.ts';
 import type { GitMarks } from '../../../wire/git-calls.ts';
-import { below, shownPath } from '../../../wire/tree-path.ts';
+import { below } from '../../../wire/tree-path.ts';
 import type { StoredMap } from '../files/stored-map.ts';
 import { GIT_IS_MISSING } from '../git/command.ts';
 import { AgreedStates, type GitAgreed } from './agreed.ts';
 import { type CommittedFile, Exchange, type ExchangeContext } from './exchange.ts';
 import { wordsOfFailure } from './failure.ts';
-import { type GitChange, shownGit } from './git-shelf.ts';
+import { beforeOf, type GitChange, shownGit } from './git-shelf.ts';
 import type { GitSide } from './git-side.ts';
 import { type GitCall, GitLink, LinkLost } from './link.ts';
 import { NodeRepository } from './node-repository.ts';
 import { asInOwnCommits } from './own-commits.ts';
 
 export type { GitAgreed } from './agreed.ts';
-export type { GitCall } from './link.ts';
 
 /** After two failures in a row with the same marks, a repository rests this long: each try may send a large pack. */
 const REST_MS = 60_000;
@@ -24,11 +23,11 @@ const REPEAT_MS = 60 * 60_000;
 export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mode' | 'tell' | 'shelve'> {
   readonly here: GitSide;
   readonly there: GitCall;
-  /** Of the objects that the node may send in this round, as they are packed. */
+  /** The node may send packs of this size in all in this round. */
   readonly bytesMax: number;
   /** Both sides must have been asked about the same folders. */
   readonly marks: { readonly here: GitMarks; readonly there: GitMarks };
-  /** Empty if there is no agreed state. Its keys are not the repositories: `agreedRepositories` lists those. */
+  /** It is empty if there is no agreed state. Its keys are not the repositories: `agreedRepositories` lists those. */
   readonly agreed: StoredMap<GitAgreed>;
 }
 
@@ -41,7 +40,7 @@ export const agreedRepositories = (agreed: StoredMap<GitAgreed>): string[] => [.
 export class GitRound {
   readonly #options: GitRoundOptions;
   readonly #exchanges: Exchange[] = [];
-  /** Those that go on, each with the name under which its failures are remembered. */
+  /** These exchanges go on, each with the name under which its failures are remembered. */
   readonly #running = new Map<Exchange, string>();
 
   /** Makes no call and starts no process if all marks are as agreed. */
@@ -57,13 +56,11 @@ export class GitRound {
     const agreed = new AgreedStates(options.agreed);
     const context = { ...options, repositories, agreed, tellOnce: (notice: string) => this.#tellOnce(notice) };
     const link = new GitLink(options.there, options.nodeName, options.bytesMax);
-    const [marksHere, marksThere] = [
-      new Map(Object.entries(options.marks.here)),
-      new Map(Object.entries(options.marks.there)),
-    ];
-    for (const folder of [...new Set([...marksHere.keys(), ...marksThere.keys(), ...agreed.all.keys()])]
-      .toSorted()
-      .toReversed()) {
+    const marksHere = new Map(Object.entries(options.marks.here));
+    const marksThere = new Map(Object.entries(options.marks.there));
+    const folders = new Set([...marksHere.keys(), ...marksThere.keys(), ...agreed.all.keys()]);
+    // A submodule comes before the repository around it.
+    for (const folder of [...folders].toSorted().toReversed()) {
       const [here, there, old] = [marksHere.get(folder), marksThere.get(folder), agreed.all.get(folder)];
       const endsRebase = options.mode === 'overwrite' && there?.busy === 'rebase';
       if (old !== undefined && here?.mark === old.here && there?.mark === old.there && !endsRebase) continue;
@@ -74,12 +71,12 @@ export class GitRound {
     }
   }
 
-  /** Whether the sides are on different branches of the root's repository, so that the node's edits must wait. */
+  /** Tells whether the sides are on different branches of the root's repository, so that the node's edits must wait. */
   isSplit(sourcesChangedThere: boolean): boolean {
     return this.#exchanges.find(({ folder }) => folder === '')?.isSplit(sourcesChangedThere) ?? false;
   }
 
-  /** If split: those of the paths that the node's commits changed, as in its last commit. Null for a deleted one. */
+  /** Returns those of the paths that the node's commits changed, as its last commit has them, or as null if deleted. */
   async committed(paths: readonly string[]): Promise<Map<string, CommittedFile | null>> {
     let files = new Map<string, CommittedFile | null>();
     await this.#each(async (exchange) => {
@@ -89,9 +86,9 @@ export class GitRound {
   }
 
   /**
-   * Those of the changes there that are as in commits which were here before the jobs, and the folders above them.
+   * Finds the changes there that are as in commits which were here before the jobs, and the folders above them.
    * Starts no process if there are no changes.
-   * @param cameHome what earlier rounds of these jobs did to git here, oldest first
+   * @param cameHome is what earlier rounds of these jobs did to git here, oldest first
    */
   async asInOwnCommits(changes: ReadonlyMap<string, At>, cameHome: readonly GitChange[]): Promise<Set<string>> {
     const { here, marks, mode, nodeName } = this.#options;
@@ -103,50 +100,39 @@ export class GitRound {
       const start = folder === '' ? '' : `${folder}/`;
       const inside = [...changes].filter(([path, entry]) => path.startsWith(start) && entry?.kind !== 'folder');
       if (inside.length === 0 || fetched.get(folder) === null) continue;
-      const keys = cameHome.flatMap((change) => (change.repository === folder ? change.keys : [])).toReversed();
+      const back = cameHome.flatMap((change) => (change.repository === folder ? beforeOf(change) : [])).toReversed();
       try {
         const repository = here.repositories.get(folder);
         const { state } = await repository.read();
-        const own = withDelta(
-          state,
-          keys.map(([key, before]) => [key, before]),
-        );
         // A repository without an exchange is alike on both sides.
-        const states = { own, there: fetched.get(folder) ?? state };
+        const states = { own: withDelta(state, back), there: fetched.get(folder) ?? state };
         const named = new Map(inside.map(([path, entry]) => [path.slice(start.length), entry]));
         for (const path of await asInOwnCommits(repository, states, named)) found.add(below(folder, path));
       } catch (error) {
-        this.#tellOnce(
-          `the changes on ${nodeName} can't be compared with ${shownGit(folder)}: ${wordsOfFailure(error)}`,
-        );
+        const why = wordsOfFailure(error);
+        this.#tellOnce(`the changes on ${nodeName} can't be compared with ${shownGit(folder)}: ${why}`);
       }
     }
-    const folders = [...found]
-      .flatMap(foldersAbove)
-      .filter((path) => (changes.get(path)?.kind ?? 'folder') === 'folder');
-    return new Set([...found, ...folders]);
+    const isFolder = (path: string): boolean => (changes.get(path)?.kind ?? 'folder') === 'folder';
+    return new Set([...found, ...[...found].flatMap(foldersAbove).filter(isFolder)]);
   }
 
   /**
-   * Before files are placed: objects and new stashes come here, and repositories that were deleted here go there, too.
+   * Before files are placed, objects and new stashes come here, and repositories that were deleted here go there, too.
    * With `isHeld`, git's changes there go on the shelf, and the tree is made like here.
    */
   before({ isHeld, isSplit }: { readonly isHeld: boolean; readonly isSplit: boolean }): Promise<void> {
     return this.#each((exchange) => exchange.before(isHeld, isSplit && exchange.folder === ''));
   }
 
-  /** After files are placed: makes missing repositories and moves git on both sides. */
-  async after(): Promise<{ isSettled: boolean; movedHere: readonly string[] }> {
+  /** After files are placed, this makes missing repositories and moves git on both sides. */
+  async after(): Promise<{ isSettled: boolean; hasMovedHere: boolean }> {
     await this.#each((exchange) => exchange.after());
-    return {
-      isSettled: this.#exchanges.every(({ isSettled }) => isSettled),
-      movedHere: this.#exchanges.flatMap(({ folder, moved }) =>
-        [...moved].map((name) => (folder === '' ? name : `${name} in ${shownPath(folder)}`)),
-      ),
-    };
+    const isSettled = this.#exchanges.every((exchange) => exchange.isSettled);
+    return { isSettled, hasMovedHere: this.#exchanges.some((exchange) => exchange.hasMovedHere) };
   }
 
-  /** Why git's changes there did not come home, if `after` says so. */
+  /** Says why git's changes there did not come home, if `after` says so. */
   get whyUnsettled(): string {
     const busy = this.#exchanges.map(({ folder, isSettled }) => !isSettled && this.#options.marks.here[folder]?.busy);
     if (busy.includes('locked')) return 'git is at work here (index.lock)';

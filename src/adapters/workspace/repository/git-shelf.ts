@@ -16,6 +16,7 @@ import {
   objectsOf,
   onlyGoesThere,
   SHALLOW,
+  shortId,
   shortName,
   SYMBOLIC,
   withDelta,
@@ -30,7 +31,6 @@ import type { Repository } from './repository.ts';
 
 const NAMES_MAX = 6;
 const LINES_MAX = 20;
-const SHORT_ID_CHARS = 7;
 
 /** What changed in one repository, as plain JSON. Keys and values are those of core/workspace/git-state.ts. */
 export interface GitChange {
@@ -47,11 +47,12 @@ export function changeOf(repository: string, before: GitState, after: GitState):
 
 export const isWorthKeeping = ({ keys }: GitChange): boolean => keys.some(([key]) => !isIncidental(key));
 
-const valuesOf = ({ keys }: GitChange, when: 1 | 2): GitDelta => keys.map((values) => [values[0], values[when]]);
+export const beforeOf = ({ keys }: GitChange): GitDelta => keys.map(([key, before]) => [key, before]);
+const afterOf = ({ keys }: GitChange): GitDelta => keys.map(([key, , after]) => [key, after]);
 
 /** Keeps the objects of both ends from `git gc`. */
 export const pinChange = (repository: Repository, change: GitChange): Promise<void> =>
-  pin(repository, [...valuesOf(change, 1), ...valuesOf(change, 2)]);
+  pin(repository, [...beforeOf(change), ...afterOf(change)]);
 
 export const shownGit = (repository: string): string => shownPath(below(repository, '.git'));
 
@@ -62,10 +63,8 @@ export function namesOfGitChange({ repository, keys }: GitChange): string[] {
   return shown.map((name) => `${shownGit(repository)} (${name})`);
 }
 
-export interface PreparedGitChange {
-  /** Returns the change as it really was applied or undone. Null if git was busy or failed. */
-  carryOut(): Promise<GitChange | null>;
-}
+/** `carryOut` returns the change as it really was applied or undone, or null if git was busy or failed. */
+type PreparedGitChange = { carryOut(): Promise<GitChange | null> };
 
 /** Decides how a change from the shelf fits what is here now, or says why it is refused. Nothing is moved yet. */
 export async function prepareGitChange(
@@ -75,35 +74,29 @@ export async function prepareGitChange(
   tell: (notice: string) => void,
 ): Promise<Result<PreparedGitChange, string>> {
   const name = shownGit(change.repository);
+  const inDirection = <T>(one: T, other: T): [T, T] => (direction === 'apply' ? [one, other] : [other, one]);
   try {
     const repository = here.repositories.get(change.repository);
     if (repository.look().busy !== null)
       return err(`git is at work in ${name}, or a rebase or bisect is under way: try again when it has ended`);
     const now = await repository.read();
     const head = now.state.get('HEAD') ?? '';
-    const [from, to] = direction === 'apply' ? ([1, 2] as const) : ([2, 1] as const);
     if (change.keys.some(([key]) => key === 'HEAD' || key.startsWith(BRANCHES)) && !change.head.includes(head)) {
-      return err(
-        `these changes were made on ${shortName(change.head[1])}, but ${name} is on ${shortName(head)}: check out that one first`,
-      );
+      const [made, current] = [shortName(change.head[1]), shortName(head)];
+      return err(`these changes were made on ${made}, but ${name} is on ${current}: check out that one first`);
     }
-    await checkObjects(repository, valuesOf(change, to));
+    const [from, to] = inDirection(beforeOf(change), afterOf(change));
+    await checkObjects(repository, to);
     const stays = direction === 'undo' ? await whyCommitStays(repository, change, now.state) : null;
     if (stays !== null) return err(stays);
-    const states = {
-      agreed: withDelta(now.state, valuesOf(change, from)),
-      here: now.state,
-      there: withDelta(now.state, valuesOf(change, to)),
-    };
-    const notices: string[] = [];
-    const delta = await reconcile(repository, states, 'shelf', false, (notice) => notices.push(notice));
+    const states = { agreed: withDelta(now.state, from), here: now.state, there: withDelta(now.state, to) };
+    const { delta, notices } = await reconcile(repository, states, 'shelf', false);
     const carryOut = async (): Promise<GitChange | null> => {
       await pinChange(repository, changeOf(change.repository, now.state, withDelta(now.state, delta)));
       const moved = await move(repository, now, delta, direction);
       if (moved === null) return null;
       for (const notice of notices) tell(notice);
-      const [before, after] = direction === 'apply' ? [now.state, moved.state] : [moved.state, now.state];
-      return changeOf(change.repository, before, after);
+      return changeOf(change.repository, ...inDirection(now.state, moved.state));
     };
     const failed = (error: unknown): null => {
       tell(`${name} was not changed: ${wordsOfFailure(error)}`);
@@ -120,14 +113,10 @@ async function whyCommitStays(repository: Repository, { keys }: GitChange, now: 
   const reaches = async (tip: string, commit: string): Promise<boolean> =>
     (await repository.run(['rev-list', '--max-count=1', '--ignore-missing', commit, `^${tip}`, '--'])) === '';
   for (const [key, before, after] of keys) {
-    const [[old], [made], [tip]] = [
-      objectsOf(key, before),
-      objectsOf(key, after),
-      objectsOf(key, now.get(key) ?? null),
-    ];
+    const [old, made, tip] = [before, after, now.get(key)].map((value) => objectsOf(key, value)[0]);
     if (!key.startsWith(BRANCHES) || made === undefined || tip === undefined || tip === made || tip === old) continue;
     if (old !== undefined && (await reaches(old, made))) continue;
-    const id = made.slice(0, SHORT_ID_CHARS);
+    const id = shortId(made);
     const why = (await reaches(tip, made))
       ? `commit ${id} stays in the branch ${shortName(key)}, since others follow it: "git revert" takes a commit back`
       : `the branch ${shortName(key)} was rewritten since commit ${id}, and stays as it is`;
@@ -144,7 +133,7 @@ async function checkObjects(repository: Repository, values: GitDelta): Promise<v
   if (ids.some((id) => !types.has(id))) throw new GitFailure('git no longer has their objects');
 }
 
-/** A few lines for people: refs with the subjects of their commits, stashes, settings, and the names of the rest. */
+/** Describes refs with the subjects of their commits, stashes and settings in a few lines, and names the rest. */
 export async function describeGitChange(here: GitSide, change: GitChange): Promise<string> {
   const refs = change.keys.filter(([key]) => isRef(key) || key === 'HEAD');
   const ids = refs
@@ -155,12 +144,11 @@ export async function describeGitChange(here: GitSide, change: GitChange): Promi
   const valueOf = (value: string | null): string => {
     if (value === null || value.startsWith(SYMBOLIC)) return value === null ? 'none' : shortName(value);
     const subject = typeof contents === 'object' ? /\n\n([^\n]*)/.exec(contents.get(value) ?? '')?.[1] : undefined;
-    return value.slice(0, SHORT_ID_CHARS) + (subject === undefined ? '' : ` (${shownPath(subject)})`);
+    return shortId(value) + (subject === undefined ? '' : ` (${shownPath(subject)})`);
   };
-  const lines = refs.map(
-    ([key, before, after]) =>
-      `${/^refs\/(?:heads|tags)\//.test(key) ? namesOfKeys([key]).join('') : shown(key)}: ${valueOf(before)} -> ${valueOf(after)}`,
-  );
+  const nameOf = (key: string): string =>
+    /^refs\/(?:heads|tags)\//.test(key) ? namesOfKeys([key]).join('') : shown(key);
+  const lines = refs.map(([key, before, after]) => `${nameOf(key)}: ${valueOf(before)} -> ${valueOf(after)}`);
   const others: string[] = [];
   for (const [key, before, after] of change.keys) {
     if (key === 'stash') lines.push(...stashLines('new', after, before), ...stashLines('dropped', before, after));
@@ -172,12 +160,8 @@ export async function describeGitChange(here: GitSide, change: GitChange): Promi
   const rest = namesOfKeys(others).map((name) =>
     name === 'index' ? `index: ${entries} ${entries === 1 ? 'entry' : 'entries'}` : `${name}: changed`,
   );
-  const all = [
-    ...lines.slice(0, LINES_MAX),
-    ...(lines.length > LINES_MAX ? [`${lines.length - LINES_MAX} more`] : []),
-    ...rest,
-  ];
-  return all.map((line) => `${shownGit(change.repository)}: ${line}\n`).join('');
+  if (lines.length > LINES_MAX) lines.splice(LINES_MAX, Infinity, `${lines.length - LINES_MAX} more`);
+  return [...lines, ...rest].map((line) => `${shownGit(change.repository)}: ${line}\n`).join('');
 }
 
 function stashLines(word: string, some: string | null, others: string | null): string[] {

@@ -8,20 +8,18 @@ import { type GitSideOptions, Repositories } from './repositories.ts';
 import type { Repository } from './repository.ts';
 import { GitServer } from './serving.ts';
 
-export type { GitMarks } from '../../../wire/git-calls.ts';
-
 const REMEMBERED_MAX = 1024;
 
 /** The repositories of the user's folder, or of a tree on an executor. They are named by their folders, in bytes. */
 export class GitSide {
   readonly repositories: Repositories;
-  /** When rounds told a notice or met a failure, so that they don't repeat it every second. */
+  /** This holds when rounds told a notice or met a failure, so that they don't repeat it every second. */
   readonly lastMs = new RecentMap<string, number>(REMEMBERED_MAX);
   readonly #server: GitServer;
 
   constructor(options: GitSideOptions) {
     this.repositories = new Repositories(options);
-    this.#server = new GitServer(this.repositories, options.root);
+    this.#server = new GitServer(this.repositories);
   }
 
   /** Equal marks of one side mean an equal state. Folders without a repository are left out. Starts no process. */
@@ -34,7 +32,7 @@ export class GitSide {
     );
   }
 
-  /** Only for a tree in which no job runs: a lock there was left by a git that was killed. */
+  /** Call this only for a tree in which no job runs: a lock there was left by a git that was killed. */
   removeDeadLocks(folders: readonly string[]): void {
     for (const repository of this.#found(folders)) {
       for (const lock of repository.look().locks()) if (lookAt(lock) !== null) repository.files.remove(lock);
@@ -46,7 +44,7 @@ export class GitSide {
     return this.#server.serve(args, body);
   }
 
-  /** Files and folders of the project that git runs or takes settings from, also if they are missing yet. */
+  /** Lists the files and folders of the project that git runs or takes settings from, also if they are missing yet. */
   pathsThatRun(folders: readonly string[]): Promise<readonly string[]> {
     const root = `${this.repositories.root}/`;
     const inside = [...this.#found(folders), ...this.repositories.around()]
@@ -56,7 +54,7 @@ export class GitSide {
     return Promise.resolve([...paths].filter((path) => wrongWithFilePath(path) === null));
   }
 
-  /** After files were placed: lets commands that only read the index, like `git diff-index`, find them unchanged. */
+  /** Lets commands that only read the index, like `git diff-index`, find files unchanged that a round has placed. */
   async refresh(folders: readonly string[]): Promise<void> {
     // The next `git status` does the same, and the round tells why git fails.
     for (const repository of this.#found(folders)) await refreshIndex(repository).catch(wordsOfFailure);

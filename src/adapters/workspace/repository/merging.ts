@@ -6,46 +6,52 @@ import {
   type GitStates,
   INDEX,
   linesOf,
+  objectsOf,
   plainEntry,
   reconcileGit,
+  shortId,
+  shortName,
   stagesOf,
+  TAGS,
 } from '../../../core/workspace/git-state.ts';
+import { isText, mergeEnds, TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
 import type { Repository } from './repository.ts';
 
 /** Joins what both sides did in git. Only plumbing is used, so no merge driver, hook or signing program runs. */
 
-const MERGED_BYTES_MAX = 1024 * 1024;
-/** Each takes about seven processes. */
+/** Each commit takes about seven processes. */
 const REPLAYED_COMMITS_MAX = 100;
-const SHORT_ID_CHARS = 7;
 
-/** Decides what changes here. The objects of all three states must be in the repository. */
-export function reconcile(
+/** Decides what changes here, and what is to be told once it has. The repository must have the objects of all states. */
+export async function reconcile(
   repository: Repository,
   states: GitStates,
   nodeName: string,
   isSplit: boolean,
-  tell: (notice: string) => void,
-): Promise<GitDelta> {
-  return reconcileGit({
+): Promise<{ delta: GitDelta; notices: string[] }> {
+  const notices: string[] = [];
+  const joiner = new Joiner(repository, notices);
+  const delta = await reconcileGit({
     ...states,
     nodeName,
     isSplit,
     taken: new Set([...repository.branchesOfOthers(), ...(isSplit ? [branchOf(states.here) ?? ''] : [])]),
-    replay: (ours, theirs) => replay(repository, ours, theirs, tell),
-    merge: (agreed, here, there) => mergeEntries(repository, agreed, here, there),
-    tell,
+    replay: (agreed, here, there) => joiner.replay(agreed, here, there),
+    merge: (agreed, here, there) => mergeEntries(repository, [agreed, here, there]),
+    tell: (notice) => notices.push(notice),
   });
+  return { delta: await joiner.withTagsMoved(delta), notices };
 }
 
-/** The files of a commit, as the keys and values of an index. */
+/** Lists the files of a commit, as the keys and values of an index. */
 export async function entriesOf(repository: Repository, commit: string | null): Promise<GitState> {
   const listed = commit === null ? '' : await repository.run(['ls-tree', '-r', '-z', commit]);
   const found = listed.matchAll(/(\d+) \w+ (\w+)\t([^\0]+)\0/g);
   return new Map(Array.from(found, ([, mode = '', id = '', path = '']) => [INDEX + path, plainEntry(mode, id)]));
 }
 
-async function mergeEntries(repository: Repository, ...values: [string, string, string]): Promise<string | null> {
+/** Merges the agreed entry of a path, that of here and that of there. Returns null for a conflict. */
+async function mergeEntries(repository: Repository, values: readonly (string | null)[]): Promise<string | null> {
   const stages = values.flatMap(stagesOf);
   const [old, ours, theirs] = stages;
   if (old === undefined || ours === undefined || theirs === undefined) return null;
@@ -54,111 +60,137 @@ async function mergeEntries(repository: Repository, ...values: [string, string, 
   if (ours.id === old.id || ours.id === theirs.id) return plainEntry(mode, theirs.id);
   if (theirs.id === old.id) return plainEntry(mode, ours.id);
   const ids = [ours.id, old.id, theirs.id];
-  const sizes = await repository.run(['cat-file', '--batch-check=%(objectsize)'], { input: `${ids.join('\n')}\n` });
-  if (!linesOf(sizes).every((size) => Number(size) <= MERGED_BYTES_MAX)) return null;
+  const sizes = await repository.run(['cat-file', '--batch-check=%(objectsize)'], { input: ids });
+  if (!linesOf(sizes).every((size) => Number(size) <= TEXT_BYTES_MAX)) return null;
   const contents = await repository.contentsOf(ids);
-  const input = await mergeTexts(
+  const merged = await mergeTexts(
     repository,
-    ids.map((id) => contents.get(id) ?? ''),
+    ids.map((id) => Buffer.from(contents.get(id) ?? '', 'latin1')),
   );
-  return input === null
-    ? null
-    : plainEntry(mode, (await repository.run(['hash-object', '-w', '--no-filters', '--stdin'], { input })).trim());
+  return merged === null ? null : plainEntry(mode, await repository.writeObject('blob', merged));
 }
 
 /** Merges like the files of a round, so that they still equal what is staged. */
-async function mergeTexts(repository: Repository, texts: readonly string[]): Promise<string | null> {
-  const [ours = '', old = '', theirs = ''] = texts;
-  if (texts.some((text) => text.includes('\0'))) return null;
-  if (ours.startsWith(old) && theirs.startsWith(old) && ours.endsWith('\n') && (old === '' || old.endsWith('\n'))) {
-    return ours + theirs.slice(old.length);
-  }
+async function mergeTexts(repository: Repository, texts: readonly Buffer[]): Promise<Uint8Array | null> {
+  const [ours, old, theirs] = texts;
+  if (ours === undefined || old === undefined || theirs === undefined || !texts.every(isText)) return null;
+  const haveAppended = texts.every((text) => text.subarray(0, old.length).equals(old));
+  const ends = haveAppended ? mergeEnds(old.length, ours, theirs) : null;
+  if (ends !== null) return ends;
   return repository.files.withTemporary(repository.places.own, async (folder) => {
     for (const [at, text] of texts.entries()) repository.files.create(`${folder}/${at}`, text);
     const merged = await repository.attempt(['merge-file', '-p', '-q', ...texts.map((_, at) => `${folder}/${at}`)]);
-    return merged.ok ? merged.value.stdout.toString('latin1') : null;
+    return merged.ok ? merged.value.stdout : null;
   });
 }
 
-/** Puts the commits that only `theirs` has on top of `ours`, as one folder would have made them. Null if they don't fit. */
-async function replay(
-  repository: Repository,
-  ours: string,
-  theirs: string,
-  tell: (notice: string) => void,
-): Promise<string | null> {
-  const listed = linesOf(
-    await repository.run(['rev-list', '--reverse', '--topo-order', '--left-right', '--parents', `${ours}...${theirs}`]),
-  );
-  const commits = listed.filter((line) => line.startsWith('>')).map((line) => line.slice(1).split(' '));
-  if (commits.length === 0) return ours;
-  if (commits.length === listed.length) return theirs;
-  if (commits.length > REPLAYED_COMMITS_MAX || commits.some((ids) => ids.length !== 2)) return null;
-  const contents = await repository.contentsOf(commits.map(([id = '']) => id));
-  const notices: string[] = [];
-  let tip = ours;
-  for (const [id = '', parent = ''] of commits) {
-    const text = contents.get(id) ?? '';
-    if (/^gpgsig/m.test(text.split('\n\n', 1)[0] ?? '')) return null;
-    const changes = await changesOnTop(repository, parent, tip, id);
-    if (changes === null) return null;
-    if (changes === 'done') continue;
-    const tree = await repository.files.withTemporary(repository.places.own, async (index) => {
+/** Puts a node's commits on top of those made here, as one folder would have made them. */
+class Joiner {
+  readonly #repository: Repository;
+  readonly #notices: string[];
+  readonly #newIds = new Map<string, string>();
+
+  constructor(repository: Repository, notices: string[]) {
+    this.#repository = repository;
+    this.#notices = notices;
+  }
+
+  /** Returns the new tip of a branch that both sides have moved, or null if the node's commits don't fit. */
+  async replay(agreed: string | null, ours: string, theirs: string): Promise<string | null> {
+    const list = async (...args: string[]) => linesOf(await this.#repository.run(['rev-list', ...args, '--']));
+    // Commits that were dropped or rewritten here are still below the node's, and must not come back with them.
+    const dropped = new Set(agreed === null ? [] : await list('--ignore-missing', agreed, `^${ours}`));
+    const listed = await list('--reverse', '--topo-order', '--left-right', '--parents', `${ours}...${theirs}`);
+    const onlyTheirs = listed.filter((line) => line.startsWith('>')).map((line) => line.slice(1).split(' '));
+    const commits = onlyTheirs.filter(([id = '']) => !dropped.has(id));
+    if (commits.length === 0) return ours;
+    if (commits.length === listed.length) return theirs;
+    if (commits.length > REPLAYED_COMMITS_MAX || commits.some((ids) => ids.length !== 2)) return null;
+    const contents = await this.#repository.contentsOf(commits.map(([id = '']) => id));
+    const made: { id: string; tip: string; isNew: boolean }[] = [];
+    let tip = ours;
+    for (const [id = '', parent = ''] of commits) {
+      const text = contents.get(id) ?? '';
+      const lines = /^gpgsig/m.test(text.split('\n\n', 1)[0] ?? '') ? null : await this.#changesOnTop(parent, tip, id);
+      if (lines === null) return null;
+      if (lines !== 'done') tip = await this.#commit(text, tip, lines);
+      made.push({ id, tip, isNew: lines !== 'done' });
+    }
+    for (const one of made) {
+      this.#newIds.set(one.id, one.tip);
+      if (one.isNew) this.#notices.push(`commit ${shortId(one.id)} is now ${shortId(one.tip)}`);
+    }
+    return tip;
+  }
+
+  /** Lets the tags that come home follow their commits. A signed tag can't, since its signature covers the commit. */
+  async withTagsMoved(delta: GitDelta): Promise<GitDelta> {
+    if (this.#newIds.size === 0) return delta;
+    const moved = new Map(delta);
+    const tags = delta.flatMap(([key, value]) =>
+      key.startsWith(TAGS) ? objectsOf(key, value).map((id) => ({ key, id })) : [],
+    );
+    const contents = await this.#repository.contentsOf(tags.map(({ id }) => id));
+    for (const { key, id } of tags) {
+      const text = contents.get(id) ?? '';
+      const old = /^object (\w+)\ntype commit\n/.exec(text)?.[1] ?? id;
+      const commit = this.#newIds.get(old);
+      if (commit === undefined) continue;
+      if (old !== id && /^-----BEGIN /m.test(text)) {
+        this.#notices.push(
+          `the tag ${shortName(key)} stays on ${shortId(old)}, since it is signed: make it anew on ${shortId(commit)}`,
+        );
+        continue;
+      }
+      moved.set(key, old === id ? commit : await this.#repository.writeObject('tag', text.replace(old, commit)));
+      this.#notices.push(`the tag ${shortName(key)} is now on ${shortId(commit)}`);
+    }
+    return [...moved];
+  }
+
+  /** Makes a commit like the one with this text, but with another parent, and with these changes of its files. */
+  #commit(text: string, parent: string, lines: readonly string[]): Promise<string> {
+    const repository = this.#repository;
+    return repository.files.withTemporary(repository.places.own, async (index) => {
       const env = { GIT_INDEX_FILE: index };
-      await repository.run(['read-tree', '--no-sparse-checkout', tip], { env });
-      await repository.run(['update-index', '-z', '--index-info'], { env, input: changes.join('') });
-      return (await repository.run(['write-tree', '--missing-ok'], { env })).trim();
+      await repository.run(['read-tree', '--no-sparse-checkout', parent], { env });
+      await repository.run(['update-index', '-z', '--index-info'], { env, input: lines.join('') });
+      const tree = (await repository.run(['write-tree', '--missing-ok'], { env })).trim();
+      return repository.writeObject(
+        'commit',
+        text.replace(/^tree \w+\nparent \w+\n/, `tree ${tree}\nparent ${parent}\n`),
+      );
     });
-    const input = text.replace(/^tree \w+\nparent \w+\n/, `tree ${tree}\nparent ${tip}\n`);
-    tip = (await repository.run(['hash-object', '-w', '-t', 'commit', '--stdin'], { input })).trim();
-    notices.push(`commit ${id.slice(0, SHORT_ID_CHARS)} is now ${tip.slice(0, SHORT_ID_CHARS)}`);
   }
-  notices.forEach((notice) => tell(notice));
-  return tip;
-}
 
-/** Lines for `update-index --index-info` that do to `tip` what `commit` did; 'done' if it has all that, null for a conflict. */
-async function changesOnTop(
-  repository: Repository,
-  parent: string,
-  tip: string,
-  commit: string,
-): Promise<string[] | 'done' | null> {
-  const [ours, theirs] = await Promise.all([
-    differences(repository, parent, tip),
-    differences(repository, parent, commit),
-  ]);
-  const clashes = clashesWith([...ours].filter(([, { to }]) => to !== null).map(([path]) => path));
-  const lines: string[] = [];
-  for (const [path, { from, to }] of theirs) {
-    const mine = ours.get(path)?.to;
-    if (mine === to) continue;
-    if (to !== null && clashes(path)) return null;
-    const merged =
-      mine === undefined
-        ? to
-        : from === null || mine === null || to === null
-          ? null
-          : await mergeEntries(repository, from, mine, to);
-    if (merged === null && mine !== undefined) return null;
-    if (merged !== mine) lines.push(`${merged?.trimEnd() ?? `0 ${'0'.repeat(tip.length)}`}\t${path}\0`);
+  /**
+   * Returns the lines for `update-index --index-info` that do to `tip` what `commit` did to its parent. It returns
+   * 'done' if `tip` has all that already, and null for a conflict.
+   */
+  async #changesOnTop(parent: string, tip: string, commit: string): Promise<string[] | 'done' | null> {
+    const [ours, theirs] = await Promise.all([this.#differences(parent, tip), this.#differences(parent, commit)]);
+    const clashes = clashesWith([...ours].filter(([, { to }]) => to !== null).map(([path]) => path));
+    const lines: string[] = [];
+    for (const [path, { from, to }] of theirs) {
+      const mine = ours.get(path)?.to;
+      if (mine === to) continue;
+      if (to !== null && clashes(path)) return null;
+      const merged = mine === undefined ? to : await mergeEntries(this.#repository, [from, mine, to]);
+      if (merged === null && mine !== undefined) return null;
+      if (merged !== mine) lines.push(`${merged?.trimEnd() ?? `0 ${'0'.repeat(tip.length)}`}\t${path}\0`);
+    }
+    return lines.length === 0 && theirs.size > 0 ? 'done' : lines;
   }
-  return lines.length === 0 && theirs.size > 0 ? 'done' : lines;
-}
 
-interface Difference {
-  readonly from: string | null;
-  readonly to: string | null;
-}
-
-async function differences(repository: Repository, from: string, to: string): Promise<Map<string, Difference>> {
-  const listed = await repository.run(['diff-tree', '-r', '-z', '--no-renames', '--ignore-submodules=none', from, to]);
-  const entryOf = (mode = '', id = ''): string | null => (Number(mode) === 0 ? null : plainEntry(mode, id));
-  const found = listed.matchAll(/:(\d+) (\d+) (\w+) (\w+) \w+\0([^\0]+)\0/g);
-  return new Map(
-    Array.from(found, ([, oldMode, mode, oldId, id, path = '']) => [
-      path,
-      { from: entryOf(oldMode, oldId), to: entryOf(mode, id) },
-    ]),
-  );
+  async #differences(from: string, to: string): Promise<Map<string, { from: string | null; to: string | null }>> {
+    const args = ['diff-tree', '-r', '-z', '--no-renames', '--ignore-submodules=none', from, to];
+    const found = (await this.#repository.run(args)).matchAll(/:(\d+) (\d+) (\w+) (\w+) \w+\0([^\0]+)\0/g);
+    const entryOf = (mode = '', id = ''): string | null => (Number(mode) === 0 ? null : plainEntry(mode, id));
+    return new Map(
+      Array.from(found, ([, was, mode, old, id, path = '']) => [
+        path,
+        { from: entryOf(was, old), to: entryOf(mode, id) },
+      ]),
+    );
+  }
 }

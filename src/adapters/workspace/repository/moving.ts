@@ -19,27 +19,29 @@ import {
   withDelta,
 } from '../../../core/workspace/git-state.ts';
 import { OBJECT_BYTES } from '../../../wire/git-calls.ts';
+import { STASH_LOG } from '../../../wire/tree-path.ts';
 import { listNames, lookAt, pathOf } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX } from '../git/index-file.ts';
 import { GitFailure } from './failure.ts';
+import { stampOf } from './git-files.ts';
 import type { Repository, Snapshot } from './repository.ts';
-import { END_OF_EXCLUDES, STASH_LOG, UNDER_WAY } from './state-reader.ts';
+import { END_OF_EXCLUDES, UNDER_WAY } from './state-reader.ts';
 
 /** A new repository there gets more refs than this in one file. */
 const LOOSE_REFS_MAX = 32;
-/** Git is started for each of these. */
+/** Git is started for each setting and for each symbolic ref. */
 const SINGLE_CHANGES_MAX = 1000;
 const REFRESH = ['update-index', '-q', '--unmerged', '--ignore-submodules', '--refresh'];
 /** For a new index, git reads all files of the project. */
 const REFRESH_TIMEOUT_MS = 10 * 60_000;
 
-type IndexEnv = Readonly<Record<string, string>>;
+const isSymbolic = (value: string | null | undefined): boolean => value?.startsWith(SYMBOLIC) === true;
 
 /**
  * Changes a repository under git's own lock of the index, if it is still as it was read. The new index is made in a
  * copy beforehand, so that the lock is short and commands of people seldom meet it.
  * @param who is named in the logs of refs
- * @returns the state afterwards, in which git may have left out what it refuses. Null if git was busy or had moved
+ * @returns the state afterwards, in which git may have left out what it refuses, or null if git was busy or had moved
  */
 export async function move(
   repository: Repository,
@@ -48,24 +50,21 @@ export async function move(
   who: string,
 ): Promise<Snapshot | null> {
   const entries = delta.filter(([key]) => isIndex(key));
+  const settings = delta.filter(([key]) => key.startsWith(CONFIG));
   const to = withDelta(from.state, delta);
-  if (
-    delta.filter(([key, value]) => key.startsWith(CONFIG) || (isRef(key) && value?.startsWith(SYMBOLIC))).length >
-    SINGLE_CHANGES_MAX
-  ) {
+  if (settings.length + delta.filter(([key, value]) => isRef(key) && isSymbolic(value)).length > SINGLE_CHANGES_MAX)
     throw new GitFailure(`more than ${SINGLE_CHANGES_MAX} settings and symbolic refs have changed`);
-  }
-  return withIndexCopy(repository, entries.length > 0, async (env, install) => {
-    if (entries.length > 0) await changeIndex(repository, entries, zeroOf(from), env);
+  return repository.files.withTemporary(repository.places.own, async (copy) => {
+    if (entries.length > 0) await changeIndex(repository, entries, zeroOf(from), copy);
     return underLock(repository, async () => {
       const { mark, busy } = repository.look();
       if (mark !== from.mark || busy === 'rebase') return null;
-      await moveRefs(repository, from, to, delta, who);
-      install();
+      await moveRefs(repository, from, delta, who);
+      await moveHead(repository, from.state.get('HEAD') ?? '', to.get('HEAD') ?? '');
+      if (lookAt(copy) !== null) renameSync(pathOf(copy), pathOf(indexOf(repository)));
       writeFiles(repository, to, delta);
-      for (const [key, value] of delta)
-        if (key.startsWith(CONFIG))
-          await writeSetting(repository, key.slice(CONFIG.length), from.state.get(key), value);
+      for (const [key, value] of settings)
+        await writeSetting(repository, key.slice(CONFIG.length), from.state.get(key), value);
       return repository.read();
     });
   });
@@ -73,40 +72,35 @@ export async function move(
 
 /** Tells the index the times and inodes of files that were placed. Does nothing if git is at work. */
 export async function refreshIndex(repository: Repository): Promise<void> {
-  const index = `${repository.places.own}/index`;
-  const before = identityOf(index);
-  if (before === null || repository.look().busy === 'locked') return;
+  const index = indexOf(repository);
+  const before = stampOf(lookAt(index));
+  if (before === '' || repository.look().busy === 'locked') return;
   // The filters that must not run are known once the settings were read.
   if (repository.isHere) await repository.read();
-  await withIndexCopy(repository, true, async (env, install) => {
-    const copied = identityOf(env['GIT_INDEX_FILE'] ?? '');
-    await refreshCopy(repository, env);
-    if (identityOf(env['GIT_INDEX_FILE'] ?? '') === copied) return;
-    await underLock(repository, () => Promise.resolve(identityOf(index) === before && install()));
+  await repository.files.withTemporary(repository.places.own, async (copy) => {
+    copyIndex(repository, copy);
+    const copied = stampOf(lookAt(copy));
+    await refreshCopy(repository, copy);
+    if (stampOf(lookAt(copy)) === copied) return;
+    await underLock(repository, () => stampOf(lookAt(index)) === before && renameSync(pathOf(copy), pathOf(index)));
   });
 }
 
 /** Forgets a rebase or bisect, in a tree that is made like another one. */
 export function endRebase({ files, places }: Repository): void {
-  const names = listNames(places.own).filter(
-    (name) => UNDER_WAY.includes(name) || /^(?:BISECT_|REBASE_HEAD$)/.test(name),
-  );
+  const names = listNames(places.own).filter((name) => UNDER_WAY.includes(name) || /^BISECT_|^REBASE_HEAD$/.test(name));
   for (const name of [...names, 'refs/bisect']) files.remove(`${places.own}/${name}`);
 }
 
 /** If this fails, the index is still right, and the next `git status` reads the files. */
-async function refreshCopy(repository: Repository, env: IndexEnv): Promise<void> {
-  await repository.attempt(REFRESH, { env, timeoutMs: REFRESH_TIMEOUT_MS });
+async function refreshCopy(repository: Repository, copy: string): Promise<void> {
+  await repository.attempt(REFRESH, { env: { GIT_INDEX_FILE: copy }, timeoutMs: REFRESH_TIMEOUT_MS });
 }
 
-function identityOf(file: string): string | null {
-  const stats = lookAt(file);
-  return stats === null ? null : `${stats.ino} ${stats.size} ${stats.mtimeMs} ${stats.ctimeMs}`;
-}
-
+const indexOf = ({ places }: Repository): string => `${places.own}/index`;
 const zeroOf = ({ format }: Snapshot): string => '00'.repeat(OBJECT_BYTES[format]);
 
-async function underLock<T>({ files, places }: Repository, work: () => Promise<T>): Promise<T | null> {
+async function underLock<T>({ files, places }: Repository, work: () => T | Promise<T>): Promise<T | null> {
   const lock = `${places.own}/index.lock`;
   if (!files.create(lock, '')) return null;
   try {
@@ -116,30 +110,22 @@ async function underLock<T>({ files, places }: Repository, work: () => Promise<T
   }
 }
 
-function withIndexCopy<T>(
-  { files, places }: Repository,
-  isNeeded: boolean,
-  use: (env: IndexEnv, install: () => void) => Promise<T>,
-): Promise<T> {
-  const index = `${places.own}/index`;
-  return files.withTemporary(places.own, (copy) => {
-    const stats = isNeeded ? lookAt(index) : null;
-    const content = stats === null ? null : files.read(index, GIT_INDEX_BYTES_MAX);
-    if (stats !== null && content !== null) {
-      files.create(copy, content);
-      // Git distrusts entries that are not older than their index. A newer copy would hide edits of that moment.
-      const seconds = Math.floor(stats.mtimeMs) / 1000;
-      lutimesSync(pathOf(copy), seconds, seconds);
-    }
-    return use({ GIT_INDEX_FILE: copy }, () => {
-      if (lookAt(copy) !== null) renameSync(pathOf(copy), pathOf(index));
-    });
-  });
+/** Returns false if the repository has no index yet. */
+function copyIndex(repository: Repository, copy: string): boolean {
+  const stats = lookAt(indexOf(repository));
+  const content = repository.files.read(indexOf(repository), GIT_INDEX_BYTES_MAX);
+  if (stats === null || content === null) return false;
+  repository.files.create(copy, content);
+  // Git distrusts entries that are not older than their index. A newer copy would hide edits of that moment.
+  const seconds = Math.floor(stats.mtimeMs) / 1000;
+  lutimesSync(pathOf(copy), seconds, seconds);
+  return true;
 }
 
-async function changeIndex(repository: Repository, entries: GitDelta, zero: string, env: IndexEnv): Promise<void> {
+async function changeIndex(repository: Repository, entries: GitDelta, zero: string, copy: string): Promise<void> {
   const paths = entries.map(([key, value]) => ({ path: key.slice(INDEX.length), stages: stagesOf(value) }));
-  const isFresh = lookAt(env['GIT_INDEX_FILE'] ?? '') === null;
+  const env = { GIT_INDEX_FILE: copy };
+  const isFresh = !copyIndex(repository, copy);
   // Git shifts all later entries for each one that it adds or removes, so only what can't be replaced is removed.
   const lines = paths.flatMap(({ path, stages }) => [
     ...(isFresh || (stages[0]?.stage === '0' && !stages[0].flags.includes('i')) ? [] : [`0 ${zero}\t${path}\0`]),
@@ -150,30 +136,18 @@ async function changeIndex(repository: Repository, entries: GitDelta, zero: stri
   await repository.run(['update-index', '-z', '--index-info'], { input: lines.join(''), env });
   const flagged = (flag: string): string[] =>
     paths.filter(({ stages }) => stages[0]?.flags.includes(flag)).map(({ path }) => path);
-  const steps = [
-    [
-      ['add', '-N', '-f', '--pathspec-from-file=-', '--pathspec-file-nul'],
-      flagged('i').filter((path) => lookAt(`${repository.top}/${path}`)?.isDirectory() === false),
-    ],
-    [['update-index', '--assume-unchanged', '-z', '--stdin'], flagged('a')],
-    [['update-index', '--skip-worktree', '-z', '--stdin'], flagged('s')],
-  ] as const;
-  for (const [args, some] of steps) {
-    // A flag that git refuses is missing in the state that is read afterwards.
-    if (some.length > 0) await repository.attempt(args, { input: `${some.join('\0')}\0`, env });
-  }
-  await refreshCopy(repository, env);
+  // A flag that git refuses is missing in the state that is read afterwards.
+  const setFlag = async (args: readonly string[], some: readonly string[]): Promise<unknown> =>
+    some.length > 0 && repository.attempt(args, { input: `${some.join('\0')}\0`, env });
+  const intended = flagged('i').filter((path) => lookAt(`${repository.top}/${path}`)?.isDirectory() === false);
+  await setFlag(['add', '-N', '-f', '--pathspec-from-file=-', '--pathspec-file-nul'], intended);
+  await setFlag(['update-index', '--assume-unchanged', '-z', '--stdin'], flagged('a'));
+  await setFlag(['update-index', '--skip-worktree', '-z', '--stdin'], flagged('s'));
+  await refreshCopy(repository, copy);
 }
 
-async function moveRefs(
-  repository: Repository,
-  from: Snapshot,
-  to: GitState,
-  delta: GitDelta,
-  who: string,
-): Promise<void> {
+async function moveRefs(repository: Repository, from: Snapshot, delta: GitDelta, who: string): Promise<void> {
   const { files, places } = repository;
-  const isSymbolic = (value: string | null | undefined): boolean => value?.startsWith(SYMBOLIC) === true;
   const refs = delta.filter(([key]) => isRef(key));
   const oldOf = (ref: string): string => (isSymbolic(from.state.get(ref)) ? '' : (from.state.get(ref) ?? zeroOf(from)));
   const deleted = refs.filter(([, value]) => value === null).map(([ref]) => `delete ${ref}\0${oldOf(ref)}\0`);
@@ -184,32 +158,26 @@ async function moveRefs(
     ![...from.state.keys()].some(isRef) &&
     files.create(`${places.shared}/packed-refs`, direct.map(([ref, id]) => `${id} ${ref}\n`).join(''));
   const updated = isPacked ? [] : direct.map(([ref, id]) => `update ${ref}\0${id}\0${oldOf(ref)}\0`);
-  const stashes = linesOf(to.get('stash'));
-  const hasStashMoved = from.state.get('stash') !== to.get('stash');
-  if (hasStashMoved)
-    updated.push(
-      stashes.length === 0 ? 'delete refs/stash\0\0' : `update refs/stash\0${firstWord(stashes.at(-1) ?? '')}\0\0`,
-    );
-  const [left, head] = [from.state.get('HEAD') ?? '', to.get('HEAD') ?? ''];
+  const stash = delta.find(([key]) => key === 'stash')?.[1];
+  const stashes = linesOf(stash);
+  if (stash !== undefined && stashes.length === 0) updated.push('delete refs/stash\0\0');
+  if (stashes.length > 0) updated.push(`update refs/stash\0${firstWord(stashes.at(-1) ?? '')}\0\0`);
+  const update = ['update-ref', '-m', `meshwork: ${who}`, '--no-deref', '-z', '--stdin'];
+  // The ref a/b can only come when a is gone.
+  for (const input of [deleted.join(''), updated.join('')]) if (input !== '') await repository.run(update, { input });
+  const log = stashes.map((line, at) => `${firstWord(stashes[at - 1] ?? zeroOf(from))} ${line}\n`);
+  if (log.length > 0) files.write(`${places.shared}/${STASH_LOG}`, log.join(''));
+  for (const [ref, value] of refs)
+    if (value !== null && isSymbolic(value)) await repository.run(['symbolic-ref', ref, value.slice(SYMBOLIC.length)]);
+}
+
+async function moveHead(repository: Repository, left: string, head: string): Promise<void> {
+  if (left === head) return;
   const nameOf = (value: string): string => value.replace(SYMBOLIC + BRANCHES, '');
   // `git checkout -` reads this line in the log of HEAD.
   const why = isUtf8(left) ? `checkout: moving from ${nameOf(left)} to ${nameOf(head)}` : 'checkout';
-  // The ref a/b can only come when a is gone.
-  for (const commands of [deleted, updated]) {
-    if (commands.length > 0)
-      await repository.run(['update-ref', '-m', `meshwork: ${who}`, '--no-deref', '-z', '--stdin'], {
-        input: commands.join(''),
-      });
-  }
-  if (hasStashMoved && stashes.length > 0) {
-    const log = stashes.map((line, at) => `${firstWord(stashes[at - 1] ?? zeroOf(from))} ${line}\n`);
-    files.write(`${places.shared}/${STASH_LOG}`, log.join(''));
-  }
-  for (const [ref, value] of refs)
-    if (value !== null && isSymbolic(value)) await repository.run(['symbolic-ref', ref, value.slice(SYMBOLIC.length)]);
-  if (left === head) return;
-  if (isSymbolic(head)) await repository.run(['symbolic-ref', '-m', why, 'HEAD', head.slice(SYMBOLIC.length)]);
-  else await repository.run(['update-ref', '--no-deref', '-m', why, 'HEAD', head]);
+  const command = isSymbolic(head) ? ['symbolic-ref'] : ['update-ref', '--no-deref'];
+  await repository.run([...command, '-m', why, 'HEAD', head.replace(SYMBOLIC, '')]);
 }
 
 function writeFiles({ files, places, isHere }: Repository, to: GitState, delta: GitDelta): void {
@@ -224,22 +192,15 @@ function writeFiles({ files, places, isHere }: Repository, to: GitState, delta: 
 }
 
 /** Git refuses a setting with several values of which only the last one travels. It then stays as it is. */
-async function writeSetting(
-  repository: Repository,
-  key: string,
-  old: string | undefined,
-  value: string | null,
-): Promise<void> {
+async function writeSetting(repository: Repository, key: string, old: string | undefined, value: string | null) {
   if (!isUtf8(key + (value ?? ''))) return;
   const ofWorkTree = `${repository.places.own}/config.worktree`;
   const isOfWorkTree = repository.settingsFiles.of(ofWorkTree)?.value.some((setting) => setting.key === key) === true;
   const config = ['config', '--file', isOfWorkTree ? ofWorkTree : `${repository.places.shared}/config`];
   const [first, ...others] = value?.split('\0') ?? [];
   const isList = others.length > 0 || old?.includes('\0') === true;
-  const args =
-    first === undefined
-      ? [isList ? '--unset-all' : '--unset', key]
-      : [...(isList ? ['--replace-all'] : []), key, first];
+  const unset = [isList ? '--unset-all' : '--unset', key];
+  const args = first === undefined ? unset : [...(isList ? ['--replace-all'] : []), key, first];
   if (!(await repository.attempt([...config, ...args])).ok) return;
   for (const other of others) await repository.run([...config, '--add', key, other]);
 }

@@ -1,3 +1,4 @@
+import { z } from 'zod';
 import {
   CONFIG,
   deltaOf,
@@ -11,15 +12,7 @@ import {
   tipsOf,
   withDelta,
 } from '../../../core/workspace/git-state.ts';
-import {
-  emptyAnswerSchema,
-  gitDeltaSchema,
-  makeAnswerSchema,
-  moveAnswerSchema,
-  OBJECT_BYTES,
-  objectIdsSchema,
-  readAnswerSchema,
-} from '../../../wire/git-calls.ts';
+import { moveAnswerSchema, OBJECT_BYTES, objectIdsSchema, readAnswerSchema } from '../../../wire/git-calls.ts';
 import { pathOf } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
 import type { GitLink } from './link.ts';
@@ -27,7 +20,7 @@ import { type Needs, needsOf, packFiles, packLooseObjects, receive, writePack } 
 import type { Repositories } from './repositories.ts';
 import type { Repository, Snapshot } from './repository.ts';
 
-/** With more, the receiver is asked first: after a checkout it has most of them in another branch. */
+/** With more blobs than this, the receiver is asked first: after a checkout it has most of them in another branch. */
 const BLOBS_UNASKED_MAX = 32;
 const COMMITS_ASKED_MAX = 256;
 
@@ -35,11 +28,7 @@ export interface NodeSnapshot extends Snapshot {
   readonly identity: string;
 }
 
-export interface NodeReading extends NodeSnapshot {
-  readonly isLinked: boolean;
-  readonly refusedSettings: readonly string[];
-  readonly refusedKeys: readonly string[];
-}
+type NodeReading = NodeSnapshot & { readonly isLinked: boolean; readonly refused: readonly string[] };
 
 /** A repository there, as the origin reaches it. All that comes from the node is checked before it leaves this class. */
 export class NodeRepository {
@@ -54,36 +43,34 @@ export class NodeRepository {
   }
 
   /**
-   * Keys that may not come home keep their agreed values.
-   * @param takesAll for a tree that is overwritten: none of its state comes home, and all of it is to be replaced
+   * Keys that may not come home keep their agreed values, and are listed in `refused`.
+   * @param takesAll is for a tree that is overwritten: none of its state comes home, and all of it is to be replaced
    */
   async read(agreed: NodeSnapshot | null, takesAll: boolean): Promise<NodeReading> {
     const request = { kind: 'read', repository: this.#folder, known: agreed?.mark ?? null } as const;
-    const [answer, sent] = await this.#link.askForBody(request, null, readAnswerSchema, gitDeltaSchema);
+    const { isWhole, delta: sent, ...answer } = await this.#link.ask(request, null, readAnswerSchema);
     const base = agreed?.identity === answer.identity && agreed.format === answer.format ? agreed.state : NO_STATE;
-    const whole = answer.isWhole ? withDelta(NO_STATE, sent) : withDelta(agreed?.state ?? NO_STATE, sent);
-    const digits = 2 * OBJECT_BYTES[answer.format];
-    const refusedKeys: string[] = [];
+    const whole = withDelta(isWhole || agreed === null ? NO_STATE : agreed.state, sent);
+    const refused: string[] = [];
     const delta = deltaOf(base, whole).filter(([key, value]) => {
       if (onlyGoesThere(key)) return takesAll && value === null;
-      if (isAcceptable(key, value, digits)) return true;
-      refusedKeys.push(key);
+      if (isAcceptable(key, value, 2 * OBJECT_BYTES[answer.format])) return true;
+      refused.push(key);
       return false;
     });
     const state = withDelta(base, delta);
     if (!state.has('HEAD') && !takesAll) throw new GitFailure('its HEAD there names no branch and no commit');
-    const { mark, format, identity, isLinked } = answer;
-    return { mark, format, identity, isLinked, state, refusedSettings: answer.refused, refusedKeys };
+    return { ...answer, state, refused };
   }
 
-  /** False if the folder is missing there. */
+  /** Returns false if the folder is missing there. */
   make({ format, state }: Snapshot): Promise<boolean> {
     const settings = [...state].filter(([key]) => key.startsWith(CONFIG));
-    return this.#link.ask({ kind: 'make', repository: this.#folder, format }, settings, makeAnswerSchema);
+    return this.#link.ask({ kind: 'make', repository: this.#folder, format }, settings, z.boolean());
   }
 
   async remove(): Promise<void> {
-    await this.#link.ask({ kind: 'remove', repository: this.#folder }, null, emptyAnswerSchema);
+    await this.#link.ask({ kind: 'remove', repository: this.#folder }, null, z.null());
   }
 
   /** Brings the objects for what changed there. Returns the commits at which the history here ends now. */
@@ -99,30 +86,27 @@ export class NodeRepository {
     if (all.length === 0 || needs.known.length === 0) return bring(all, []);
     // The node knows the agreed commits even if the branches here have gone on.
     const present = await into.typesOf([...all, ...tipsOf(agreed)]);
+    const lacking = all.filter((id) => !present.has(id));
     try {
-      return await bring(
-        all.filter((id) => !present.has(id)),
-        [...needs.known, ...present.keys()],
-      );
+      return await bring(lacking, [...needs.known, ...present.keys()]);
     } catch (error) {
       // An interrupted round may have left a commit here without what it refers to.
       if (!(error instanceof GitFailure) || !needs.tips.some((id) => present.has(id))) throw error;
-      return bring(all, [...needs.known]);
+      return bring(all, needs.known);
     }
   }
 
-  /** Sends objects and state. Returns the state that git made of it there; null if git was busy or had moved. */
+  /** Sends objects and state. Returns the state that git made of it there, or null if git was busy or had moved. */
   async move(from: Repository, there: NodeSnapshot, to: GitState, overwrites: boolean): Promise<NodeSnapshot | null> {
     const delta = deltaOf(there.state, to);
-    await (isEmpty(there.state)
-      ? this.sendAllObjects(from)
-      : this.#sendObjects(from, needsOf(there.state, to, delta), overwrites));
+    if (isEmpty(there.state)) await this.sendAllObjects(from);
+    else await this.#sendObjects(from, needsOf(there.state, to, delta), overwrites);
     const request = { kind: 'move', repository: this.#folder, from: there.mark, endsRebase: overwrites } as const;
-    const [answer, missed] = await this.#link.askForBody(request, delta, moveAnswerSchema, gitDeltaSchema);
+    const answer = await this.#link.ask(request, delta, moveAnswerSchema);
     if (answer === null) return null;
     const [asked, digits] = [new Set(delta.map(([key]) => key)), 2 * OBJECT_BYTES[there.format]];
-    const kept = missed.filter(([key, value]) => asked.has(key) && isAcceptable(key, value, digits));
-    return { ...there, mark: answer.mark ?? '', state: withDelta(to, kept) };
+    const kept = answer.missed.filter(([key, value]) => asked.has(key) && isAcceptable(key, value, digits));
+    return { ...there, mark: answer.mark, state: withDelta(to, kept) };
   }
 
   /** Packs go as they are with their indexes, so neither side has to read a large history. */
@@ -141,12 +125,9 @@ export class NodeRepository {
     // The commits of a tree that is overwritten are not known here, so they don't tell which history it has.
     const isUnknown = overwrites && tips.length > 0 && known.length > 0;
     const list = ['rev-list', `--max-count=${COMMITS_ASKED_MAX}`, '--ignore-missing', '--stdin'];
-    const commits = isUnknown ? linesOf(await from.run(list, { input: `${tips.join('\n')}\n` })) : [];
+    const commits = isUnknown ? linesOf(await from.run(list, { input: tips })) : [];
     const asked = [...commits, ...(blobs.length > BLOBS_UNASKED_MAX ? blobs : [])];
-    const [, had] =
-      asked.length === 0
-        ? []
-        : await this.#link.askForBody({ kind: 'has', repository }, asked, emptyAnswerSchema, objectIdsSchema);
+    const had = asked.length === 0 ? [] : await this.#link.ask({ kind: 'has', repository }, asked, objectIdsSchema);
     const present = new Set(had);
     const wanted = [...tips, ...blobs].filter((id) => !present.has(id));
     if (wanted.length === 0) return;

@@ -15,15 +15,15 @@ import type { Repository } from './repository.ts';
 
 /** Tells which changes of a job only bring back what the user's own commits have, as a checkout or a stash does. */
 
-/** The files of each of these are listed. */
+/** All files of each of these commits are listed. */
 const BASE_COMMITS_MAX = 8;
 const STASHES_MAX = 4;
 const COMPARED_BYTES_MAX = 16 * MIB;
 
 /**
  * The node's state only chooses among the commits that `own` reaches. What they hold is read from the objects here.
- * @param states.own the state here without what the jobs have brought home
- * @param changes by their paths in this repository
+ * @param states.own is the state here without what the jobs have brought home
+ * @param changes are named by their paths in this repository
  */
 export async function asInOwnCommits(
   repository: Repository,
@@ -33,8 +33,8 @@ export async function asInOwnCommits(
   const bases = await basesOf(repository, own, there);
   const leftTheIndex = (path: string): boolean => own.has(INDEX + path) && !there.has(INDEX + path);
   const others = [
-    ...objectsOf('HEAD', own.get(branchOf(there) ?? 'HEAD') ?? null),
-    ...objectsOf('stash', own.get('stash') ?? null).slice(-STASHES_MAX),
+    ...objectsOf('HEAD', own.get(branchOf(there) ?? 'HEAD')),
+    ...objectsOf('stash', own.get('stash')).slice(-STASHES_MAX),
   ];
   const found = new Set<string>();
   for (const commit of new Set([...bases, ...others])) {
@@ -64,16 +64,16 @@ const hashOfText = (bytes: string): string => hashOf(Buffer.from(bytes, 'latin1'
 const modeOf = (entry: NonNullable<At>): string =>
   entry.kind === 'file' ? (entry.mode & 0o100 ? '100755' : '100644') : '120000';
 
-/** What is checked out or being merged there if `own` reaches it, else the commits of `own` that it was built on. */
+/** Finds what is checked out or being merged there if `own` reaches it, else the commits of `own` below it. */
 async function basesOf(repository: Repository, own: GitState, there: GitState): Promise<string[]> {
-  const merged = objectsOf('file:MERGE_HEAD', there.get('file:MERGE_HEAD') ?? null);
+  const merged = objectsOf('file:MERGE_HEAD', there.get('file:MERGE_HEAD'));
   const starts = [...objectsOf('HEAD', commitOf(there)), ...merged].slice(0, BASE_COMMITS_MAX);
-  const known = tipsOf(own).map((id) => `^${id}\n`);
+  const known = tipsOf(own).map((id) => `^${id}`);
   const bases: string[] = [];
   for (const [id, type] of await repository.typesOf(starts)) {
     // `rev-list` says nothing of a tree, just as of a commit that is reached.
     if (type !== 'commit') continue;
-    const input = `${id}\n${known.join('')}`;
+    const input = [id, ...known];
     const listed = await repository.run(['rev-list', '--boundary', '--ignore-missing', '--stdin'], { input });
     bases.push(...(listed === '' ? [id] : (listed.match(/(?<=^-)[0-9a-f]+$/gm) ?? [])));
   }

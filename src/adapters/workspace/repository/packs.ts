@@ -1,4 +1,4 @@
-import { closeSync, openSync, readSync } from 'node:fs';
+import { readSync } from 'node:fs';
 import { posix } from 'node:path';
 import {
   deltaOf,
@@ -11,39 +11,42 @@ import {
   objectsOf,
   SHALLOW,
   stagesOf,
+  textOf,
   tipsOf,
 } from '../../../core/workspace/git-state.ts';
 import type { PackOrder } from '../../../wire/git-calls.ts';
 import { shownPath } from '../../../wire/tree-path.ts';
 import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
+import { withFile } from './git-files.ts';
 import type { Repository } from './repository.ts';
 
-/** Moves objects between repositories, as packs. Files named by text lie in a side's private folder. */
+/** Moves objects between repositories, as packs. Each `file` lies in the private folder of its side. */
 
 const PACK_TIMEOUT_MS = 30 * 60_000;
-/** Fewer are stored one by one, as `git fetch` does: many small packs would soon make git collect garbage. */
+/** Fewer objects are stored one by one, as `git fetch` does: many small packs would soon make git collect garbage. */
 const PACKED_OBJECTS_MIN = 100;
 const PACK_HEADER_BYTES = 12;
 const ALTERNATES_MAX = 32;
 /** Deltas that exist are reused, and no new ones are searched. */
 const PACK = ['pack-objects', '--stdout', '-q', '--window=0', '--delta-base-offset'];
-/** Flaws that do no harm, and that old commits of well-known projects have. */
+/** These flaws do no harm, and old commits of well-known projects have them. */
 const HARMLESS = `zeroPaddedFilemode zeroPaddedDate badDate badTimezone badEmail badName missingEmail missingTaggerEntry
   missingNameBeforeEmail missingSpaceBeforeDate missingSpaceBeforeEmail`.split(/\s+/);
 const STRICT = `--strict=${HARMLESS.map((flaw) => `${flaw}=ignore`).join(',')}`;
+const NAMES_ANY_TYPE = /^(?:refs\/(?:tags|remotes|notes)\/|file:MERGE_HEAD)/;
 const SHELF_REF = 'refs/meshwork/shelf';
 const SHELF_LOG_BYTES_MAX = 64 * 1024 * 1024;
 
 export interface Needs {
-  /** The keys whose objects the receiver may lack. */
+  /** The receiver may lack the objects of these keys. */
   readonly delta: GitDelta;
-  readonly blobs: readonly string[];
-  readonly tips: readonly string[];
-  readonly known: readonly string[];
+  readonly blobs: string[];
+  readonly tips: string[];
+  readonly known: string[];
 }
 
-/** What a repository in the state `has` needs for the values of `delta`. */
+/** Finds what a repository in the state `has` needs for the values of `delta`. */
 export function needsOf(has: GitState, gets: GitState, delta: GitDelta): Needs {
   const stillShallow = new Set(linesOf(gets.get(SHALLOW)));
   // A history that grows at its old end lies below commits that the receiver has.
@@ -53,36 +56,28 @@ export function needsOf(has: GitState, gets: GitState, delta: GitDelta): Needs {
   const known = new Set(isDeepened ? [] : tipsOf(has));
   const [blobs, tips] = [new Set<string>(), new Set<string>()];
   for (const [key, value] of all) {
-    const old = isIndex(key) ? objectsOf(key, has.get(key) ?? null) : [];
+    const old = isIndex(key) ? objectsOf(key, has.get(key)) : [];
     for (const id of objectsOf(key, value))
       if (!known.has(id) && !old.includes(id)) (isIndex(key) ? blobs : tips).add(id);
   }
   return { delta: all, blobs: [...blobs], tips: [...tips], known: [...known] };
 }
 
-export async function withFile<T>(file: string | Buffer, flags: string, use: (fd: number) => Promise<T>): Promise<T> {
-  const fd = openSync(file, flags, 0o600);
-  try {
-    return await use(fd);
-  } finally {
-    closeSync(fd);
-  }
-}
-
-const lines = (ids: readonly string[]): string => ids.map((id) => `${id}\n`).join('');
+/** Names for git what `wanted` reaches and `known` does not, as far as the repository has these objects. */
+const revisions = (present: ReadonlyMap<string, string>, wanted: string[], known: string[]): string[] => [
+  ...wanted.filter((id) => present.has(id)),
+  ...known.filter((id) => present.has(id)).map((id) => `^${id}`),
+];
 
 /** Objects that this repository lacks are left out, as in a partial clone. */
 export async function writePack(repository: Repository, { wanted, known }: PackOrder, file: string): Promise<void> {
   const types = await repository.typesOf([...wanted, ...known]);
-  const input = lines([
-    ...wanted.filter((id) => types.has(id)),
-    ...known.filter((id) => types.has(id)).map((id) => `^${id}`),
-  ]);
+  const input = revisions(types, wanted, known);
   const args = [...PACK, '--revs', ...(repository.isPartial ? ['--missing=allow-any'] : [])];
   await withFile(file, 'w', (output) => repository.run(args, { input, output, timeoutMs: PACK_TIMEOUT_MS }));
 }
 
-/** The repository's own folder of objects and those that it borrows from (`git clone --shared` or `--reference`). */
+/** Lists the repository's own folder of objects and those that it borrows from (`git clone --shared` or `--reference`). */
 function objectFolders(repository: Repository): string[] {
   const folders = new Set([`${repository.places.shared}/objects`]);
   for (const folder of folders) {
@@ -94,25 +89,20 @@ function objectFolders(repository: Repository): string[] {
   return [...folders];
 }
 
-/** Packs all objects that are in no pack yet. False if there are none. */
+/** Packs all objects that are in no pack yet. Returns false if there are none. */
 export async function packLooseObjects(repository: Repository, file: string): Promise<boolean> {
-  const ids = objectFolders(repository).flatMap((objects) =>
+  const input = objectFolders(repository).flatMap((objects) =>
     listNames(objects)
       .filter((name) => /^[0-9a-f]{2}$/.test(name))
-      .flatMap((start) =>
-        listNames(`${objects}/${start}`)
-          .filter((name) => /^[0-9a-f]{38,62}$/.test(name))
-          .map((name) => start + name),
-      ),
+      .flatMap((start) => listNames(`${objects}/${start}`).map((name) => start + name))
+      .filter((id) => /^[0-9a-f]{40,64}$/.test(id)),
   );
-  if (ids.length > 0)
-    await withFile(file, 'w', (output) =>
-      repository.run(PACK, { input: lines(ids), output, timeoutMs: PACK_TIMEOUT_MS }),
-    );
-  return ids.length > 0;
+  if (input.length === 0) return false;
+  await withFile(file, 'w', (output) => repository.run(PACK, { input, output, timeoutMs: PACK_TIMEOUT_MS }));
+  return true;
 }
 
-/** The files of all packs by their names there. The index of a pack comes last, since it makes git use the pack. */
+/** Lists the files of all packs by their names there. A pack's index comes last, since it makes git use the pack. */
 export function packFiles(repository: Repository): Map<string, string> {
   const files = new Map<string, string>();
   for (const objects of objectFolders(repository)) {
@@ -144,7 +134,7 @@ export async function readPack(repository: Repository, file: string, env: Record
 
 /**
  * Stores a node's pack here, and checks that all which its state names is there, whole and of the right type.
- * @param file null if no object was lacking
+ * @param file is null if no object was lacking
  * @returns the commits at which the history here ends now
  */
 export async function receive(
@@ -160,35 +150,27 @@ export async function receive(
   return files.withTemporary(places.own, async (shallowFile) => {
     const endingAt = (ids: readonly string[]): Record<string, string> => {
       if (either.length === 0) return {};
-      files.write(shallowFile, lines(ids));
+      files.write(shallowFile, textOf(ids));
       return { GIT_SHALLOW_FILE: shallowFile };
     };
     if (file !== null) await readPack(repository, file, endingAt(either));
     const isKept = (id: string): boolean => mine.has(id) && (theirs.has(id) || needs.known.length > 0);
-    const cut = await lackParents(
-      repository,
-      either.filter((id) => !isKept(id)),
-    );
+    const doubtful = either.filter((id) => !isKept(id));
+    const cut = await lackParents(repository, doubtful);
     const shallow = either.filter((id) => isKept(id) || cut.has(id));
     const freed = [...mine].filter((id) => !shallow.includes(id));
     const types = await repository.typesOf([...needs.blobs, ...needs.tips, ...needs.known, ...freed]);
     checkTypes(needs, types, repository.isPartial);
-    const tips = [...needs.tips, ...freed].filter((id) => types.has(id));
-    const input = lines([...tips, ...needs.known.filter((id) => types.has(id)).map((id) => `^${id}`)]);
-    const args = [
-      'rev-list',
-      '--objects',
-      '--quiet',
-      ...(repository.isPartial ? ['--missing=allow-promisor'] : []),
-      '--stdin',
-    ];
-    if (tips.length > 0) await repository.run(args, { input, env: endingAt(shallow), timeoutMs: PACK_TIMEOUT_MS });
+    const input = revisions(types, [...needs.tips, ...freed], needs.known);
+    const args = ['rev-list', '--objects', '--quiet', ...(repository.isPartial ? ['--missing=allow-promisor'] : [])];
+    if (input.some((line) => !line.startsWith('^')))
+      await repository.run([...args, '--stdin'], { input, env: endingAt(shallow), timeoutMs: PACK_TIMEOUT_MS });
     return shallow;
   });
 }
 
 /** A history may end only where it really does: else a node could hide commits here, and `git gc` would delete them. */
-async function lackParents(repository: Repository, commits: readonly string[]): Promise<Set<string>> {
+async function lackParents(repository: Repository, commits: string[]): Promise<Set<string>> {
   const parentsOf = (text: string): string[] =>
     (text.split('\n\n', 1)[0] ?? '').match(/(?<=^parent )[0-9a-f]+$/gm) ?? [];
   const contents = [...(await repository.contentsOf(commits))];
@@ -200,11 +182,7 @@ function checkTypes({ delta, blobs, tips }: Needs, types: ReadonlyMap<string, st
   const asked = new Set([...blobs, ...tips]);
   for (const [key, value] of delta) {
     if (isIncidental(key) || (isPartial && isIndex(key) && stagesOf(value)[0]?.flags.includes('s') === true)) continue;
-    const type = isIndex(key)
-      ? 'blob'
-      : /^(?:refs\/(?:tags|remotes|notes)\/|file:MERGE_HEAD)/.test(key)
-        ? null
-        : 'commit';
+    const type = isIndex(key) ? 'blob' : NAMES_ANY_TYPE.test(key) ? null : 'commit';
     const wrong = objectsOf(key, value).find((id) =>
       types.has(id) ? type !== null && types.get(id) !== type : asked.has(id),
     );
@@ -221,13 +199,12 @@ export async function pin(repository: Repository, values: GitDelta): Promise<voi
   const types = [...(await repository.typesOf(values.flatMap(([key, value]) => objectsOf(key, value))))];
   if (types.length === 0) return;
   const blobs = types.filter(([, type]) => type === 'blob').map(([id]) => `100644 blob ${id}\t${id}`);
-  const tree = (await repository.run(['mktree'], { input: lines(blobs) })).trim();
+  const tree = (await repository.run(['mktree'], { input: blobs })).trim();
   const { files, places } = repository;
   const [log, zero] = [`${places.shared}/logs/${SHELF_REF}`, '0'.repeat(tree.length)];
   const ids = [...types.filter(([, type]) => type !== 'blob').map(([id]) => id), tree];
-  const added = ids.map(
-    (id) => `${zero} ${id} meshwork <meshwork@localhost> ${Math.floor(Date.now() / 1000)} +0000\tshelf`,
-  );
-  files.write(log, (files.read(log, SHELF_LOG_BYTES_MAX)?.toString('latin1') ?? '') + lines(added));
+  const seconds = Math.floor(Date.now() / 1000);
+  const added = ids.map((id) => `${zero} ${id} meshwork <meshwork@localhost> ${seconds} +0000\tshelf`);
+  files.write(log, (files.read(log, SHELF_LOG_BYTES_MAX)?.toString('latin1') ?? '') + textOf(added));
   files.write(`${places.shared}/${SHELF_REF}`, `${tree}\n`);
 }

@@ -12,7 +12,7 @@ import { Repository } from './repository.ts';
 
 export interface GitSideOptions {
   readonly root: string;
-  /** A private folder in MESHWORK_HOME, which is made when needed. */
+  /** This folder in MESHWORK_HOME belongs to this side alone, and is made when needed. */
   readonly scratch: string;
   readonly env: Readonly<Record<string, string>>;
   readonly side: 'here' | 'there';
@@ -27,12 +27,12 @@ export class Repositories {
     this.#options = options;
   }
 
-  /** The root without links, one character per byte; null if it is missing. */
+  /** The root has no links and one character per byte. It is null if it is missing. */
   get root(): string | null {
     return resolveLinks(bytesOfText(this.#options.root));
   }
 
-  /** Null unless it is a real folder of the project. */
+  /** Returns null unless it is a real folder of the project. */
   topOf(folder: string): string | null {
     const root = isRepositoryFolder(folder) ? this.root : null;
     if (root === null || folder === '') return root;
@@ -55,7 +55,7 @@ export class Repositories {
     return repository;
   }
 
-  /** The repositories in whose work trees the root lies. */
+  /** Lists the repositories in whose work trees the root lies. */
   around(): Repository[] {
     return foldersAbove(this.root ?? '').flatMap((top) => {
       const places = gitPlacesOf(top);
@@ -69,23 +69,21 @@ export class Repositories {
     return repository;
   }
 
-  /** Whether the folder has a `.git` of any kind, usable or not. */
+  /** Tells whether the folder has a `.git` of any kind, usable or not. */
   hasDotGit(folder: string): boolean {
     const top = this.topOf(folder);
     return top !== null && lookAt(`${top}/.git`) !== null;
   }
 
-  /** Null if the folder is missing. */
+  /** Returns null if the folder is missing. */
   async make(folder: string, format: ObjectFormat): Promise<Repository | null> {
     const top = this.topOf(folder);
     if (top === null) return null;
     if (!isUtf8(top)) throw new GitFailure('the name of its folder is not UTF-8');
     if (this.hasDotGit(folder)) throw new GitFailure('a .git that is no usable repository is in the way');
     const args = ['init', '-q', ...(this.#options.side === 'there' ? ['--template='] : [])];
-    const made = await createGit(textOfBytes(top), this.#options.env).run(args, {
-      GIT_DEFAULT_HASH: format,
-      GIT_DEFAULT_REF_FORMAT: 'files',
-    });
+    const form = { GIT_DEFAULT_HASH: format, GIT_DEFAULT_REF_FORMAT: 'files' };
+    const made = await createGit(textOfBytes(top), this.#options.env).run(args, form);
     if (!made.ok) throw new GitFailure(made.error);
     this.#known.delete(folder);
     return this.get(folder);
@@ -97,7 +95,6 @@ export class Repositories {
     this.#known.delete(folder);
   }
 
-  /** A file of that name in the private folder. */
   scratchFile(name: string): string {
     mkdirSync(this.#options.scratch, { recursive: true, mode: 0o700 });
     return join(this.#options.scratch, name);

@@ -1,7 +1,15 @@
 import { posix } from 'node:path';
 import { isUtf8, textOfBytes } from '../../../base/byte-text.ts';
-import { allowedValues, type GitSetting, parseGitConfigList } from '../../../core/workspace/git-config.ts';
-import { CONFIG, EXCLUDE, type GitState, linesOf, SYMBOLIC } from '../../../core/workspace/git-state.ts';
+import { allowedValues, type GitSetting, parseGitConfigList, refusedKeys } from '../../../core/workspace/git-config.ts';
+import {
+  CONFIG,
+  EXCLUDE,
+  type GitState,
+  linesOf,
+  REFUSED,
+  SYMBOLIC,
+  textOf,
+} from '../../../core/workspace/git-state.ts';
 import type { ObjectFormat } from '../../../wire/git-calls.ts';
 import { shownPath } from '../../../wire/tree-path.ts';
 import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
@@ -15,7 +23,18 @@ import { type Look, StateReader } from './state-reader.ts';
 
 /** These make the repository's form, which is fixed when it is made. */
 const FORM: ReadonlySet<string> = new Set(['core.bare', 'core.repositoryformatversion', 'extensions.objectformat']);
+/** Git sets these by itself, so nobody misses them here. */
+const SET_BY_GIT = /^(?:core\.(?:logallrefupdates|worktree)|extensions\..*|submodule\.active|index\.sparse|lfs\..*)$/;
+const MAKES_PARTIAL = /^(?:extensions\.partialclone|remote\..*\.promisor)$/s;
 const FILTER_OFF = ['clean=', 'smudge=', 'process=', 'required=false'];
+const LIST_PRESENT = [
+  'rev-list',
+  '--objects',
+  '--no-walk',
+  '--filter=tree:0',
+  '--missing=allow-any',
+  '--ignore-missing',
+];
 /** Git fetches nothing, lets no replaced object hide a real one, and asks no name server for an address in its logs. */
 const ENVIRONMENT = {
   GIT_ALLOW_PROTOCOL: 'none',
@@ -26,20 +45,21 @@ const ENVIRONMENT = {
 };
 
 export interface Snapshot {
+  /** The mark is empty if none stands for this state. */
   readonly mark: string;
   readonly state: GitState;
   readonly format: ObjectFormat;
 }
 
 interface RunOptions extends Omit<GitStreams, 'input'> {
-  /** Bytes, one character each, or an open file. */
-  readonly input?: string | number;
+  /** The input may also be a text with one character per byte, or a list of lines. */
+  readonly input?: GitStreams['input'] | string | string[];
   readonly env?: Readonly<Record<string, string>>;
 }
 
 /** One work tree with its repository, on either side. Methods throw a GitFailure if git does not do as asked. */
 export class Repository {
-  /** Absolute and without links, one character per byte. */
+  /** The path is absolute and without links, and has one character per byte. */
   readonly top: string;
   readonly places: GitPlaces;
   readonly isHere: boolean;
@@ -70,10 +90,11 @@ export class Repository {
   async read(): Promise<Snapshot> {
     const look = this.look();
     if (this.#last?.mark === look.mark) return this.#last;
-    this.#checkForm(look.ownSettings);
+    this.#checkForm();
     const state = look.rest();
-    const settings = this.isHere ? await this.#listSettings(look, state.get('HEAD') ?? '') : look.ownSettings;
+    const settings = this.isHere ? await this.#listSettings(look, state.get('HEAD') ?? '') : look.settings.value;
     for (const [key, values] of allowedValues(settings)) if (!FORM.has(key)) state.set(CONFIG + key, values.join('\0'));
+    for (const key of this.isHere ? [] : refusedKeys(settings)) if (!SET_BY_GIT.test(key)) state.set(REFUSED + key, '');
     const excludes = this.isHere ? this.#reader.text(this.settingsFiles.excludesFiles(settings).at(-1) ?? '') : null;
     if (excludes !== null && excludes.value !== '') state.set('excludes', excludes.value);
     if (state.get(EXCLUDE) === '') state.delete(EXCLUDE);
@@ -92,35 +113,40 @@ export class Repository {
     return ran.value.stdout.toString('latin1');
   }
 
+  /** Is like `run`, but returns a failure of git. */
   attempt(args: readonly string[], { input, env = {}, ...streams }: RunOptions = {}): Promise<GitResult> {
     const all = [...this.#guards(), ...args];
     const odd = [this.top, ...all].find((arg) => !isUtf8(arg));
     if (odd !== undefined) throw new GitFailure(`${shownPath(odd)} is not UTF-8, so git can't be told about it`);
-    const bytes = typeof input === 'string' ? Buffer.from(input, 'latin1') : input;
+    const text = Array.isArray(input) ? textOf(input) : input;
+    const bytes = typeof text === 'string' ? Buffer.from(text, 'latin1') : text;
     // No repository further up may take the place of one that is damaged.
     const named = { ...ENVIRONMENT, GIT_CEILING_DIRECTORIES: posix.dirname(this.top), ...env };
     const more = Object.fromEntries(Object.entries(named).map(([name, value]) => [name, textOfBytes(value)]));
-    return this.#git.run(all.map(textOfBytes), more, bytes === undefined ? streams : { ...streams, input: bytes });
+    return this.#git.run(all.map(textOfBytes), more, { ...streams, input: bytes });
   }
 
-  /** The types of those objects that the repository has. */
+  async writeObject(type: 'blob' | 'commit' | 'tag', input: string | Uint8Array): Promise<string> {
+    return (await this.run(['hash-object', '-w', '-t', type, '--no-filters', '--stdin'], { input })).trim();
+  }
+
+  /** Tells the types of those objects that the repository has. */
   async typesOf(ids: readonly string[]): Promise<Map<string, string>> {
     if (ids.length === 0) return new Map();
-    const input = `${[...new Set(ids)].join('\n')}\n`;
+    const all = [...new Set(ids)];
     // In a partial clone, `cat-file` ends at the first object that it may not fetch.
-    const present = this.isPartial ? await this.#presentOf(input) : input;
-    const said = await this.run(['cat-file', '--buffer', '--batch-check=%(objectname) %(objecttype)'], {
-      input: present,
-    });
+    const input = this.isPartial
+      ? await this.run([...LIST_PRESENT, '--no-object-names', '--stdin'], { input: all })
+      : all;
+    const said = await this.run(['cat-file', '--buffer', '--batch-check=%(objectname) %(objecttype)'], { input });
     const pairs = linesOf(said).map((line) => line.split(' '));
     return new Map(pairs.flatMap(([id = '', type = '']) => (type === 'missing' ? [] : [[id, type] as const])));
   }
 
-  /** The contents of those objects that the repository has. */
-  async contentsOf(ids: readonly string[]): Promise<Map<string, string>> {
+  /** Reads those objects that the repository has. */
+  async contentsOf(ids: string[]): Promise<Map<string, string>> {
     const contents = new Map<string, string>();
-    const said =
-      ids.length === 0 ? '' : await this.run(['cat-file', '--buffer', '--batch'], { input: `${ids.join('\n')}\n` });
+    const said = ids.length === 0 ? '' : await this.run(['cat-file', '--buffer', '--batch'], { input: ids });
     for (let at = 0; at < said.length;) {
       const start = said.indexOf('\n', at) + 1;
       const [id = '', , size] = said.slice(at, start - 1).split(' ');
@@ -131,66 +157,44 @@ export class Repository {
   }
 
   get isPartial(): boolean {
-    return this.settingsFiles
-      .own()
-      .settings.some(({ key }) => /^(?:extensions\.partialclone|remote\..*\.promisor)$/s.test(key));
+    return this.settingsFiles.own().value.some(({ key }) => MAKES_PARTIAL.test(key));
   }
 
-  /** The branches that the other work trees of this repository have checked out. */
+  /** Lists the branches that the other work trees of this repository have checked out. */
   branchesOfOthers(): string[] {
     const { own, shared } = this.places;
-    const isBare = this.settingsFiles
-      .of(`${shared}/config`)
-      ?.value.some(({ key, value }) => key === 'core.bare' && value === 'true');
+    const isBare = this.settingsFiles.own().value.some(({ key, value }) => key === 'core.bare' && value === 'true');
     const linked = listNames(`${shared}/worktrees`).map((name) => `${shared}/worktrees/${name}`);
-    return [...(isBare === true ? [] : [shared]), ...linked]
+    return (isBare ? linked : [shared, ...linked])
       .filter((folder) => folder !== own)
       .flatMap((folder) =>
-        ['HEAD', 'rebase-merge/head-name', 'rebase-apply/head-name'].flatMap((name) =>
-          linesOf(readByteText(`${folder}/${name}`)),
-        ),
+        ['HEAD', 'rebase-merge/head-name', 'rebase-apply/head-name'].map((name) => `${folder}/${name}`),
       )
-      .map((line) => line.replace(SYMBOLIC, ''));
-  }
-
-  async #presentOf(input: string): Promise<string> {
-    const args = [
-      'rev-list',
-      '--objects',
-      '--no-walk',
-      '--filter=tree:0',
-      '--missing=allow-any',
-      '--ignore-missing',
-      '--no-object-names',
-    ];
-    return this.run([...args, '--stdin'], { input });
+      .flatMap((file) => linesOf(readByteText(file)).map((line) => line.replace(SYMBOLIC, '')));
   }
 
   /**
-   * Options that keep git from starting programs. Here that includes filters: a node can choose one by
+   * These options keep git from starting programs. Here that includes filters: a node can choose one by
    * `.gitattributes`, or change the script that it runs.
    */
   #guards(): string[] {
-    const settings = this.isHere
-      ? [...this.settingsFiles.all().settings, ...(this.#listed?.value ?? [])]
-      : this.settingsFiles.own().settings;
+    const { settingsFiles, isHere } = this;
+    const settings = isHere
+      ? [...settingsFiles.all().value, ...(this.#listed?.value ?? [])]
+      : settingsFiles.own().value;
     const off = [...new Set(settings.map(({ key }) => key.slice(0, key.lastIndexOf('.'))))].flatMap((name) => {
-      const values = name.startsWith('hook.')
-        ? ['enabled=false']
-        : name.startsWith('filter.') && this.isHere
-          ? FILTER_OFF
-          : [];
+      const isFilter = isHere && name.startsWith('filter.');
+      const values = isFilter ? FILTER_OFF : name.startsWith('hook.') ? ['enabled=false'] : [];
       if (values.length > 0 && name.includes('=')) throw new GitFailure(`${shownPath(name)} can't be switched off`);
       return values.map((value) => `${name}.${value}`);
     });
     return ['gc.auto=0', 'maintenance.auto=false', ...off].flatMap((setting) => ['-c', setting]);
   }
 
-  /** The settings that hold here, also the user's own. Which files are included can depend on the branch. */
-  async #listSettings(look: Look, head: string): Promise<readonly GitSetting[]> {
+  /** Asks git for the settings that hold here, also the user's own. Which files it includes can depend on the branch. */
+  async #listSettings({ settings }: Look, head: string): Promise<readonly GitSetting[]> {
     const digest =
-      look.settings.digest +
-      (look.settings.settings.some(({ key }) => key.startsWith('includeif.onbranch:')) ? head : '');
+      settings.digest + (settings.value.some(({ key }) => key.startsWith('includeif.onbranch:')) ? head : '');
     if (this.#listed?.digest !== digest) {
       const listed = await this.run(['config', '--list', '-z', '--includes']);
       this.#listed = { digest, value: parseGitConfigList(listed) };
@@ -200,16 +204,16 @@ export class Repository {
 
   async #convertIndex(look: Look): Promise<GitIndex> {
     if (this.files.read(`${this.places.own}/index`, Infinity) === null) throw new GitFailure("its index can't be read");
-    const git: Git = { env: this.#git.env, run: (args, env = {}) => this.attempt(args, { env }) };
-    const read = await readGitIndex(this.places.own, git, look.format);
+    const run: Git['run'] = (args, env = {}) => this.attempt(args, { env });
+    const read = await readGitIndex(this.places.own, { run }, look.format);
     if (!read.ok) throw new GitFailure(read.error);
     return read.value;
   }
 
-  #checkForm(settings: readonly GitSetting[]): void {
-    const valueOf = (name: string): string | undefined => settings.findLast(({ key }) => key === name)?.value;
+  #checkForm(): void {
     const { own, shared } = this.places;
-    const [storage = 'files', workTree] = [valueOf('extensions.refstorage'), valueOf('core.worktree')];
+    const storage = this.settingsFiles.ownValue('extensions.refstorage') ?? 'files';
+    const workTree = this.settingsFiles.ownValue('core.worktree');
     if (!isUtf8(this.top + own + shared)) throw new GitFailure('the name of its folder is not UTF-8');
     if (storage !== 'files') throw new GitFailure(`its refs are kept as ${shownPath(storage)}`);
     // git-config(1): core.worktree is about the main work tree only.

@@ -1,16 +1,7 @@
 import { randomUUID } from 'node:crypto';
-import {
-  appendFileSync,
-  constants,
-  copyFileSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+import { constants, copyFileSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { RecentMap } from '../../../base/recent-map.ts';
-import { allowedValues, writeGitConfig } from '../../../core/workspace/git-config.ts';
+import { writeGitConfig } from '../../../core/workspace/git-config.ts';
 import { CONFIG, deltaOf, type GitDelta, isRef, NO_STATE, withDelta } from '../../../core/workspace/git-state.ts';
 import { ifThere } from '../../../host/if-there.ts';
 import {
@@ -18,57 +9,51 @@ import {
   gitCallSchema,
   gitDeltaSchema,
   type GitRequest,
+  type MoveAnswer,
   type ObjectFormat,
   objectIdsSchema,
   packOrderSchema,
   type ReadAnswer,
-  REFUSED_SETTINGS_MAX,
 } from '../../../wire/git-calls.ts';
 import { pathOf } from '../files/byte-files.ts';
 import { GitFailure, wordsOfFailure } from './failure.ts';
-import { digestOf } from './git-files.ts';
-import { readPiece } from './link.ts';
+import { digestOf, readPiece, withFile } from './git-files.ts';
 import { endRebase, move } from './moving.ts';
-import { readPack, withFile, writePack } from './packs.ts';
+import { readPack, writePack } from './packs.ts';
 import type { Repositories } from './repositories.ts';
 import type { Repository, Snapshot } from './repository.ts';
-import { IDENTITY_FILE } from './state-reader.ts';
 
-/** For each repository: the agreed state, and the newest ones that were read. */
+/** Of each repository, the agreed state and the newest ones that were read are kept. */
 const STATES_KEPT_MAX = 3;
 const WORDS_CHARS_MAX = 400;
 const NO_BODY = new Uint8Array(0);
 /** Scripts write into these folders without making them. */
 const USUAL_FOLDERS = ['hooks', 'info', 'branches'];
-/** Git sets these by itself, so nobody misses them here. */
-const SET_BY_GIT = /^(?:core\.(?:logallrefupdates|worktree)|extensions\..*|submodule\.active|index\.sparse|lfs\..*)$/;
+/** This file holds a random text, by which an origin notices that a job has replaced the repository. */
+const IDENTITY_FILE = 'meshwork-identity';
+
+type Served = { value: GitAnswer; body: Uint8Array };
 
 /** Answers an origin's calls, one at a time. Bodies pass through two files, so that their size does not matter. */
 export class GitServer {
   readonly #repositories: Repositories;
-  readonly #name: string;
   readonly #states = new WeakMap<Repository, RecentMap<string, Snapshot>>();
 
-  constructor(repositories: Repositories, root: string) {
+  constructor(repositories: Repositories) {
     this.#repositories = repositories;
-    this.#name = `git-${digestOf(root)}`;
   }
 
-  async serve(args: unknown, body: Uint8Array): Promise<{ value: GitAnswer; body: Uint8Array }> {
+  async serve(args: unknown, body: Uint8Array): Promise<Served> {
     const { request, at } = gitCallSchema.parse(args);
     try {
-      const [asked, answer] = [
-        this.#repositories.scratchFile(`${this.#name}-in`),
-        this.#repositories.scratchFile(`${this.#name}-out`),
-      ];
-      if (request.kind === 'get') return await answerFrom(answer, request.from, null);
-      if (at === 0) writeFileSync(asked, body);
-      else if (statSync(asked).size === at) appendFileSync(asked, body);
-      else throw new GitFailure('a piece of the request is missing');
-      if (request.kind === 'put') return { value: { value: null, bytes: 0 }, body: NO_BODY };
-      writeFileSync(answer, NO_BODY);
+      const [asked, answer] = [this.#repositories.scratchFile('asked'), this.#repositories.scratchFile('answer')];
+      if (request.kind === 'get') return await answerFrom(answer, request.from);
+      if (at > 0 && statSync(asked).size !== at) throw new GitFailure('a piece of the request is missing');
+      writeFileSync(asked, body, { flag: at === 0 ? 'w' : 'a' });
+      if (request.kind === 'put') return { value: { bytes: 0 }, body: NO_BODY };
       const value = await this.#do(request, asked, answer).finally(() => rmSync(asked, { force: true }));
-      return await answerFrom(answer, 0, value);
+      if (request.kind !== 'pack') writeFileSync(answer, JSON.stringify(value ?? null));
+      return await answerFrom(answer, 0);
     } catch (error) {
       return { value: { failed: wordsOfFailure(error).slice(0, WORDS_CHARS_MAX) }, body: NO_BODY };
     }
@@ -76,20 +61,15 @@ export class GitServer {
 
   async #do(request: Exclude<GitRequest, { kind: 'put' | 'get' }>, asked: string, answer: string): Promise<unknown> {
     const json = (): unknown => JSON.parse(readFileSync(asked, 'utf8'));
-    const reply = (value: unknown): void => writeFileSync(answer, JSON.stringify(value));
     if (request.kind === 'make') return this.#make(request.repository, request.format, gitDeltaSchema.parse(json()));
-    if (request.kind === 'remove') {
-      this.#repositories.remove(request.repository);
-      return null;
-    }
+    if (request.kind === 'remove') return this.#repositories.remove(request.repository);
     const repository = this.#repositories.get(request.repository);
-    if (request.kind === 'read') return this.#read(repository, request.known, reply);
-    if (request.kind === 'move') return this.#move(repository, request, gitDeltaSchema.parse(json()), reply);
-    if (request.kind === 'has') reply([...(await repository.typesOf(objectIdsSchema.parse(json()))).keys()]);
-    else if (request.kind === 'pack') await writePack(repository, packOrderSchema.parse(json()), answer);
-    else if (request.kind === 'unpack') await readPack(repository, asked);
-    else await store(repository, asked, request.name);
-    return null;
+    if (request.kind === 'read') return this.#read(repository, request.known);
+    if (request.kind === 'move' && request.endsRebase) endRebase(repository);
+    if (request.kind === 'move') return this.#move(repository, request.from, gitDeltaSchema.parse(json()));
+    if (request.kind === 'has') return [...(await repository.typesOf(objectIdsSchema.parse(json()))).keys()];
+    if (request.kind === 'pack') return writePack(repository, packOrderSchema.parse(json()), answer);
+    return request.kind === 'unpack' ? readPack(repository, asked) : store(repository, asked, request.name);
   }
 
   async #make(folder: string, format: ObjectFormat, delta: GitDelta): Promise<boolean> {
@@ -101,58 +81,37 @@ export class GitServer {
     const settings = delta.flatMap(([key, values]) =>
       (values?.split('\0') ?? []).map((value) => ({ key: key.slice(CONFIG.length), value })),
     );
-    const form = [
-      { key: 'core.repositoryformatversion', value: '1' },
-      { key: 'extensions.objectformat', value: format },
-    ];
-    files.write(`${places.own}/config`, writeGitConfig([...settings, ...(format === 'sha1' ? [] : form)]));
+    if (format !== 'sha1')
+      settings.push(
+        { key: 'core.repositoryformatversion', value: '1' },
+        { key: 'extensions.objectformat', value: format },
+      );
+    files.write(`${places.own}/config`, writeGitConfig(settings));
     for (const name of USUAL_FOLDERS) files.makeFolder(`${places.own}/${name}`);
     return true;
   }
 
-  async #read(repository: Repository, known: string | null, reply: (delta: GitDelta) => void): Promise<ReadAnswer> {
-    const { files, places } = repository;
-    files.create(`${places.own}/${IDENTITY_FILE}`, randomUUID());
+  async #read(repository: Repository, known: string | null): Promise<ReadAnswer> {
+    const { own, shared } = repository.places;
+    repository.files.create(`${own}/${IDENTITY_FILE}`, randomUUID());
+    const identity = digestOf(repository.files.read(`${own}/${IDENTITY_FILE}`) ?? '');
     const base = this.#states.get(repository)?.get(known ?? '');
     if (base !== undefined) this.#remember(repository, base);
-    const { identity, ownSettings } = repository.look();
     const { mark, format, state } = this.#remember(repository, await repository.read());
-    reply(deltaOf(base?.state ?? NO_STATE, state));
-    const allowed = allowedValues(ownSettings);
-    const refused = new Set(
-      ownSettings.map(({ key }) => key).filter((key) => !allowed.has(key) && !SET_BY_GIT.test(key)),
-    );
-    const shown = [...refused].slice(0, REFUSED_SETTINGS_MAX).map((key) => key.slice(0, WORDS_CHARS_MAX));
-    return {
-      mark,
-      format,
-      identity: identity ?? '',
-      isLinked: places.own !== places.shared,
-      isWhole: base === undefined,
-      refused: shown,
-    };
+    const delta = deltaOf(base?.state ?? NO_STATE, state);
+    return { mark, format, identity, isLinked: own !== shared, isWhole: base === undefined, delta };
   }
 
-  async #move(
-    repository: Repository,
-    request: Extract<GitRequest, { kind: 'move' }>,
-    delta: GitDelta,
-    reply: (missed: GitDelta) => void,
-  ): Promise<{ mark: string | null } | null> {
-    if (request.endsRebase) endRebase(repository);
+  async #move(repository: Repository, mark: string, delta: GitDelta): Promise<MoveAnswer> {
     const from = await repository.read();
     const changes = delta.filter(([key, value]) => (from.state.get(key) ?? null) !== value);
-    const moved = from.mark === request.from ? await move(repository, from, changes, 'origin') : null;
-    if (moved === null) {
-      reply([]);
-      return null;
-    }
+    const moved = from.mark === mark ? await move(repository, from, changes, 'origin') : null;
+    if (moved === null) return null;
     const asked = new Set(changes.map(([key]) => key));
     const unlike = deltaOf(withDelta(from.state, changes), this.#remember(repository, moved).state);
     // Git moves refs or fails. If one differs now, a job has moved it since.
     const missed = unlike.filter(([key]) => asked.has(key) && !isRef(key) && key !== 'HEAD');
-    reply(missed);
-    return { mark: missed.length === unlike.length ? moved.mark : null };
+    return { mark: missed.length === unlike.length ? moved.mark : '', missed };
   }
 
   #remember(repository: Repository, snapshot: Snapshot): Snapshot {
@@ -162,11 +121,11 @@ export class GitServer {
   }
 }
 
-async function answerFrom(file: string, from: number, value: unknown): Promise<{ value: GitAnswer; body: Uint8Array }> {
+async function answerFrom(file: string, from: number): Promise<Served> {
   const bytes = statSync(file).size;
-  const body = await withFile(file, 'r', (fd) => Promise.resolve(readPiece(fd, from, bytes)));
+  const body = await withFile(file, 'r', (fd) => readPiece(fd, from, bytes));
   if (from + body.length >= bytes) rmSync(file);
-  return { value: { value, bytes }, body };
+  return { value: { bytes }, body };
 }
 
 function store({ files, places }: Repository, file: string, name: string): Promise<void> {
@@ -176,6 +135,6 @@ function store({ files, places }: Repository, file: string, name: string): Promi
     const isCopied = ifThere(() => renameSync(file, pathOf(temporary)), ['EXDEV']) === null;
     if (isCopied) copyFileSync(file, pathOf(temporary), constants.COPYFILE_EXCL);
     files.handOver(temporary);
-    return Promise.resolve(renameSync(pathOf(temporary), pathOf(`${folder}/${name}`)));
+    renameSync(pathOf(temporary), pathOf(`${folder}/${name}`));
   });
 }

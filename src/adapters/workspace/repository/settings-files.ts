@@ -14,19 +14,12 @@ const LINKS_IN_A_ROW_MAX = 16;
 const INCLUDE = /^include(?:if\..*)?\.path$/s;
 const NAMES_PROGRAM = /^(?:core\.fsmonitor|hook\..*\.command)$/s;
 /** If the hooks lie in the top folder itself, only these names count, not the whole project. */
-const USUAL_HOOKS =
-  `applypatch-msg pre-applypatch post-applypatch pre-commit pre-merge-commit prepare-commit-msg commit-msg
-  post-commit pre-rebase post-checkout post-merge pre-push reference-transaction pre-auto-gc post-rewrite post-index-change`.split(
-    /\s+/,
-  );
+const USUAL_HOOKS = `applypatch-msg pre-applypatch post-applypatch pre-commit pre-merge-commit prepare-commit-msg
+  commit-msg post-commit pre-rebase post-checkout post-merge pre-push reference-transaction pre-auto-gc post-rewrite
+  post-index-change`.split(/\s+/);
 
-export interface SettingsSeen {
-  /** All that the files say, whether the condition of an `includeIf` holds or not. */
-  readonly settings: readonly GitSetting[];
-  /** Also those that are missing. */
-  readonly files: readonly string[];
-  readonly digest: string;
-}
+/** It has all that the files say, whether the condition of an `includeIf` holds or not, and names missing files, too. */
+export type SettingsSeen = Seen<readonly GitSetting[]> & { readonly files: readonly string[] };
 
 /** Reads the files with a repository's settings without starting git. Paths are absolute, one character per byte. */
 export class SettingsFiles {
@@ -45,16 +38,18 @@ export class SettingsFiles {
     this.#userFolder = `${bytesOfText(env['XDG_CONFIG_HOME'] ?? '') || `${this.#home}/.config`}/git`;
   }
 
-  /** The repository's own files, without those that they include. */
+  /** Reads the repository's own files, without those that they include. */
   own(): SettingsSeen {
     return this.#read(this.#ownFiles(), false);
   }
 
+  ownValue(wanted: string): string | undefined {
+    return this.own().value.findLast(({ key }) => key === wanted)?.value;
+  }
+
   all(): SettingsSeen {
-    return this.#read(
-      [...SYSTEM_FILES, `${this.#userFolder}/config`, `${this.#home}/.gitconfig`, ...this.#ownFiles()],
-      true,
-    );
+    const ofUser = [`${this.#userFolder}/config`, `${this.#home}/.gitconfig`];
+    return this.#read([...SYSTEM_FILES, ...ofUser, ...this.#ownFiles()], true);
   }
 
   of(file: string): Seen<GitSetting[]> | null {
@@ -64,21 +59,20 @@ export class SettingsFiles {
     });
   }
 
-  /** The files that `core.excludesFile` may name. The last one counts. */
+  /** Lists the files that `core.excludesFile` may name. The last one counts. */
   excludesFiles(settings: readonly GitSetting[]): string[] {
     const named = settings.filter(({ key }) => key === 'core.excludesfile');
     return [`${this.#userFolder}/ignore`, ...named.map(({ value }) => this.#resolve(this.#top, value))];
   }
 
-  /** What git runs or takes settings from, with all that links lead to. */
+  /** Lists what git runs or takes settings from, with all that links lead to. */
   pathsThatRun(): string[] {
-    const { settings, files } = this.all();
+    const { own, shared } = this.#places;
+    const { value: settings, files } = this.all();
     const valuesOf = (keys: RegExp): string[] =>
       settings.filter(({ key, value }) => keys.test(key) && value !== '').map(({ value }) => value);
-    const folders = [
-      `${this.#places.shared}/hooks`,
-      ...valuesOf(/^core\.hookspath$/).map((value) => this.#resolve(this.#top, value)),
-    ];
+    const fromTop = (path: string): string => this.#resolve(this.#top, path);
+    const folders = [`${shared}/hooks`, ...valuesOf(/^core\.hookspath$/).map(fromTop)];
     const hooks = folders.flatMap((folder) => {
       if (resolveLinks(folder) === this.#top) return USUAL_HOOKS.map((name) => `${this.#top}/${name}`);
       const links = (listFolder(folder) ?? []).filter(({ kind }) => kind === 'link');
@@ -87,14 +81,7 @@ export class SettingsFiles {
     const programs = valuesOf(NAMES_PROGRAM)
       .filter((value) => !/^(?:true|false|yes|no|on|off|0|1)$/i.test(value))
       .flatMap((value) => [value, ...value.split(/[\s"']+/).filter((word) => /\w[./]|[./]\w/.test(word))]);
-    const named = [
-      this.#places.own,
-      this.#places.shared,
-      ...files,
-      ...hooks,
-      ...programs.map((word) => this.#resolve(this.#top, word)),
-    ];
-    return named.flatMap((path) => withTargets(path, 0));
+    return [own, shared, ...files, ...hooks, ...programs.map(fromTop)].flatMap((path) => withTargets(path, 0));
   }
 
   #ownFiles(): string[] {
@@ -114,18 +101,16 @@ export class SettingsFiles {
           files.add(this.#resolve(folderOf(file), setting.value));
       }
     }
-    return { settings, files: [...files], digest: digests };
+    return { value: settings, files: [...files], digest: digests };
   }
 
   #resolve(folder: string, path: string): string {
-    return posix.resolve(
-      folder,
-      path.replaceAll('\0', '').replace(/^~(?=\/|$)/, () => this.#home),
-    );
+    const expanded = path.replaceAll('\0', '').replace(/^~(?=\/|$)/, () => this.#home);
+    return posix.resolve(folder, expanded);
   }
 }
 
-/** The path as it is named and as it really lies, and the same for each link on the way to a file that may be missing. */
+/** Lists the path as it is named and as it really lies, and so each link on the way to a file that may be missing. */
 function withTargets(path: string, depth: number): string[] {
   const real = `${realFolder(folderOf(path))}/${nameOf(path)}`;
   const target = ifThere(() => readlinkSync(pathOf(real), 'latin1'), UNREADABLE);

@@ -1,8 +1,8 @@
-import type { GitSetting } from '../../../core/workspace/git-config.ts';
+import { MIB } from '../../../base/units.ts';
 import {
   EXCLUDE,
   FILE,
-  GIT_FILE_BYTES_MAX,
+  HOOK,
   isRefName,
   linesOf,
   OWN_FILES,
@@ -10,31 +10,28 @@ import {
   SYMBOLIC,
 } from '../../../core/workspace/git-state.ts';
 import { type GitMarks, OBJECT_BYTES, type ObjectFormat } from '../../../wire/git-calls.ts';
+import { STASH_LOG } from '../../../wire/tree-path.ts';
 import { listFolder, listNames, lookAt, resolveLinks } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, type GitIndex, parseGitIndex } from '../git/index-file.ts';
 import type { GitPlaces } from '../git/places.ts';
 import { digestOf, type GitFiles, Remembered, type Seen } from './git-files.ts';
 import type { SettingsFiles, SettingsSeen } from './settings-files.ts';
-import { StoredObjects } from './stored-objects.ts';
 
 export const UNDER_WAY = ['rebase-merge', 'rebase-apply', 'sequencer', 'BISECT_START'];
-export const IDENTITY_FILE = 'meshwork-identity';
 /** A mark there begins with this while the commit of HEAD is missing. */
 export const DAMAGED = 'damaged ';
-export const STASH_LOG = 'logs/refs/stash';
 /** In `info/exclude` there, this line ends the patterns that the user ignores in all repositories. */
 export const END_OF_EXCLUDES = '\n# meshwork: the patterns above are from core.excludesFile\n';
 /** These belong to one work tree, to one machine or to the shelf. */
 const REFS_THAT_STAY = /^refs\/(?:meshwork|bisect|worktree|rewritten|prefetch)(?:\/|$)/;
 const REF_VALUE = /^(?:[0-9a-f]{40}|[0-9a-f]{64}|ref: refs\/[^\n]+)$/;
-
-type Pairs = readonly (readonly [key: string, value: string])[];
+/** A pack with a larger index than this is taken to have every object. */
+const SEARCHED_BYTES_MAX = 16 * MIB;
 
 interface RefFolder {
-  readonly refs: Pairs;
-  readonly folders: readonly string[];
-  readonly locks: readonly string[];
-  readonly digest: string;
+  readonly refs: [ref: string, value: string][];
+  readonly folders: string[];
+  readonly locks: string[];
 }
 
 /** What the files of a repository said at one moment. The mark is made of their contents, not of their times. */
@@ -42,12 +39,10 @@ export interface Look {
   readonly mark: string;
   readonly busy: GitMarks[string]['busy'];
   readonly format: ObjectFormat;
-  readonly identity: string | null;
-  readonly ownSettings: readonly GitSetting[];
   readonly settings: SettingsSeen;
-  /** Null if there is no index. Its value is null if git has to convert it first. */
+  /** It is null if there is no index, and its value is null if git has to convert it first. */
   readonly index: Seen<GitIndex | null> | null;
-  /** The state without index and settings. */
+  /** Gives the state without index and settings. */
   rest(): Map<string, string>;
   locks(): string[];
 }
@@ -58,52 +53,43 @@ export class StateReader {
   readonly #files: GitFiles;
   readonly #settings: SettingsFiles;
   readonly #isHere: boolean;
-  readonly #objects: StoredObjects;
-  readonly #names = new Remembered<ReadonlySet<string>>();
   readonly #texts = new Remembered<Seen<string> | null>();
   readonly #indexes = new Remembered<Seen<GitIndex | null>>();
-  readonly #refFolders = new Remembered<RefFolder>();
+  readonly #refFolders = new Remembered<Seen<RefFolder>>();
+  readonly #isPacked = new Remembered<boolean>();
 
   constructor(places: GitPlaces, files: GitFiles, settings: SettingsFiles, isHere: boolean) {
     this.#places = places;
     this.#files = files;
     this.#settings = settings;
     this.#isHere = isHere;
-    this.#objects = new StoredObjects(places.shared);
   }
 
   look(): Look {
     const { own, shared } = this.#places;
-    const names = this.#names.of(own, () => new Set(listNames(own))) ?? new Set();
-    const ownSettings = this.#settings.own();
-    const settings = this.#isHere ? this.#settings.all() : ownSettings;
-    const isSha256 = ownSettings.settings.some(
-      ({ key, value }) => key === 'extensions.objectformat' && value === 'sha256',
-    );
-    const format = isSha256 ? 'sha256' : 'sha1';
+    const names = new Set(listNames(own));
+    const settings = this.#isHere ? this.#settings.all() : this.#settings.own();
+    const format = this.#settings.ownValue('extensions.objectformat') === 'sha256' ? 'sha256' : 'sha1';
     const texts = new Map<string, Seen<string> | null>();
     for (const name of OWN_FILES)
       if (names.has(name.split('/')[0] ?? '')) texts.set(FILE + name, this.text(`${own}/${name}`));
     for (const name of SHARED_FILES) texts.set(FILE + name, this.text(`${shared}/${name}`));
+    for (const path of this.#isHere ? [] : hooksIn(shared)) texts.set(HOOK + path, { value: '', digest: '' });
     const head = this.#head();
-    const identity = names.has(IDENTITY_FILE) ? (this.text(`${own}/${IDENTITY_FILE}`)?.digest ?? null) : null;
     const stash = this.text(`${shared}/${STASH_LOG}`, GIT_INDEX_BYTES_MAX);
     // Loose refs are read first, since `git pack-refs` writes the packed ones before it deletes them.
-    const loose = this.#refsBelow('refs');
+    const folders = this.#refsBelow('refs');
+    const loose = folders.map(({ value }) => value);
     const packed = this.text(`${shared}/packed-refs`, GIT_INDEX_BYTES_MAX);
     const index = this.#indexes.of(`${own}/index`, () => this.#index(format));
-    const excludes = this.#isHere ? this.#settings.excludesFiles(settings.settings).map((file) => this.text(file)) : [];
-    const digests = [settings, stash, packed, index, ...loose, ...excludes].map((seen) => seen?.digest);
+    const excludes = this.#isHere ? this.#settings.excludesFiles(settings.value).map((file) => this.text(file)) : [];
+    const digests = [settings, stash, packed, index, ...folders, ...excludes].map((seen) => seen?.digest);
     const named = [...texts].flatMap(([key, seen]) => (seen === null ? [] : key + seen.digest));
     const commit = this.#isHere ? null : commitOfHead(head, packed?.value ?? '', loose);
     return {
-      mark:
-        (commit !== null && this.#objects.lacks(commit) ? DAMAGED : '') +
-        digestOf([head, ...digests, ...named].join(' ')),
+      mark: (commit !== null && this.#lacks(commit) ? DAMAGED : '') + digestOf([head, ...digests, ...named].join(' ')),
       busy: UNDER_WAY.some((name) => names.has(name)) ? 'rebase' : names.has('index.lock') ? 'locked' : null,
       format,
-      identity,
-      ownSettings: ownSettings.settings,
       settings,
       index,
       rest: () => {
@@ -119,11 +105,15 @@ export class StateReader {
     };
   }
 
-  text(file: string, bytesMax = GIT_FILE_BYTES_MAX): Seen<string> | null {
+  text(file: string, bytesMax?: number): Seen<string> | null {
     return this.#texts.of(file, () => {
       const bytes = this.#files.read(file, bytesMax);
       return bytes === null ? null : { value: bytes.toString('latin1'), digest: digestOf(bytes) };
     });
+  }
+
+  #line(file: string): string {
+    return this.text(file)?.value.replace(/\r?\n$/, '') ?? '';
   }
 
   /** In very old repositories, HEAD is a symbolic link to a ref. */
@@ -131,7 +121,7 @@ export class StateReader {
     const { own, shared } = this.#places;
     const target = lookAt(`${own}/HEAD`)?.isSymbolicLink() === true ? resolveLinks(`${own}/HEAD`) : null;
     if (target?.startsWith(`${shared}/refs/`) === true) return SYMBOLIC + target.slice(shared.length + 1);
-    return this.text(`${own}/HEAD`)?.value.replace(/\r?\n$/, '') ?? '';
+    return this.#line(`${own}/HEAD`);
   }
 
   /** The digest leaves out inodes and times, which `git status` rewrites. */
@@ -143,16 +133,15 @@ export class StateReader {
   }
 
   /** Git renames refs into place, which changes their folder. Only branches are also written by hand. */
-  #refsBelow(folder: string): RefFolder[] {
-    const read = (): RefFolder => this.#refFolder(folder);
-    const found = /^refs\/heads(?:\/|$)/.test(folder)
-      ? read()
-      : this.#refFolders.of(`${this.#places.shared}/${folder}`, read);
-    return found === null ? [] : [found, ...found.folders.flatMap((inner) => this.#refsBelow(inner))];
+  #refsBelow(folder: string): Seen<RefFolder>[] {
+    const read = (): Seen<RefFolder> => this.#refFolder(folder);
+    const isOfBranches = /^refs\/heads(?:\/|$)/.test(folder);
+    const found = isOfBranches ? read() : this.#refFolders.of(`${this.#places.shared}/${folder}`, read);
+    return found === null ? [] : [found, ...found.value.folders.flatMap((inner) => this.#refsBelow(inner))];
   }
 
-  #refFolder(folder: string): RefFolder {
-    const found = { refs: [] as [string, string][], folders: [] as string[], locks: [] as string[] };
+  #refFolder(folder: string): Seen<RefFolder> {
+    const found: RefFolder = { refs: [], folders: [], locks: [] };
     const entries = listFolder(`${this.#places.shared}/${folder}`) ?? [];
     for (const { name, kind } of entries.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
       const ref = `${folder}/${name}`;
@@ -160,13 +149,33 @@ export class StateReader {
       if (name.endsWith('.lock')) found.locks.push(path);
       else if (REFS_THAT_STAY.test(ref) || !isRefName(ref)) continue;
       else if (kind === 'folder') found.folders.push(ref);
-      else found.refs.push([ref, this.text(path)?.value.replace(/\r?\n$/, '') ?? '']);
+      else found.refs.push([ref, this.#line(path)]);
     }
-    return { ...found, digest: digestOf(found.refs.join(' ')) };
+    return { value: found, digest: digestOf(found.refs.join(' ')) };
+  }
+
+  /** Tells without a process whether an object is missing. In doubt it is not. */
+  #lacks(id: string): boolean {
+    const objects = `${this.#places.shared}/objects`;
+    // The loose one is looked for first, since `git gc` writes a pack before it deletes that.
+    const loose = `${id.slice(0, 2)}/${id.slice(2)}`;
+    if ([loose, 'info/alternates'].some((name) => lookAt(`${objects}/${name}`) !== null)) return false;
+    const mayList = (index: string): boolean =>
+      lookAt(index.replace(/idx$/, 'pack')) !== null &&
+      this.#files.read(index, SEARCHED_BYTES_MAX)?.includes(id, 'hex') !== false;
+    const search = (): boolean =>
+      listNames(`${objects}/pack`).some((name) => name.endsWith('.idx') && mayList(`${objects}/pack/${name}`));
+    return this.#isPacked.of(`${objects}/pack`, search, id) !== true;
   }
 }
 
-/** Null on a branch without commits. Every look asks, so the packed refs are searched and not parsed. */
+/** Lists the hooks by their paths in the git folder. A link in the place of their folder is not followed. */
+function hooksIn(gitFolder: string): string[] {
+  if (lookAt(`${gitFolder}/hooks`)?.isSymbolicLink() === true) return ['hooks'];
+  return listNames(`${gitFolder}/hooks`).flatMap((name) => (name.endsWith('.sample') ? [] : `hooks/${name}`));
+}
+
+/** Returns null on a branch without commits. Every look asks, so the packed refs are searched and not parsed. */
 function commitOfHead(head: string, packed: string, loose: readonly RefFolder[]): string | null {
   const branch = head.slice(SYMBOLIC.length);
   const ofBranch = (): string => {
@@ -180,12 +189,9 @@ function commitOfHead(head: string, packed: string, loose: readonly RefFolder[])
 
 function refsOf(packed: string, loose: readonly RefFolder[], stashLog: string): Map<string, string> {
   const state = new Map<string, string>();
-  for (const [, id = '', ref = ''] of packed.matchAll(/^([0-9a-f]+) (refs\/[^\n]+)$/gm)) {
+  for (const [, id = '', ref = ''] of packed.matchAll(/^([0-9a-f]+) (refs\/[^\n]+)$/gm))
     if (!REFS_THAT_STAY.test(ref) && isRefName(ref)) state.set(ref, id);
-  }
-  for (const [ref, value] of loose.flatMap(({ refs }) => refs)) {
-    if (REF_VALUE.test(value)) state.set(ref, value);
-  }
+  for (const [ref, value] of loose.flatMap(({ refs }) => refs)) if (REF_VALUE.test(value)) state.set(ref, value);
   const stashes = linesOf(stashLog).map((line) => line.slice(line.indexOf(' ') + 1));
   if (state.delete('refs/stash') && stashes.length > 0) state.set('stash', stashes.join('\n'));
   return state;

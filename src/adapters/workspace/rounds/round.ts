@@ -102,8 +102,8 @@ class Round {
     await shelve(parts, situation, decided, this.#shelving, git);
     await git.before({ isHeld: verdict !== null && !pair.facts.owesGit, isSplit });
     const { unplaced, sent } = await this.#place(situation, decided);
-    const { isSettled, movedHere } = await git.after();
-    if (movedHere.length > 0) report.returned.add('.git');
+    const { isSettled, hasMovedHere } = await git.after();
+    if (hasMovedHere) report.returned.add('.git');
     await removeEmptied(parts, looks.here.repositories, decided.plan);
     this.#remember(situation, decided, sent, isSettled);
     if (request.kind === 'full') await this.#tellOfJobs(situation, decided, unplaced);

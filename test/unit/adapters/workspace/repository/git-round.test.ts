@@ -101,6 +101,24 @@ describe('a repository that goes there', () => {
     await two.expectAlike([/only harmless settings.*core\.pager$/]);
   });
 
+  it.each([
+    ['echo true > .git/hooks/pre-commit; touch .git/hooks/x.sample', /\.git\/hooks\/pre-commit$/],
+    ['rmdir .git/hooks; ln -s ../../home .git/hooks', /\.git\/hooks$/],
+  ])('names a hook that a job installs, and leaves it there: %s', async (line, name) => {
+    const two = await TwoFolders.after();
+    await two.job(line);
+    expect([two.here('ls .git/hooks | grep -v sample || true'), two.told]).toEqual(['', [expect.stringMatching(name)]]);
+    two.here('git commit -q --allow-empty -m two');
+    await two.round();
+    await two.expectAlike([/^hooks of git never come back/]);
+  });
+
+  it.each(['true', 'git gc -q'])('gets objects again that it has lost, after `%s`', async (line) => {
+    const two = await TwoFolders.after(`${START}; ${line}`);
+    await two.job('rm -rf .git/objects/??/ .git/objects/pack/*.pack');
+    await two.expectAlike([/had lost objects/]);
+  });
+
   it('needs no call after `git status`, and sees a branch that is written by hand at once', async () => {
     const two = await TwoFolders.after(`${START}; git commit -q --allow-empty -m two`);
     for (const side of [two.here, two.there]) side('touch a; git status');
@@ -149,8 +167,9 @@ describe('a repository that goes there', () => {
     expect(two.calls).toEqual([]);
     expect(await two.job('echo 2 > b; git commit -qam two')).toEqual({
       isSettled: true,
-      movedHere: ['branch main', 'index'],
+      hasMovedHere: true,
     });
+    expect(two.shelf.flatMap(({ change }) => namesOfGitChange(change))).toEqual(['.git (branch main)', '.git (index)']);
     await two.expectAlike();
   });
 });
@@ -163,6 +182,35 @@ describe('work on both sides', () => {
     await two.round({ files: 'there', between: () => [two.here, two.there].map((sh) => sh('sed -i s/1/one/ a')) });
     expect([two.log(), two.here('git status -s')]).toEqual([['moved', 'there', 'here', 'start'], '']);
     await two.expectAlike([/^commit \w{7} is now \w{7}$/, /is now/]);
+  });
+
+  it('moves a tag made there along with its commit, and names a signed one that stays', async () => {
+    const two = await TwoFolders.after();
+    two.here('git commit -q --allow-empty -m here');
+    await two.job(`git tag before; echo 2 > b; git commit -qam there; git tag plain; git tag -a -m words told
+      git tag signed $( (git cat-file tag told | sed s/told/signed/; echo '-----BEGIN PGP SIGNATURE-----') | git mktag)`);
+    expect([two.log('before'), two.log('signed')]).toEqual([['start'], ['there', 'start']]);
+    expect(two.here('git tag --points-at HEAD; git describe; git tag -n -l told')).toMatch(
+      /^plain\ntold\ntold\ntold +words\n$/,
+    );
+    await two.expectAlike([
+      /^commit \w{7} is now/,
+      /tag plain is now on/,
+      /tag signed stays on \w{7}/,
+      /tag told is now on/,
+    ]);
+  });
+
+  it.each([
+    ['dropped', 'git reset -q --hard HEAD~', ['there', 'start']],
+    ['amended', 'echo 3 > b; git commit -q --amend -am amended', ['there', 'amended', 'start']],
+  ])('does not bring back a commit that was %s here', async (_, line, log) => {
+    const two = await TwoFolders.after(`${START}; echo 2 > b; git commit -qam two`);
+    two.here(line);
+    two.there('echo 1 > t; git add t; git commit -qm there');
+    await two.round({ files: 'here', between: () => [two.here, two.there].map((sh) => sh('echo 1 > t')) });
+    expect([two.log(), two.here('git status -s')]).toEqual([log, '']);
+    await two.expectAlike([/is now/]);
   });
 
   it.each([
@@ -225,7 +273,8 @@ describe('work on both sides', () => {
     expect((await two.round({ between: () => two.here('touch .git/index.lock') })).isSettled).toBe(false);
     expect((await two.round()).isSettled).toBe(false);
     expect(two.here('git tag; rm .git/index.lock')).toBe('');
-    expect(await two.round()).toEqual({ isSettled: true, movedHere: ['tag v1'] });
+    expect(await two.round()).toEqual({ isSettled: true, hasMovedHere: true });
+    expect(two.here('git tag')).toBe('v1\n');
   });
 
   it('leaves a commit that was made there after the scan to the next round', async () => {
@@ -235,7 +284,7 @@ describe('work on both sides', () => {
       if (two.calls.length === 0) two.there('echo 2 > b; git commit -qam late');
       return call(args, body);
     };
-    expect(await two.round()).toEqual({ isSettled: false, movedHere: [] });
+    expect(await two.round()).toEqual({ isSettled: false, hasMovedHere: false });
   });
 
   it('sends the state of a rebase here, and removes dead locks there', async () => {
@@ -362,7 +411,7 @@ describe('the shelf', () => {
     two.there(
       'echo 2 > b; git commit -qam planted; git tag -a -m t v1; echo 3 > b; git stash push -qm kept; echo x > x; git add x',
     );
-    expect(await two.round({ isHeld: true, files: 'here' })).toEqual({ isSettled: true, movedHere: [] });
+    expect(await two.round({ isHeld: true, files: 'here' })).toEqual({ isSettled: true, hasMovedHere: false });
     await two.expectAlike();
     expect(two.here('git gc -q --prune=now; git log --all --format=%s')).toBe('start\n');
     const [{ change, waits } = { change: undefined, waits: null }] = two.shelf;

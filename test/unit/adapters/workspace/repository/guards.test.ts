@@ -13,7 +13,8 @@ function claim(two: TwoFolders, delta: GitDelta): void {
   two.wrap = (call) => async (args, sent) => {
     const answer = await call(args, sent);
     if (two.calls.at(-1) !== 'read') return answer;
-    const body = Buffer.from(JSON.stringify([...JSON.parse(Buffer.from(answer.body).toString()), ...delta]));
+    const said = JSON.parse(Buffer.from(answer.body).toString()) as { delta: GitDelta };
+    const body = Buffer.from(JSON.stringify({ ...said, delta: [...said.delta, ...delta] }));
     return { value: { ...(answer.value as object), bytes: body.length }, body };
   };
 }
@@ -48,7 +49,7 @@ describe('what a node answers', () => {
       ['config:remote.x.promisor', 'true'],
       ['excludes', '*'],
     ]);
-    expect(await two.round()).toEqual({ isSettled: true, movedHere: [] });
+    expect(await two.round()).toEqual({ isSettled: true, hasMovedHere: false });
     expect([two.here(STATE), two.told]).toEqual([before, [expect.stringContaining('must not take')]]);
   });
 
@@ -118,7 +119,7 @@ describe('programs', () => {
       `export HOME=/nonexistent; sed -i s/9/nine/ a; git commit -qam there; printf 'a filter=x merge=x\\nb filter=y\\n' > .gitattributes`,
     );
     two.sides.there = two.side('there', { ...two.env, HOME: '/nonexistent' });
-    expect((await two.round({ files: 'there' })).movedHere).toContain('branch main');
+    expect((await two.round({ files: 'there' })).hasMovedHere).toBe(true);
     two.here('touch a b');
     await two.sides.here.refresh(['']);
     expect(two.sh('.', 'ls')).not.toContain('ran');

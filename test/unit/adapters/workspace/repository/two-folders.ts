@@ -4,9 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { StoredMap } from '../../../../../src/adapters/workspace/files/stored-map.ts';
-import { type GitAgreed, type GitCall, GitRound } from '../../../../../src/adapters/workspace/repository/git-round.ts';
+import { type GitAgreed, GitRound } from '../../../../../src/adapters/workspace/repository/git-round.ts';
 import { type GitChange, prepareGitChange } from '../../../../../src/adapters/workspace/repository/git-shelf.ts';
 import { GitSide } from '../../../../../src/adapters/workspace/repository/git-side.ts';
+import type { GitCall } from '../../../../../src/adapters/workspace/repository/link.ts';
 import { GIT_PIECE_BYTES, gitMarksSchema } from '../../../../../src/wire/git-calls.ts';
 
 export const START = 'git init -q -b main; seq 9 > a; echo 1 > b; git add .; git commit -qm start';
@@ -131,7 +132,7 @@ export class TwoFolders {
       );
       expect(there).toBe(here);
     }
-    expect(await this.round()).toEqual({ isSettled: true, movedHere: [] });
+    expect(await this.round()).toEqual({ isSettled: true, hasMovedHere: false });
     await this.round();
     expect(this.calls).toEqual([]);
   }
