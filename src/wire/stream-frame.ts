@@ -2,6 +2,8 @@
 export const STREAM_HEADER_BYTES = 5;
 /** Largest DATA payload. It limits how long one stream can delay the others on its socket. */
 export const STREAM_CHUNK_BYTES_MAX = 64 * 1024;
+/** Largest DATA payload of a tree's calls, which cost less that way. Nodes of protocols 1 and 2 refuse it. */
+export const STREAM_LARGE_CHUNK_BYTES_MAX = 256 * 1024;
 export const STREAM_ID_MAX = 0x7fff_ffff;
 
 export const FRAME_DATA = 1;
@@ -44,7 +46,7 @@ export function decodeStreamFrame(bytes: Uint8Array): StreamFrame | string {
   if (streamId < 1 || streamId > STREAM_ID_MAX) return `a stream id of ${streamId}`;
   const payload = bytes.subarray(STREAM_HEADER_BYTES);
   const size = payload.byteLength;
-  if (kind === FRAME_DATA && (size < 1 || size > STREAM_CHUNK_BYTES_MAX)) return `a data frame of ${size} bytes`;
+  if (kind === FRAME_DATA && (size < 1 || size > STREAM_LARGE_CHUNK_BYTES_MAX)) return `a data frame of ${size} bytes`;
   if (kind === FRAME_CREDIT && size !== 4) return `a credit frame of ${size} bytes`;
   if ((kind === FRAME_END || kind === FRAME_ABORT) && size !== 0) return `an end frame of ${size} bytes`;
   return { kind, streamId, payload };

@@ -42,6 +42,7 @@ export interface IncomingHandlers {
 /** The sending end of a stream. Bytes beyond the credit wait here, so sources should wait for `onSent`. */
 export class OutgoingStream {
   readonly id: number;
+  chunkBytesMax = STREAM_CHUNK_BYTES_MAX;
   #credit: number;
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
@@ -109,7 +110,7 @@ export class OutgoingStream {
     while (this.#credit > 0) {
       const head = this.#queue[0];
       if (head === undefined) break;
-      const size = Math.min(head.byteLength, this.#credit, STREAM_CHUNK_BYTES_MAX);
+      const size = Math.min(head.byteLength, this.#credit, this.chunkBytesMax);
       if (size === head.byteLength) this.#queue.shift();
       else this.#queue[0] = head.subarray(size);
       this.#credit -= size;

@@ -96,6 +96,7 @@ const DEPTH_MAX = 2;
 /** Prepares `value` for sending, and adds the buffers to transfer. The caller loses byte arrays that have one to themselves. */
 export function detachable(value: unknown, transfer: ArrayBuffer[], depth = 0): unknown {
   if (value instanceof Uint8Array) {
+    if (value.buffer instanceof SharedArrayBuffer) return value;
     const isOwn = value.byteLength === value.buffer.byteLength;
     const whole = isOwn && value.buffer instanceof ArrayBuffer;
     const own = whole ? value : Uint8Array.prototype.slice.call(value);
@@ -107,11 +108,11 @@ export function detachable(value: unknown, transfer: ArrayBuffer[], depth = 0): 
   return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, detachable(field, transfer, depth + 1)]));
 }
 
+/** The bytes that these values leave to the garbage collector. Shared buffers are used again. */
 const bytesIn = (values: readonly unknown[]): number =>
-  values.reduce<number>(
-    (sum, one) => sum + (one instanceof Uint8Array || one instanceof ArrayBuffer ? one.byteLength : 0),
-    0,
-  );
+  values
+    .map((one) => (one instanceof Uint8Array ? one.buffer : one))
+    .reduce<number>((sum, one) => sum + (one instanceof ArrayBuffer ? one.byteLength : 0), 0);
 
 /** Errors of the system get the code `io`, and unexpected ones `internal`. */
 export const codeOf = (error: unknown): ErrorCode =>

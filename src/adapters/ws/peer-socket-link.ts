@@ -2,10 +2,11 @@ import type { RawData, WebSocket } from 'ws';
 import { assert } from '../../base/assert.ts';
 import { MIB } from '../../base/units.ts';
 import { every } from '../../host/every.ts';
+import { copyInto, SpareBuffers } from '../../host/spare-buffers.ts';
 import { readGarbage } from '../../host/young-garbage.ts';
 import type { PeerLink, PeerLinkHandlers } from '../../ports/links.ts';
 import type { Hello } from '../../wire/hello.ts';
-import { STREAM_CHUNK_BYTES_MAX, STREAM_HEADER_BYTES } from '../../wire/stream-frame.ts';
+import { STREAM_LARGE_CHUNK_BYTES_MAX, STREAM_HEADER_BYTES } from '../../wire/stream-frame.ts';
 import type { PeerKey } from './tls-peer.ts';
 import {
   bytesOf,
@@ -45,35 +46,9 @@ export interface LinkFacts {
   readonly onClosed?: () => void;
 }
 
-/** Number of spare buffers for all links together: 1 MiB, the window of one stream. */
+/** Number of spare buffers for all links together: the frames that the largest credit of one stream allows. */
 const SPARES_MAX = 16;
-const FRAME_BYTES = STREAM_HEADER_BYTES + STREAM_CHUNK_BYTES_MAX;
-/** For smaller frames, a new small buffer is cheaper. */
-const LARGE_BYTES_MIN = FRAME_BYTES / 2;
-
-interface Frame {
-  readonly bytes: Buffer;
-  /** The reusable buffer that `bytes` is a part of; null if there is none. */
-  readonly whole: Buffer | null;
-}
-
-/** Reuses the memory of large frames. New buffers would cause a garbage collection for every 20 MB. */
-export class FrameMemory {
-  readonly #spares: Buffer[] = [];
-
-  /** Call `giveBack` once for each frame, when nothing reads it any more. */
-  take(bytes: number): Frame {
-    if (bytes < LARGE_BYTES_MIN || bytes > FRAME_BYTES) return { bytes: Buffer.allocUnsafe(bytes), whole: null };
-    const whole = this.#spares.pop() ?? Buffer.allocUnsafeSlow(FRAME_BYTES);
-    return { bytes: whole.subarray(0, bytes), whole };
-  }
-
-  giveBack({ whole }: Frame): void {
-    if (whole !== null && this.#spares.length < SPARES_MAX) this.#spares.push(whole);
-  }
-}
-
-const FRAMES = new FrameMemory();
+const FRAMES = new SpareBuffers(STREAM_HEADER_BYTES + STREAM_LARGE_CHUNK_BYTES_MAX, SPARES_MAX);
 
 type LinkMessage =
   | { readonly kind: 'control'; readonly json: string }
@@ -147,10 +122,10 @@ export class PeerSocketLink implements PeerLink {
     const bulk = this.#bulk;
     if (this.#endReason !== null || bulk === null) return;
     const memory = FRAMES.take(header.byteLength + (payload?.byteLength ?? 0));
-    memory.bytes.set(header, 0);
-    if (payload !== null) memory.bytes.set(payload, header.byteLength);
+    copyInto(memory, header, 0);
+    if (payload !== null) copyInto(memory, payload, header.byteLength);
     // Also called if the frame could not be sent. The socket's own events report its end.
-    bulk.send(memory.bytes, () => FRAMES.giveBack(memory));
+    bulk.send(memory, () => FRAMES.giveBack(memory));
     if (bulk.bufferedAmount > BULK_QUEUED_BYTES_MAX) {
       this.#end(CLOSE_OVERFLOW, 'the peer grants credit but does not read');
     }

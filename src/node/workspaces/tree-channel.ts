@@ -1,13 +1,15 @@
 import { MeshError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { formatDuration, MIB } from '../../base/units.ts';
+import { copyInto, SpareBuffers } from '../../host/spare-buffers.ts';
+import { STREAM_LARGE_CHUNK_BYTES_MAX } from '../../wire/stream-frame.ts';
 import {
   type IncomingStream,
   type OutgoingStream,
   STREAM_CREDIT_BYTES_MAX,
   type StreamMux,
 } from '../../wire/stream-mux.ts';
-import { CALL_BYTES_MAX } from '../../wire/tree-calls.ts';
+import { CALL_BYTES_MAX, USUAL_CALL_BYTES_MAX } from '../../wire/tree-calls.ts';
 import type { WorkspaceMessage, WorkspaceMessageOf } from '../../wire/workspace.ts';
 import { nowMs } from '../runtime/core-loop.ts';
 
@@ -33,11 +35,14 @@ const CALL_MS_MAX = 10 * 60_000;
 /** An executor reads no further calls while so many are open, or while they and unsent answers have so many bytes. */
 const OPEN_CALLS_MAX = 64;
 const OPEN_BYTES_MAX = 32 * MIB;
+const SPARE_CALLS_MAX = 8;
+const CALL_MEMORY = new SpareBuffers(USUAL_CALL_BYTES_MAX, SPARE_CALLS_MAX);
 
 function writeFrame(stream: OutgoingStream, number: number, bytes: Uint8Array): void {
   const head = Buffer.allocUnsafe(HEAD_BYTES);
   head.writeUInt32BE(number, 0);
   head.writeUInt32BE(bytes.length, 4);
+  stream.chunkBytesMax = STREAM_LARGE_CHUNK_BYTES_MAX;
   stream.write(head);
   stream.write(bytes);
 }
@@ -47,13 +52,18 @@ class FrameReader {
   readonly #head = Buffer.alloc(HEAD_BYTES);
   #frame: Buffer | null = null;
   #filled = 0;
+  readonly #memory: SpareBuffers | undefined;
+
+  constructor(memory?: SpareBuffers) {
+    this.#memory = memory;
+  }
 
   /** @returns false if a frame is too large; nothing can be read after that */
   push(chunk: Uint8Array, onFrame: (number: number, bytes: Uint8Array) => void): boolean {
     for (let at = 0; at < chunk.length;) {
       const into = this.#frame ?? this.#head;
       const part = chunk.subarray(at, at + into.length - this.#filled);
-      into.set(part, this.#filled);
+      copyInto(into, part, this.#filled);
       at += part.length;
       this.#filled += part.length;
       if (this.#filled < into.length) break;
@@ -61,7 +71,7 @@ class FrameReader {
       const length = this.#head.readUInt32BE(4);
       if (length > CALL_BYTES_MAX) return false;
       const isWhole = this.#frame !== null || length === 0;
-      const frame = this.#frame ?? Buffer.allocUnsafeSlow(length);
+      const frame = this.#frame ?? this.#memory?.take(length) ?? Buffer.allocUnsafeSlow(length);
       this.#frame = isWhole ? null : frame;
       if (isWhole) onFrame(this.#head.readUInt32BE(0), frame);
     }
@@ -74,6 +84,8 @@ interface OpenCall {
   readonly reject: (error: MeshError) => void;
   readonly sentAtMs: number;
   readonly patienceMs: number;
+  /** The call has left once the stream has sent so many bytes. */
+  readonly endsAt: number;
 }
 
 /** The origin's end. It lasts as long as its link. */
@@ -82,6 +94,7 @@ export class TreeChannel {
   readonly #up: OutgoingStream;
   readonly #down: IncomingStream;
   #lastNumber = 0;
+  #writtenBytes = 0;
   #heardAtMs = 0;
   /** A call was given up, and nothing has been heard since. */
   #isSilent = false;
@@ -97,8 +110,7 @@ export class TreeChannel {
     this.#down = mux.openIncoming(mux.nextId(), STREAM_CREDIT_BYTES_MAX, {
       onData: (chunk) => {
         [this.#heardAtMs, this.#isSilent] = [nowMs(), false];
-        if (reader.push(chunk, (number, bytes) => this.#take(number)?.resolve(bytes)))
-          this.#down.consumed(chunk.length);
+        if (reader.push(chunk, (number, bytes) => this.#onAnswer(number, bytes))) this.#down.consumed(chunk.length);
         else this.#close();
       },
       onEnd: onAbort,
@@ -121,9 +133,16 @@ export class TreeChannel {
     const number = ++this.#lastNumber;
     this.#watch ??= setInterval(() => this.#giveUpSilent(), SIGN_MS).unref();
     return new Promise((resolve, reject) => {
-      this.#calls.set(number, { resolve, reject, sentAtMs: nowMs(), patienceMs });
+      this.#writtenBytes += HEAD_BYTES + bytes.length;
+      this.#calls.set(number, { resolve, reject, sentAtMs: nowMs(), patienceMs, endsAt: this.#writtenBytes });
       writeFrame(this.#up, number, bytes);
     });
+  }
+
+  /** The answer frees the call's buffer for other calls. A node that answered early would be sent their bytes. */
+  #onAnswer(number: number, bytes: Uint8Array): void {
+    if ((this.#calls.get(number)?.endsAt ?? 0) > this.#writtenBytes - this.#up.queuedBytes) this.#close();
+    else this.#take(number)?.resolve(bytes);
   }
 
   #take(number: number): OpenCall | undefined {
@@ -161,7 +180,7 @@ export function serveChannel(
   serve: (call: Uint8Array) => Promise<Uint8Array>,
   log: Logger,
 ): () => void {
-  const reader = new FrameReader();
+  const reader = new FrameReader(CALL_MEMORY);
   const open = { calls: 0, bytes: 0, unconsumed: 0 };
   let sign: NodeJS.Timeout | undefined;
   const close = (): void => {
@@ -180,6 +199,7 @@ export function serveChannel(
     if (open.calls === 1) sign = setInterval(() => writeFrame(outgoing, 0, new Uint8Array(0)), SIGN_MS);
     try {
       writeFrame(outgoing, number, await serve(call));
+      CALL_MEMORY.giveBack(call);
     } catch (error) {
       log.warn('a call about a tree was not answered', { error: messageOf(error) });
       close();

@@ -9,6 +9,7 @@ import {
   FRAME_DATA,
   FRAME_END,
   STREAM_CHUNK_BYTES_MAX,
+  STREAM_LARGE_CHUNK_BYTES_MAX,
 } from '../../../src/wire/stream-frame.ts';
 import { joinStreams, STREAM_WINDOW_BYTES, StreamMux, STREAMS_MAX } from '../../../src/wire/stream-mux.ts';
 import { frameOf, JoinedMuxes, numbered } from './joined-muxes.ts';
@@ -347,10 +348,10 @@ describe('a stream frame', () => {
   });
 
   test('of more data than a chunk is refused, wherever it lies in its buffer', () => {
-    const buffer = new Uint8Array(STREAM_CHUNK_BYTES_MAX + 20);
+    const buffer = new Uint8Array(STREAM_LARGE_CHUNK_BYTES_MAX + 20);
     buffer.set(encodeStreamHeader(FRAME_DATA, 0x7fff_ffff), 10);
-    const whole = decodeStreamFrame(buffer.subarray(10, 10 + 5 + STREAM_CHUNK_BYTES_MAX));
+    const whole = decodeStreamFrame(buffer.subarray(10, 10 + 5 + STREAM_LARGE_CHUNK_BYTES_MAX));
     expect(whole).toMatchObject({ kind: FRAME_DATA, streamId: 0x7fff_ffff });
-    expect(decodeStreamFrame(buffer.subarray(10, 10 + 6 + STREAM_CHUNK_BYTES_MAX))).toBeTypeOf('string');
+    expect(decodeStreamFrame(buffer.subarray(10, 10 + 6 + STREAM_LARGE_CHUNK_BYTES_MAX))).toBeTypeOf('string');
   });
 });

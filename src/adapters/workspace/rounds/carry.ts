@@ -1,7 +1,9 @@
 import { createHash } from 'node:crypto';
 import { MIB } from '../../../base/units.ts';
+import { SpareBuffers } from '../../../host/spare-buffers.ts';
 import { CHUNK_BYTES_MAX } from '../../../wire/manifest.ts';
-import { PATHS_PER_CALL_MAX, type Piece } from '../../../wire/tree-calls.ts';
+import { PATHS_PER_CALL_MAX, type Piece, PIECE_BYTES, USUAL_CALL_BYTES_MAX } from '../../../wire/tree-calls.ts';
+import { NO_BYTES } from '../side/call-frame.ts';
 import type { Side } from '../side/folder-side.ts';
 
 /** Carries contents from one side to the other, in either direction. */
@@ -10,12 +12,20 @@ import type { Side } from '../side/folder-side.ts';
 export const BATCH_BYTES = MIB;
 /** Calls that are under way at once, so that neither side waits for the other. */
 const CALLS_AHEAD_MAX = 4;
+const PIECES_AHEAD_MAX = 2;
 /** So many bytes of its own files a side copies in one call. */
 const REUSED_BYTES_MAX = 64 * MIB;
+/** Serves the pieces that are read ahead, and the calls that carry them. */
+export const CALL_MEMORY = new SpareBuffers(USUAL_CALL_BYTES_MAX, 2 * CALLS_AHEAD_MAX);
 
 /** Keeps a few calls under way, and hands their answers on in their order. */
 export class Pipeline {
   readonly #waiting: (() => Promise<void>)[] = [];
+  readonly #aheadMax: number;
+
+  constructor(aheadMax = CALLS_AHEAD_MAX) {
+    this.#aheadMax = aheadMax;
+  }
 
   async add<T>(call: Promise<T>, onAnswer: (answer: T) => Promise<void> | void): Promise<void> {
     // A failure is thrown when the call's turn comes. Until then it must not count as unhandled.
@@ -24,7 +34,7 @@ export class Pipeline {
       await settled;
       await onAnswer(await call);
     });
-    if (this.#waiting.length >= CALLS_AHEAD_MAX) await this.#waiting.shift()?.();
+    if (this.#waiting.length >= this.#aheadMax) await this.#waiting.shift()?.();
   }
 
   async end(): Promise<void> {
@@ -50,22 +60,26 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
   const { from, to, name, onBytes } = copy;
   const [steps, had] = await Promise.all([stepsOf(copy), to.stagedBytes(name)]);
   const sum = had === 0 && steps.every(({ isReused }) => !isReused) ? createHash('sha256') : null;
-  const [reads, writes] = [new Pipeline(), new Pipeline()];
+  const [reads, writes] = [new Pipeline(PIECES_AHEAD_MAX), new Pipeline(PIECES_AHEAD_MAX)];
   let [offset, isWhole] = [0, true];
   for (const { piece, isReused } of steps) {
     const at = offset;
     offset += piece.size;
     if (offset <= had) continue;
-    await reads.add(isReused ? Promise.resolve([new Uint8Array(0)]) : from.read([piece]), async ([bytes = null]) => {
-      isWhole &&= bytes !== null;
-      if (bytes === null || !isWhole) return;
-      sum?.update(bytes);
-      const parts = isReused ? piecesOf(piece, BATCH_BYTES) : [bytes.length];
-      await writes.add(to.stage(name, at, parts, bytes), (isStaged) => {
-        isWhole &&= isStaged;
-        onBytes(bytes.length);
-      });
-    });
+    await reads.add(
+      isReused ? Promise.resolve([NO_BYTES]) : from.read([piece], CALL_MEMORY),
+      async ([bytes = null]) => {
+        isWhole &&= bytes !== null;
+        if (bytes === null || !isWhole) return;
+        const call = to.stage(name, at, isReused ? piecesOf(piece, BATCH_BYTES) : [bytes.length], bytes);
+        sum?.update(bytes);
+        await writes.add(call, (isStaged) => {
+          isWhole &&= isStaged;
+          CALL_MEMORY.giveBack(bytes);
+          onBytes(bytes.length);
+        });
+      },
+    );
     if (!isWhole) break;
   }
   await reads.end();
@@ -81,7 +95,7 @@ interface Step {
 
 async function stepsOf({ from, to, path, offset, size, like }: LargeCopy): Promise<Step[]> {
   const whole = (of: string, isReused: boolean): Step[] =>
-    piecesOf({ path: of, offset, size }, isReused ? REUSED_BYTES_MAX : BATCH_BYTES).map((piece) => ({
+    piecesOf({ path: of, offset, size }, isReused ? REUSED_BYTES_MAX : PIECE_BYTES).map((piece) => ({
       piece,
       isReused,
     }));
@@ -101,7 +115,7 @@ async function stepsOf({ from, to, path, offset, size, like }: LargeCopy): Promi
     const last = steps.at(-1);
     const joined = (last?.piece.size ?? 0) + chunk.size;
     const follows = last?.isReused === isReused && last.piece.offset + last.piece.size === piece.offset;
-    if (follows && joined <= (isReused ? REUSED_BYTES_MAX : BATCH_BYTES)) {
+    if (follows && joined <= (isReused ? REUSED_BYTES_MAX : PIECE_BYTES)) {
       steps[steps.length - 1] = { isReused, piece: { ...last.piece, size: joined } };
     } else steps.push({ piece, isReused });
     at += chunk.size;

@@ -13,6 +13,7 @@ import {
 } from '../../../core/workspace/rounds/states.ts';
 import type { FileEntry } from '../../../wire/entry.ts';
 import { BODY_BYTES_MAX, type Placed, type Placing } from '../../../wire/tree-calls.ts';
+import { isSettled } from '../files/disk-clock.ts';
 import { hashOf, readAt } from '../files/file-content.ts';
 import { timeUsOf } from '../look/lookers.ts';
 import { isUnchanged, type OpenFile, resumableName } from '../side/folder-side.ts';
@@ -31,6 +32,22 @@ export interface SendOptions {
   readonly isQuiet: boolean;
 }
 
+type Open = (path: string) => OpenFile | null;
+
+/** One path at which the tree changes. */
+interface Step {
+  readonly path: string;
+  readonly entry: At;
+  readonly seen: At;
+  /** The tree lacks `size` bytes of the file from this offset on. It is null if the path needs no content. */
+  readonly offset: number | null;
+  readonly size: number;
+  /** The placing of a large file, once its content is staged there. */
+  staged: Placing | null;
+}
+type Carried = Step & { readonly entry: FileEntry; readonly offset: number };
+const isCarried = (step: Step): step is Carried => step.offset !== null;
+
 /** Whether a hard link needs no content of its own, since its twin will have it. */
 export function comesWithTwin(entry: FileEntry, plan: ReadonlyMap<string, At>, side: ReadonlyMap<string, At>): boolean {
   if (entry.twin === undefined) return false;
@@ -48,10 +65,8 @@ export class Sender {
   readonly #parts: RoundParts;
   readonly #states: Compared;
   readonly #plan: ReadonlyMap<string, At>;
-  /** Placings of large files, whose contents are staged there. */
-  readonly #staged = new Map<string, Placing>();
   /** Files that other hard links name as their `twin`, each with the entry that it had when it was read. */
-  readonly #read = new Map<string, FileEntry>();
+  readonly #twins = new Map<string, FileEntry | null>();
 
   constructor(parts: RoundParts, states: Compared, plan: ReadonlyMap<string, At>) {
     this.#parts = parts;
@@ -64,23 +79,20 @@ export class Sender {
     const { store, tree, pair } = this.#parts;
     const { there, isStateless } = this.#states;
     const plan = this.#plan;
-    const paths = inPlacingOrder(plan, isQuiet ? 'by path' : 'by time').filter((path) => {
-      const isDone = isSame(plan.get(path), there.get(path));
-      if (isDone) pair.agreed.set(path, plan.get(path) ?? null);
-      return !isDone;
-    });
-    const carried = new Map(paths.flatMap((path) => this.#offsetOf(path) ?? []).map((one) => [one.path, one]));
-    for (const { size } of carried.values()) this.progress.bytesInAll += size;
-    this.progress.filesInAll = carried.size;
+    const steps: Step[] = [];
+    for (const path of inPlacingOrder(plan, isQuiet ? 'by path' : 'by time')) {
+      const entry = plan.get(path);
+      const seen = there.get(path);
+      if (isSame(entry, seen)) pair.agreed.set(path, entry ?? null);
+      else steps.push(this.#stepOf(path, entry, seen));
+    }
     tree.progress = this.progress;
     // Large files come first: the tree may have their parts in files that are about to be deleted.
-    for (const one of carried.values()) if (one.size > BATCH_BYTES) await this.#stage(one);
+    for (const step of steps) if (isCarried(step) && step.size > BATCH_BYTES) await this.#stage(step);
     const calls = new Pipeline();
-    const twins = new Set(paths.map((path) => fileOf(plan.get(path))?.twin));
     await store.side.withFiles(async (open) => {
-      const inlineBytes = (path: string): number => (this.#staged.has(path) ? 0 : (carried.get(path)?.size ?? 0));
-      for (const batch of batchesOf(paths, inlineBytes)) {
-        const { placings, bytes } = this.#pack(batch, carried, twins, open);
+      for (const batch of batchesOf(steps, ({ size }) => (size > BATCH_BYTES ? 0 : size))) {
+        const { placings, bytes } = this.#pack(batch, open);
         if (!isStateless) for (const { path, entry } of placings) pair.sending.set(path, entry ?? 'gone');
         pair.sending.flush();
         const call = tree.place(placings, bytes, areClocksApart);
@@ -91,20 +103,23 @@ export class Sender {
     });
     await calls.end();
     tree.progress = null;
-    return paths.filter((path) => !this.unplaced.has(path));
+    return steps.map(({ path }) => path).filter((path) => !this.unplaced.has(path));
   }
 
-  /** The part of a file here that the tree lacks; null if the path needs no content. */
-  #offsetOf(path: string): Carried | null {
+  #stepOf(path: string, entry: At, seen: At): Step {
     const { agreed, here, there, grewHere } = this.#states;
-    const [entry, theirs] = [fileOf(this.#plan.get(path)), there.get(path)];
-    if (entry === undefined || hasSameContent(entry, theirs) || comesWithTwin(entry, this.#plan, there)) return null;
-    const isAppended = isLog(path) && grewHere.has(path) && hasSameContent(entry, here.get(path));
-    const offset = isAppended && hasSameContent(theirs, agreed.get(path)) ? sizeOf(theirs) : 0;
-    return { path, entry, offset, size: entry.size - offset };
+    if (entry?.kind === 'file' && entry.twin !== undefined) this.#twins.set(entry.twin, null);
+    if (entry?.kind !== 'file' || hasSameContent(entry, seen) || comesWithTwin(entry, this.#plan, there))
+      return { path, entry, seen, offset: null, size: 0, staged: null };
+    const isAppended = grewHere.has(path) && isLog(path) && hasSameContent(entry, here.get(path));
+    const offset = isAppended && hasSameContent(seen, agreed.get(path)) ? sizeOf(seen) : 0;
+    this.progress.filesInAll += 1;
+    this.progress.bytesInAll += entry.size - offset;
+    return { path, entry, seen, offset, size: entry.size - offset, staged: null };
   }
 
-  async #stage({ path, entry, offset, size }: Carried): Promise<void> {
+  async #stage(step: Carried): Promise<void> {
+    const { path, entry, seen, offset, size } = step;
     const { store, tree } = this.#parts;
     const { there } = this.#states;
     await store.side.withFiles(async (open) => {
@@ -131,7 +146,7 @@ export class Sender {
         if (offset === 0 && isUnchanged(file)) store.looker.note(path, { hash, timeUs: now.timeUs }, file.stat);
         const appends =
           offset > 0 ? { appends: true as const } : copied.hash === null ? { isUnchecked: true as const } : {};
-        this.#staged.set(path, { path, seen: there.get(path), entry: { ...now, hash }, content: name, ...appends });
+        step.staged = { path, seen, entry: { ...now, hash }, content: name, ...appends };
       } finally {
         closeSync(file.fd);
       }
@@ -139,41 +154,34 @@ export class Sender {
   }
 
   /** Reads the small files of one call. */
-  #pack(
-    paths: readonly string[],
-    carried: ReadonlyMap<string, Carried>,
-    twins: ReadonlySet<string | undefined>,
-    open: (path: string) => OpenFile | null,
-  ): { placings: Placing[]; bytes: Uint8Array } {
+  #pack(steps: readonly Step[], open: Open): { placings: Placing[]; bytes: Uint8Array } {
     body ??= Buffer.allocUnsafeSlow(BODY_BYTES_MAX);
     const placings: Placing[] = [];
+    const startedMs = Date.now();
     let used = 0;
-    for (const path of paths) {
+    for (const step of steps) {
+      const { path } = step;
       if (this.unplaced.has(path)) continue;
-      const part = carried.get(path);
       const placing =
-        this.#staged.get(path) ??
-        (part === undefined ? this.#without(path) : this.#with(part, open, body.subarray(used)));
+        step.staged ?? (isCarried(step) ? this.#with(step, open, body.subarray(used), startedMs) : this.#without(step));
       if (placing === null) this.unplaced.set(path, false);
       if (placing === null) continue;
       if (typeof placing.content === 'number') used += placing.content;
-      if (placing.entry?.kind === 'file' && twins.has(path)) this.#read.set(path, placing.entry);
+      if (placing.entry?.kind === 'file' && this.#twins.has(path)) this.#twins.set(path, placing.entry);
       placings.push(placing);
     }
     return { placings, bytes: body.subarray(0, used) };
   }
 
   /** A placing that needs no content. A hard link is as its twin was when that was read. */
-  #without(path: string): Placing {
-    const [entry, seen] = [this.#plan.get(path), this.#states.there.get(path)];
-    const twin = this.#read.get(fileOf(entry)?.twin ?? '');
-    if (entry?.kind !== 'file' || twin === undefined) return { path, seen, entry };
+  #without({ path, entry, seen }: Step): Placing {
+    const twin = this.#twins.get(fileOf(entry)?.twin ?? '') ?? null;
+    if (entry?.kind !== 'file' || twin === null) return { path, seen, entry };
     return { path, seen, entry: { ...entry, size: twin.size, timeUs: twin.timeUs, hash: twin.hash } };
   }
 
-  #with({ path, entry, offset, size }: Carried, open: (path: string) => OpenFile | null, into: Buffer): Placing | null {
+  #with({ path, entry, seen, offset, size }: Carried, open: Open, into: Buffer, startedMs: number): Placing | null {
     const { looker, contents } = this.#parts.store;
-    const seen = this.#states.there.get(path);
     for (let reads = 1; ; reads++) {
       const file = this.#open(open, path);
       if (file === null) return null;
@@ -184,10 +192,10 @@ export class Sender {
         }
         if (file.stat.size > into.length) return null;
         const bytes = readAt(file.fd, 0, file.stat.size, into);
-        const isSteady = bytes.length === file.stat.size && isUnchanged(file);
+        // A write to a file that was at rest gives it a new time, so the next look sees it without a second `fstat`.
+        const isSteady = bytes.length === file.stat.size && (isSettled(file.stat, startedMs) || isUnchanged(file));
         if (!isSteady && reads < READS_MAX) continue;
-        const read = this.#entryNow(path, entry, file);
-        const now = { ...read, size: bytes.length, hash: hashOf(bytes) };
+        const now = { ...this.#entryNow(path, entry, file), size: bytes.length, hash: hashOf(bytes) };
         if (isSteady) looker.note(path, now, file.stat);
         if (now.top === undefined && contents.takesTexts && isText(bytes)) contents.keep(now.hash, bytes);
         this.progress.bytes += bytes.length;
@@ -198,7 +206,7 @@ export class Sender {
     }
   }
 
-  #open(open: (path: string) => OpenFile | null, path: string): OpenFile | null {
+  #open(open: Open, path: string): OpenFile | null {
     let file: OpenFile | null = null;
     try {
       file = open(path);
@@ -231,11 +239,4 @@ export class Sender {
     }
     if (!this.#states.isStateless) pair.agreed.flush();
   }
-}
-
-interface Carried {
-  readonly path: string;
-  readonly entry: FileEntry;
-  readonly offset: number;
-  readonly size: number;
 }

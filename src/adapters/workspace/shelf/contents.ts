@@ -10,6 +10,7 @@ import {
   rmSync,
   statSync,
   writeFileSync,
+  writevSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { MIB } from '../../../base/units.ts';
@@ -104,16 +105,18 @@ export class Contents {
 
   #write(parts: readonly Uint8Array[], places: ReadonlyMap<string, Place>): void {
     const offset = this.#packBytes.get(this.#pack) ?? 0;
-    const bytes = Buffer.concat(parts);
+    const bytes = parts.reduce((sum, { length }) => sum + length, 0);
     const fd = openSync(this.#pathOf(this.#pack), constants.O_WRONLY | constants.O_CREAT, 0o600);
     try {
-      writeWhole(fd, bytes, offset);
+      const written = writevSync(fd, parts, offset);
+      // The second attempt tells why the first fell short.
+      if (written < bytes) writeWhole(fd, Buffer.concat(parts).subarray(written), offset + written);
       this.#unsynced.add(this.#pathOf(this.#pack));
     } finally {
       closeSync(fd);
     }
-    this.#packBytes.set(this.#pack, offset + bytes.length);
-    if (offset + bytes.length >= PACK_BYTES_MAX) this.#pack += 1;
+    this.#packBytes.set(this.#pack, offset + bytes);
+    if (offset + bytes >= PACK_BYTES_MAX) this.#pack += 1;
     for (const [hash, place] of places) this.#index.set(hash, place);
     this.#index.flush();
   }

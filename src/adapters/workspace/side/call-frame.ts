@@ -1,6 +1,7 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { MeshError, messageOf } from '../../../base/errors.ts';
 import { KIB } from '../../../base/units.ts';
+import { copyInto, type SpareBuffers } from '../../../host/spare-buffers.ts';
 import { CALL_BYTES_MAX } from '../../../wire/tree-calls.ts';
 
 /** A call or an answer as bytes: `u8 flags | u32 length of the JSON (big endian) | JSON | body`. */
@@ -22,18 +23,20 @@ export interface CallFrame {
   readonly isFar: boolean;
 }
 
-/** The result has a buffer to itself, so it can be handed to another thread. */
-export function encodeCallFrame({ value, body, isFar }: CallFrame): Uint8Array {
+/** @param memory lends the buffer; the caller gives the result back to it */
+export function encodeCallFrame({ value, body, isFar }: CallFrame, memory?: SpareBuffers): Uint8Array {
   const json = JSON.stringify(value);
   const jsonBytes = Buffer.byteLength(json);
-  let frame = Buffer.allocUnsafeSlow(HEAD_BYTES + jsonBytes + body.length);
+  const bytes = HEAD_BYTES + jsonBytes + body.length;
+  let frame = memory?.take(bytes) ?? Buffer.allocUnsafeSlow(bytes);
   frame.write(json, HEAD_BYTES);
-  frame.set(body, HEAD_BYTES + jsonBytes);
-  const isCompressed = isFar && frame.length >= COMPRESSED_BYTES_MIN && shrinks(frame);
+  copyInto(frame, body, HEAD_BYTES + jsonBytes);
+  const isWorthTrying = isFar && bytes >= COMPRESSED_BYTES_MIN && shrinks(frame);
+  const packed = isWorthTrying ? deflateRawSync(frame.subarray(HEAD_BYTES), { level: 1 }) : null;
+  const isCompressed = packed !== null && HEAD_BYTES + packed.length < bytes;
   if (isCompressed) {
-    const packed = deflateRawSync(frame.subarray(HEAD_BYTES), { level: 1 });
-    frame = Buffer.allocUnsafeSlow(HEAD_BYTES + packed.length);
-    frame.set(packed, HEAD_BYTES);
+    copyInto(frame, packed, HEAD_BYTES);
+    frame = frame.subarray(0, HEAD_BYTES + packed.length);
   }
   frame[0] = (isCompressed ? IS_COMPRESSED : 0) | (isFar ? IS_FAR : 0);
   frame.writeUInt32BE(jsonBytes, 1);

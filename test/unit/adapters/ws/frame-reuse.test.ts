@@ -1,6 +1,5 @@
 import { connect, createServer, type Socket } from 'node:net';
-import { afterEach, describe, expect, it, test } from 'vitest';
-import { FrameMemory } from '../../../../src/adapters/ws/peer-socket-link.ts';
+import { afterEach, expect, test } from 'vitest';
 import type { PeerLink } from '../../../../src/ports/links.ts';
 import { encodeStreamHeader, FRAME_DATA, STREAM_CHUNK_BYTES_MAX } from '../../../../src/wire/stream-frame.ts';
 import { makeTestIdentity } from '../../../fixtures/test-certificate.ts';
@@ -102,27 +101,4 @@ test('frames come as they were sent, both ways, while other links stall with the
     expect(arrived.wrong).toEqual([]);
   }
   expect([here.wrong, there.wrong]).toEqual([[], []]);
-});
-
-describe('FrameMemory', () => {
-  it('gives large frames memory that was given back, and never twice at a time', () => {
-    const memory = new FrameMemory();
-    const [one, other] = [memory.take(STREAM_CHUNK_BYTES_MAX), memory.take(STREAM_CHUNK_BYTES_MAX)];
-    expect(one.bytes.buffer).not.toBe(other.bytes.buffer);
-    memory.giveBack(one);
-    const again = memory.take(STREAM_CHUNK_BYTES_MAX - 1000);
-    expect(again.bytes.buffer).toBe(one.bytes.buffer);
-    expect(again.bytes.length).toBe(STREAM_CHUNK_BYTES_MAX - 1000);
-    expect(memory.take(STREAM_CHUNK_BYTES_MAX).bytes.buffer).not.toBe(one.bytes.buffer);
-  });
-
-  it('keeps no more than a mebibyte, and nothing of small ones', () => {
-    const memory = new FrameMemory();
-    const frames = Array.from({ length: 40 }, () => memory.take(STREAM_CHUNK_BYTES_MAX));
-    for (const frame of frames) memory.giveBack(frame);
-    const known = new Set(frames.map(({ bytes }) => bytes.buffer));
-    const again = Array.from({ length: 40 }, () => memory.take(STREAM_CHUNK_BYTES_MAX));
-    expect(again.filter(({ bytes }) => known.has(bytes.buffer))).toHaveLength(16);
-    expect(memory.take(10).whole).toBeNull();
-  });
 });

@@ -1,0 +1,50 @@
+import { describe, expect, it, vi } from 'vitest';
+import { silentLogger } from '../../../../src/base/log.ts';
+import { MIB } from '../../../../src/base/units.ts';
+import { serveChannel, TreeChannel } from '../../../../src/node/workspaces/tree-channel.ts';
+import type { WorkspaceMessageOf } from '../../../../src/wire/workspace.ts';
+import { JoinedMuxes, numbered } from '../../wire/joined-muxes.ts';
+
+const PATIENCE_MS = 60_000;
+
+function opened() {
+  const wire = new JoinedMuxes();
+  let asked!: WorkspaceMessageOf<'ws.channel'>;
+  const channel = new TreeChannel({
+    mux: wire.first,
+    protocol: 3,
+    isHere: false,
+    ownPaths: true,
+    send: (message) => {
+      if (message.t === 'ws.channel') asked = message;
+      return true;
+    },
+  });
+  return { wire, channel, asked };
+}
+
+describe('the channel for calls about a tree', () => {
+  it('keeps the bytes of calls apart while their buffers are used again', async () => {
+    const { wire, channel, asked } = opened();
+    const close = serveChannel(wire.second, asked, async (call) => Uint8Array.from(call), silentLogger);
+    const calls = [MIB, 3, MIB + 7, 0, MIB - 1].map((bytes, at) => numbered(at * 1000, bytes));
+    const answers: Uint8Array[] = [];
+    for (const some of [calls.slice(0, 3), calls.slice(3)]) {
+      const count = answers.length + some.length;
+      void Promise.all(some.map((call) => channel.call(call, PATIENCE_MS))).then((got) => answers.push(...got));
+      await vi.waitFor(() => (wire.deliverAll(), expect(answers).toHaveLength(count)), { interval: 1 });
+    }
+    expect(answers.map((answer, at) => Buffer.compare(answer, calls[at]!))).toEqual([0, 0, 0, 0, 0]);
+    expect(wire.violations).toEqual([]);
+    close();
+  });
+
+  it('is closed if a node answers a call that it has not taken yet', async () => {
+    const { wire, channel, asked } = opened();
+    const answer = channel.call(new Uint8Array(MIB), PATIENCE_MS);
+    wire.second.openOutgoing(asked.down, MIB, {}).write(Uint8Array.of(0, 0, 0, 1, 0, 0, 0, 1, 42));
+    wire.deliverAll();
+    await expect(answer).rejects.toThrow('the link is down');
+    expect(channel.isClosed).toBe(true);
+  });
+});
