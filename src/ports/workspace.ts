@@ -55,9 +55,6 @@ export interface FoundDependency {
 
 /** What a look at a project tells beside its files. */
 export interface ProjectFacts {
-  /** The number and size of its sources. */
-  readonly files: number;
-  readonly bytes: number;
   /** Untracked secrets that are not sent, for people. Because of `undecided` ones automatic routing stays here. */
   readonly withheld: readonly string[];
   readonly undecided: readonly string[];

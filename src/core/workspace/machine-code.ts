@@ -24,7 +24,7 @@ const JAVA_VERSION_MIN = 45;
 /** Where a DOS header says at which byte the PE header begins. */
 const PE_POINTER_AT = 0x3c;
 
-/** @param head the file's first bytes, one character each. WebAssembly and Java classes run anywhere */
+/** WebAssembly and Java classes run anywhere, so they don't count. @param head the first bytes, one character each */
 export function isMachineCode(head: string): boolean {
   if (SIGNATURES.some((signature) => head.startsWith(signature)) || PRECOMPILED.test(head)) return true;
   if (FAT_MACH_O.test(head)) return head.charCodeAt(7) < JAVA_VERSION_MIN;

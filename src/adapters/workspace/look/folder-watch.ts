@@ -5,7 +5,7 @@ import { UNSEEN } from '../../../host/if-there.ts';
 import { below, nameOf } from '../../../wire/tree-path.ts';
 import { isTemporary, nativePath } from '../files/byte-files.ts';
 
-/** Far below the 16,384 reports at which Linux drops further ones. Node.js does not tell when that happens. */
+/** This is far below the 16,384 reports at which Linux drops further ones. Node.js does not tell when that happens. */
 const REPORTS_MAX = 4096;
 /** Watches are limited for each user, and editors need some, too. */
 const FOLDERS_MAX = 16_384;
@@ -26,7 +26,10 @@ export class FolderWatch {
     this.#root = root;
   }
 
-  /** Call it before the folder is listed. @param isNew another folder may have taken its place @returns true if it began */
+  /**
+   * Watches a folder. Call it before the folder is listed.
+   * @param isNew another folder may have taken its place @returns true if a new watch began
+   */
   add(folder: string, isNew: boolean): boolean {
     const recursive = process.platform === 'darwin';
     const before = this.#watchers.get(folder);

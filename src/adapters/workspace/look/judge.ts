@@ -32,13 +32,14 @@ export interface Verdict {
   readonly top: string | null;
   /** This is like `top`, but it is also set for what travels as a source although git ignores it. */
   readonly ignored: string | null;
-  /** Preparation has to make it on another node. */
+  /** Preparation has to make the path on another node. */
   readonly isDependency: boolean;
 }
 
 export interface FolderVerdict extends Verdict {
   /** Something in the folder may be in the look, even if the folder is `out`. */
   readonly isEntered: boolean;
+  /** These two become those of the scope within the folder. */
   readonly mayInclude: boolean;
   readonly isSent: boolean;
   /** A decision to send the folder overrules the ignore file that leaves it out. */
@@ -51,7 +52,7 @@ export interface OwnRules {
   readonly gitignore: string;
   readonly meshworkignore: string;
   readonly repository: Repository | null;
-  /** The folder is an ignored one that can't be listed as a whole. */
+  /** Why the folder, an ignored one, can't be listed as a whole; else null. */
   readonly fault: OutReason | null;
 }
 
@@ -108,11 +109,12 @@ export class Judge {
     return this.rules.parts.find((part) => part.folder === folder)?.kind;
   }
 
+  /** This is asked for every tracked file, and mostly there is no rule that could leave one out. */
   leavesOutTracked(scope: Scope, path: string): boolean {
     return (this.#exclude !== null || scope.meshworkignore !== null) && this.file(scope, path, false).out !== null;
   }
 
-  /** Git's own ignore files don't apply to `.git`. */
+  /** Whether a repository stays behind. Git's own ignore files don't apply to `.git`. */
   leavesOutGit(scope: Scope, dotGit: string): boolean {
     if (this.#whyExcluded(dotGit, true) !== null) return true;
     return scope.meshworkignore?.match(dotGit, true) === true && !this.#isIncluded(scope, dotGit, true);
@@ -154,6 +156,7 @@ export class Judge {
     const excluded = this.#whyExcluded(path, true);
     const isIncluded = excluded === null && this.#isIncluded(scope, path, true);
     const isLeft = !isIncluded && (marked !== null || scope.meshworkignore?.match(path, true) === true);
+    // Only a folder that git or the project's rules set apart from the sources can hold dependencies, or be decided on.
     const isApart = byGit !== null || (scope.repository === null && (isLeft || excluded !== null));
     const isTopmost = scope.ignored === null && scope.out === null;
     const isDependency = isApart && isTopmost && !isIncluded && (isDependencyFolder(path) || this.#hasLockBeside(path));
@@ -201,7 +204,7 @@ export class Judge {
     return { verdict, inner: [scope, before].find((one) => isAlike(one, inner)) ?? inner };
   }
 
-  /** Finds the scope in any folder, even a missing one. @param known those of the folders that have their own rules */
+  /** Finds the scope in any folder, even a missing one. @param known the scopes of folders with rules of their own */
   scopeFinder(known: ReadonlyMap<string, Scope>): (folder: string) => Scope {
     const found = new Map<string, Scope>();
     const find = (folder: string): Scope => {

@@ -1,9 +1,9 @@
 import { dirname, isAbsolute } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { bytesOfText, isUtf8, textOfBytes } from '../../../base/byte-text.ts';
+import { isUtf8, textOfBytes } from '../../../base/byte-text.ts';
 import { escapeControls } from '../../../base/escape.ts';
 import { err, ok, type Result } from '../../../base/result.ts';
-import { type GitSetting, parseGitConfig, parseGitConfigList } from '../../../core/workspace/git-config.ts';
+import { type GitSetting, parseGitConfigList } from '../../../core/workspace/git-config.ts';
 import { ifThere, UNSEEN } from '../../../host/if-there.ts';
 import { below, shownPath } from '../../../wire/tree-path.ts';
 import { lookThroughLinks, readByteText, readIgnoreFile, resolveLinks } from '../files/byte-files.ts';
@@ -14,6 +14,8 @@ import { pathsInIndex, readGitIndex } from '../git/index-file.ts';
 import { type GitPlaces, gitPlacesOf } from '../git/places.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 import { patternsBelow } from '../patterns/patterns-below.ts';
+import { GitFiles } from '../repository/git-files.ts';
+import { SettingsFiles } from '../repository/settings-files.ts';
 import { isSameStamp, type Stamp } from './disk-facts.ts';
 import { NO_GIT, PathSet, type Repository } from './scope.ts';
 
@@ -29,7 +31,7 @@ class Sources {
   readonly #beganMs = Date.now();
   #untilMs = Infinity;
 
-  /** Notes the file's stamp, and returns its path. If it changed since the reading began, or just before, nothing is taken for the same. */
+  /** Notes a file's stamp and returns its path. A change around the beginning of the reading might not show in it. */
   add(file: string): string {
     const stat = lookThroughLinks(file);
     this.#stamps.set(file, stat);
@@ -63,6 +65,8 @@ interface Settings {
   readonly tree: WorkTree;
   readonly git: Git;
   readonly all: readonly GitSetting[];
+  /** The file with the user's own ignore patterns. */
+  readonly excludesFile: string;
   /** Why git could not be asked for them; else null. */
   readonly failure: string | null;
   readonly sources: Sources;
@@ -154,65 +158,32 @@ function workTreeOf(folder: string, mayLieAbove: boolean): WorkTree | null {
 const valueOf = (settings: readonly GitSetting[], wanted: string): string | undefined =>
   settings.findLast(({ key }) => key.toLowerCase() === wanted)?.value;
 
-const homeOf = (env: Environment): string => bytesOfText(env['HOME'] ?? '');
-const userFolderOf = (env: Environment): string =>
-  `${bytesOfText(env['XDG_CONFIG_HOME'] ?? '') || `${homeOf(env)}/.config`}/git`;
-
-/** A path in a setting of git. @param folder from which a relative one begins */
-function pathOfSetting(value: string, folder: string, env: Environment): string {
-  const path = value.startsWith('~/') ? homeOf(env) + value.slice(1) : value;
-  return isAbsolute(path) ? path : below(folder, path);
-}
-
-async function settingsOf(tree: WorkTree, ownEnv: Environment): Promise<Settings> {
+/** Asks git, which alone knows which conditional includes hold. The files only tell when to ask again. */
+async function settingsOf(tree: WorkTree, env: Environment): Promise<Settings> {
   const { top, places } = tree;
   const why = isUtf8(top) ? 'its folder is gone' : 'the name of its folder is not UTF-8';
-  const made = isUtf8(top) ? ifThere(() => createGit(textOfBytes(top), ownEnv), UNSEEN) : null;
-  const git: Git = made ?? { env: ownEnv, run: () => Promise.resolve(err(why)) };
-  const { env } = git;
+  const made = isUtf8(top) ? ifThere(() => createGit(textOfBytes(top), env), UNSEEN) : null;
+  const git: Git = made ?? { env: env, run: () => Promise.resolve(err(why)) };
   const sources = new Sources();
-  const usual = [
-    '/etc/gitconfig',
-    `${userFolderOf(env)}/config`,
-    `${homeOf(env)}/.gitconfig`,
-    `${places.shared}/config`,
-    `${places.own}/config.worktree`,
-  ];
-  for (const file of usual) sources.add(file);
-  const listed = await git.run(['config', '--list', '-z', '--includes', '--show-origin']);
-  if (!listed.ok) {
-    sources.expire();
-    const all = usual.flatMap((file) => parseGitConfig(readByteText(file) ?? ''));
-    return { tree, git, sources, failure: listed.error, all };
-  }
-  // git-config(1): the origin of each setting stands before it, and each ends with a NUL.
-  const words = listed.value.stdout.toString('latin1').split('\0');
-  const all: GitSetting[] = [];
-  const others = new Set<string>();
-  for (let at = 0; at + 1 < words.length; at += 2) {
-    const origin = words[at] ?? '';
-    const file = origin.startsWith('file:') ? pathOfSetting(origin.slice('file:'.length), top, env) : null;
-    for (const setting of parseGitConfigList(`${words[at + 1]}\0`)) {
-      all.push(setting);
-      if (file === null) continue;
-      others.add(file);
-      if (/^include(?:if\..*)?\.path$/i.test(setting.key)) others.add(pathOfSetting(setting.value, dirname(file), env));
-      if (/^includeif\.onbranch:/i.test(setting.key)) others.add(`${places.own}/HEAD`);
-    }
-  }
-  for (const file of others) if (!usual.includes(file)) sources.add(file);
-  return { tree, git, sources, failure: null, all };
+  const reader = new SettingsFiles(top, places, new GitFiles(null, true), env);
+  const written = reader.all().files.flatMap((file) => reader.of(sources.add(file))?.value ?? []);
+  if (written.some(({ key }) => key.startsWith('includeif.onbranch:'))) sources.add(`${places.own}/HEAD`);
+  const listed = await git.run(['config', '--list', '-z', '--includes']);
+  if (!listed.ok) sources.expire();
+  const all = listed.ok ? parseGitConfigList(listed.value.stdout.toString('latin1')) : written;
+  const excludesFile = reader.excludesFiles(all).at(-1) ?? '';
+  return { tree, git, all, excludesFile, failure: listed.ok ? null : listed.error, sources };
 }
 
 /** An ignore file that holds from the folder `depth` names below the top of the work tree. */
 type RulesAround = readonly [depth: number, text: string];
 
 /** The weakest come first: the user's own patterns, info/exclude, and .gitignore files above the folder. */
-function rulesAround({ tree: { top, places, names }, all, git }: Settings, sources: Sources): RulesAround[] {
-  const ofUser = pathOfSetting(valueOf(all, 'core.excludesfile') ?? `${userFolderOf(git.env)}/ignore`, top, git.env);
+function rulesAround({ tree: { top, places, names }, excludesFile }: Settings, sources: Sources): RulesAround[] {
+  const atTop = [excludesFile, `${places.shared}/info/exclude`];
   const above = names.map((_, depth) => [top, ...names.slice(0, depth), '.gitignore'].join('/'));
   return [
-    ...[ofUser, `${places.shared}/info/exclude`].map((file) => [0, readByteText(sources.add(file)) ?? ''] as const),
+    ...atTop.map((file) => [0, readByteText(sources.add(file)) ?? ''] as const),
     ...above.map((file, depth) => [depth, readIgnoreFile(sources.add(file))] as const),
   ];
 }

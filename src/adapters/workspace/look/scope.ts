@@ -40,6 +40,7 @@ export interface Repository {
   /** It has a `.git` of a form that can travel. */
   readonly isCarried: boolean;
   readonly notices: readonly string[];
+  /** These notices are the same for every job. */
   readonly standing: readonly string[];
 }
 
@@ -48,7 +49,7 @@ export const NO_GIT = { excludes: '', foldsCase: false, isCarried: false, notice
 
 /** All that decides about the names in one folder. While it is the same object, they need not be judged again. */
 export interface Scope {
-  /** Stands for the options and settings under which the scope was made. */
+  /** It stands for the options and settings under which the scope was made. */
   readonly request: symbol;
   /** The folder only leads to the parts of the project. */
   readonly isAboveParts: boolean;
@@ -58,12 +59,13 @@ export interface Scope {
   readonly outer: Scope | null;
   readonly gitignore: Patterns | null;
   readonly meshworkignore: Patterns | null;
-  /** Says which `.meshworkignore` at or above the folder can't be understood. */
+  /** This says which `.meshworkignore` at or above the folder can't be understood. */
   readonly unclear: string | null;
   /** The topmost ignored folder at or above this one. */
   readonly ignored: string | null;
   /** Why all in the folder is out, except what is tracked, included, sent by a decision or an output. */
   readonly out: OutReason | null;
+  /** Patterns that include files may match in the folder. */
   readonly mayInclude: boolean;
   /** The user decided to send this ignored folder, or one above it. */
   readonly isSent: boolean;

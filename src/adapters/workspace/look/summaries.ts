@@ -48,21 +48,17 @@ export function refusalOfSize(entries: Entries, filesMax: number, bytesMax: numb
   return { code: 'too_large', message };
 }
 
-type EntryFacts = Pick<ProjectFacts, 'files' | 'bytes' | 'lockfiles' | 'buildTree'>;
+type EntryFacts = Pick<ProjectFacts, 'lockfiles' | 'buildTree'>;
 
 export function factsOfEntries(entries: Entries, root: string): EntryFacts {
-  let [files, bytes] = [0, 0];
   const lockfiles: string[] = [];
   const bound: string[] = [];
   entries.forEach((entry, path) => {
     if (entry.kind === 'folder') return;
     if (needsOwnPath(path, entry.kind === 'link' ? entry.target : null, root)) bound.push(textOfBytes(path));
-    if (entry.top !== undefined) return;
-    if (isDependencyFile(path)) lockfiles.push(textOfBytes(path));
-    if (entry.kind === 'file') files += 1;
-    bytes += sizeOf(entry);
+    if (entry.top === undefined && isDependencyFile(path)) lockfiles.push(textOfBytes(path));
   });
-  return { files, bytes, lockfiles: lockfiles.toSorted(), buildTree: bound.toSorted()[0] ?? null };
+  return { lockfiles: lockfiles.toSorted(), buildTree: bound.toSorted()[0] ?? null };
 }
 
 /** The tracked paths that the other side must be told about, and the notices about git that hold for every job. */

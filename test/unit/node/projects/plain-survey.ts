@@ -9,8 +9,6 @@ export const lacking = (bytes: number, missed: Lack['missed'] = []): Lacks => ({
 
 /** A small project about which there is nothing to say. */
 export const SURVEY: Survey = {
-  files: 3,
-  bytes: 3000,
   withheld: [],
   undecided: [],
   withheldInside: [],

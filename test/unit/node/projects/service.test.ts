@@ -135,7 +135,7 @@ test('bytes are those that a node lacks; where products are is told', async () =
   rig.book.sentTo(rig.project, WARM);
   rig.book.setProductsAt(rig.project, { node: WARM, what: 'dist', paths: ['dist'] });
   const terms = await rig.terms();
-  expect([terms?.bytesTo(WARM), terms?.bytesTo(COLD)]).toEqual([7, SURVEY.bytes]);
+  expect([terms?.bytesTo(WARM), terms?.bytesTo(COLD)]).toEqual([7, 3000]);
   expect(terms?.productsAt).toEqual({ node: WARM, what: 'dist', paths: ['dist'] });
   const again = new ProjectBook(join(rig.home, 'projects.json'), silentLogger);
   expect(again.warm(rig.project)).toEqual(rig.book.warm(rig.project));

@@ -46,7 +46,7 @@ test('sources, ignored files with their tops, and what is out', async () => {
   expect(look.entries.get('out/deep')).toEqual({ kind: 'folder', top: 'out' });
   expect(look).toMatchObject({
     repositories: [''],
-    facts: { files: 4, notices: [], dependencies: [{ folder: 'node_modules' }] },
+    facts: { notices: [], dependencies: [{ folder: 'node_modules' }] },
   });
   expect([look.topOf('out/new/x', false), look.topOf('gone/x.o', false), look.topOf('gone/x.c', false)]).toEqual([
     'out',
