@@ -22,7 +22,7 @@ export class GitSide {
     this.#server = new GitServer(this.repositories);
   }
 
-  /** Equal marks of one side mean an equal state. Folders without a repository are left out. Starts no process. */
+  /** Equal marks of one side mean an equal state. Folders without a repository are left out. No process is started. */
   marks(folders: readonly string[]): GitMarks {
     return Object.fromEntries(
       folders.flatMap((folder) => {

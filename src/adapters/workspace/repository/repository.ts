@@ -26,15 +26,10 @@ const FORM: ReadonlySet<string> = new Set(['core.bare', 'core.repositoryformatve
 /** Git sets these by itself, so nobody misses them here. */
 const SET_BY_GIT = /^(?:core\.(?:logallrefupdates|worktree)|extensions\..*|submodule\.active|index\.sparse|lfs\..*)$/;
 const MAKES_PARTIAL = /^(?:extensions\.partialclone|remote\..*\.promisor)$/s;
+const NAME_A_BRANCH = ['HEAD', 'rebase-merge/head-name', 'rebase-apply/head-name'];
 const FILTER_OFF = ['clean=', 'smudge=', 'process=', 'required=false'];
-const LIST_PRESENT = [
-  'rev-list',
-  '--objects',
-  '--no-walk',
-  '--filter=tree:0',
-  '--missing=allow-any',
-  '--ignore-missing',
-];
+/** With these options, `rev-list --objects` names just those of the given objects that the repository has. */
+const ONLY_PRESENT = ['--no-walk', '--filter=tree:0', '--missing=allow-any', '--ignore-missing', '--no-object-names'];
 /** Git fetches nothing, lets no replaced object hide a real one, and asks no name server for an address in its logs. */
 const ENVIRONMENT = {
   GIT_ALLOW_PROTOCOL: 'none',
@@ -113,7 +108,7 @@ export class Repository {
     return ran.value.stdout.toString('latin1');
   }
 
-  /** Is like `run`, but returns a failure of git. */
+  /** Unlike `run`, this returns a failure of git instead of throwing it. */
   attempt(args: readonly string[], { input, env = {}, ...streams }: RunOptions = {}): Promise<GitResult> {
     const all = [...this.#guards(), ...args];
     const odd = [this.top, ...all].find((arg) => !isUtf8(arg));
@@ -135,9 +130,8 @@ export class Repository {
     if (ids.length === 0) return new Map();
     const all = [...new Set(ids)];
     // In a partial clone, `cat-file` ends at the first object that it may not fetch.
-    const input = this.isPartial
-      ? await this.run([...LIST_PRESENT, '--no-object-names', '--stdin'], { input: all })
-      : all;
+    const list = ['rev-list', '--objects', ...ONLY_PRESENT, '--stdin'];
+    const input = this.isPartial ? await this.run(list, { input: all }) : all;
     const said = await this.run(['cat-file', '--buffer', '--batch-check=%(objectname) %(objecttype)'], { input });
     const pairs = linesOf(said).map((line) => line.split(' '));
     return new Map(pairs.flatMap(([id = '', type = '']) => (type === 'missing' ? [] : [[id, type] as const])));
@@ -165,12 +159,9 @@ export class Repository {
     const { own, shared } = this.places;
     const isBare = this.settingsFiles.own().value.some(({ key, value }) => key === 'core.bare' && value === 'true');
     const linked = listNames(`${shared}/worktrees`).map((name) => `${shared}/worktrees/${name}`);
-    return (isBare ? linked : [shared, ...linked])
-      .filter((folder) => folder !== own)
-      .flatMap((folder) =>
-        ['HEAD', 'rebase-merge/head-name', 'rebase-apply/head-name'].map((name) => `${folder}/${name}`),
-      )
-      .flatMap((file) => linesOf(readByteText(file)).map((line) => line.replace(SYMBOLIC, '')));
+    const folders = (isBare ? linked : [shared, ...linked]).filter((folder) => folder !== own);
+    const files = folders.flatMap((folder) => NAME_A_BRANCH.map((name) => `${folder}/${name}`));
+    return files.flatMap((file) => linesOf(readByteText(file)).map((line) => line.replace(SYMBOLIC, '')));
   }
 
   /**
@@ -203,6 +194,7 @@ export class Repository {
   }
 
   async #convertIndex(look: Look): Promise<GitIndex> {
+    // Unlike `files`, `readGitIndex` would follow a link in a job's tree.
     if (this.files.read(`${this.places.own}/index`, Infinity) === null) throw new GitFailure("its index can't be read");
     const run: Git['run'] = (args, env = {}) => this.attempt(args, { env });
     const read = await readGitIndex(this.places.own, { run }, look.format);
