@@ -8,7 +8,7 @@ import { ownCommand } from '../base/own-command.ts';
 import { describesMachine, looksSecret } from '../core/environment/variable-tables.ts';
 import type { SecretDecision } from '../core/workspace/secret-files.ts';
 import type { ProjectFiles, ShelvedJob, Taken, TakeRequest } from '../ports/rounds.ts';
-import type { Project, ScanRequest, WorkspaceFiles } from '../ports/workspace.ts';
+import type { Project, WorkspaceFiles } from '../ports/workspace.ts';
 import type { LoginEnvironment } from '../ports/system.ts';
 import type { ApiParams, ApiResults, SecretsReport } from '../wire/api.ts';
 import { joinedChanges, NO_CHANGES } from '../wire/changes.ts';
@@ -17,7 +17,6 @@ import { type ClientEnvironment, ENV_NAME } from '../wire/job-spec.ts';
 import { changeCounts } from './api/changes.ts';
 import type { LocalProjects } from './local-projects.ts';
 import { variableKey } from './projects/secret-decisions.ts';
-import { settingsOf } from './projects/parts.ts';
 
 export interface ProjectRequestsOptions {
   readonly files: ProjectFiles & Pick<WorkspaceFiles, 'list' | 'remove'>;
@@ -26,7 +25,7 @@ export interface ProjectRequestsOptions {
   /** Called when all held changes of a job were applied. */
   readonly noteApplied: (job: JobId) => void;
   readonly login: Pick<LoginEnvironment, 'env'>;
-  /** '' if the name is not known. */
+  /** Returns '' if the name is not known. */
   readonly nameOf: (node: NodeId) => string;
 }
 
@@ -46,31 +45,27 @@ export class ProjectRequests {
     signal.addEventListener('abort', giveUp);
     const askedMs = Date.now();
     const late = await returns.catchUp(job).finally(() => signal.removeEventListener('abort', giveUp));
-    const taken = await this.#take(job, 'apply', paths, paths === undefined ? askedMs : undefined);
+    const came = { ...(late?.changes ?? NO_CHANGES), left_there: [] };
+    const followsRound = came.returned.length + came.deleted.length > 0;
+    const unwarnedSinceMs = paths === undefined ? askedMs : undefined;
+    const taken = await this.#take({ job, direction: 'apply', unwarnedSinceMs, followsRound }, paths);
     const { error = null } = this.#options.find(job)[0] ?? {};
+    // Stored records of jobs tell lost changes from lost output only by these words.
     if (late === null && taken === null && error?.code === 'incomplete' && error.message.startsWith('what it changed'))
       throw new MeshError('nothing_to_apply', `what job ${job} changed is not kept any more; nothing was changed`);
-    const came = { ...(late?.changes ?? NO_CHANGES), left_there: [] };
-    const hasCome = came.returned.length + came.deleted.length > 0;
     // What the late round put on the shelf has been applied since, or is among the conflicts.
-    const held = taken === null ? came.held_back : [];
-    const changes = joinedChanges({ ...came, held_back: held }, taken?.changes ?? NO_CHANGES);
+    const changes = taken === null ? came : joinedChanges({ ...came, held_back: [] }, taken.changes);
     if (paths === undefined && changeCounts(changes).heldBack === 0) this.#options.noteApplied(job);
-    const isDone = (notice: string): boolean =>
-      notice.includes(`apply ${job}`) && !notice.includes('held back and not');
-    const told = (late?.notices ?? []).filter((notice) => held.length > 0 || !isDone(notice));
-    const said = taken?.notices ?? [`no change of job ${job} waits: all that was to come home is here already`];
-    return {
-      job,
-      changes,
-      notices: [...told, ...(hasCome || held.length > 0 ? said.filter((one) => !one.includes('here already')) : said)],
-    };
+    const told = late?.notices.filter((notice) => paths !== undefined || late.advice?.includes(notice) !== true) ?? [];
+    const isNews = followsRound || came.held_back.length > 0;
+    const idle = isNews ? [] : [`no change of job ${job} waits: all that was to come home is here already`];
+    return { job, changes, notices: [...told, ...(taken?.notices ?? idle)] };
   }
 
   /** Takes back what a job did to its project's sources and to git, and keeps what was changed since. */
   async undo({ job: name, cwd, paths }: ApiParams<'undo'>): Promise<ApiResults['undo']> {
     const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)), 'finished');
-    const taken = await this.#take(job, 'undo', paths);
+    const taken = await this.#take({ job, direction: 'undo' }, paths);
     if (taken === null) throw new MeshError('nothing_to_apply', `${this.#whyNotShelved(job)}; nothing was changed`);
     return { job, ...taken };
   }
@@ -90,31 +85,16 @@ export class ProjectRequests {
     return typeof late === 'string' ? { ...report, notices: [late, ...report.notices] } : report;
   }
 
-  /** Null if the shelf has nothing of the job. */
-  async #take(
-    job: JobId,
-    direction: TakeRequest['direction'],
-    named: readonly string[] | undefined,
-    unwarnedSinceMs?: number,
-  ): Promise<Taken | null> {
+  /** Returns null if the shelf has nothing of the job. @param named the absolute paths that the user gave */
+  async #take(request: Omit<TakeRequest, 'scan' | 'paths'>, named?: readonly string[]): Promise<Taken | null> {
     const { files, projects } = this.#options;
-    const [shelved] = await files.findShelved(job);
+    const [shelved] = await files.findShelved(request.job);
     if (shelved === undefined) return null;
     const paths = named?.map((path) => pathInProject(shelved, path)) ?? null;
-    const taken = await files.take({
-      scan: this.#plainScanOf(shelved.project),
-      job,
-      direction,
-      paths,
-      unwarnedSinceMs,
-    });
+    const taken = await files.take({ ...request, scan: projects.service.scanRequest(shelved.project), paths });
     if (!taken.ok) throw new MeshError('no_project', `${taken.error.message} Nothing was changed`);
     projects.service.noteApplied(shelved.project);
     return taken.value;
-  }
-
-  #plainScanOf(project: Project): ScanRequest {
-    return this.#options.projects.service.scanRequest(project, settingsOf(project), { include: [], exclude: [] });
   }
 
   #whyNotShelved(job: JobId): string {
@@ -148,22 +128,12 @@ export class ProjectRequests {
 
   /** Lists the trees of other nodes' projects that are kept here. */
   async workspaces(): Promise<ApiResults['workspaces']> {
-    const { workspaces } = await this.#options.files.list();
-    return {
-      notices: [],
-      workspaces: workspaces.map(({ name, origin, root, slots, inUse, bytes, usedMs }) => ({
-        name,
-        origin: this.#options.nameOf(origin),
-        origin_id: origin,
-        root,
-        slots,
-        in_use: inUse,
-        bytes,
-        used_ms: usedMs,
-      })),
-      // Earlier releases had a store of contents beside the trees.
-      store_bytes: 0,
-    };
+    const { workspaces: kept } = await this.#options.files.list();
+    const workspaces = kept.map(({ origin, inUse, usedMs, ...same }) => {
+      return { ...same, origin: this.#options.nameOf(origin), origin_id: origin, in_use: inUse, used_ms: usedMs };
+    });
+    // Earlier releases kept a store of contents beside the trees, and scripts may still read its size.
+    return { notices: [], workspaces, store_bytes: 0 };
   }
 
   /** Removes trees of other nodes' projects that no job uses: those with these names, or all if none is given. */
@@ -189,10 +159,7 @@ export class ProjectRequests {
       if (decision === 'ask') decided.delete(path);
       else decided.set(path, decision);
     }
-    const { undecided, skipped, tracked, dependencies, notices } = await this.#scanSecrets(
-      project,
-      Object.fromEntries(decided),
-    );
+    const { undecided, skipped, tracked, dependencies, notices } = await this.#scanSecrets(project, decided);
     const prepared = paths.find((path) => dependencies.some((folder) => path.startsWith(`${folder}/`)));
     if (decision === 'send' && prepared?.endsWith('/') === true)
       throw new MeshError('bad_argument', whyDependenciesStay(prepared));
@@ -230,8 +197,8 @@ export class ProjectRequests {
   }
 
   /** Which secrets of the project would be sent or not if these decisions held. */
-  async #scanSecrets(project: Project, decided: ScanRequest['secrets']) {
-    const scan = { ...this.#plainScanOf(project), secrets: decided };
+  async #scanSecrets(project: Project, decided: ReadonlyMap<string, SecretDecision>) {
+    const scan = { ...this.#options.projects.service.scanRequest(project), secrets: Object.fromEntries(decided) };
     const scanned = await this.#options.files.survey({ scan, isBusy: false, budget: null, warm: [] });
     if (!scanned.ok) {
       const notices = [`the project cannot be looked through: ${scanned.error.message}`];
@@ -252,9 +219,8 @@ export class ProjectRequests {
     const prefix = name.toUpperCase();
     const records = this.#options.find(prefix);
     // The shelf may outlast a job's record.
-    const [job, ...more] = (records.length > 0 ? records : await this.#options.files.findShelved(prefix)).map(
-      (one) => one.job,
-    );
+    const found = records.length > 0 ? records : await this.#options.files.findShelved(prefix);
+    const [job, ...more] = found.map((one) => one.job);
     if (job === undefined) {
       const remedy = `changes are kept where the job was submitted; \`${ownCommand('jobs')}\` shows where that was`;
       throw new MeshError('job_unknown', `no job ${name} was submitted here: ${remedy}; nothing was changed`);

@@ -32,7 +32,7 @@ export interface SurveyRequest {
   readonly scan: ScanRequest;
   /** Other jobs of the project are under way, so that the look may rely on what the system reports as changed. */
   readonly isBusy: boolean;
-  /** Null: no ignored files travel. */
+  /** With null no ignored files travel. */
   readonly budget: Budget | null;
   /** The nodes that have a tree of the project. */
   readonly warm: readonly NodeId[];
@@ -45,7 +45,7 @@ export interface Lack {
   readonly missed: readonly LeftThere[];
 }
 
-/** For a node of the same place, and for one to which no build folder passes. */
+/** `alike` holds for a node of the same place, and `unlike` for one to which no build folder passes. */
 export interface Lacks extends Readonly<Record<'alike' | 'unlike', Lack>> {
   /** Why the node's tree takes no files now, for people; null if it does. */
   readonly rests: string | null;
@@ -58,7 +58,7 @@ export interface Survey extends ProjectFacts {
   readonly builds: readonly string[];
   /** Whether `buildTree` lies in a build folder, which passes to no node with other paths. */
   readonly isBuildTreeBound: boolean;
-  /** For a node without a tree, and for each of `warm`. */
+  /** What a node without a tree lacks, and what each of the request's `warm` nodes does. */
   readonly cold: Lacks;
   readonly warm: readonly Lacks[];
 }
@@ -79,11 +79,11 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly job: JobId;
   /** `lost`: nobody knows whether it still runs. The tree's node tells the round. */
   readonly stage: JobInTree['stage'] | 'lost';
-  /** For people, such as `it timed out`; null unless it was cut off. */
+  /** Why it was cut off, for people, such as `it timed out`. It is null for other jobs. */
   readonly whyCut: string | null;
   /** When the round before the job's start began, as in `RoundOutcome.atMs`. */
   readonly sinceMs: number;
-  /** As in ConsentedPaths. */
+  /** The paths to whose change the command's words consent, as in `ConsentedPaths`. */
   readonly named: readonly string[];
   readonly removed: readonly string[];
   readonly cleared: readonly string[];
@@ -91,15 +91,28 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly outputs: readonly string[];
 }
 
-export interface RoundRequest {
+/** A tree of a project on another node, and what a job asks of its rounds. */
+export interface TreeTerms {
   readonly scan: ScanRequest;
   readonly node: NodeId;
   readonly nodeName: string;
   /** The tree's name at its node. */
   readonly tree: string;
+  readonly isSamePlace: boolean;
+  /** With null no ignored file travels, and `overwrite` removes all of them there. */
+  readonly budget: Budget | null;
+  /** The paths that preparation makes there, as bytes. */
+  readonly prepared: readonly string[];
+  /** The job is the second copy of another one. Its files replace whatever the first one leaves. */
+  readonly isSecondCopy: boolean;
+  /** The batch to which the shelf ascribes what comes home, see `JobSpec.batch`. */
+  readonly batch?: string | undefined;
+}
+
+export interface RoundRequest extends TreeTerms {
   /** The node is another machine, so that compressing pays. */
   readonly isFar: boolean;
-  /** `overwrite`: a private tree is made like here, and nothing comes home. */
+  /** `overwrite` makes a private tree like here, and brings nothing home. */
   readonly kind: 'full' | 'outward' | 'overwrite';
   /** Nobody waits for it, so it gives way to git and relies on what the systems report as changed. */
   readonly isTick: boolean;
@@ -108,21 +121,12 @@ export interface RoundRequest {
   readonly jobs: readonly RoundJob[];
   /** The jobs that start after it. */
   readonly starting: readonly JobId[];
-  /** The batch to which the shelf ascribes what comes home, see `JobSpec.batch`. */
-  readonly batch?: string | undefined;
-  readonly isSamePlace: boolean;
-  /** Null: no ignored file travels, and `overwrite` removes all of them there. */
-  readonly budget: Budget | null;
-  /** What preparation makes there, as bytes. */
-  readonly prepared: readonly string[];
-  /** Ignored folders, as bytes, of which the node is known to have the newest version. */
+  /** The ignored folders, as bytes, of which the node is known to have the newest version. */
   readonly newerThere: readonly string[];
-  /** The job is the second copy of another one. Its files replace whatever the first one leaves. */
-  readonly isSecondCopy: boolean;
   /** Limits for what one round takes from a node, and for the project's shelf. */
   readonly bytesMax: number;
   readonly shelfBytesMax: number;
-  /** MESHWORK_HOME/conflicts. */
+  /** The folder for copies of files that lose a conflict. */
   readonly conflicts: string;
 }
 
@@ -139,6 +143,8 @@ export interface RoundOutcome {
   readonly atMs: number;
   readonly changes: Changes;
   readonly notices: readonly string[];
+  /** Those of the notices that ask for `apply`, and are outdated as soon as that has run. */
+  readonly advice?: readonly string[];
   /** Notices for starting jobs, about what they do not get. */
   readonly startNotices: readonly string[];
   /** Build folders here that the tree lacks, or has in an older version, since they are bound to this place. For people. */
@@ -165,10 +171,12 @@ export interface TakeRequest {
   readonly scan: ScanRequest;
   readonly job: string;
   readonly direction: 'apply' | 'undo';
-  /** Files and folders below the root, as bytes; null: all but the losers of conflicts. */
+  /** Files and folders below the root, as bytes. Null takes all but the losers of conflicts. */
   readonly paths: readonly string[] | null;
   /** Files that run things and mass deletions that were shelved since then stay: nobody has been warned of them yet. */
   readonly unwarnedSinceMs?: number | undefined;
+  /** A round has just brought changes of the job, so it is no news if nothing is left to take. */
+  readonly followsRound?: boolean;
 }
 
 export interface Taken {

@@ -97,23 +97,30 @@ describe('a submitter whose MESHWORK_HOME is on a full disk', () => {
   });
   afterAll(async () => mesh.stop());
 
-  it('is told the folder and what to do', async () => {
-    const [home, project] = [mesh.folder('home'), mesh.folder('project')];
+  it.each([
+    ['a changed project', 'echo new > file', 'run --on there -- true', 125],
+    ['an unchanged project', 'true', 'run --on there -- true', 125],
+    ['a new project', 'mkdir new; cd new; touch .meshwork.toml', 'run --on there -- true', 125],
+    ['a decision about a secret', 'touch .env', 'secrets send .env', 125],
+  ])('is told the folder and what to do, with %s', async (what, change, words, code) => {
+    const [home = '', project = ''] = ['home', 'project'].map((name) =>
+      mesh.folder(name + what.replaceAll(' ', '').slice(0, 4)),
+    );
     writeFileSync(join(project, '.meshworkignore'), '');
     // The control socket lies on that disk, so the daemon and its clients share one mount namespace.
     const script = `set -e; ${small(home, '4m,mode=700')}
       mw() { '${process.execPath}' '${CLI}' --home ${home} "$@"; }
-      mw up --name here --listen 127.0.0.1:0 --no-mdns >&2
+      mw up --name here$$ --listen 127.0.0.1:0 --no-mdns >&2
       trap 'rm -f ${home}/large; mw down >&2' EXIT
       mw join >&2
       until mw run --on there -- true; do sleep 0.1; done
-      cat /dev/zero > ${home}/large || echo new > file
-      mw run --on there -- true 2>&1`;
-    const words = ['--mount', '--propagation', 'private', 'sh', '-c', script];
-    const ran = await startProgram('unshare', words, { cwd: project, input: await mesh.node('there').token() }).done;
+      cat /dev/zero > ${home}/large || true; ${change}
+      mw ${words} 2>&1`;
+    const shell = ['--mount', '--propagation', 'private', 'sh', '-c', script];
+    const ran = await startProgram('unshare', shell, { cwd: project, input: await mesh.node('there').token() }).done;
     expect([ran.code, ran.stdout.toString()], ran.stderr.toString()).toEqual([
-      125,
-      expect.stringMatching(new RegExp(`on this machine, ${home}\\S*: its disk is full: make room there`)),
+      code,
+      expect.stringMatching(new RegExp(`${home}\\S*: its disk is full: make room there`)),
     ]);
   });
 });

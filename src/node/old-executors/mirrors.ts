@@ -2,12 +2,11 @@ import { bytesOfText } from '../../base/byte-text.ts';
 import type { NodeId } from '../../base/ids.ts';
 import type { Logger } from '../../base/log.ts';
 import { Turns } from '../../base/turns.ts';
-import { type MirrorFiles, type RoundRequest, SPARE_MIRROR } from '../../ports/rounds.ts';
+import { type MirrorFiles, type RoundRequest, SPARE_MIRROR, type TreeTerms } from '../../ports/rounds.ts';
 import { SHARED_TREE } from '../../wire/workspace.ts';
 import type { ProjectBook } from '../projects/book.ts';
 import { decisionsOf } from '../projects/parts.ts';
 import type { SecretDecisions } from '../projects/secret-decisions.ts';
-import type { TreeTerms } from '../projects/tree-jobs.ts';
 import type { Config } from '../runtime/config-schema.ts';
 import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
 import type { ShippedJobs } from './shipped-jobs.ts';
@@ -37,15 +36,14 @@ export class Mirrors {
   }
 
   /** A mirror stays as it is while it is sent, and takes packs in the order in which their jobs ended. */
-  inTurn<T>({ key }: TreeTerms, work: () => Promise<T>): Promise<T> {
-    return this.#turns.take(`${key.project}.${key.node}`, work);
+  inTurn<T>({ scan, node }: TreeTerms, work: () => Promise<T>): Promise<T> {
+    return this.#turns.take(`${scan.project.key}.${node}`, work);
   }
 
   requestOf(terms: TreeTerms, jobs: Pick<RoundRequest, 'jobs' | 'starting'>): RoundRequest {
     const { config, conflicts, secrets, book } = this.options;
-    const { scan, key } = terms;
-    const link = this.options.link(key.node);
-    const products = book.productsAt(scan.project);
+    const { scan, node } = terms;
+    const link = this.options.link(node);
     return {
       ...terms,
       ...jobs,
@@ -54,10 +52,9 @@ export class Mirrors {
       isThorough: true,
       conflicts,
       scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },
-      node: key.node,
       tree: link !== null && isOldExecutor(link) ? SHARED_TREE : SPARE_MIRROR,
       isFar: link?.isHere === false,
-      newerThere: products?.node === key.node ? products.paths.map(bytesOfText) : [],
+      newerThere: book.productsOn(scan.project, node).map(bytesOfText),
       bytesMax: config.workspaces.quota_bytes,
       shelfBytesMax: config.workspaces.shelf_bytes_max,
     };

@@ -3,10 +3,9 @@ import { OutputGlobs } from '../../adapters/workspace/patterns/output-globs.ts';
 import { bytesOfText } from '../../base/byte-text.ts';
 import { MeshError, messageOf } from '../../base/errors.ts';
 import type { AttemptKey, JobId, NodeId } from '../../base/ids.ts';
-import { namesOf } from '../../base/names.ts';
 import { bindsProject } from '../../core/workspace/newest-products.ts';
 import { pause } from '../../host/pause.ts';
-import type { RoundOutcome } from '../../ports/rounds.ts';
+import type { RoundOutcome, TreeTerms } from '../../ports/rounds.ts';
 import { cappedChanges, type ChangePack, type Changes, NO_CHANGES, NONE_MORE } from '../../wire/changes.ts';
 import { endedByItself } from '../../wire/jobs.ts';
 import { SHARED_TREE, type WorkspaceMessage } from '../../wire/workspace.ts';
@@ -23,17 +22,15 @@ import {
   type Returned,
   whyCut,
 } from '../projects/job-ends.ts';
-import { settingsOf } from '../projects/parts.ts';
 import { type Rounds, unmatchedNotices } from '../projects/rounds.ts';
 import type { ProjectService } from '../projects/service.ts';
-import type { TreeJobs, TreeTerms } from '../projects/tree-jobs.ts';
+import type { TreeJobs } from '../projects/tree-jobs.ts';
 import { nowMs } from '../runtime/core-loop.ts';
 import { ChangeFetch } from './change-fetch.ts';
 import type { Mirrors } from './mirrors.ts';
 import type { OldStarts } from './old-starts.ts';
 import type { ShippedJob } from './shipped-jobs.ts';
 
-const LEFT_NAMES_MAX = 3;
 /** A manifest is written some time before the record of its job. */
 const SENT_KEPT_MS = 10 * 60_000;
 const ANY_SIZE = { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
@@ -127,7 +124,7 @@ export class AllJobEnds extends JobEnds {
     ];
     const isWhole = endedByItself(outcome);
     const problem = pack?.problem == null ? null : `${name}: ${pack.problem}`;
-    if (pack !== null) this.#noteProducts(shipped, pack);
+    if (pack !== null) this.#noteProducts(terms, shipped.outputs, pack);
     const held =
       terms.isSecondCopy && !isWhole ? null : this.#withPack(shipped, pack, isWhole ? null : whyCut(outcome));
     const brought = held === null ? null : await this.#bring(held, PATIENCE_MS, true);
@@ -288,10 +285,10 @@ export class AllJobEnds extends JobEnds {
   /** Earlier releases noted no terms. All that their packs hold was meant to come here. */
   #termsOf({ terms, project, node, node_name: nodeName, shared }: ShippedJob): TreeTerms {
     if (terms !== undefined) return terms;
-    const scan = this.#options.projects.scanRequest(project, settingsOf(project), { include: [], exclude: [] });
-    const key = { project: project.key, node, tree: SHARED_TREE };
+    const scan = this.#options.projects.scanRequest(project);
     return {
-      key,
+      node,
+      tree: SHARED_TREE,
       scan,
       nodeName,
       isSamePlace: true,
@@ -329,17 +326,14 @@ export class AllJobEnds extends JobEnds {
   }
 
   /** Notes which products the job left on its node, and strikes off earlier ones there that it asked to have back. */
-  #noteProducts({ project, node, node_name: name, outputs }: ShippedJob, { left_there: left }: ChangePack): void {
+  #noteProducts(terms: TreeTerms, outputs: readonly string[], { left_there: left }: ChangePack): void {
     const { book } = this.#mirrors.options;
-    const known = book.productsAt(project);
-    const earlier = known?.node === node ? known.paths : [];
+    const earlier = book.productsOn(terms.scan.project, terms.node);
     const globs = new OutputGlobs(outputs);
     // The odd name stands for any file in the folder.
     const kept = earlier.filter((path) => !globs.matches(`${bytesOfText(path)}/ / `));
     const paths = [...new Set([...kept, ...left.filter(bindsProject).map(({ path }) => path)])];
-    if (paths.join() === earlier.join()) return;
-    const what = `${namesOf(paths, paths.length, LEFT_NAMES_MAX)} on ${name}`;
-    book.setProductsAt(project, paths.length === 0 ? null : { node, what, paths });
+    book.noteProducts(terms, paths);
   }
 }
 

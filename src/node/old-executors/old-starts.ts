@@ -70,7 +70,7 @@ export class OldStarts implements OldStarter {
       outputs,
       terms,
       held: null,
-      node: terms.key.node,
+      node: terms.node,
       node_name: terms.nodeName,
       shared: terms.budget !== null,
       scanned_ms: outcome.atMs,
@@ -128,7 +128,7 @@ class Session {
 
   constructor(start: OldStart) {
     this.#start = start;
-    this.node = start.terms.key.node;
+    this.node = start.terms.node;
     this.placed = new Promise((resolve) => (this.#onPlaced = resolve));
     start.signal.addEventListener('abort', () => this.#close());
   }

@@ -11,8 +11,8 @@ import { attemptShape } from '../../wire/jobs.ts';
 import { manifestHashSchema } from '../../wire/manifest.ts';
 import { nodeIdSchema } from '../../wire/trust.ts';
 import { projectKeySchema } from '../../wire/workspace.ts';
+import type { TreeTerms } from '../../ports/rounds.ts';
 import type { Returned } from '../projects/job-ends.ts';
-import type { TreeTerms } from '../projects/tree-jobs.ts';
 
 const texts = z.array(z.string()).readonly().default([]);
 

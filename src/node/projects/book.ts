@@ -4,9 +4,11 @@ import { z } from 'zod';
 import { messageOf, systemCodeOf } from '../../base/errors.ts';
 import type { NodeId } from '../../base/ids.ts';
 import type { Logger } from '../../base/log.ts';
+import { namesOf } from '../../base/names.ts';
 import { RecentMap } from '../../base/recent-map.ts';
 import { isAtOrBelow } from '../../base/path-below.ts';
 import { replaceFile } from '../../host/replace-file.ts';
+import type { TreeTerms } from '../../ports/rounds.ts';
 import type { Project } from '../../ports/workspace.ts';
 import { PATH_CHARS_MAX } from '../../wire/job-spec.ts';
 import { nodeIdSchema } from '../../wire/trust.ts';
@@ -16,6 +18,7 @@ export const PROJECTS_MAX = 256;
 const NODES_MAX = 32;
 const WHAT_CHARS_MAX = 500;
 const PRODUCTS_MAX = 64;
+const PRODUCTS_NAMED_MAX = 3;
 
 const factsSchema = z.strictObject({
   key: projectKeySchema,
@@ -34,7 +37,7 @@ const factsSchema = z.strictObject({
     })
     .nullable(),
 });
-export type ProductsAt = NonNullable<z.infer<typeof factsSchema>['products_at']>;
+type ProductsAt = NonNullable<z.infer<typeof factsSchema>['products_at']>;
 type ProjectFacts = z.infer<typeof factsSchema>;
 type Named = Pick<Project, 'key' | 'root'>;
 const fileSchema = z.array(factsSchema).max(PROJECTS_MAX);
@@ -87,12 +90,23 @@ export class ProjectBook {
     return this.#projects.get(key)?.products_at ?? null;
   }
 
+  /** The products, relative to the root, whose newest version is on that node. */
+  productsOn(project: Named, node: NodeId): readonly string[] {
+    const at = this.productsAt(project);
+    return at?.node === node ? at.paths : [];
+  }
+
+  /** Notes that these products, and no others, stay on the tree's node. */
+  noteProducts({ scan: { project }, node, nodeName }: TreeTerms, paths: readonly string[]): void {
+    const known = this.productsAt(project);
+    if (paths.length === 0 ? known?.node !== node : paths.join() === this.productsOn(project, node).join()) return;
+    const what = `${namesOf(paths, paths.length, PRODUCTS_NAMED_MAX)} on ${nodeName}`;
+    this.setProductsAt(project, paths.length === 0 ? null : { node, what, paths: [...paths] });
+  }
+
   /** Finds the project around a directory here, if jobs left its newest products, such as builds, on another node. */
-  withProductsElsewhere(cwd: string): Named | null {
-    for (const facts of this.#projects.values()) {
-      if (facts.products_at !== null && isAtOrBelow(facts.root, cwd)) return facts;
-    }
-    return null;
+  withProductsElsewhere(cwd: string): ProjectFacts | undefined {
+    return [...this.#projects.values()].find(({ root, products_at: at }) => at !== null && isAtOrBelow(root, cwd));
   }
 
   /** Notes that the node has a tree of the project. @param repository see `factsSchema` */
@@ -104,9 +118,8 @@ export class ProjectBook {
     this.#save({ ...facts, warm: [...others, { node }].slice(-NODES_MAX) });
   }
 
-  /** @param at null: the products are here, or there are none */
+  /** @param at is null if the products are here, or if there are none */
   setProductsAt(project: Named, at: ProductsAt | null): void {
-    if (at === null && this.productsAt(project) === null) return;
     if (at === null) return this.#save({ ...this.#factsOf(project), products_at: null });
     // The values come from another node. If they broke the schema, the whole file could not be read again.
     const paths = at.paths.filter((path) => path.length <= PATH_CHARS_MAX).slice(0, PRODUCTS_MAX);

@@ -9,22 +9,22 @@ import type { Command } from '../../wire/job-spec.ts';
 import type { TreePath } from '../../wire/manifest.ts';
 import { isProtected, parseChangedPath } from '../../wire/tree-path.ts';
 
-/** Of more only the first count; changes of the others wait for `meshwork apply`. */
-export const CONSENTED_MAX = 64;
+/** Of the paths that a command names, only so many count. Changes of the others wait for `meshwork apply`. */
+const CONSENTED_MAX = 64;
 
 const REMOVERS: ReadonlySet<string> = new Set(['rm', 'rmdir', 'unlink']);
 const RECURSIVE = /^(?:-[a-z]*r[a-z]*|--recursive)$/i;
 
-export interface ConsentedPaths {
+interface ConsentedPaths {
   /** Protected files and folders that the command names. */
   readonly named: string[];
-  /** What `rm` names in it. */
+  /** The paths that an `rm` in the command names. */
   readonly removed: string[];
   /** Folders that `rm -r` names in it: nothing is to stay in them. */
   readonly cleared: string[];
 }
 
-/** Protected paths that a command names, and all that its `rm` names: consent, but not for such as `.vscode`. */
+/** A command that names a path consents to its change, except for those that are always held back, such as `.vscode`. */
 export function consentedPaths(command: Command, root: string, folderBytes: string): ConsentedPaths {
   const { touched, removals } = pathsInWords(command, root, folderBytes);
   const few = (paths: readonly string[]): string[] => [...new Set(paths)].slice(0, CONSENTED_MAX);

@@ -31,6 +31,7 @@ export interface Returned {
   readonly notices: readonly string[];
   /** Why changes are missing although the command ended by itself. Null if all arrived, or if a rule held them back. */
   readonly missing: string | null;
+  readonly advice?: RoundOutcome['advice'];
 }
 
 /** Has a round follow the end of each job in a tree, and says what came of it. */
@@ -46,7 +47,7 @@ export class JobEnds {
 
   /** The node in whose tree the attempt was started; null if it had no tree. */
   nodeOf(key: AttemptKey): NodeId | null {
-    return this.#jobs.get(key)?.node ?? null;
+    return this.#jobs.get(key)?.terms.node ?? null;
   }
 
   /** An attempt that never ran has left no changes. */
@@ -66,41 +67,27 @@ export class JobEnds {
     const { terms, returns } = begun;
     const isWhole = endedByItself(outcome);
     const isOver = begun.stage === 'home' || begun.stage === 'owed';
-    if (!isOver)
-      this.#jobs.update(
-        key,
-        { stage: !returns ? 'home' : isWhole ? 'done' : 'cut', whyCut: isWhole ? null : whyCut(outcome) },
-        false,
-      );
+    const stage = !returns ? 'home' : isWhole ? 'done' : 'cut';
+    if (!isOver) this.#jobs.update(key, { stage, whyCut: isWhole ? null : whyCut(outcome) }, false);
     const why = terms.isSecondCopy && !isWhole ? 'discard' : 'end';
     // A failure is told at once, since it may halt its batch.
     const mayLinger = terms.batch !== undefined && outcome.kind === 'exited' && outcome.code === 0;
     const lingersMs = mayLinger ? Math.min(LINGERS_MS, begun.sinceMs + LINGERS_MS - Date.now()) : 0;
     const round = returns && !isOver ? await this.#roundFor(key.job, { terms, why, lingersMs }, PATIENCE_MS) : null;
     const job = this.#jobs.get(key) ?? begun;
-    const notices = [...lackedNotices(job, outcome), ...job.notices];
-    const { changes } = job;
-    // Another round may have brought them since this one failed.
-    if (round === null || round.fault === null || job.stage === 'home')
-      return { changes, notices, missing: this.#missingOf(job, round) };
-    const { code, message } = round.fault;
+    const told = { changes: job.changes, notices: [...lackedNotices(job, outcome), ...job.notices], missing: null };
     const { nodeName } = terms;
-    if (code === 'gone') this.#jobs.update(key, { stage: 'home' });
-    else this.#jobs.update(key, {});
-    if (code === 'gone') return { changes, notices, missing: `what it changed on ${nodeName} is lost: ${message}` };
-    if (code === 'rests')
-      return {
-        changes,
-        notices: [...notices, `what it changed stays on ${nodeName} for now, since ${message}`],
-        missing: null,
-      };
-    const because =
-      code === 'away' ? `${nodeName}, where they are, is out of reach` : `it could not be brought here (${message})`;
-    return { changes, notices, missing: heldNotice(job.job, nodeName, because) };
-  }
-
-  #missingOf(job: TreeJob, round: RoundOutcome | null): string | null {
-    return round?.missing == null ? null : heldNotice(job.job, job.terms.nodeName, round.missing);
+    const held = (because: string): Returned => ({ ...told, missing: heldNotice(job.job, nodeName, because) });
+    if (round === null) return told;
+    // Another round may have brought the changes since this one failed.
+    if (round.fault === null || job.stage === 'home') return round.missing === null ? told : held(round.missing);
+    const { code, message } = round.fault;
+    // How the job ended has to outlast a restart now, since its end is not told again.
+    this.#jobs.update(key, code === 'gone' ? { stage: 'home' } : {});
+    if (code === 'gone') return { ...told, missing: `what it changed on ${nodeName} is lost: ${message}` };
+    if (code === 'away') return held(`${nodeName}, where they are, is out of reach`);
+    if (code !== 'rests') return held(`it could not be brought here (${message})`);
+    return { ...told, notices: [...told.notices, `what it changed stays on ${nodeName} for now, since ${message}`] };
   }
 
   /** Called when the job's end is in the journal. */
@@ -113,7 +100,7 @@ export class JobEnds {
 
   /** Called when the fate of a job is unknown. @returns notices for people, if it ran in a tree of that node */
   lost(job: JobId, node: NodeId): readonly string[] {
-    const known = this.#jobs.attemptsOf(job).findLast((one) => one.node === node && one.returns);
+    const known = this.#jobs.attemptsOf(job).findLast((one) => one.terms.node === node && one.returns);
     return known === undefined ? [] : [lostNotice(job, known.terms.nodeName)];
   }
 
@@ -134,20 +121,11 @@ export class JobEnds {
     const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage !== 'home');
     if (due === undefined) return null;
     const { nodeName } = due.terms;
-    const { fault, changes, notices, missing, running } = await this.#roundFor(
-      job,
-      { terms: due.terms, why: 'end' },
-      APPLY_PATIENCE_MS,
-    );
-    if (fault?.code === 'gone') this.#jobs.forget(due);
-    if (this.#jobs.get(due)?.stage === 'home') this.#jobs.forget(due);
-    if (fault === null && missing === null) {
-      return {
-        changes,
-        notices: running.includes(job) ? [...notices, `job ${job} still runs on ${nodeName}`] : notices,
-        missing,
-      };
-    }
+    const round = await this.#roundFor(job, { terms: due.terms, why: 'end' }, APPLY_PATIENCE_MS);
+    const { fault, notices, missing, running } = round;
+    if (fault?.code === 'gone' || this.#jobs.get(due)?.stage === 'home') this.#jobs.forget(due);
+    const still = running.includes(job) ? [`job ${job} still runs on ${nodeName}`] : [];
+    if (fault === null && missing === null) return { ...round, notices: [...notices, ...still] };
     if (fault?.code !== 'away')
       throw new MeshError('io', `what job ${job} changed on ${nodeName} is not here: ${missing ?? fault?.message}`);
     throw new MeshError(
@@ -209,21 +187,16 @@ export function heldNotice(job: JobId, name: string, why: string): string {
 
 /** Says which secrets the command did without and how to send them, and which builds it may have missed. */
 export function lackedNotices(
-  {
-    withheld,
-    boundHere,
-    namesBuild,
-    terms,
-    changes,
-  }: Pick<TreeJob, 'withheld' | 'boundHere' | 'namesBuild' | 'terms' | 'changes'>,
+  job: Pick<TreeJob, 'withheld' | 'boundHere' | 'namesBuild' | 'terms' | 'changes'>,
   outcome: Outcome,
 ): string[] {
+  const { withheld, boundHere, namesBuild, terms, changes } = job;
   const hasFailed = outcome.kind !== 'exited' || outcome.code !== 0;
   const names = withheld.map((path) => fromOwnFolder(terms.scan.project, path));
   const shown = names.slice(0, WITHHELD_NAMES_MAX);
   const [verb, pronoun] = names.length === 1 ? ['was', 'it'] : ['were', 'them'];
   const secrets = `${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun}`;
-  const mayBeOld = namesBuild === true && changes.left_there.length === 0;
+  const mayBeOld = namesBuild && changes.left_there.length === 0;
   const builds = `${namesOf(boundHere, boundHere.length, WITHHELD_NAMES_MAX)} did not go along, since ${terms.nodeName} has another platform or shows the project at another path: it needs a build of its own`;
   return [
     ...(names.length === 0 ? [] : [hasFailed ? `the command failed, and ${secrets}` : secrets]),

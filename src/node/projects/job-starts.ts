@@ -1,13 +1,16 @@
 import { basename } from 'node:path';
+import { hashOf } from '../../adapters/workspace/files/file-content.ts';
+import { gitPlacesOf } from '../../adapters/workspace/git/places.ts';
 import { unreachable } from '../../base/assert.ts';
-import { bytesOfText } from '../../base/byte-text.ts';
+import { bytesOfText, textOfBytes } from '../../base/byte-text.ts';
 import { MeshError, messageOf } from '../../base/errors.ts';
 import type { JobId, NodeId } from '../../base/ids.ts';
 import type { Logger } from '../../base/log.ts';
 import { formatDuration, MS_PER_SECOND } from '../../base/units.ts';
 import type { AttemptPlace, SyncInput, SyncKey } from '../../core/scheduling/origin-job.ts';
 import { reasonOf } from '../../core/scheduling/reason.ts';
-import type { RoundFault, RoundOutcome, RoundProgress } from '../../ports/rounds.ts';
+import type { RoundFault, RoundOutcome, RoundProgress, TreeTerms } from '../../ports/rounds.ts';
+import type { Project } from '../../ports/workspace.ts';
 import { NO_CHANGES } from '../../wire/changes.ts';
 import type { JobSpec } from '../../wire/job-spec.ts';
 import { GONE_MAX, SHARED_TREE, type TreeWish, type WorkspaceMessageOf } from '../../wire/workspace.ts';
@@ -17,14 +20,14 @@ import type { ProjectBook } from './book.ts';
 import { consentedPaths, withheldFrom } from './consented-paths.ts';
 import { missingBuilds } from './missing-builds.ts';
 import { rootsOf } from './parts.ts';
-import { repositoryKeyOf, sharedGitOf } from './repositories.ts';
-import type { Rounds } from './rounds.ts';
+import type { Rounds, Wish } from './rounds.ts';
 import { buildsNamedBy, type JobProject, type ProjectService } from './service.ts';
 import { StandingNotices } from './standing-notices.ts';
-import type { TreeJobs, TreeTerms } from './tree-jobs.ts';
+import type { TreeJob, TreeJobs } from './tree-jobs.ts';
 
 const WITHHELD_MAX = 64;
 const LABEL_CHARS_MAX = 255;
+const REPOSITORY_KEY_CHARS = 32;
 /** How long a preparation may go on without a new line: as long as executors let a step run. */
 const STILL_PREPARING_MS_MAX = 35 * 60_000;
 /** Minimum time between two messages about progress that are passed on. */
@@ -140,11 +143,8 @@ export class JobStarts {
       case 'ws.taken':
         return void this.#failOnError(start, () => this.#fill(start, message));
       case 'ws.progress':
-        return this.#progress(
-          start,
-          message.phase === 'preparing' ? 'preparing' : 'syncing',
-          message.phase === 'preparing' ? message.line : null,
-        );
+        if (message.phase !== 'preparing') return this.#progress(start, 'syncing', null);
+        return this.#progress(start, 'preparing', message.line);
       case 'ws.ready':
         return this.#onReady(start, message);
       case 'ws.failed':
@@ -187,8 +187,7 @@ export class JobStarts {
       link,
       signal: over.signal,
       withheld: withheldOf(spec, looked),
-      onProgress: (progress) =>
-        this.#progress(start, 'syncing', progress && progressText(progress, nowMs() - start.startedAtMs)),
+      onProgress: (progress) => this.#progress(start, 'syncing', progress),
       onFilled: ({ fault, startNotices, notices }) => {
         if (fault !== null) return this.#fail(start, fault);
         start.notices = [...start.notices, ...startNotices, ...notices];
@@ -200,7 +199,8 @@ export class JobStarts {
 
   #termsOf({ node, name, spec }: Start, project: JobProject, tree: string, isOwnPath: boolean): TreeTerms {
     return {
-      key: { project: project.project.key, node, tree },
+      node,
+      tree,
       scan: project.scan,
       nodeName: name,
       isSamePlace: isOwnPath && this.#options.hasThisPlatform(node),
@@ -220,7 +220,8 @@ export class JobStarts {
       project: project.key,
       label: basename(rootsOf(project)[0] ?? project.root).slice(0, LABEL_CHARS_MAX),
       root: shownAs(key.job, project.root),
-      ...(git === null ? {} : { repository: repositoryKeyOf(git) }),
+      // The executor learns which projects share a repository, but not its path.
+      ...(git === null ? {} : { repository: hashOf(Buffer.from(git.folder)).slice(0, REPOSITORY_KEY_CHARS) }),
       folder,
       typed: shownAs(key.job, spec.cwd),
       ...(project.parts === undefined ? {} : { parts: project.parts.map((part) => bytesOfText(part.folder)) }),
@@ -243,29 +244,24 @@ export class JobStarts {
     start.stage = 'filling';
     const terms = this.#termsOf(start, project, taken.tree, taken.is_own_path);
     start.notices = await this.#roundsBeside(terms, project.item);
-    const onProgress = (progress: RoundProgress): void =>
-      this.#progress(start, 'syncing', progressText(progress, nowMs() - start.startedAtMs));
-    const onFilled = (outcome: RoundOutcome): void =>
-      void this.#failOnError(start, async () => this.#onFilled(start, project, terms, outcome));
-    const { fault } = await rounds.run({
-      terms,
-      why: 'start',
-      item: project.item,
-      starting: { job: key.job, onProgress, onFilled },
-      signal: over.signal,
-    });
+    const starting: Wish['starting'] = {
+      job: key.job,
+      onProgress: (progress) => this.#progress(start, 'syncing', progress),
+      onFilled: (outcome) => void this.#failOnError(start, async () => this.#onFilled(start, project, terms, outcome)),
+    };
+    const { fault } = await rounds.run({ terms, why: 'start', item: project.item, starting, signal: over.signal });
     if (fault !== null && start.stage === 'filling') this.#fail(start, fault);
   }
 
   /** @returns notices about nodes whose changes the job may lack */
-  async #roundsBeside({ key }: TreeTerms, item: JobProject['item']): Promise<string[]> {
+  async #roundsBeside(own: TreeTerms, item: Wish['item']): Promise<string[]> {
     const { rounds, jobs } = this.#options;
-    const isBeside = ({ project, node, tree }: TreeTerms['key']): boolean =>
-      project === key.project && tree === SHARED_TREE && (node !== key.node || key.tree !== SHARED_TREE);
-    const others = jobs.all.filter(({ terms, stage }) => isBeside(terms.key) && stage !== 'home');
-    const trees = [...new Map(others.map(({ node, terms }) => [node, terms])).values()];
+    const isBeside = ({ scan, node, tree }: TreeTerms): boolean =>
+      scan.project.key === own.scan.project.key && tree === SHARED_TREE && (node !== own.node || tree !== own.tree);
+    const others = jobs.all.filter(({ terms, stage }) => isBeside(terms) && stage !== 'home');
+    const trees = [...new Map(others.map(({ terms }) => [terms.node, terms])).values()];
     const notices = trees.map(async (terms) => {
-      const isBusy = others.some(({ node, stage }) => node === terms.key.node && stage === 'running');
+      const isBusy = others.some((job) => job.terms.node === terms.node && job.stage === 'running');
       const { fault } = await rounds.run({ terms, why: 'beside', item });
       const what = `what commands on ${terms.nodeName} have written lately may be missing`;
       return fault === null || !isBusy
@@ -277,7 +273,7 @@ export class JobStarts {
 
   /** Stores what later rounds need of the job, and has the executor prepare the tree. */
   #onFilled(start: Start, looked: JobProject, terms: TreeTerms, outcome: RoundOutcome): void {
-    const { key, spec, node, name } = start;
+    const { key, spec, name } = start;
     const { fault, atMs, boundHere } = outcome;
     if (fault !== null && fault.code !== 'rests' && fault.code !== 'locked') return;
     const { project, folder, sync, settings, outputs, isLive } = looked;
@@ -286,55 +282,47 @@ export class JobStarts {
     start.notices = [...start.notices, ...old, ...outcome.startNotices, ...(isAlone ? outcome.notices : [])];
     start.sent = outcome.sent;
     const { job, attempt } = key;
-    const withheld = withheldOf(spec, looked);
-    const namesBuild = buildsNamedBy(spec.command, looked).some((build) => boundHere.includes(build));
-    const record = {
+    const record: TreeJob = {
       job,
       attempt,
-      node,
       terms,
       isLive,
-      withheld,
-      boundHere,
-      namesBuild,
       outputs,
+      asked: outputs.slice(settings.outputs.length),
       returns: sync.returns,
-      stage: 'running' as const,
+      ...consentedPaths(spec.command, project.root, folder),
+      withheld: withheldOf(spec, looked),
+      boundHere,
+      namesBuild: buildsNamedBy(spec.command, looked).some((build) => boundHere.includes(build)),
+      stage: 'running',
       whyCut: null,
       sinceMs: atMs,
       changes: NO_CHANGES,
       notices: [],
-      ...consentedPaths(spec.command, project.root, folder),
-      asked: outputs.slice(settings.outputs.length),
-    } as const;
+    };
     try {
       this.#options.jobs.add(record, spec.durable);
     } catch (error) {
-      const message = `this node's disk does not take what is needed to bring changes back (${messageOf(error)})`;
-      return this.#fail(start, { code: 'refused', message });
+      return this.#fail(start, { code: 'refused', message: `on this machine, ${messageOf(error)}` });
     }
     start.stage = 'ready';
     start.link.send({ t: 'ws.filled', job, attempt });
     this.#options.onStarted();
   }
 
-  /** Passes progress on, at a limited rate. @param detail null: nothing new, but the executor is still there */
-  #progress(start: Start, phase: 'syncing' | 'preparing', detail: string | null): void {
-    const { told } = start;
+  /** Passes progress on, at a limited rate. @param news is null if the executor has only said that it is still there */
+  #progress(start: Start, phase: 'syncing' | 'preparing', news: RoundProgress | string | null): void {
+    const { told, startedAtMs } = start;
     const atMs = nowMs();
     if (phase === 'syncing' && atMs - told.atMs < PROGRESS_MS_MIN) return;
-    start.told = {
-      detail: detail ?? told.detail,
-      atMs,
-      sinceMs: (detail ?? told.detail) === told.detail ? told.sinceMs : atMs,
-    };
+    const detail =
+      news === null ? told.detail : typeof news === 'string' ? news : progressText(news, atMs - startedAtMs);
+    start.told = { detail, atMs, sinceMs: detail === told.detail ? told.sinceMs : atMs };
     if (start.stage !== 'filling' && atMs - start.told.sinceMs > STILL_PREPARING_MS_MAX) {
-      return this.#fail(start, {
-        code: 'busy',
-        message: `nothing has moved there for ${formatDuration(STILL_PREPARING_MS_MAX)}`,
-      });
+      const message = `nothing has moved there for ${formatDuration(STILL_PREPARING_MS_MAX)}`;
+      return this.#fail(start, { code: 'busy', message });
     }
-    this.#options.post({ kind: 'sync_progress', ...start.key, phase, detail: start.told.detail || 'compares files' });
+    this.#options.post({ kind: 'sync_progress', ...start.key, phase, detail: detail || 'compares files' });
   }
 
   /** The tree is ready: the scheduler may start the command. */
@@ -387,6 +375,12 @@ export class JobStarts {
   }
 }
 
+/** The git folder that all work trees of the project's repository share; null if it is not the top of a work tree. */
+function sharedGitOf({ root, kind, parts }: Project): { readonly folder: string; readonly isLinked: boolean } | null {
+  const places = kind === 'git' && parts === undefined ? gitPlacesOf(bytesOfText(root)) : null;
+  return places === null ? null : { folder: textOfBytes(places.shared), isLinked: places.own !== places.shared };
+}
+
 const withheldOf = ({ command }: JobSpec, { survey, project, folder }: JobProject): string[] =>
   withheldFrom(survey, command, project.root, folder).slice(0, WITHHELD_MAX);
 
@@ -395,15 +389,7 @@ const isSecondCopy = ({ idempotent, avoid }: JobSpec): boolean => idempotent && 
 const isPrivate = (spec: JobSpec, { sync }: JobProject): boolean => sync.clean || !sync.returns || isSecondCopy(spec);
 
 /** Failures that may be gone at another try. */
-const PASSING: ReadonlySet<RoundFault['code']> = new Set([
-  'busy',
-  'io',
-  'expired',
-  'unknown',
-  'away',
-  'gone',
-  'unstable',
-]);
+const PASSING = new Set<RoundFault['code']>(['busy', 'io', 'expired', 'unknown', 'away', 'gone', 'unstable']);
 
 const MEGABYTE = 1_000_000;
 /** An estimate of the time left would jump before this much time has passed. */

@@ -1,7 +1,6 @@
-import { Buffer } from 'node:buffer';
-import { closeSync, constants, existsSync, openSync, readSync } from 'node:fs';
-import { readBytes } from '../../adapters/workspace/files/byte-files.ts';
-import { hashOf } from '../../adapters/workspace/files/file-content.ts';
+import { closeSync, constants, existsSync, openSync } from 'node:fs';
+import { pathOf, readBytes } from '../../adapters/workspace/files/byte-files.ts';
+import { hashOf, readAt } from '../../adapters/workspace/files/file-content.ts';
 import { bytesOfText } from '../../base/byte-text.ts';
 import { systemCodeOf } from '../../base/errors.ts';
 import { ok, type Result } from '../../base/result.ts';
@@ -55,8 +54,7 @@ function packageManagersOf(root: string, files: readonly string[]): ReadonlyMap<
   const used = new Map<string, DependencyRecipe>();
   const locks = files.filter((file) => RIVALS.some((recipe) => recipe.locks.includes(nameOf(file))));
   for (const folder of [...new Set(locks.map(folderOf))].slice(0, MARKED_FOLDERS_MAX)) {
-    const at = (name: string): Buffer =>
-      Buffer.concat([Buffer.from(`${root}/`), Buffer.from(below(folder, name), 'latin1')]);
+    const at = (name: string): Buffer => pathOf(`${bytesOfText(root)}/${below(folder, name)}`);
     const [lock = '', ...others] = locks.filter((file) => folderOf(file) === folder).map(nameOf);
     const isHeaded = ({ header, locks: own }: DependencyRecipe): boolean =>
       header !== undefined && own.includes(lock) && headerOf(at(lock)).includes(header);
@@ -70,12 +68,11 @@ function packageManagersOf(root: string, files: readonly string[]): ReadonlyMap<
 
 /** The beginning of a lockfile, which may tell its package manager. Empty if the file can't be read. */
 function headerOf(path: Buffer): string {
-  const header = Buffer.alloc(HEADER_BYTES_MAX);
   try {
     // Without O_NONBLOCK, a FIFO in the place of the file would block the daemon for ever.
     const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
     try {
-      return header.toString('latin1', 0, readSync(fd, header, 0, HEADER_BYTES_MAX, 0));
+      return readAt(fd, 0, HEADER_BYTES_MAX).toString('latin1');
     } finally {
       closeSync(fd);
     }

@@ -5,7 +5,15 @@ import type { Logger } from '../../base/log.ts';
 import { namesOf } from '../../base/names.ts';
 import { RecentMap } from '../../base/recent-map.ts';
 import { bindsProject } from '../../core/workspace/newest-products.ts';
-import type { Ask, ProjectFiles, RoundFault, RoundOutcome, RoundProgress, RoundRequest } from '../../ports/rounds.ts';
+import type {
+  Ask,
+  ProjectFiles,
+  RoundFault,
+  RoundOutcome,
+  RoundProgress,
+  RoundRequest,
+  TreeTerms,
+} from '../../ports/rounds.ts';
 import type { Project, ScanRequest } from '../../ports/workspace.ts';
 import { isUnchanged, joinedChanges, NO_CHANGES } from '../../wire/changes.ts';
 import { SHARED_TREE } from '../../wire/workspace.ts';
@@ -15,7 +23,7 @@ import { TreeChannel, type WorkspaceLink } from '../workspaces/tree-channel.ts';
 import type { ProjectBook } from './book.ts';
 import { decisionsOf } from './parts.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
-import { isSameTree, type TreeJob, type TreeJobs, type TreeTerms } from './tree-jobs.ts';
+import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 
 /** How long a node may be silent in the round before a start, and in others, which are tried again. */
 const PATIENCE_MS = 30_000;
@@ -26,7 +34,6 @@ const SHORT_JOB_MS = 1000;
 const SERVES_MS = 1000;
 const SERVING_MAX = 256;
 const NOTICES_MAX = 16;
-const LEFT_NAMES_MAX = 3;
 
 export interface RoundsOptions {
   readonly files: Pick<ProjectFiles, 'round'>;
@@ -106,8 +113,10 @@ export class Rounds {
   }
 
   /** The jobs whose changes no full round has brought yet, the oldest first. */
-  jobsIn({ key }: TreeTerms): TreeJob[] {
-    return this.#options.jobs.all.filter((job) => isSameTree(job.terms.key, key) && job.returns && isDue(job.stage));
+  jobsIn(terms: TreeTerms): TreeJob[] {
+    return this.#options.jobs
+      .inTree(terms)
+      .filter(({ returns, stage }) => returns && stage !== 'home' && stage !== 'owed');
   }
 
   async #work(project: Project): Promise<void> {
@@ -127,12 +136,12 @@ export class Rounds {
   /** Takes the wishes for the project's next round out of the queue, after those that need no round were granted. */
   #takeDue(project: Project): Waiting[] {
     const all = [...this.#waiting].filter(
-      (wish) => wish.terms.key.project === project.key && !this.#grantIfServed(wish),
+      (wish) => wish.terms.scan.project.key === project.key && !this.#grantIfServed(wish),
     );
     // A batch submits an item for each that has returned. Ends that linger must not let its queue run dry.
     const mayLinger = this.#underWay(project).waiting > all.length;
     const first = all.find(({ isLingering }) => !isLingering || !mayLinger);
-    const due = first === undefined ? [] : all.filter(({ terms }) => isSameTree(terms.key, first.terms.key));
+    const due = first === undefined ? [] : all.filter(({ terms }) => treeIdOf(terms) === treeIdOf(first.terms));
     for (const wish of due) this.#waiting.delete(wish);
     return due;
   }
@@ -140,7 +149,7 @@ export class Rounds {
   /** How many jobs of the project have not started in a tree, and how many run in one. */
   #underWay(project: Project): { readonly waiting: number; readonly running: number } {
     const { jobs, jobsOf } = this.#options;
-    const started = jobs.all.filter(({ terms, stage }) => terms.key.project === project.key && stage !== 'owed');
+    const started = jobs.all.filter(({ terms, stage }) => terms.scan.project.key === project.key && stage !== 'owed');
     const running = started.filter(({ stage }) => stage === 'running').length;
     return { waiting: Math.max(0, jobsOf(project) - started.length), running };
   }
@@ -148,7 +157,7 @@ export class Rounds {
   /** Lets an item of a batch start without a round of its own, if the last one before a start has served it, too. */
   #grantIfServed(wish: Waiting): boolean {
     const { terms, why, item, starting, signal } = wish;
-    const last = item === undefined ? undefined : this.#serving.get(JSON.stringify(terms.key));
+    const last = item === undefined ? undefined : this.#serving.get(treeIdOf(terms));
     if (item === undefined || last?.item?.batch !== item.batch || (why === 'start' && last.why !== 'start'))
       return false;
     if (last.beganMs <= Math.max(item.submittedMs, nowMs() - SERVES_MS)) return false;
@@ -165,7 +174,7 @@ export class Rounds {
   async #round(wishes: readonly Wish[]): Promise<RoundOutcome> {
     const terms = (wishes.findLast(({ why }) => why === 'start') ?? wishes.at(-1))?.terms;
     if (terms === undefined) return withoutRound({ code: 'away', message: 'it was given up' });
-    const link = this.#options.link(terms.key.node);
+    const link = this.#options.link(terms.node);
     if (link === null) return withoutRound({ code: 'away', message: 'the link is down' });
     const isNeeded = wishes.some(({ why }) => why === 'start');
     const channel = this.#channelOf(link);
@@ -181,7 +190,7 @@ export class Rounds {
     const beganMs = nowMs();
     const outcome = await this.#options.files.round(request, ask);
     const served = wishes.findLast(({ why }) => why === 'start') ?? wishes.findLast(({ why }) => why === 'beside');
-    const name = JSON.stringify(terms.key);
+    const name = treeIdOf(terms);
     if (outcome.fault !== null || request.kind === 'overwrite') this.#serving.delete(name);
     else if (served !== undefined) this.#serving.set(name, { why: served.why, item: served.item, beganMs, outcome });
     this.#note(terms, request, jobs, outcome);
@@ -198,31 +207,29 @@ export class Rounds {
 
   #requestOf(terms: TreeTerms, wishes: readonly Wish[], jobs: readonly TreeJob[], link: WorkspaceLink): RoundRequest {
     const { config, conflicts, secrets, book } = this.#options;
-    const { key, scan } = terms;
+    const { node, tree, scan } = terms;
     const has = (wanted: Wish['why']): boolean => wishes.some(({ why }) => why === wanted);
     const all = [...jobs, ...wishes].map((one) => one.terms);
     const ended = jobs.filter(({ stage }) => stage === 'done' || stage === 'cut');
     const isTick = wishes.every(({ why }) => why === 'tick');
-    const isOverwritten = key.tree !== SHARED_TREE && (has('start') || has('discard'));
+    const isOverwritten = tree !== SHARED_TREE && (has('start') || has('discard'));
     const isOutward = isTick && ended.length === 0 && !jobs.some(({ isLive }) => isLive);
     const { waiting, running } = this.#underWay(scan.project);
     const isBatch = waiting + running > 0 && ended.every(({ sinceMs }) => Date.now() - sinceMs < SHORT_JOB_MS);
     const budgets = all.flatMap(({ budget }) => budget ?? []).sort((one, other) => other.bytesMax - one.bytesMax);
-    const products = book.productsAt(scan.project);
     return {
       ...terms,
-      ...key,
       scan: { ...joinedScan(scan, all), secrets: decisionsOf(scan.project, secrets) },
       isFar: !link.isHere,
       kind: isOverwritten ? 'overwrite' : isOutward ? 'outward' : 'full',
       isTick,
-      isThorough: has('closing') || isOverwritten || (ended.length > 0 && !(isBatch && key.tree === SHARED_TREE)),
+      isThorough: has('closing') || isOverwritten || (ended.length > 0 && !(isBatch && tree === SHARED_TREE)),
       jobs: isOverwritten ? [] : jobs.map(roundJobOf),
       starting: wishes.flatMap(({ starting }) => starting?.job ?? []),
       batch: (ended[0] ?? jobs[0] ?? wishes.find(({ why }) => why === 'closing'))?.terms.batch,
       budget: budgets[0] ?? null,
       prepared: [...new Set(all.flatMap(({ prepared }) => prepared))],
-      newerThere: products?.node === key.node ? products.paths.map(bytesOfText) : [],
+      newerThere: book.productsOn(scan.project, node).map(bytesOfText),
       bytesMax: config.workspaces.quota_bytes,
       shelfBytesMax: config.workspaces.shelf_bytes_max,
       conflicts,
@@ -231,7 +238,7 @@ export class Rounds {
 
   /** Tells each job of the tree what the round has brought, and lets go of those that are home now. */
   #note(terms: TreeTerms, request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
-    const { jobs: store, noteApplied } = this.#options;
+    const { jobs: store, book, noteApplied } = this.#options;
     const { changes, fault } = outcome;
     const hasRested = request.isTick && (fault?.code === 'rests' || fault?.code === 'no_project');
     const rested = hasRested ? [`for a while no files went to or from ${terms.nodeName}: ${fault.message}`] : [];
@@ -246,37 +253,23 @@ export class Rounds {
       const unmatched = isOver ? unmatchedNotices(job, outcome) : [];
       const told = [...new Set([...job.notices, ...notices, ...unmatched])].slice(0, NOTICES_MAX);
       const stage = isOver ? ({ stage: outcome.owes ? 'owed' : 'home' } as const) : {};
-      if (hasNews || isOver)
-        store.update(
-          job,
-          { changes: joinedChanges(job.changes, own), notices: told, ...stage },
-          hasNews || outcome.owes,
-        );
+      const change = { changes: joinedChanges(job.changes, own), notices: told, ...stage };
+      if (hasNews || isOver) store.update(job, change, hasNews || outcome.owes);
     }
     if (!isFull) return;
-    const name = JSON.stringify(terms.key);
+    const name = treeIdOf(terms);
     if (request.isThorough) this.unclosed.delete(name);
     else if (jobs.length > 0) this.unclosed.set(name, terms);
-    const paid = outcome.owes
-      ? []
-      : store.all.filter((job) => job.stage === 'owed' && isSameTree(job.terms.key, terms.key));
+    const paid = outcome.owes ? [] : store.inTree(terms).filter(({ stage }) => stage === 'owed');
     for (const job of paid) store.update(job, { stage: 'home' });
-    if (request.kind === 'full' && request.budget !== null && terms.key.tree === SHARED_TREE)
-      this.#noteProducts(terms, outcome);
-  }
-
-  /** Notes which products stay on the node for their size, so that automatic routing follows them. */
-  #noteProducts({ key: { node }, nodeName, scan: { project } }: TreeTerms, { overBudget }: RoundOutcome): void {
-    const { book } = this.#options;
-    const paths = overBudget.filter(bindsProject).map(({ path }) => path);
-    const known = book.productsAt(project);
-    if (paths.length === 0 ? known?.node !== node : known?.node === node && known.paths.join() === paths.join()) return;
-    const what = `${namesOf(paths, paths.length, LEFT_NAMES_MAX)} on ${nodeName}`;
-    book.setProductsAt(project, paths.length === 0 ? null : { node, what, paths });
+    if (request.kind !== 'full' || request.budget === null || terms.tree !== SHARED_TREE) return;
+    // Automatic routing follows the products that stay on the node for their size.
+    book.noteProducts(
+      terms,
+      outcome.overBudget.filter(bindsProject).map(({ path }) => path),
+    );
   }
 }
-
-const isDue = (stage: TreeJob['stage']): boolean => stage !== 'home' && stage !== 'owed';
 
 const roundJobOf = ({ job, stage, isLive, whyCut, sinceMs, named, removed, cleared, outputs }: TreeJob) => ({
   job,

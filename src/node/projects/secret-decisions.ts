@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { MeshError, messageOf, systemCodeOf } from '../../base/errors.ts';
 import { isAtOrBelow } from '../../base/path-below.ts';
 import type { SecretDecision } from '../../core/workspace/secret-files.ts';
+import { fileFault } from '../../host/file-fault.ts';
 import { TREE_PATH_BYTES_MAX } from '../../wire/manifest.ts';
 import { writeWhole } from './book.ts';
 
@@ -43,7 +44,7 @@ export class SecretDecisions {
     );
   }
 
-  /** @param files paths, or variables as `variableKey` names them @param decision null: the user will be asked again */
+  /** @param files paths, or variables as `variableKey` names them @param decision is null if the user is to be asked again */
   decide(root: string, files: readonly string[], decision: SecretDecision | null): void {
     const all = this.#read();
     const decided = { ...all[root] };
@@ -62,7 +63,8 @@ export class SecretDecisions {
     try {
       writeWhole(this.#path, next);
     } catch (error) {
-      throw new MeshError('io', `${this.#path} cannot be written (${messageOf(error)}); nothing was changed`, error);
+      const why = fileFault(error, this.#path)?.message ?? `${this.#path} cannot be written (${messageOf(error)})`;
+      throw new MeshError('io', `${why}; nothing was changed`, error);
     }
   }
 

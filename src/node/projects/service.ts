@@ -56,22 +56,27 @@ export interface ProjectServiceOptions {
   readonly isAlike: (node: NodeId) => boolean;
 }
 
-export interface JobProject {
+interface Scanned {
+  readonly survey: Survey;
+  /** When the scan began, in monotonic ms. Everything written before that is in the survey. */
+  readonly scannedAtMs: number;
+  readonly scanTookMs: number;
+}
+
+/** What is known of the project of a job whose files may be sent. */
+export interface JobProject extends Scanned {
   readonly project: Project;
   /** The job's directory relative to the root, one character per byte. */
   readonly folder: string;
   readonly sync: SyncSpec;
   readonly settings: ProjectSettings;
-  /** Limit for ignored files; null: none travel. */
+  /** The limit for ignored files. With null, none travel. */
   readonly budget: Budget | null;
   readonly isLive: boolean;
   readonly item: Wish['item'];
   readonly scan: ScanRequest;
-  readonly survey: Survey;
   /** The nodes that `survey.warm` is about. */
   readonly warm: readonly NodeId[];
-  readonly scannedAtMs: number;
-  readonly scanTookMs: number;
   readonly prepare: readonly PrepareStep[];
   /** Globs of outputs relative to the root; those of the settings come first. */
   readonly outputs: readonly string[];
@@ -105,7 +110,8 @@ export class ProjectService {
     const { sync } = spec;
     const submittedMs = nowMs();
     const jobClass = classified.class;
-    if (jobClass === 'heavy' || jobClass === 'other') this.#noteAsMaker(job, spec.cwd);
+    const elsewhere = this.#options.book.withProductsElsewhere(spec.cwd);
+    if (elsewhere !== undefined && (jobClass === 'heavy' || jobClass === 'other')) this.#makers.set(job, elsewhere);
     if (sync === null || !this.#mayLeave(spec, jobClass)) return null;
     const found = await this.#options.files.findProject(spec.cwd, sync.root);
     if (!found.ok) throw new MeshError('no_project', found.error.message);
@@ -136,12 +142,12 @@ export class ProjectService {
     const afterMs = Math.max(nowMs() - ageMaxMs, appliedMs ?? Number.NEGATIVE_INFINITY);
     if (known.scannedAtMs > afterMs) return ok(known);
     const looked = await this.#scanProject({ ...known, settings: settingsOf(known.project) }, spec, afterMs);
-    if (looked.ok) this.#jobs.set(job, looked.value);
-    if (looked.ok) return ok(looked.value);
-    const { error } = looked;
-    return err(
-      error.code === 'needs_prepare' ? { code: 'unstable', message: error.message } : { ...error, code: error.code },
-    );
+    if (looked.ok) {
+      this.#jobs.set(job, looked.value);
+      return looked;
+    }
+    const { code, message } = looked.error;
+    return err({ code: code === 'needs_prepare' ? 'unstable' : code, message });
   }
 
   /** Notes that a job's changes were applied to the project. If scans are fast, the next `fresh` scans it again. */
@@ -151,9 +157,7 @@ export class ProjectService {
 
   /** How many jobs of the project have not finished, of those whose files may be sent. */
   jobsOf({ key }: Project): number {
-    let count = 0;
-    for (const { project } of this.#jobs.values()) if (project.key === key) count += 1;
-    return count;
+    return [...this.#jobs.values()].filter(({ project }) => project.key === key).length;
   }
 
   /** The project's root, and the job's directory below it ('' = the root). Null if no files are sent. */
@@ -173,16 +177,12 @@ export class ProjectService {
   }
 
   /** Warns if a command stays here but seems to use products whose newest version is elsewhere; else null. */
-  missedHere(
-    { cwd, command, ...spec }: JobSpec,
-    { class: jobClass, tools }: Pick<Classification, 'class' | 'tools'>,
-  ): string | null {
-    const project = this.#options.book.withProductsElsewhere(cwd);
-    const products = project === null ? null : this.#options.book.productsAt(project);
-    if (project === null || products === null || this.#mayLeave({ cwd, command, ...spec }, jobClass)) return null;
+  missedHere(spec: JobSpec, { class: jobClass, tools }: Pick<Classification, 'class' | 'tools'>): string | null {
+    const { root = '', products_at: products = null } = this.#options.book.withProductsElsewhere(spec.cwd) ?? {};
+    if (products === null || this.#mayLeave(spec, jobClass)) return null;
     // Commands that publish use the products without naming them.
     const isPublished = jobClass === 'bound' && tools.some((tool) => tool !== 'git');
-    const named = namedPaths(wordsOf(command), cwd).map((path) => relative(project.root, path));
+    const named = namedPaths(spec.command, root, spec.cwd);
     if (!isPublished && !named.some((path) => isInProduct(path, products.paths))) return null;
     return `stays here, where the project's newest products (${products.what}) are not: what is here is older, or missing`;
   }
@@ -193,30 +193,18 @@ export class ProjectService {
     return paths.length === 0 || paths.some((path) => existsSync(join(project.root, path)));
   }
 
-  scanRequest(
-    project: Project,
-    settings: ProjectSettings,
-    options: Pick<SyncSpec, 'include' | 'exclude'>,
-  ): ScanRequest {
-    const { ship } = settings;
+  /** What to look for in a project, with the globs that the user typed. @throws MeshError `bad_config` */
+  scanRequest(project: Project, { ship } = settingsOf(project), typed?: SyncSpec): ScanRequest {
     const { files_max: filesMax, project_bytes_max: bytesMax } = this.#options.config.workspaces;
-    const [typedInclude, typedExclude] = [options.include, options.exclude].map((globs) =>
-      globs.map((glob) => patternOf(project, glob)),
-    ) as [string[], string[]];
-    return {
-      project,
-      ship: {
-        include: [...ship.include, ...typedInclude],
-        exclude: [...ship.exclude, ...typedExclude],
-        ignored: ship.ignored,
-        git: ship.git,
-      },
-      secrets: decisionsOf(project, this.#options.secrets),
-      filesMax,
-      bytesMax,
-      typedInclude,
-      typedExclude,
+    const typedInclude = typed?.include.map((glob) => patternOf(project, glob)) ?? [];
+    const typedExclude = typed?.exclude.map((glob) => patternOf(project, glob)) ?? [];
+    const joined = {
+      ...ship,
+      include: [...ship.include, ...typedInclude],
+      exclude: [...ship.exclude, ...typedExclude],
     };
+    const secrets = decisionsOf(project, this.#options.secrets);
+    return { project, ship: joined, secrets, filesMax, bytesMax, typedInclude, typedExclude };
   }
 
   /** A node that the user named gets ignored files whatever their size; with `--clean` none travel (null). */
@@ -225,12 +213,6 @@ export class ProjectService {
     if (target.kind === 'node') return { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
     const { ignored_bytes_max: bytesMax, ignored_files_max: filesMax } = this.#options.config.sync;
     return { bytesMax, filesMax };
-  }
-
-  /** Remembers the job if its project's newest products are on another node: it may make newer ones here. */
-  #noteAsMaker(job: JobId, cwd: string): void {
-    const project = this.#options.book.withProductsElsewhere(cwd);
-    if (project !== null) this.#makers.set(job, project);
   }
 
   /** Scans the project and plans its preparation. @throws MeshError `bad_argument`, `limit` if globs are wrong */
@@ -249,28 +231,16 @@ export class ProjectService {
     const scan = this.scanRequest(project, settings, sync);
     const warm = this.#options.book.warm(project);
     const request = { scan, budget, warm, isBusy: this.jobsOf(project) > 0 };
-    const { result, atMs, tookMs } = await this.#scans.scan(request, afterMs);
-    if (!result.ok) return result;
-    const plan = planPreparation(project.root, result.value, settings, spec.command, folder);
+    const scanned = await this.#scans.scan(request, afterMs);
+    if (!scanned.ok) return scanned;
+    const plan = planPreparation(project.root, scanned.value.survey, settings, spec.command, folder);
     if (!plan.ok) return plan;
-    const outputs = [
-      ...settings.outputs,
-      ...sync.outputs.map((glob) => globBelow({ ...project, cwd: spec.cwd, folder: textOfBytes(folder) }, glob)),
-    ];
+    const at = { root: project.root, cwd: spec.cwd, folder: textOfBytes(folder) };
+    const outputs = [...settings.outputs, ...sync.outputs.map((glob) => globBelow(at, glob))];
     if (outputs.length > OUTPUT_GLOBS_MAX) {
       throw new MeshError('limit', `more than ${OUTPUT_GLOBS_MAX} globs of outputs; nothing was run`);
     }
-    return ok({
-      ...of,
-      budget,
-      scan,
-      survey: result.value,
-      warm,
-      scannedAtMs: atMs,
-      scanTookMs: tookMs,
-      prepare: plan.value,
-      outputs,
-    });
+    return ok({ ...of, ...scanned.value, budget, scan, warm, prepare: plan.value, outputs });
   }
 
   /** What placement must know of a project's files: what keeps them here, and what each node lacks. */
@@ -354,16 +324,15 @@ async function folderBelow(project: Project, cwd: string): Promise<string> {
   return bytesOfText(below);
 }
 
-/** All absolute paths that a command may mean: its directory, and each word, or what follows `=` in it. */
-export const namedPaths = (words: readonly string[], cwd: string): string[] =>
-  ['', ...words].flatMap((word) => [word, word.slice(word.indexOf('=') + 1)]).map((word) => resolve(cwd, word));
+/** The paths, relative to the root, that a command may mean: its directory, and each word, or what follows `=` in it. */
+export const namedPaths = (command: Command, root: string, cwd: string): string[] =>
+  ['', ...wordsOf(command)]
+    .flatMap((word) => [word, word.slice(word.indexOf('=') + 1)])
+    .map((word) => relative(root, resolve(cwd, word)));
 
 /** The build folders here that a command names or runs in. */
-export function buildsNamedBy(command: Command, { project, folder, survey }: JobProject): string[] {
-  if (survey.builds.length === 0) return [];
-  const named = namedPaths(wordsOf(command), join(project.root, textOfBytes(folder))).map((path) =>
-    relative(project.root, path),
-  );
+export function buildsNamedBy(command: Command, { project: { root }, folder, survey }: JobProject): string[] {
+  const named = survey.builds.length === 0 ? [] : namedPaths(command, root, join(root, textOfBytes(folder)));
   return survey.builds.filter((build) => named.some((path) => isInProduct(path, [build])));
 }
 
@@ -425,37 +394,31 @@ function outwardText(links: readonly string[]): string {
 
 function undecidedText(files: readonly string[]): string {
   const shown = files.slice(0, NAMES_SHOWN_MAX);
-  const more = files.length > shown.length ? ` and ${files.length - shown.length} more` : '';
-  const names = shown.join(', ');
   const verb = files.length === 1 ? 'is' : 'are';
-  return `${names}${more} ${verb} not tracked, and nobody has decided whether such secrets go along: \`${sendCommand(shown)}\` sends them with this project, \`${ownCommand('secrets skip …')}\` leaves them out`;
+  return `${namesOf(shown, files.length)} ${verb} not tracked, and nobody has decided whether such secrets go along: \`${sendCommand(shown)}\` sends them with this project, \`${ownCommand('secrets skip …')}\` leaves them out`;
 }
 
-interface Scanned {
-  readonly result: Result<Survey, ScanRefusal>;
-  /** When the scan began, in monotonic ms. Everything written before that is in the result. */
-  readonly atMs: number;
-  readonly tookMs: number;
-}
+type ScanResult = Result<Scanned, ScanRefusal>;
 
 /** Runs one scan at a time for each request. All for whom a scan begins late enough share it. */
 export class ScanQueue {
   readonly #files: Pick<ProjectFiles, 'survey'>;
   readonly #turns = new Turns();
-  readonly #last = new RecentMap<string, { atMs: number; readonly done: Promise<Scanned> }>(PROJECTS_MAX);
+  readonly #last = new RecentMap<string, { atMs: number; readonly done: Promise<ScanResult> }>(PROJECTS_MAX);
 
   constructor(files: Pick<ProjectFiles, 'survey'>) {
     this.#files = files;
   }
 
   /** @param afterMs the scan has all that was written until this moment, in monotonic ms */
-  scan(request: SurveyRequest, afterMs: number): Promise<Scanned> {
+  scan(request: SurveyRequest, afterMs: number): Promise<ScanResult> {
     const key = JSON.stringify(request);
     const last = this.#last.get(key);
     if (last !== undefined && last.atMs > afterMs) return last.done;
-    const run = async (): Promise<Scanned> => {
-      const atMs = (next.atMs = nowMs());
-      return { result: await this.#files.survey(request), atMs, tookMs: nowMs() - atMs };
+    const run = async (): Promise<ScanResult> => {
+      const scannedAtMs = (next.atMs = nowMs());
+      const result = await this.#files.survey(request);
+      return result.ok ? ok({ survey: result.value, scannedAtMs, scanTookMs: nowMs() - scannedAtMs }) : result;
     };
     const next = { atMs: Number.POSITIVE_INFINITY, done: this.#turns.take(key, run) };
     this.#last.set(key, next);

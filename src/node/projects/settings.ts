@@ -8,15 +8,15 @@ import { PREPARE_INPUTS_MAX } from '../../wire/workspace.ts';
 import { faultIn, type KnownSettings, readSettingsFile, shownValue } from '../runtime/settings-file.ts';
 
 /** The settings file in a project's root. It travels with the project. Only `meshwork apply` brings changes back. */
-export const PROJECT_SETTINGS_NAME = '.meshwork.toml';
-/** All lines of `prepare.run` together, because they are one step. */
+const PROJECT_SETTINGS_NAME = '.meshwork.toml';
+/** This bounds all lines of `prepare.run` together, because they are one step. */
 const RUN_CHARS_MAX = 8000;
 const RUN_LINES_MAX = 32;
 
 /** Whether a glob contains `..`. No path relative to the project's root can match it. */
 export const leadsUp = (glob: string): boolean => glob.replace(/^!/, '').split('/').includes('..');
 
-/** Completes "must be …". */
+/** Holds for each setting the words that complete "must be …" in a message about a wrong value. */
 const accepts = z.registry<{ readonly text: string }>();
 
 const line = z

@@ -1,8 +1,9 @@
 import type { JobId } from '../../base/ids.ts';
+import type { TreeTerms } from '../../ports/rounds.ts';
 import { isUnchanged } from '../../wire/changes.ts';
 import { nowMs } from '../runtime/core-loop.ts';
 import type { Rounds } from './rounds.ts';
-import type { TreeJobs, TreeTerms } from './tree-jobs.ts';
+import { treeIdOf, type TreeJobs } from './tree-jobs.ts';
 
 const TICK_MS = 1000;
 const LOOK_MS = 200;
@@ -58,7 +59,7 @@ export class Ticker {
       if (stage === 'home' && !isOpen(job.job)) jobs.forget(job);
       if (stage === 'running' && !isOpen(job.job)) jobs.update(job, { stage: 'lost' });
       const isRunning = (stage === 'running' || stage === 'lost') && isOpen(job.job);
-      if (isRunning && returns && !terms.isSecondCopy) busy.set(JSON.stringify(terms.key), terms);
+      if (isRunning && returns && !terms.isSecondCopy) busy.set(treeIdOf(terms), terms);
     }
     const wanted = new Map([...rounds.unclosed, ...busy]);
     for (const name of this.#trees.keys()) if (!wanted.has(name)) this.#trees.delete(name);

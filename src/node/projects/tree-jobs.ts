@@ -1,33 +1,18 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
-import { type AttemptKey, attemptName, type JobId, type NodeId } from '../../base/ids.ts';
+import { type AttemptKey, attemptName, type JobId } from '../../base/ids.ts';
 import type { Logger } from '../../base/log.ts';
+import { fileFault } from '../../host/file-fault.ts';
 import { replaceFile } from '../../host/replace-file.ts';
-import type { RoundJob, RoundRequest } from '../../ports/rounds.ts';
+import type { RoundJob, TreeTerms } from '../../ports/rounds.ts';
 import type { Changes } from '../../wire/changes.ts';
 
 /** How many files of the folder are read at a start: as many as jobs are kept (jobs.keep_max). */
 const JOBS_MAX = 10_000;
 
-/** A tree of a project on another node. */
-export interface TreeKey {
-  readonly project: string;
-  readonly node: NodeId;
-  readonly tree: string;
-}
-
-/** What a job asks of the rounds of its tree. */
-export interface TreeTerms extends Pick<
-  RoundRequest,
-  'scan' | 'nodeName' | 'isSamePlace' | 'budget' | 'prepared' | 'isSecondCopy' | 'batch'
-> {
-  readonly key: TreeKey;
-}
-
 /** An attempt that was started in a tree, with all that rounds need of it and have brought for it. */
 export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
-  readonly node: NodeId;
   readonly terms: TreeTerms;
   /** `home`: a full round has followed its end. `owed`: that round had to leave some of its changes for a later one. */
   readonly stage: RoundJob['stage'] | 'home' | 'owed';
@@ -35,18 +20,18 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly returns: boolean;
   /** Those of `outputs` that the job itself named. The others are in the settings, and not every job makes them. */
   readonly asked: readonly string[];
-  /** Untracked secrets and build folders that it did not get, for people. */
+  /** The untracked secrets and the build folders that it did not get, for people. */
   readonly withheld: readonly string[];
   readonly boundHere: readonly string[];
   /** Its command names one of those build folders. */
-  readonly namesBuild?: boolean;
+  readonly namesBuild: boolean;
   /** All that came home while it ran, and what rounds had to say. */
   readonly changes: Changes;
   readonly notices: readonly string[];
 }
 
-export const isSameTree = (one: TreeKey, other: TreeKey): boolean =>
-  one.project === other.project && one.node === other.node && one.tree === other.tree;
+/** Tells the trees of all projects and nodes apart. */
+export const treeIdOf = ({ scan, node, tree }: TreeTerms): string => `${scan.project.key} ${node} ${tree}`;
 
 /** Keeps a file in `MESHWORK_HOME/workspaces/jobs` for each attempt in a tree, from before its start until all of it is home. */
 export class TreeJobs {
@@ -75,9 +60,18 @@ export class TreeJobs {
     return this.all.filter((one) => one.job === job);
   }
 
-  /** @throws the system's error; the job is then not kept */
+  inTree(terms: TreeTerms): TreeJob[] {
+    const id = treeIdOf(terms);
+    return this.all.filter((one) => treeIdOf(one.terms) === id);
+  }
+
+  /** @throws MeshError that names the file and the remedy, or else the system's error. The job is then not kept. */
   add(job: TreeJob, durably: boolean): void {
-    replaceFile(this.#pathOf(job), JSON.stringify(job), { flush: durably });
+    try {
+      replaceFile(this.#pathOf(job), JSON.stringify(job), { flush: durably });
+    } catch (error) {
+      throw fileFault(error, this.#folder) ?? error;
+    }
     this.#jobs.set(attemptName(job), job);
   }
 
@@ -108,7 +102,7 @@ export class TreeJobs {
   #loadOrLog(path: string): void {
     try {
       const job = JSON.parse(readFileSync(path, 'utf8')) as TreeJob;
-      if (path !== this.#pathOf(job) || job.terms.key.node !== job.node) throw new Error('it describes another job');
+      if (path !== this.#pathOf(job) || job.terms.node === undefined) throw new Error('it describes another job');
       this.#jobs.set(attemptName(job), job);
     } catch (error) {
       this.#log.error('what is known of a job in a tree cannot be read', { path, error: messageOf(error) });

@@ -48,7 +48,11 @@ export async function diffOf(store: ProjectStore, job: string, offset: number): 
       ? ['the shelf has let go of some of its changes, for their age or its size']
       : []),
     ...(others > 0
-      ? [`${others} more ran in the project on that node meanwhile, and their changes are among these`]
+      ? [
+          sets[0]?.batch === job
+            ? `these are the changes of a whole batch, in which ${others + 1} commands ran`
+            : `${others} more ran in the project on that node meanwhile, and their changes are among these`,
+        ]
       : []),
   ];
   return {

@@ -16,6 +16,8 @@ export class Report {
   /** Why files there were not fetched, for people. */
   noRoom: string | null = null;
   readonly notices = new Set<string>();
+  /** See `RoundOutcome.advice`. */
+  readonly advice: string[] = [];
 
   tell = (notice: string): void => {
     if (this.notices.size < NOTICES_MAX) this.notices.add(notice);

@@ -24,7 +24,9 @@ import { RoundError, TreeClient } from './tree-client.ts';
 /** If files change under a round that somebody waits for, it begins again, this often at most. */
 const PASSES_MAX = 3;
 
-type Result = { -readonly [K in Exclude<keyof RoundOutcome, 'fault' | 'changes' | 'notices'>]: RoundOutcome[K] };
+type Result = {
+  -readonly [K in Exclude<keyof RoundOutcome, 'fault' | 'changes' | 'notices' | 'advice'>]: RoundOutcome[K];
+};
 
 /**
  * Runs one round: looks at both sides, decides, writes the shelf, brings git's objects and stashes, places files here
@@ -47,7 +49,8 @@ export async function runRound(store: ProjectStore, request: RoundRequest, ask: 
   } catch (error) {
     fault = faultOf(error, store);
   }
-  return { ...round.result, fault, changes: parts.report.changes, notices: [...parts.report.notices] };
+  const { changes, notices, advice } = parts.report;
+  return { ...round.result, fault, changes, notices: [...notices], advice };
 }
 
 function faultOf(error: unknown, store: ProjectStore): RoundFault {

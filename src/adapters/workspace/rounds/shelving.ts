@@ -120,6 +120,8 @@ export class Shelving {
       'mass deletion': `${count} held back and not applied here, since most of the project's files were deleted: ${named}; ${apply} applies them`,
     };
     report.tell(texts[why]);
+    // `apply` leaves these two on the shelf until somebody has been warned of them.
+    if (why !== 'runs things' && why !== 'mass deletion') report.advice.push(texts[why]);
   }
 
   #tellOfConflicts(set: ShelfSet): void {

@@ -87,7 +87,7 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
 
 function tellOfRest(
   report: Report,
-  { job, direction, paths }: TakeRequest,
+  { job, direction, paths, followsRound }: TakeRequest,
   sets: readonly ShelfSet[],
   isAnyDue: boolean,
 ): void {
@@ -110,6 +110,7 @@ function tellOfRest(
       'nothing_to_apply',
       `job ${job} has nothing to ${direction} at ${namesOfPaths(paths)}; nothing was changed: \`${ownCommand(`diff ${job}`)}\` shows what it changed`,
     );
+  if (followsRound === true) return;
   report.tell(
     direction === 'apply'
       ? `the changes of ${job} are here already`

@@ -40,7 +40,7 @@ test('who asks while a scan is under way shares the next one; other projects do 
   expect(await second).toBe(await third);
   begun[1]?.finish();
   await other;
-  expect(await queue.scan(request('/p'), (await second).atMs - 1)).toBe(await second);
+  expect(await queue.scan(request('/p'), 0)).toBe(await second);
   void queue.scan(request('/p'), nowMs());
   await nextTurn();
   expect(begun).toHaveLength(4);
@@ -56,5 +56,5 @@ test('a scan that fails is told to those who wait for it, not to those after it'
   const second = queue.scan(request('/p'), nowMs());
   fails = false;
   await expect(first).rejects.toThrow('broken');
-  expect((await second).result).toMatchObject({ ok: true });
+  expect(await second).toMatchObject({ ok: true });
 });

@@ -342,5 +342,5 @@ test.each([
   ['../../q', 'src', '/q'],
   ['-v', 'build', '/p/build'],
 ])('%s in /p/%s may name %s', (word, below, path) => {
-  expect(namedPaths(['cat', word], `/p/${below}`)).toContain(path);
+  expect(namedPaths({ kind: 'argv', argv: ['cat', word] }, '/', `/p/${below}`)).toContain(path.slice(1));
 });

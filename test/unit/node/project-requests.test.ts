@@ -1,0 +1,28 @@
+import { expect, test } from 'vitest';
+import { ok } from '../../../src/base/result.ts';
+import { ProjectRequests, type ProjectRequestsOptions } from '../../../src/node/project-requests.ts';
+import { NO_CHANGES } from '../../../src/wire/changes.ts';
+import { jobId } from '../core/scheduling/origin-world.ts';
+
+const JOB = jobId(1);
+const HELD = `a.c is held: \`meshwork apply ${JOB}\` applies it here`;
+const OPEN = `a program here is writing to dev.db: once it is closed, \`meshwork apply ${JOB}\` brings the change`;
+
+test('apply drops the advice that it has just followed, and tells what still has to wait', async () => {
+  const late = { changes: NO_CHANGES, notices: [HELD, OPEN], advice: [HELD], missing: null };
+  const options = {
+    files: {
+      findShelved: async () => [{ job: JOB, project: { root: '/p' } }],
+      take: async () => ok({ changes: { ...NO_CHANGES, returned: ['a.c'] }, notices: [] }),
+    },
+    projects: {
+      returns: { catchUp: async () => late },
+      service: { scanRequest: () => ({}), noteApplied: () => undefined },
+    },
+    find: () => [{ job: JOB, state: 'finished', error: null }],
+    noteApplied: () => undefined,
+  };
+  const requests = new ProjectRequests(options as unknown as ProjectRequestsOptions);
+  const applied = await requests.apply({ job: JOB }, new AbortController().signal);
+  expect([applied.changes.returned, applied.notices]).toEqual([['a.c'], [OPEN]]);
+});
