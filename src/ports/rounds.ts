@@ -147,7 +147,7 @@ export interface RoundOutcome {
   readonly advice?: readonly string[];
   /** Notices for starting jobs, about what they do not get. */
   readonly startNotices: readonly string[];
-  /** Build folders here that the tree lacks, or has in an older version, since they are bound to this place. For people. */
+  /** Build folders here that the tree lacks, or has in an older version, since they are bound to this place. */
   readonly boundHere: readonly string[];
   /** Changes that can't be placed here, for people; null if there are none. */
   readonly missing: string | null;

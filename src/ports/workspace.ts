@@ -10,7 +10,7 @@ import type { IgnoreRules, WsFailure, WsOpen } from '../wire/workspace.ts';
  */
 
 export interface Project {
-  /** Absolute, without symbolic links. */
+  /** The path is absolute, and has no symbolic links. */
   readonly root: string;
   /** Names the project to executors: half a SHA-256. Each git work tree is a project of its own. */
   readonly key: string;
@@ -20,7 +20,7 @@ export interface Project {
 }
 
 export interface ProjectPart {
-  /** Relative to the root, as text. */
+  /** The path is relative to the root, as text. */
   readonly folder: string;
   readonly kind: Project['kind'];
 }
@@ -49,7 +49,7 @@ export interface ScanRequest {
 export type { ShownFolder } from '../core/workspace/own-path.ts';
 
 export interface FoundDependency {
-  /** Relative to the root, as text: `node_modules`, `packages/a/.venv`. */
+  /** The path is relative to the root, as text, such as `packages/a/.venv`. */
   readonly folder: string;
 }
 
@@ -60,12 +60,12 @@ export interface ProjectFacts {
   readonly undecided: readonly string[];
   /** Secrets in ignored folders that travel without them. Nobody is asked about these. Paths are bytes. */
   readonly withheldInside: readonly string[];
-  /** Files with a decision that has no effect, because tracked files are always sent. For people. */
+  /** Files with a decision that has no effect, because tracked files are always sent, named for people. */
   readonly tracked: readonly string[];
-  /** Links that are not sent because they lead out of the project. For people. */
+  /** Links that are not sent because they lead out of the project, named for people. */
   readonly outward: readonly string[];
   readonly dependencies: readonly FoundDependency[];
-  /** Files that decide how dependencies are made, such as lockfiles. Relative to the root, as text. */
+  /** Files that decide how dependencies are made, such as lockfiles. Paths are relative to the root, as text. */
   readonly lockfiles: readonly string[];
   /** A file of a build tree, or a link, that works only at the project's own path, as text; null if there is none. */
   readonly buildTree: string | null;
@@ -75,7 +75,7 @@ export interface ProjectFacts {
 }
 
 export interface ScanRefusal {
-  /** `too_large` names the largest folders, the others a file or folder. */
+  /** With `too_large` the message names the largest folders, and with the other codes a file or folder. */
   readonly code: 'too_large' | 'unreadable_file' | 'unstable' | 'no_project' | 'not_portable';
   readonly message: string;
 }
@@ -128,7 +128,7 @@ export interface OldJob {
   readonly outputs: readonly string[];
   /** What preparation makes, as bytes. */
   readonly prepared: readonly string[];
-  /** The budget for ignored files that go home. Null: only `outputs` do. */
+  /** The budget for ignored files that go home. With null, only `outputs` do. */
   readonly bring: { readonly bytesMax: number; readonly filesMax: number } | null;
   readonly rules: IgnoreRules;
   readonly isGit: boolean;
@@ -172,8 +172,8 @@ export interface WorkspaceFiles {
   releaseAllBut(attempts: readonly AttemptKey[]): Promise<void>;
   list(): Promise<{ readonly workspaces: readonly KeptWorkspace[] }>;
   /**
-   * Removes these trees; null: all unused ones without changes that their origin lacks. Returns their names.
-   * @param of only those of this origin; with null as names also those with such changes
+   * Removes these trees, and returns their names. Null means all unused ones without changes that their origin lacks.
+   * @param of limits it to the trees of this origin. Then null also means those with such changes.
    */
   remove(
     names: readonly string[] | null,

@@ -24,7 +24,7 @@ const IDLE_STORES_MAX = 8;
 export class OriginOperations implements ProjectFiles {
   readonly #settings: ThreadSettings;
   readonly #folder: string;
-  /** By the project's key, the one used last at the end. */
+  /** The stores are listed by their project's key, and the one that was used last is at the end. */
   readonly #stores = new Map<string, { readonly store: ProjectStore; users: number }>();
   readonly #turns = new Turns();
 

@@ -128,6 +128,6 @@ export interface ThreadSettings {
   readonly user: { readonly uid: number; readonly gid: number } | null;
   /** Limit for the trees of one origin. */
   readonly quotaBytes: number;
-  /** As for `nameOwnHome`. */
+  /** The thread passes this to `nameOwnHome`, so that commands in its notices name the daemon's home. */
   readonly namedHome?: string | null;
 }

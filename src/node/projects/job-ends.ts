@@ -14,7 +14,7 @@ import type { TreeJob, TreeJobs } from './tree-jobs.ts';
 
 /** How long the answer to a job waits for an executor that went away with the job's changes. */
 export const PATIENCE_MS = 30_000;
-/** The same for `meshwork apply`, which can be repeated. */
+/** `meshwork apply` waits less, since it can be repeated. */
 export const APPLY_PATIENCE_MS = 5000;
 export const LOOK_AGAIN_MS = 200;
 /** A round that went on for so long has had answers, so the patience begins anew. */

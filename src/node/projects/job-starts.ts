@@ -388,14 +388,14 @@ const withheldOf = ({ command }: JobSpec, { survey, project, folder }: JobProjec
 const isSecondCopy = ({ idempotent, avoid }: JobSpec): boolean => idempotent && avoid.length > 0;
 const isPrivate = (spec: JobSpec, { sync }: JobProject): boolean => sync.clean || !sync.returns || isSecondCopy(spec);
 
-/** Failures that may be gone at another try. */
+/** These failures may be gone at another try. */
 const PASSING = new Set<RoundFault['code']>(['busy', 'io', 'expired', 'unknown', 'away', 'gone', 'unstable']);
 
 const MEGABYTE = 1_000_000;
 /** An estimate of the time left would jump before this much time has passed. */
 const ESTIMATE_MS_MIN = 1000;
 
-/** Such as `2,310 of 7,500 files, 18 of 58 MB, 3 s left`. */
+/** Makes a line such as `2,310 of 7,500 files, 18 of 58 MB, 3 s left`. */
 export function progressText({ files, bytes, filesInAll, bytesInAll }: RoundProgress, spentMs: number): string {
   const parts = [
     `${grouped(files)} of ${grouped(filesInAll)} files`,

@@ -28,7 +28,7 @@ import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 /** How long a node may be silent in the round before a start, and in others, which are tried again. */
 const PATIENCE_MS = 30_000;
 const SHORT_PATIENCE_MS = 2000;
-/** A job that ends sooner than this among others of its project is taken for one of a batch. */
+/** If a job ends sooner than this while others of its project are under way, its round relies on reports of changes. */
 const SHORT_JOB_MS = 1000;
 /** For so long, the round before one item of a batch also serves the items that were submitted before it began. */
 const SERVES_MS = 1000;

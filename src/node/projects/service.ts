@@ -73,6 +73,7 @@ export interface JobProject extends Scanned {
   /** The limit for ignored files. With null, none travel. */
   readonly budget: Budget | null;
   readonly isLive: boolean;
+  /** This is set if the job is an item of a batch. */
   readonly item: Wish['item'];
   readonly scan: ScanRequest;
   /** The nodes that `survey.warm` is about. */
@@ -160,7 +161,7 @@ export class ProjectService {
     return [...this.#jobs.values()].filter(({ project }) => project.key === key).length;
   }
 
-  /** The project's root, and the job's directory below it ('' = the root). Null if no files are sent. */
+  /** The project's root, and the job's directory relative to it. Returns null if no files are sent. */
   placeOf(job: JobId): { readonly root: string; readonly folder: string } | null {
     const known = this.#jobs.get(job);
     if (known === undefined) return null;
@@ -207,7 +208,7 @@ export class ProjectService {
     return { project, ship: joined, secrets, filesMax, bytesMax, typedInclude, typedExclude };
   }
 
-  /** A node that the user named gets ignored files whatever their size; with `--clean` none travel (null). */
+  /** A node that the user named gets ignored files whatever their size. With `--clean` none travel, which null says. */
   #budgetOf({ target, sync }: JobSpec): Budget | null {
     if (sync?.clean === true) return null;
     if (target.kind === 'node') return { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
@@ -215,7 +216,7 @@ export class ProjectService {
     return { bytesMax, filesMax };
   }
 
-  /** Scans the project and plans its preparation. @throws MeshError `bad_argument`, `limit` if globs are wrong */
+  /** Plans the job's preparation from a scan that began after `afterMs`. @throws MeshError `bad_argument`, `limit` if globs are wrong */
   async #scanProject(
     of: Pick<JobProject, 'project' | 'folder' | 'sync' | 'settings' | 'isLive' | 'item'>,
     spec: JobSpec,

@@ -16,7 +16,7 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly terms: TreeTerms;
   /** `home`: a full round has followed its end. `owed`: that round had to leave some of its changes for a later one. */
   readonly stage: RoundJob['stage'] | 'home' | 'owed';
-  /** False with `--no-return`: no round follows its start. */
+  /** This is false with `--no-return`. Then no round follows the job's start. */
   readonly returns: boolean;
   /** Those of `outputs` that the job itself named. The others are in the settings, and not every job makes them. */
   readonly asked: readonly string[];
