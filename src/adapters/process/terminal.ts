@@ -1,6 +1,6 @@
-import { chownSync, constants, openSync } from 'node:fs';
+import { chownSync, constants, openSync, writeSync } from 'node:fs';
 import { Readable, Writable } from 'node:stream';
-import { messageOf } from '../../base/errors.ts';
+import { messageOf, systemCodeOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { TerminalSize } from '../../wire/job-spec.ts';
 import type { RunnerRun } from '../../wire/runner.ts';
@@ -16,11 +16,13 @@ interface Library {
 
 interface Terminal {
   readonly pid: number;
-  /** Such as /dev/pts/3. Missing in the library's types. */
+  /** Such as /dev/pts/3. It is missing in the library's types, like the next two. */
   readonly ptsName?: string;
+  /** Our end of the terminal, which does not block. It is closed as soon as `_socket` is destroyed. */
+  readonly fd?: number;
+  readonly _socket?: Readable;
   onData(listener: (chunk: string | Uint8Array) => void): unknown;
   onExit(listener: (exit: { readonly exitCode: number; readonly signal?: number }) => void): unknown;
-  write(bytes: string | Uint8Array): void;
   resize(columns: number, rows: number): void;
   pause(): void;
   resume(): void;
@@ -42,6 +44,8 @@ const SILENT_MS = 10;
 const LOOKS_AFTER_EXIT_MAX = 50;
 const TERM_USUAL = 'xterm-256color';
 const END_OF_INPUT = Buffer.from([4]);
+/** A terminal that takes no more input is tried again after this long. */
+const FULL_MS = 2;
 
 /** Starts a command on its own pseudo-terminal, as `spawnCommand` does with pipes. All output is stdout. */
 export async function spawnTerminal(
@@ -146,6 +150,24 @@ function watchExit(terminal: Terminal, chunksRead: () => number): ExitWatch {
   return { hasExited: () => hasExited, silent, stop: () => clearTimeout(timer) };
 }
 
+/**
+ * Types bytes at a terminal. The library's own `write` spins while the terminal is full, and goes on after it was closed,
+ * when its descriptor may be that of another job's terminal or log.
+ */
+function type(terminal: Terminal, bytes: Uint8Array, done: (error?: Error) => void): void {
+  const { fd, _socket: socket } = terminal;
+  if (fd === undefined || socket?.destroyed !== false) return done();
+  let rest = bytes;
+  try {
+    while (rest.length > 0) rest = rest.subarray(writeSync(fd, rest));
+  } catch (error) {
+    if (systemCodeOf(error) === 'EAGAIN') return void setTimeout(() => type(terminal, rest, done), FULL_MS);
+    // EIO says that no process has the terminal any more.
+    if (systemCodeOf(error) !== 'EIO') return done(error as Error);
+  }
+  done();
+}
+
 /** Makes streams of a terminal, like those of pipes. */
 function endsOf(terminal: Terminal, heldFd: number | null, log: Logger): Spawned {
   let isOver = false;
@@ -181,19 +203,13 @@ function endsOf(terminal: Terminal, heldFd: number | null, log: Logger): Spawned
       resolve(name === null ? { code: exitCode, signal: null } : { code: null, signal: name });
     });
   });
-  const write = (bytes: Uint8Array): void => {
-    if (!isOver) terminal.write(Buffer.from(bytes));
-  };
   let isClosed = false;
   const stdin = new Writable({
-    write: (chunk: Uint8Array, _encoding, done) => {
-      write(chunk);
-      done();
-    },
+    write: (chunk: Uint8Array, _encoding, done) => type(terminal, chunk, done),
     destroy: (error, done) => {
-      if (!isClosed) write(END_OF_INPUT);
+      if (isClosed) return done(error);
       isClosed = true;
-      done(error);
+      type(terminal, END_OF_INPUT, () => done(error));
     },
   });
   const resize = ({ columns, rows }: TerminalSize): void => {

@@ -1,8 +1,9 @@
-import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, readdirSync, readlinkSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { silentLogger } from '../../../src/base/log.ts';
+import { ifThere } from '../../../src/host/if-there.ts';
 import { startRunner } from '../../../src/adapters/process/runner-start.ts';
 import { alive, BASE_ENV, makeRig, type Rig, run, until } from './rig.ts';
 
@@ -71,6 +72,37 @@ describe('a command on a pseudo-terminal', () => {
     job.cancel();
     expect((await job.result).outcome.kind).toBe('cancelled');
     expect(alive(job.job)).toEqual([]);
+  });
+
+  it('gets all of a paste that is larger than a terminal holds', async () => {
+    const line = 'stty raw -echo; echo ready; head -c 200000 | wc -c';
+    const job = run(rig.runner, line, { terminal, env, stdin: true });
+    await until('it is ready', () => job.output() > 0);
+    job.stdin?.write(Buffer.alloc(200_000, 'x'));
+    expect((await job.result).stdout).toMatch(/^ready\s+200000\s+$/);
+  });
+
+  it.runIf(process.platform === 'linux')('leaves no terminal and no descriptor open, however it ends', async () => {
+    const descriptors = `/proc/${rig.runner.pid}/fd`;
+    // The runner keeps some pipes ready, whatever runs.
+    const open = (): string[] =>
+      readdirSync(descriptors)
+        .flatMap((fd) => ifThere(() => readlinkSync(`${descriptors}/${fd}`)) ?? [])
+        .filter((target) => !target.startsWith('pipe:'));
+    const endInEveryWay = async (): Promise<void> => {
+      const unread = run(rig.runner, 'stty raw -echo; echo ready; exec sleep 98765', { terminal, env, stdin: true });
+      const others = ['true', 'kill -9 $$', 'sleep 98765 &', ['no-such-program']].map(
+        (command) => run(rig.runner, command, { terminal, env, stdin: true }).result,
+      );
+      await until('it is ready', () => unread.output() > 0);
+      unread.stdin?.write(Buffer.alloc(200_000, 'x'));
+      unread.cancel();
+      await Promise.all([unread.result, ...others]);
+    };
+    await endInEveryWay();
+    const before = open().length;
+    for (let round = 0; round < 12; round++) await endInEveryWay();
+    await until('all is closed', () => open().length <= before && !open().some((to) => to.startsWith('/dev/pt')));
   });
 
   const isRoot = process.getuid?.() === 0;
