@@ -46,7 +46,7 @@ import { nodesWithNames, nodeViews, statusReport, unheardMembers } from './node-
 import { EnvironmentPassing } from './origin/environment-passing.ts';
 import type { HistoryStore } from './origin/history-store.ts';
 import { JobBook } from './origin/job-book.ts';
-import { classifyInProject, prepareJob, staysInPlace } from './origin/job-preparation.ts';
+import { classifyInProject, prepareJob, staysInPlace, whyItMustLeave } from './origin/job-preparation.ts';
 import { newJobId, OriginService } from './origin/service.ts';
 import { OwnState } from './own-state.ts';
 import { ProjectRequests } from './project-requests.ts';
@@ -449,7 +449,9 @@ export class LocalNode {
   async #classify(spec: JobSpec): Promise<ApiResults['classify']> {
     const classified = await classifyInProject(spec, this.#options.lists);
     const isOverloaded = this.#origin.candidates().some(({ isSelf, load }) => isSelf && load?.overloaded === true);
-    return { class: classified.class, reason: classified.reason, stays: staysInPlace(spec, classified, isOverloaded) };
+    const mustLeave = await whyItMustLeave(spec, classified, this.#options.probe, null);
+    const { class: jobClass, reason } = classified;
+    return { class: jobClass, reason, stays: staysInPlace(spec, { class: jobClass, mustLeave }, isOverloaded) };
   }
 
   #newExecutorService(): ExecutorService {

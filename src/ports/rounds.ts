@@ -56,6 +56,8 @@ export interface Survey extends ProjectFacts {
   readonly ignoredFolders: readonly string[];
   /** The build folders, which pass to no other place, as text. */
   readonly builds: readonly string[];
+  /** Whether the project has a build folder, or sources from which machine code is made. */
+  readonly compiles: boolean;
   /** Whether `buildTree` lies in a build folder, which passes to no node with other paths. */
   readonly isBuildTreeBound: boolean;
   /** What a node without a tree lacks, and what each of the request's `warm` nodes does. */

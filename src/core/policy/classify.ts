@@ -16,6 +16,7 @@ import { asksForHelpOrVersion, RUNNERS, type Verdict } from './command-insight.t
 import { walkCommand, type Invocation, type Walk, type WalkContext, toolsOf } from './command-walk.ts';
 import { type NamedFile, namedFiles } from './named-files.ts';
 import { scriptCallOf, servesByName } from './package-runner.ts';
+import { isContainerTool, makesImages, type Purpose, purposeOf, purposeOfAll } from './purpose.ts';
 
 /** `bound` acts on this machine's state, `heavy` is worth sending away, `light` is not, `other` is unknown. */
 export type CommandClass = 'bound' | 'heavy' | 'other' | 'light';
@@ -154,6 +155,17 @@ export interface Classification {
   readonly files: readonly NamedFile[];
   /** A part of the command is a known server or watcher, whatever class the settings give it. */
   readonly servesOrWatches: boolean;
+  readonly purpose: Purpose;
+  /** Null if it runs no container tool, such as docker. */
+  readonly containers: Containers | null;
+}
+
+export interface Containers {
+  /** As they are called on the PATH. */
+  readonly tools: readonly string[];
+  readonly makesImages: boolean;
+  /** No other part of the command is bound. */
+  readonly areAllThatBinds: boolean;
 }
 
 /**
@@ -170,6 +182,29 @@ export function classify(command: Command, context: ClassContext): Classificatio
     programs: new Set(walk.invocations.map(({ name }) => canonicalName(name))),
     files: namedFiles(walk),
     servesOrWatches: walk.invocations.some((invocation) => servesOrWatches(invocation, context)),
+    purpose: verdict.class === 'bound' || verdict.class === 'light' ? 'other' : purposeOfWalk(walk, context),
+    containers: containersOf(walk, context),
+  };
+}
+
+function purposeOfWalk({ invocations }: Walk, { lists }: ClassContext): Purpose {
+  const working = invocations.filter((one) => (judgeInvocation(one, lists, false)?.class ?? 'light') !== 'light');
+  return purposeOfAll(
+    working.map((one) => purposeOf(one, matchClass(lists.builtIn, one.name, one.args)?.pattern ?? null)),
+  );
+}
+
+function containersOf({ invocations, unseen }: Walk, { lists }: ClassContext): Containers | null {
+  const used = invocations.filter((one) => isContainerTool(one) && (one.onPath || one.privatePath));
+  if (used.length === 0) return null;
+  // Who has put the tool on the list of bound commands wants it to stay.
+  const binds = (one: Invocation): boolean =>
+    judgeInvocation(one, lists, false)?.class === 'bound' &&
+    (!isContainerTool(one) || matchClass(lists.settings, one.name, one.args) !== null);
+  return {
+    tools: [...new Set(used.map(({ name }) => name))],
+    makesImages: used.some(makesImages),
+    areAllThatBinds: !unseen && !invocations.some(binds),
   };
 }
 

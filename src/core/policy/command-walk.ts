@@ -36,6 +36,8 @@ export interface Invocation {
   readonly verdict: Verdict | null;
   /** The package script or wrapper that runs it, named in reasons. */
   readonly via: string | null;
+  /** The names of the package scripts that it is a part of, the outermost first. */
+  readonly scripts: readonly string[];
   /** The directory that an earlier `cd` chose, as `directoryAt` returns it. */
   readonly directory: string | null;
 }
@@ -259,6 +261,7 @@ class Walker implements Walk {
       transparent: insight.transparent,
       verdict: insight.verdict,
       via,
+      scripts: scope.active,
       directory: scope.directory,
     });
   }

@@ -154,6 +154,28 @@ const bound = [
   ...of('php artisan', 'migrate, tinker, queue:work, db:seed'),
 ];
 
+/** Heavy commands that are run for their verdict. */
+const checks = [
+  // tests
+  ...list(`jest, vitest, vitest run, mocha, ava, tap, tape, jasmine, c8, nyc, uvu, bats, shellspec, shunit2, node --test
+    tsx --test, qunit, pytest, py.test, unittest, nose, nosetests, nose2, tox, nox, coverage, coverage run
+    doctest, behave, robot, stestr, trial, hypothesis, mutmut, ward, rspec, minitest, cucumber, phpunit, pest
+    paratest, infection, behat, codecept, gotestsum, ginkgo, newman
+    busted, prove, ctest, valgrind, meson test, ninja test, knip, publint, attw, size-limit
+    dependency-cruiser, depcruise, madge, stryker, kcov`),
+  // linters, formatters, type checkers
+  ...list(`eslint, oxlint, oxfmt, biome, biome check, biome ci, biome lint, biome format, prettier, standard, xo, rome
+    stylelint, tslint, markdownlint, markdownlint-cli2, cspell, alex, textlint, vale, commitlint, dprint, ruff, mypy, pyright
+    basedpyright, pyre, pytype, ty, black, isort, flake8, pylint, pyflakes, pycodestyle, pydocstyle, bandit, vulture, autopep8
+    yapf, pyupgrade, autoflake, radon, refurb, pre-commit, pre-commit run, golangci-lint, staticcheck, gofmt, goimports
+    gofumpt, revive, gosec, govulncheck, errcheck, rustfmt, clippy-driver, clang-tidy, clang-format, cppcheck, cpplint, iwyu
+    scan-build, infer, checkstyle, pmd, spotbugs, ktlint, detekt, google-java-format, scalafmt, scalafix, rubocop, standardrb
+    reek, brakeman, sorbet, srb, steep, phpstan, psalm, php-cs-fixer, phpcs, phpcbf, phpmd, rector, pint, swiftlint
+    swiftformat, shellcheck, shfmt, hadolint, yamllint, ansible-lint, tflint, checkov, tfsec, trivy, semgrep, codeql, sonar
+    sonar-scanner, snyk test, gitleaks, trufflehog, actionlint, sqlfluff, luacheck, stylua, selene, hlint, ormolu, fourmolu
+    credo, dialyzer, elm-format, elm-test, buildifier, taplo, lint-staged, lefthook run, cloc, tokei, scc`),
+];
+
 const heavy = [
   // builds
   ...list(`make, ninja, samu, cmake, meson, ctest, cpack, scons, waf, bazel, bazelisk, buck, buck2, pants, please, tup
@@ -208,24 +230,10 @@ const heavy = [
     react-scripts build, react-scripts test --watchAll=false, composer test, jupyter nbconvert, craco build, eleventy, tsup, tsdown, unbuild, microbundle, ncc, pkgroll, rspack, rspack build
     rsbuild build, rolldown, storybook build, build-storybook, sass, lessc, postcss, tailwindcss, uglifyjs, terser
     cssnano, svgo, imagemin, workbox, snowpack build, expo export, metro build, wrangler types, api-extractor, ng-packagr`),
-  // tests and benchmarks
-  ...list(`jest, vitest, vitest run, vitest bench, mocha, ava, tap, tape, jasmine, c8, nyc, uvu, bats, shellspec, shunit2, node --test
-    tsx --test, qunit, pytest, py.test, unittest, nose, nosetests, nose2, tox, nox, coverage, coverage run
-    doctest, behave, robot, locust, stestr, trial, asv, hypothesis, mutmut, ward, rspec, minitest, cucumber, phpunit, pest
-    paratest, infection, behat, codecept, gotestsum, ginkgo, k6, artillery, autocannon, wrk, ab, hey, hyperfine, newman
-    busted, prove, ctest, valgrind, meson test, meson compile, meson setup, ninja test, knip, publint, attw, size-limit
-    dependency-cruiser, depcruise, madge, stryker, criterion, perf, benchmark, gcovr, lcov, genhtml, kcov`),
-  // linters, formatters, type checkers
-  ...list(`eslint, oxlint, oxfmt, biome, biome check, biome ci, biome lint, biome format, prettier, standard, xo, rome
-    stylelint, tslint, markdownlint, markdownlint-cli2, cspell, alex, textlint, vale, commitlint, dprint, ruff, mypy, pyright
-    basedpyright, pyre, pytype, ty, black, isort, flake8, pylint, pyflakes, pycodestyle, pydocstyle, bandit, vulture, autopep8
-    yapf, pyupgrade, autoflake, radon, refurb, pre-commit, pre-commit run, golangci-lint, staticcheck, gofmt, goimports
-    gofumpt, revive, gosec, govulncheck, errcheck, rustfmt, clippy-driver, clang-tidy, clang-format, cppcheck, cpplint, iwyu
-    scan-build, infer, checkstyle, pmd, spotbugs, ktlint, detekt, google-java-format, scalafmt, scalafix, rubocop, standardrb
-    reek, brakeman, sorbet, srb, steep, phpstan, psalm, php-cs-fixer, phpcs, phpcbf, phpmd, rector, pint, swiftlint
-    swiftformat, shellcheck, shfmt, hadolint, yamllint, ansible-lint, tflint, checkov, tfsec, trivy, semgrep, codeql, sonar
-    sonar-scanner, snyk test, gitleaks, trufflehog, actionlint, sqlfluff, luacheck, stylua, selene, hlint, ormolu, fourmolu
-    credo, dialyzer, elm-format, elm-test, buildifier, taplo, lint-staged, lefthook run, cloc, tokei, scc`),
+  ...checks,
+  // benchmarks and measurements
+  ...list(`vitest bench, locust, asv, k6, artillery, autocannon, wrk, ab, hey, hyperfine, criterion, perf, benchmark
+    meson compile, meson setup, gcovr, lcov, genhtml`),
   // several packages at once
   ...list(
     'turbo, turbo run, turbo build, turbo test, turbo lint, nx, nx run, nx run-many, nx affected, nx build, nx test',
@@ -318,7 +326,8 @@ export const defaultClassPatterns: Readonly<Record<'bound' | 'heavy' | 'other' |
 const asText = (patterns: readonly string[]): string => `\n${patterns.join('\n')}\n`;
 
 /** The same as text: each pattern stands between two line ends, so that those of a tool are found at once. */
-export const defaultClassTexts: Readonly<Record<keyof typeof defaultClassPatterns | 'live', string>> = {
+export const defaultClassTexts: Readonly<Record<keyof typeof defaultClassPatterns | 'live' | 'checks', string>> = {
+  checks: asText(checks),
   live: asText(live),
   bound: asText(bound),
   heavy: asText(heavy),

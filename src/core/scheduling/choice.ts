@@ -2,7 +2,7 @@ import { formatDuration, MS_PER_SECOND } from '../../base/units.ts';
 import type { Reason } from '../../wire/jobs.ts';
 import { freeSlots, type Candidate } from './candidate.ts';
 import { reasonsOf, type Judged } from './judge.ts';
-import { type PlacementRequest, whatKeepsHere } from './placement-request.ts';
+import { isChosen, type PlacementRequest, whatKeepsHere } from './placement-request.ts';
 import { reasonOf, textOf } from './reason.ts';
 import type { Expectation } from './score.ts';
 
@@ -32,11 +32,12 @@ export function choose(
   const label = request.classReason;
   const here = judged.find((item) => item.node.isSelf);
   const hereMeets = here !== undefined && here.hard.length === 0;
-  if (request.jobClass === 'bound') {
+  if (request.jobClass === 'bound' && request.mustLeave === undefined) {
     const why = `${label}, so it stays here`;
     const only = reasonOf('other', 'bound commands stay here unless a node is named');
     return { nodes: hereMeets ? [self] : [], why, othersStayOut: only };
   }
+  if (request.mustLeave !== undefined && request.usesContainers) return chooseForContainers(judged, self, request);
   const products = followProducts(judged, request);
   if (products?.kind === 'there') return products.choice;
   const note = products?.note ?? '';
@@ -59,6 +60,20 @@ export function choose(
   return { ...chooseCapable(judged, self, request, took, note), othersStayOut: null };
 }
 
+/** Chooses one node by what never changes, so that a project's first container commands meet even if they start at once. */
+function chooseForContainers(judged: readonly Judged[], self: Candidate, request: PlacementRequest): Choice {
+  const { nodes, why } = chooseCapable(judged, self, request, null, '');
+  const [largest] = nodes.toSorted((one, other) => other.facts.cores - one.facts.cores || (one.id < other.id ? -1 : 1));
+  if (largest === undefined || nodes.length === 1) return { nodes, why, othersStayOut: null };
+  const text = `container commands of a project keep to one node, ${largest.name}`;
+  return { nodes: [largest], why: `${labelOf(request)}; ${text}`, othersStayOut: reasonOf('other', text) };
+}
+
+function labelOf({ classReason, jobClass, mustLeave }: PlacementRequest): string {
+  if (jobClass !== 'bound' || mustLeave === undefined) return classReason;
+  return `${classReason}, but this machine ${mustLeave === 'containers' ? 'lacks its tool' : 'does not meet what is required'}`;
+}
+
 /** Chooses all capable nodes, or else this one if it lacks only programs: its shell then reports which are missing. */
 function chooseCapable(
   judged: readonly Judged[],
@@ -67,9 +82,9 @@ function chooseCapable(
   took: string | null,
   note: string,
 ): Pick<Choice, 'nodes' | 'why'> {
-  const label = request.classReason;
+  const label = labelOf(request);
   const capable = judged.filter((item) => reasonsOf(item).length === 0).map((item) => item.node);
-  const staysHere = whatKeepsHere(request);
+  const staysHere = isChosen(request) ? null : whatKeepsHere(request);
   if (staysHere !== null && capable.length > 0) {
     return { nodes: capable, why: `${label}${STAYS_HERE}${staysHere.text}${note}` };
   }
@@ -80,6 +95,8 @@ function chooseCapable(
   }
   const here = judged.find((item) => item.node.isSelf);
   if (here === undefined || here.hard.length > 0) return { nodes: [], why: label };
+  if (staysHere !== null && request.mustLeave !== undefined)
+    return { nodes: [self], why: label + STAYS_HERE + staysHere.text };
   const missing = textOf(here.tools);
   return { nodes: [self], why: `${label}; no other node can take it, though this one ${missing}${note}` };
 }

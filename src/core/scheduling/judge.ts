@@ -4,7 +4,13 @@ import type { Random } from '../../base/random.ts';
 import type { Reason } from '../../wire/jobs.ts';
 import { type Candidate, isDrained, type UnheardMember } from './candidate.ts';
 import type { Backlog } from './ranking.ts';
-import { type JobHistory, type PlacementRequest, type ToolRules, whatKeepsHere } from './placement-request.ts';
+import {
+  isChosen,
+  type JobHistory,
+  type PlacementRequest,
+  type ToolRules,
+  whatKeepsHere,
+} from './placement-request.ts';
 import { missingToolReasons, platformReasons, requirementReasons } from './requirements.ts';
 import { drainedReason, isKnownReason, reasonOf } from './reason.ts';
 
@@ -25,7 +31,7 @@ export interface Judged {
   readonly hard: readonly Reason[];
   /** Missing programs of the command. These bind on other nodes only, since here the shell itself reports them. */
   readonly tools: readonly Reason[];
-  /** The same-platform rule. It binds automatic routing to other nodes. */
+  /** The same-platform rule, and that builds come home. It binds automatic routing to other nodes. */
   readonly platform: readonly Reason[];
 }
 
@@ -36,7 +42,7 @@ export function judge(node: Candidate, self: Candidate, request: PlacementReques
   if (isAutomatic(request) && request.avoid?.includes(node.id) === true) {
     stated.push(reasonOf('other', 'is to be avoided: another copy runs there'));
   }
-  stated.push(...filesReasons(node, request));
+  stated.push(...filesReasons(node, request), ...imagesReasons(node, request, context));
   const tools = missingToolReasons(request, hasTool);
   // An executor that refused repeats what its facts say.
   const known = [...stated, ...tools];
@@ -45,8 +51,23 @@ export function judge(node: Candidate, self: Candidate, request: PlacementReques
     node,
     hard: [...stated, ...refused],
     tools,
-    platform: node.isSelf ? [] : platformReasons(request, self.facts, node.facts, context.rules),
+    platform: node.isSelf ? [] : placeReasons(node, self, request, context),
   };
+}
+
+/** The reasons that `any` system overrides: the same-platform rule, or else that a build would stay on that node. */
+function placeReasons(
+  node: Candidate,
+  self: Candidate,
+  request: PlacementRequest,
+  { rules }: PlacementContext,
+): Reason[] {
+  const reasons = platformReasons(request, self.facts, node.facts, rules);
+  if (reasons.length > 0 || request.requires.os === 'any' || request.workspace?.buildsInVain(node.id) !== true)
+    return reasons;
+  const isUnlike = node.facts.os !== self.facts.os || node.facts.arch !== self.facts.arch;
+  const why = isUnlike ? 'has another platform' : 'has the project at another path';
+  return [reasonOf('other', `${why}, so what it builds could not come home`)];
 }
 
 /** The reasons against sending the project's files to the node. None for this node, which has them. */
@@ -55,13 +76,31 @@ function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
   const refused = request.workspace?.refused ?? null;
   const staysHere = whatKeepsHere(request);
   const needsOwnPath = request.workspace?.needsOwnPath ?? null;
-  const binding = isAutomatic(request) && staysHere?.text !== refused?.text ? [refused, staysHere] : [refused];
-  if (isAutomatic(request) && needsOwnPath !== null && !node.ownPaths) {
+  const isGuarded = isAutomatic(request) && !isChosen(request);
+  const binding = isGuarded && staysHere?.text !== refused?.text ? [refused, staysHere] : [refused];
+  if (isGuarded && needsOwnPath !== null && !node.ownPaths) {
     binding.push({ code: 'sync', text: `has the project at another path, and ${needsOwnPath}` });
   }
-  const lacked = isAutomatic(request) ? (request.workspace?.lackedBy(node.id) ?? null) : null;
+  const lacked = isGuarded ? (request.workspace?.lackedBy(node.id) ?? null) : null;
   if (lacked !== null && lacked !== staysHere?.text) binding.push({ code: 'products', text: lacked });
   return binding.flatMap((reason) => (reason === null ? [] : reasonOf(reason.code, reason.text)));
+}
+
+/**
+ * Keeps container commands on the node with the project's images, also while that is away: elsewhere they would find
+ * none, or older ones. A node that could never run the command holds nothing back.
+ */
+function imagesReasons(node: Candidate, request: PlacementRequest, context: PlacementContext): Reason[] {
+  const imagesAt = request.mustLeave !== undefined && request.usesContainers ? request.workspace?.imagesAt : null;
+  const keeper = context.nodes.find(({ id, state }) => id === imagesAt && state !== 'left');
+  if (keeper === undefined || keeper.id === node.id || node.isSelf) return [];
+  const hasTool = toolCheck(keeper, request, context);
+  const against = [
+    ...requirementReasons(request.requires, keeper.facts, null, hasTool),
+    ...missingToolReasons(request, hasTool),
+  ];
+  const text = `lacks the project's images, which are on ${keeper.name}: name it to build them there, too`;
+  return against.length > 0 ? [] : [reasonOf('products', text)];
 }
 
 /** Any other node counts as having an uncommon tool that no node lists: it looks for itself when asked for a slot. */

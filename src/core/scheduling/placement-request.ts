@@ -3,12 +3,21 @@ import type { Requirements, Target } from '../../wire/job-spec.ts';
 
 export type JobClass = 'bound' | 'heavy' | 'other' | 'light';
 
+export type MustLeave = 'requirement' | 'containers';
+
 export interface PlacementRequest {
   readonly jobClass: JobClass;
   /** One line for people that names the class, such as `make is heavy`. */
   readonly classReason: string;
   readonly target: Target;
   readonly requires: Requirements;
+  /**
+   * Why automatic routing has to find another node, whatever its platform and the command's class. Absent: it need not.
+   * A `requirement` that this machine doesn't meet counts as naming a node. For `containers`, it lacks the tool.
+   */
+  readonly mustLeave?: MustLeave | undefined;
+  /** Set for container commands, which keep to one node. */
+  readonly usesContainers?: true;
   /** The command's own executables, without shell builtins. */
   readonly tools: readonly string[];
   /** Those of `tools`, and of the tools that `requires` names, that are on the PATH here. */
@@ -26,6 +35,10 @@ export interface PlacementRequest {
   /** What keeps the job here in automatic routing, if no files are sent. Absent: nothing. */
   readonly staysHere?: StaysHere;
 }
+
+/** Whether the user has decided where the job runs, so that what it might miss there is only told. */
+export const isChosen = ({ target, mustLeave }: Pick<PlacementRequest, 'target' | 'mustLeave'>): boolean =>
+  target.kind === 'node' || mustLeave === 'requirement';
 
 export const whatKeepsHere = ({
   workspace,
@@ -46,10 +59,16 @@ export interface WorkspaceTerms {
   readonly refused: { readonly code: 'too_large' | 'needs_prepare' | 'sync'; readonly text: string } | null;
   /** Bytes of the project's files that a node lacks. */
   readonly bytesTo: (node: NodeId) => number;
-  /** Which large files only this node has, as a reason against automatic routing to the other; null if it has all. */
+  /** Why automatic routing avoids a node, such as for large files that it lacks; null if it need not. */
   readonly lackedBy: (node: NodeId) => string | null;
   /** The other node that has the newest ignored products of this project; null if they are here or nowhere. */
   readonly productsAt: { readonly node: NodeId; readonly what: string } | null;
+  /** The node on which container commands of the project have left their images; null if there is none. */
+  readonly imagesAt: NodeId | null;
+  /** The project's settings let this command run on any platform. */
+  readonly runsAnywhere: boolean;
+  /** Whether the command is run for machine code that could not come home from that node. */
+  readonly buildsInVain: (node: NodeId) => boolean;
 }
 
 /** Of a project that may be sent to any node, and of which no node has anything yet or lacks anything large. */
@@ -60,6 +79,9 @@ export const SENT_ANYWHERE: WorkspaceTerms = {
   bytesTo: () => 0,
   lackedBy: () => null,
   productsAt: null,
+  imagesAt: null,
+  runsAnywhere: false,
+  buildsInVain: () => false,
 };
 
 export interface JobHistory {

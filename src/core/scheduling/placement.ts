@@ -6,7 +6,7 @@ import { type Candidate, freeSlots, isDrained, type Rejection, type UnheardMembe
 import { choose } from './choice.ts';
 import { judge, type Judged, type PlacementContext, reasonsOf } from './judge.ts';
 import { lookupNode } from './node-lookup.ts';
-import { NO_HISTORY, type PlacementRequest } from './placement-request.ts';
+import { NO_HISTORY, type PlacementRequest, whatKeepsHere } from './placement-request.ts';
 import { passedOver, type PassedOver, rank, type Scored } from './ranking.ts';
 import { reasonOf, textOf } from './reason.ts';
 import { toolDifferences } from './requirements.ts';
@@ -108,7 +108,10 @@ function placeOn(
 }
 
 function placeAutomatically(self: Candidate, request: PlacementRequest, context: PlacementContext): Placement {
-  const judged = context.nodes.map((node) => judge(node, self, request, context));
+  const strict = context.nodes.map((node) => judge(node, self, request, context));
+  // A job that has to leave takes a node of another platform, unless one of this platform can run it.
+  const isAnyPlatform = request.mustLeave !== undefined && strict.every((item) => reasonsOf(item).length > 0);
+  const judged = isAnyPlatform ? strict.map((item) => ({ ...item, platform: [] })) : strict;
   const expected = expectedOf(self, request, context);
   const choice = choose(judged, self, request, expected);
   const chosen = new Set(choice.nodes.map((node) => node.id));
@@ -121,7 +124,7 @@ function placeAutomatically(self: Candidate, request: PlacementRequest, context:
     const code = only !== undefined && more.length === 0 ? codeOf(only.reasons) : 'no_capable_node';
     return { kind: 'impossible', code, message: impossibleMessage(rejected, self.id), rejected };
   }
-  const notes = choice.othersStayOut === null ? routeNotes(rejected, context.refusals) : '';
+  const notes = choice.othersStayOut === null ? routeNotes(rejected, request, context.refusals) : '';
   const scored = rank(request.jobClass, choice.nodes, expected, context.random);
   const slow = context.backlog === undefined ? [] : passedOver(scored, context.backlog);
   const taken = scored.filter(({ node }) => !slow.some((item) => item.node.id === node.id));
@@ -215,17 +218,31 @@ function codeOf(reasons: readonly Reason[], node?: Pick<Candidate, 'mismatch'>):
 
 const ID_CHARS_SHOWN = 8;
 const NODES_NAMED_MAX = 3;
+const FILE_OR_PLATFORM: readonly string[] = ['sync', 'products', 'os', 'arch', 'tool_version'];
 
-/** For the text on where a job goes: which nodes refused it, and which only the same-platform rule kept out. */
-export function routeNotes(
+/** For the text on where a job goes: which nodes refused it, and which its files or its platform kept out. */
+function routeNotes(
   rejected: readonly Rejection[],
+  request: PlacementRequest,
   refusals: ReadonlyMap<NodeId, readonly Reason[]> | undefined,
 ): string {
-  const refused = rejected.filter((node) => refusals?.has(node.id) === true);
-  const relaxable = rejected.filter((node) => node.relaxable);
+  const isRefused = (node: Rejection): boolean => refusals?.has(node.id) === true;
+  // What keeps the job here, whatever the node, is in the route already.
+  const isKeptOutByFiles = (node: Rejection): boolean =>
+    whatKeepsHere(request) === null &&
+    !isRefused(node) &&
+    node.reasons.some(({ code }) => code === 'sync' || code === 'products') &&
+    node.reasons.every(({ code }) => FILE_OR_PLATFORM.includes(code));
+  const setting =
+    request.workspace === undefined ? '' : '; so would [route] os = "any" in .meshwork.toml, for tests and checks';
+  const relaxable = notesOn(
+    rejected.filter((node) => node.relaxable),
+    'not taken',
+  );
   const notes = [
-    ...notesOn(refused, 'refused'),
-    ...notesOn(relaxable, 'not taken').map((note) => `${note} (--os any would allow it)`),
+    ...notesOn(rejected.filter(isRefused), 'refused'),
+    ...notesOn(rejected.filter(isKeptOutByFiles), 'not taken'),
+    ...relaxable.map((note, at) => `${note} (--os any would allow it${at === relaxable.length - 1 ? setting : ''})`),
   ];
   return notes.map((note) => `; ${note}`).join('');
 }

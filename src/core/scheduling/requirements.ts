@@ -8,7 +8,7 @@ import type { Reason } from '../../wire/jobs.ts';
 /** What the job leaves open (`null`) is judged by `platformReasons`. Free memory is judged only if `load` is known. */
 export function requirementReasons(
   requires: Requirements,
-  facts: Facts,
+  facts: Omit<Facts, 'name' | 'slots' | 'version'>,
   load: Load | null,
   hasTool: (tool: string) => boolean,
 ): Reason[] {
@@ -37,7 +37,11 @@ export function requirementReasons(
 }
 
 /** `tool:NAME`, `gpu`, `label:K=V`, `label:K`. Returns what is missing, for people, or null. */
-function capabilityMissing(capability: string, facts: Facts, hasTool: (tool: string) => boolean): string | null {
+function capabilityMissing(
+  capability: string,
+  facts: Pick<Facts, 'gpus' | 'labels'>,
+  hasTool: (tool: string) => boolean,
+): string | null {
   if (capability === 'gpu') return facts.gpus.length > 0 ? null : 'has no gpu';
   const colon = capability.indexOf(':');
   const kind = capability.slice(0, Math.max(colon, 0));
@@ -62,12 +66,12 @@ function versionHere({ versionsHere = {} }: Pick<PlacementRequest, 'versionsHere
   return Object.hasOwn(versionsHere, tool) ? (versionsHere[tool] ?? '') : versionOf(here, tool);
 }
 
-/** Whether the user named an operating system, or `any`. Only stated requirements bind then. */
-export const isRelaxed = (requires: Requirements): boolean => requires.os !== null;
+/** Whether the user named a system, `any` system, or an architecture. Only stated requirements bind then. */
+const isRelaxed = ({ os, arch }: Requirements): boolean => os !== null || (arch !== null && arch !== 'any');
 
-/** Reasons by the same-platform rule: OS, architecture, known versions of tools, pins. None if an OS was named. */
+/** Reasons by the same-platform rule: OS, architecture, known versions of tools, pins. None if it is relaxed. */
 export function platformReasons(request: PlacementRequest, here: Facts, there: Facts, rules: ToolRules): Reason[] {
-  if (isRelaxed(request.requires)) return [];
+  if (isRelaxed(request.requires) || request.workspace?.runsAnywhere === true) return [];
   const reasons: Reason[] = [];
   if (there.os !== here.os) reasons.push(reasonOf('os', `runs ${there.os}, here is ${here.os}`));
   if (request.requires.arch === null && there.arch !== here.arch) {

@@ -373,7 +373,7 @@ export function reserveMessage(
     tools: toolsWanted(submission),
     ...(submission.variables === undefined ? {} : { variables: [...submission.variables] }),
     cwd: submission.cwd,
-    explicit: submission.placement.target.kind === 'node',
+    explicit: submission.placement.target.kind === 'node' || submission.placement.mustLeave !== undefined,
     workspace: sendsProject(submission, isSelf),
     parent: submission.terms?.parent ?? null,
     ...(memoryPeakBytes === undefined ? {} : { memory_peak_bytes: memoryPeakBytes }),

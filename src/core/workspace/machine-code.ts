@@ -37,3 +37,8 @@ const BUILD_STATE =
 
 /** Whether a build tool notes absolute paths or its platform in a file of this name. */
 export const isBuildState = (path: string): boolean => BUILD_STATE.test(path);
+
+const COMPILED_SOURCE = /\.(?:c|cc|cpp|cxx|m|mm|rs|go|swift|zig|s|asm|hs|ml|f|f90|cu|nim|cr|cs|adb|pas|vala|pyx)$/i;
+
+/** Whether a file of this name is written in a language that is compiled to machine code. */
+export const isCompiledSource = (path: string): boolean => COMPILED_SOURCE.test(path);

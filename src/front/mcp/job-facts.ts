@@ -1,7 +1,7 @@
 import { hasSucceeded } from '../../node/api/run-object.ts';
 import type { JobRecord } from '../../node/api/types.ts';
 import { brief, briefChanges, briefNotices } from './run-report.ts';
-import { shown, shownDeep } from './shown-text.ts';
+import { inToolWords, shown, shownDeep } from './shown-text.ts';
 import type { JsonDocument } from './tool.ts';
 
 const COMMAND_CHARS_MAX = 1000;
@@ -36,7 +36,7 @@ export function jobFacts(record: JobRecord): JsonDocument {
     cwd: briefOrNull(record.cwd, 2 * LINE_CHARS_MAX),
     ...(isFinished ? {} : { detail: brief(record.detail, LINE_CHARS_MAX), queue_position: record.queue_position }),
     tools: shownDeep(record.tools),
-    route: brief(record.route, LINE_CHARS_MAX),
+    route: brief(inToolWords(record.route), LINE_CHARS_MAX),
     attempts: record.attempts,
     stdout_bytes: record.stdout_bytes,
     stderr_bytes: record.stderr_bytes,

@@ -2,7 +2,7 @@ import type { ExplainReport, NodeReport, StatusReport } from '../../node/api/typ
 import { bashArguments, noArguments, requestedJob, shellLineOf, toolOf } from './tool-arguments.ts';
 import { explainSchema, statusSchema } from './result-schemas.ts';
 import { asManyAsFit, brief, briefNotices, ERROR_CHARS_MAX, RESULT_CHARS_MAX } from './run-report.ts';
-import { jsonChars, shownDeep } from './shown-text.ts';
+import { inToolWords, jsonChars, shown, shownDeep } from './shown-text.ts';
 import type { JsonDocument, Tool, ToolParts } from './tool.ts';
 
 /** With more nodes, their capabilities are left out: they would bury what a model looks for. */
@@ -116,6 +116,7 @@ export function explainDocument(report: ExplainReport): JsonDocument {
     return {
       notices: briefNotices(notices),
       ...(shownDeep(rest) as JsonDocument),
+      route: shown(inToolWords(rest.route)),
       candidates: shownDeep(candidatesShown),
       ...leftOut('candidates_left_out', candidates.length - candidatesShown.length),
       rejected: shownDeep(rejectedShown),

@@ -3,7 +3,7 @@ import { changeCounts } from '../../node/api/changes.ts';
 import { refusalReport, type RunReport } from '../../node/api/refusal.ts';
 import type { Changes, LeftThere } from '../../node/api/types.ts';
 import { KEPT_BYTES_MAX, type OutputCapture } from './output-capture.ts';
-import { fitText, jsonChars, shown, shownDeep } from './shown-text.ts';
+import { fitText, inToolWords, jsonChars, shown, shownDeep } from './shown-text.ts';
 import type { JsonDocument } from './tool.ts';
 
 /** Size limit of one result as JSON: clients warn about longer ones or cut them (Claude Code: 25,000 tokens). */
@@ -44,7 +44,7 @@ export function meshworkFailed({ error, reason }: RunReport): boolean {
 export const brief = (text: string, charsMax: number): string => fitText(text, null, ' … ', charsMax).text;
 
 export function briefNotices(notices: readonly string[]): string[] {
-  const texts = notices.slice(0, NOTICES_MAX).map((notice) => brief(notice, NOTICE_CHARS_MAX));
+  const texts = notices.slice(0, NOTICES_MAX).map((notice) => brief(inToolWords(notice), NOTICE_CHARS_MAX));
   return notices.length > texts.length ? [...texts, `${notices.length - texts.length} more notices`] : texts;
 }
 
@@ -57,9 +57,11 @@ export function boundedRun(run: RunReport): RunReport {
     executed_on: run.executed_on === null ? null : shown(run.executed_on),
     cwd: run.cwd === null ? null : brief(run.cwd, PATH_CHARS_MAX),
     tools: shownDeep(Object.fromEntries(Object.entries(run.tools).slice(0, TOOLS_MAX))) as RunReport['tools'],
-    route: brief(run.route, LINE_CHARS_MAX),
+    route: brief(inToolWords(run.route), LINE_CHARS_MAX),
     changes: briefChanges(run.changes),
-    ...(error === undefined ? {} : { error: { code: error.code, message: brief(error.message, ERROR_CHARS_MAX) } }),
+    ...(error === undefined
+      ? {}
+      : { error: { code: error.code, message: brief(inToolWords(error.message), ERROR_CHARS_MAX) } }),
   };
 }
 

@@ -7,6 +7,15 @@ const HEAD_SHARE = 0.4;
 /** Makes a text safe for a model: escapes control characters, escape sequences and bidirectional controls. */
 export const shown = (text: string): string => escapeControls(text, KEPT_CONTROLS);
 
+const TOOL_WORDS: Readonly<Record<string, string>> = {
+  '--os any': 'requires_os="any"',
+  '--out': 'the argument outputs',
+};
+
+/** Puts the tools' arguments in place of the options that the daemon's advice names. Quoted commands stay as they are. */
+export const inToolWords = (text: string): string =>
+  text.replaceAll(/`[^`]*`|--os any\b|--out(?![\w-])/g, (found) => TOOL_WORDS[found] ?? found);
+
 export const jsonChars = (value: unknown): number => (JSON.stringify(value) ?? '').length;
 
 /** Length of an escaped text within JSON, without the quotes. */

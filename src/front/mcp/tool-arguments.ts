@@ -58,11 +58,15 @@ const placementShape = {
   requires_os: z
     .enum(keysOf(OS_ALIASES))
     .optional()
-    .describe('Operating system it must run on. Default: the same as this machine; "any" accepts every one.'),
+    .describe(
+      'Operating system it must run on. Default: the same as this machine; "any" accepts every one. Another one than here also sends docker and other commands that would stay here.',
+    ),
   requires_arch: z
     .enum(keysOf(ARCH_ALIASES))
     .optional()
-    .describe('Processor architecture it must run on. Default: the same as this machine; "any" accepts every one.'),
+    .describe(
+      'Processor architecture it must run on, with any operating system. Default: the same as this machine; "any" accepts every one.',
+    ),
   requires: z
     .array(z.string().min(1).max(CAPABILITY_CHARS_MAX))
     .max(CAPABILITIES_MAX)

@@ -82,7 +82,7 @@ export class ExplainService {
     };
     // Bound commands are not sent with their project, unless a node is named. Then its directory there does not matter.
     const isNoMatter = ({ code }: Reason): boolean =>
-      request.jobClass === 'bound' && (code === 'files' || code === 'cwd_missing');
+      request.jobClass === 'bound' && request.mustLeave === undefined && (code === 'files' || code === 'cwd_missing');
     const ordered = first.kind === 'candidates' ? first.ordered.map(({ id }) => id) : [];
     const outAlready = this.#rejectedInReach(submission, new Set(ordered));
     await Promise.all([

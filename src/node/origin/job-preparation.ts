@@ -7,7 +7,8 @@ import { isInheritedVariable } from '../../base/submitter-env.ts';
 import { type ClassLists, classify, type Classification } from '../../core/policy/classify.ts';
 import { projectPins } from '../../core/policy/tool-versions.ts';
 import type { Submission } from '../../core/scheduling/origin-job.ts';
-import type { StaysHere } from '../../core/scheduling/placement-request.ts';
+import { isChosen, type MustLeave, type StaysHere } from '../../core/scheduling/placement-request.ts';
+import { requirementReasons } from '../../core/scheduling/requirements.ts';
 import type { ClientEnvironment, JobSpec } from '../../wire/job-spec.ts';
 import { requiredTools, toolsHere } from '../executor/job-check.ts';
 import type { ProjectService } from '../projects/service.ts';
@@ -78,20 +79,30 @@ export async function prepareJob(
   checkCommand(spec);
   const { command, requires, target } = spec;
   const classified = await classifyInProject(spec, context.lists);
-  const mayLeave = (target.kind === 'any' || target.kind === 'bash') && classified.class !== 'bound';
   const variables =
     environment !== null && Object.keys(spec.env).length === 0 ? environment : { ...environment, ...spec.env };
+  const mustLeave = await whyItMustLeave(spec, classified, context.probe, environment === null ? null : variables);
+  const isNamed = isChosen({ target, mustLeave });
+  const mayLeave =
+    (target.kind === 'any' || target.kind === 'bash') && (classified.class !== 'bound' || mustLeave !== undefined);
   const outside = async (roots: readonly string[]): Promise<StaysHere | null> =>
     (await whatIsOutside({ roots, cwd: spec.cwd }, classified)) ?? (await whatServesHere(variables));
-  const workspace = (await context.projects?.terms(job, spec, classified, outside)) ?? null;
+  const workspace = (await context.projects?.terms(job, spec, { ...classified, mustLeave }, outside)) ?? null;
   // With `--no-sync` the command may still go to a node with the same checkout, so its variables are checked here.
-  const staysHere = workspace === null && mayLeave && spec.sync === null ? await whatServesHere(variables) : null;
-  const pins = mayLeave && classified.tools.length > 0 ? projectPins(await readPins(spec.cwd)) : {};
-  const wanted = [...classified.tools, ...requiredTools(requires)];
+  const isGuarded = workspace === null && mayLeave && !isNamed;
+  const staysHere =
+    isGuarded && (spec.sync === null || mustLeave !== undefined) ? await whatServesHere(variables) : null;
+  // Package scripts find their programs in node_modules, too, but no container tool is there.
+  const tools =
+    mustLeave === undefined
+      ? classified.tools
+      : [...new Set([...classified.tools, ...(classified.containers?.tools ?? [])])];
+  const pins = mayLeave && tools.length > 0 ? projectPins(await readPins(spec.cwd)) : {};
+  const wanted = [...tools, ...requiredTools(requires)];
   const called =
     environment === null || (!mayLeave && target.kind !== 'node')
-      ? { tools: classified.tools, toolsHere: await toolsHere(context.probe, wanted) }
-      : await toolsAsCalled(classified.tools, wanted, {
+      ? { tools, toolsHere: await toolsHere(context.probe, wanted) }
+      : await toolsAsCalled(tools, wanted, {
           probe: context.probe,
           caller: { env: variables, cwd: spec.cwd, pins },
           root: context.projects?.placeOf(job)?.root ?? null,
@@ -105,18 +116,23 @@ export async function prepareJob(
     requires,
     ...called,
     pins,
+    mustLeave,
+    ...(classified.containers === null ? {} : { usesContainers: true as const }),
     ...(memoryPeakBytes === null ? {} : { memoryPeakBytes }),
     ...(spec.avoid.length > 0 ? { avoid: spec.avoid } : {}),
     ...(workspace === null ? {} : { workspace }),
     ...(staysHere === null ? {} : { staysHere }),
   };
   // Evidence that two directories hold the same checkout costs milliseconds, so it is gathered only if it can matter.
-  const cwd = await context.directories.evidence(spec.cwd, { git: mayLeave && workspace === null });
+  const cwd = await context.directories.evidence(spec.cwd, {
+    git: mayLeave && mustLeave === undefined && workspace === null,
+  });
   const tied = workspace?.staysHere?.code === 'files' ? workspace.staysHere.text : null;
+  const missed = { ...classified, mustLeave, ...(tied === null ? {} : { class: 'bound' as const }) };
   const notice =
-    tied !== null && target.kind === 'node'
-      ? `${tied}: on ${target.node} that is something else, or missing`
-      : (context.projects?.missedHere(spec, tied === null ? classified : { ...classified, class: 'bound' }) ?? null);
+    tied !== null && isNamed
+      ? `${tied}: on ${target.kind === 'node' ? target.node : 'another node'} that is something else, or missing`
+      : (context.projects?.missedHere(spec, missed) ?? null);
   const named = Object.keys(spec.env).filter((name) => !isInheritedVariable(name) && name.length <= VARIABLE_CHARS_MAX);
   return {
     job,
@@ -128,13 +144,36 @@ export async function prepareJob(
   };
 }
 
-/** Whether automatic routing runs a command where it was typed, without a slot. It always does so for `bound` ones. */
+/**
+ * Why automatic routing has to find another node for a job; undefined if it need not, or if a node is named.
+ * @param variables the submitter's, by whose PATH tools are looked for; null: the login environment counts
+ */
+export async function whyItMustLeave(
+  { requires, target, cwd }: Pick<JobSpec, 'requires' | 'target' | 'cwd'>,
+  { class: jobClass, containers }: Pick<Classification, 'class' | 'containers'>,
+  probe: NodeProbe,
+  variables: ClientEnvironment | null,
+): Promise<MustLeave | undefined> {
+  if (target.kind !== 'any' && target.kind !== 'bash') return undefined;
+  const containerTools = jobClass === 'bound' && containers?.areAllThatBinds === true ? containers.tools : [];
+  const wanted = [...requiredTools(requires), ...containerTools];
+  const found =
+    variables === null
+      ? await toolsHere(probe, wanted)
+      : (await toolsAsCalled([], wanted, { probe, caller: { env: variables, cwd, pins: {} }, root: null })).toolsHere;
+  const facts = probe.facts();
+  const isHere = (tool: string): boolean => found.includes(tool) || Object.hasOwn(facts.tools, tool);
+  if (requirementReasons(requires, facts, null, isHere).length > 0) return 'requirement';
+  return containerTools.every(isHere) ? undefined : 'containers';
+}
+
+/** Whether automatic routing runs a command where it was typed, without a slot. */
 export function staysInPlace(
   { requires }: Pick<JobSpec, 'requires'>,
-  { class: jobClass }: Pick<Classification, 'class'>,
+  { class: jobClass, mustLeave }: Pick<Classification, 'class'> & { readonly mustLeave: MustLeave | undefined },
   isOverloaded: boolean,
 ): boolean {
-  if (jobClass === 'bound') return true;
+  if (jobClass === 'bound') return mustLeave === undefined;
   const { os, arch, capabilities, cpus, memory_bytes: memory } = requires;
   if (os !== null || arch !== null || capabilities.length > 0 || cpus !== null || memory !== null) return false;
   return jobClass === 'light' || (jobClass === 'other' && !isOverloaded);

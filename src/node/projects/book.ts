@@ -36,6 +36,8 @@ const factsSchema = z.strictObject({
       paths: z.array(z.string().max(PATH_CHARS_MAX)).max(PRODUCTS_MAX),
     })
     .nullable(),
+  /** The node on which container commands of the project have left their images. */
+  images_at: nodeIdSchema.optional(),
 });
 type ProductsAt = NonNullable<z.infer<typeof factsSchema>['products_at']>;
 type ProjectFacts = z.infer<typeof factsSchema>;
@@ -84,6 +86,16 @@ export class ProjectBook {
     for (const facts of [...this.#projects.values()].filter(({ key }) => keys.includes(key))) {
       this.#save({ ...facts, warm: facts.warm.filter((one) => one.node !== node) });
     }
+  }
+
+  imagesAt({ key }: Named): NodeId | null {
+    return this.#projects.get(key)?.images_at ?? null;
+  }
+
+  /** Notes that a container command runs on that node. Only one that makes images takes the project from another node. */
+  noteContainers(project: Named, node: NodeId, { makesImages }: { readonly makesImages: boolean }): void {
+    const known = this.imagesAt(project);
+    if (known === null || (makesImages && known !== node)) this.#save({ ...this.#factsOf(project), images_at: node });
   }
 
   productsAt({ key }: Named): ProductsAt | null {

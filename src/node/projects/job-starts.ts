@@ -330,7 +330,7 @@ export class JobStarts {
     const { key, node, spec, link } = start;
     const { book, log, notify, post } = this.#options;
     if (start.stage !== 'ready' || start.project === null) return;
-    const { project, survey } = start.project;
+    const { project, survey, containers } = start.project;
     this.#starts.delete(key.job);
     log.info('project sent', { job: key.job, node, ms: Math.round(nowMs() - start.startedAtMs) });
     const standing = this.#standing.dueFor(key.job, spec.command, project.key, survey.standing, nowMs());
@@ -339,6 +339,7 @@ export class JobStarts {
     // Written last: it only speeds up the next job, and the command should not wait for the disk.
     const git = sharedGitOf(project);
     book.sentTo(project, node, git?.isLinked === true ? git.folder : undefined);
+    if (containers !== null) book.noteContainers(project, node, containers);
     // Trees of work trees that were removed here can go there, too.
     const projects = link.protocol === 1 ? [] : book.removedWorkTreesAt(node).slice(0, GONE_MAX);
     if (projects.length > 0 && link.send({ t: 'ws.gone', projects })) book.treesRemoved(node, projects);

@@ -27,6 +27,7 @@ export function settingsOf(project: Project): ProjectSettings {
   const pattern = (glob: string): string => patternOf(project, glob);
   const below = (path: string): string => join(folder, path);
   return {
+    ...settings,
     outputs: outputs.map((glob) =>
       glob.startsWith('!') ? `!${literalGlob(folder)}/${glob.slice(1)}` : `${literalGlob(folder)}/${glob}`,
     ),

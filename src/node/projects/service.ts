@@ -12,11 +12,13 @@ import { err, ok, type Result } from '../../base/result.ts';
 import { Turns } from '../../base/turns.ts';
 import { formatSize } from '../../base/units.ts';
 import type { Classification } from '../../core/policy/classify.ts';
+import type { Purpose } from '../../core/policy/purpose.ts';
 import { isLive } from '../../core/policy/live.ts';
 import { walkCommand, wordsOf } from '../../core/policy/command-walk.ts';
 import { lookupNode } from '../../core/scheduling/node-lookup.ts';
 import {
-  type JobClass,
+  isChosen,
+  type PlacementRequest,
   SENT_ANYWHERE,
   type StaysHere,
   type WorkspaceTerms,
@@ -56,6 +58,8 @@ export interface ProjectServiceOptions {
   readonly isAlike: (node: NodeId) => boolean;
 }
 
+type Judged = Pick<Classification, 'class'> & Pick<PlacementRequest, 'mustLeave'>;
+
 interface Scanned {
   readonly survey: Survey;
   /** When the scan began, in monotonic ms. Everything written before that is in the survey. */
@@ -73,6 +77,7 @@ export interface JobProject extends Scanned {
   /** The limit for ignored files. With null, none travel. */
   readonly budget: Budget | null;
   readonly isLive: boolean;
+  readonly containers: Classification['containers'];
   /** This is set if the job is an item of a batch. */
   readonly item: Wish['item'];
   readonly scan: ScanRequest;
@@ -105,7 +110,7 @@ export class ProjectService {
   async terms(
     job: JobId,
     spec: JobSpec,
-    classified: Pick<Classification, 'class' | 'servesOrWatches'>,
+    classified: Judged & Pick<Classification, 'servesOrWatches' | 'purpose' | 'containers'>,
     outside: (roots: readonly string[]) => Promise<StaysHere | null> = async () => null,
   ): Promise<WorkspaceTerms | null> {
     const { sync } = spec;
@@ -113,23 +118,33 @@ export class ProjectService {
     const jobClass = classified.class;
     const elsewhere = this.#options.book.withProductsElsewhere(spec.cwd);
     if (elsewhere !== undefined && (jobClass === 'heavy' || jobClass === 'other')) this.#makers.set(job, elsewhere);
-    if (sync === null || !this.#mayLeave(spec, jobClass)) return null;
+    if (sync === null || !this.#mayLeave(spec, classified)) return null;
     const found = await this.#options.files.findProject(spec.cwd, sync.root);
     if (!found.ok) throw new MeshError('no_project', found.error.message);
     const project = found.value;
     if (project === null) return null;
     const tied = await outside(rootsOf(project));
-    if (tied !== null && spec.target.kind !== 'node') {
+    const isNamed = isChosen({ target: spec.target, mustLeave: classified.mustLeave });
+    if (tied !== null && !isNamed) {
       return { ...SENT_ANYWHERE, staysHere: tied, productsAt: this.#options.book.productsAt(project) };
     }
     const folder = await folderBelow(project, spec.cwd);
     const settings = settingsOf(project);
     const item = spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs };
-    const asked = { project, folder, sync, settings, item, isLive: isLive(spec, classified) };
+    const asked = {
+      project,
+      folder,
+      sync,
+      settings,
+      item,
+      budget: this.#budgetOf(sync, isNamed),
+      isLive: isLive(spec, classified),
+      containers: classified.containers,
+    };
     const looked = await this.#scanProject(asked, spec, submittedMs);
     if (!looked.ok) return cannotBeSent(looked.error);
     this.#jobs.set(job, looked.value);
-    const terms = this.#termsOf(looked.value, spec);
+    const terms = this.#termsOf(looked.value, spec, classified.purpose);
     return tied === null ? terms : { ...terms, staysHere: tied };
   }
 
@@ -178,9 +193,10 @@ export class ProjectService {
   }
 
   /** Warns if a command stays here but seems to use products whose newest version is elsewhere; else null. */
-  missedHere(spec: JobSpec, { class: jobClass, tools }: Pick<Classification, 'class' | 'tools'>): string | null {
+  missedHere(spec: JobSpec, classified: Judged & Pick<Classification, 'tools'>): string | null {
+    const { class: jobClass, tools } = classified;
     const { root = '', products_at: products = null } = this.#options.book.withProductsElsewhere(spec.cwd) ?? {};
-    if (products === null || this.#mayLeave(spec, jobClass)) return null;
+    if (products === null || this.#mayLeave(spec, classified)) return null;
     // Commands that publish use the products without naming them.
     const isPublished = jobClass === 'bound' && tools.some((tool) => tool !== 'git');
     const named = namedPaths(spec.command, root, spec.cwd);
@@ -209,26 +225,25 @@ export class ProjectService {
   }
 
   /** A node that the user named gets ignored files whatever their size. With `--clean` none travel, which null says. */
-  #budgetOf({ target, sync }: JobSpec): Budget | null {
-    if (sync?.clean === true) return null;
-    if (target.kind === 'node') return { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
+  #budgetOf({ clean }: SyncSpec, isNamed: boolean): Budget | null {
+    if (clean) return null;
+    if (isNamed) return { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
     const { ignored_bytes_max: bytesMax, ignored_files_max: filesMax } = this.#options.config.sync;
     return { bytesMax, filesMax };
   }
 
   /** Plans the job's preparation from a scan that began after `afterMs`. @throws MeshError `bad_argument`, `limit` if globs are wrong */
   async #scanProject(
-    of: Pick<JobProject, 'project' | 'folder' | 'sync' | 'settings' | 'isLive' | 'item'>,
+    of: Pick<JobProject, 'project' | 'folder' | 'sync' | 'settings' | 'isLive' | 'item' | 'budget' | 'containers'>,
     spec: JobSpec,
     afterMs: number,
   ): Promise<Result<JobProject, Refusal>> {
-    const { project, folder, sync, settings } = of;
+    const { project, folder, sync, settings, budget } = of;
     const astray = [...sync.include, ...sync.exclude].find(leadsUp);
     if (astray !== undefined) {
       const remedy = `globs of --include and --exclude are relative to the project's root, ${project.root}, without ".."`;
       throw new MeshError('bad_argument', `${astray}: ${remedy}; nothing was run`);
     }
-    const budget = this.#budgetOf(spec);
     const scan = this.scanRequest(project, settings, sync);
     const warm = this.#options.book.warm(project);
     const request = { scan, budget, warm, isBusy: this.jobsOf(project) > 0 };
@@ -241,12 +256,12 @@ export class ProjectService {
     if (outputs.length > OUTPUT_GLOBS_MAX) {
       throw new MeshError('limit', `more than ${OUTPUT_GLOBS_MAX} globs of outputs; nothing was run`);
     }
-    return ok({ ...of, ...scanned.value, budget, scan, warm, prepare: plan.value, outputs });
+    return ok({ ...of, ...scanned.value, scan, warm, prepare: plan.value, outputs });
   }
 
   /** What placement must know of a project's files: what keeps them here, and what each node lacks. */
-  #termsOf(looked: JobProject, { command, requires }: JobSpec): WorkspaceTerms {
-    const { project, survey, warm } = looked;
+  #termsOf(looked: JobProject, { command, requires }: JobSpec, purpose: Purpose): WorkspaceTerms {
+    const { project, survey, warm, settings, sync } = looked;
     const { book, isAlike } = this.#options;
     const productsAt = book.productsAt(project);
     const lacksOf = (node: NodeId): Lacks => survey.warm[warm.indexOf(node)] ?? survey.cold;
@@ -259,12 +274,13 @@ export class ProjectService {
     const lackOf = (node: NodeId): Lacks['alike'] => lacksOf(node)[isAlike(node) ? 'alike' : 'unlike'];
     const isOnlyHere = [survey.cold.unlike, ...warm.map(lackOf)].every((lack) => lackedOf(lack) !== null);
     const large = isOnlyHere ? ({ code: 'products', text: lackedOf(survey.cold.alike) ?? '' } as const) : null;
-    // Who asks for another platform wants a build of that platform.
-    const [build] = requires.os === null && requires.arch === null ? buildsNamedBy(command, looked) : [];
+    // Who takes any platform is content with a build of that platform.
+    const [build] = requires.os !== 'any' ? buildsNamedBy(command, looked) : [];
     const unbuilt = (node: NodeId): string | null =>
       build === undefined || isAlike(node)
         ? null
         : `lacks ${build}, which the command names and which was built for this machine`;
+    const isBuildWanted = purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0;
     return {
       staysHere: whyHere(survey, project) ?? large,
       needsOwnPath: whyAtOwnPath(survey, command, rootsOf(project)),
@@ -272,12 +288,16 @@ export class ProjectService {
       bytesTo: (node) => lackOf(node).bytes,
       lackedBy: (node) => lacksOf(node).rests ?? lackedOf(lackOf(node)) ?? unbuilt(node),
       productsAt,
+      imagesAt: book.imagesAt(project),
+      runsAnywhere: purpose === 'check' && settings.route.os === 'any',
+      buildsInVain: (node) => isBuildWanted && !isAlike(node),
     };
   }
 
   /** Whether the job could run on another node, so that its files would be sent. */
-  #mayLeave({ target, requires }: JobSpec, jobClass: JobClass): boolean {
+  #mayLeave({ target, requires }: JobSpec, { class: jobClass, mustLeave }: Judged): boolean {
     if (this.#options.isAlone()) return false;
+    if (mustLeave !== undefined) return true;
     const { id, name } = this.#options.self();
     switch (target.kind) {
       case 'local':
@@ -368,12 +388,17 @@ function whyHere({ undecided: secrets, outward }: Survey, project: Project): Sta
 }
 
 /** Why the job works only if its project is shown at its own path; null if it works anywhere. */
-function whyAtOwnPath({ buildTree }: Survey, command: Command, roots: readonly string[]): string | null {
+function whyAtOwnPath(
+  { buildTree, isBuildTreeBound }: Survey,
+  command: Command,
+  roots: readonly string[],
+): string | null {
   const { invocations, otherWords } = walkCommand(command, { scripts: () => null });
   const words = [...invocations.flatMap(({ argv }) => argv), ...otherWords.map(({ word }) => word)];
   const named = roots.find((root) => words.some(({ text }) => namesPath(text, root)));
   if (named !== undefined) return `the command names ${named}`;
-  return buildTree === null ? null : `${buildTree} was made for ${roots[0]}`;
+  // A build folder is not sent to a node with another path, which makes its own.
+  return buildTree === null || isBuildTreeBound ? null : `${buildTree} was made for ${roots[0]}`;
 }
 
 function lackedText(project: Project, lacked: readonly { readonly path: string; readonly bytes: number }[]): string {

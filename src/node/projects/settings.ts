@@ -64,6 +64,7 @@ const run = z
 
 const sections = {
   prepare: { run, inputs: paths, makes: paths },
+  route: { os: z.enum(['same', 'any']).default('same').register(accepts, { text: '"same" or "any"' }) },
   ship: {
     ignored: globListSchema(SYNC_GLOBS_MAX),
     include: globListSchema(SYNC_GLOBS_MAX),
@@ -76,6 +77,7 @@ const topLevel = { outputs: globListSchema(OUTPUT_GLOBS_MAX) };
 const projectSettingsSchema = z.strictObject({
   ...topLevel,
   prepare: z.strictObject(sections.prepare).prefault({}),
+  route: z.strictObject(sections.route).prefault({}),
   ship: z.strictObject(sections.ship).prefault({}),
 });
 

@@ -1,5 +1,6 @@
 import { bytesOfText, textOfBytes } from '../../../base/byte-text.ts';
 import { ok, type Result } from '../../../base/result.ts';
+import { isCompiledSource } from '../../../core/workspace/machine-code.ts';
 import { bindsProject } from '../../../core/workspace/newest-products.ts';
 import { type Budget, type Group, groupsOf, groupsOverBudget } from '../../../core/workspace/rounds/scope.ts';
 import { isSame, seemsTheSame, sizeOf } from '../../../core/workspace/rounds/states.ts';
@@ -18,6 +19,7 @@ const summaries = new WeakMap<Entries, Summary>();
 interface Summary {
   readonly builds: ReadonlySet<string>;
   readonly ignoredFolders: readonly string[];
+  readonly compiles: boolean;
   readonly cold: Map<string, Lacks>;
   readonly lastLacks: WeakMap<Pair, { readonly inputs: string; readonly lacks: Lacks }>;
 }
@@ -30,7 +32,7 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
   if (!looked.ok) return looked;
   const look = looked.value;
   store.repositories = look.repositories;
-  const { builds, ignoredFolders, cold, lastLacks } = summaryOf(look.entries);
+  const { builds, ignoredFolders, compiles, cold, lastLacks } = summaryOf(look.entries);
   const lacksOf = (agreed: Entries, rests: string | null): Lacks => {
     const changed = new Set<string>();
     for (const [path, entry] of look.entries) {
@@ -49,6 +51,7 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
   return ok({
     ...look.facts,
     ignoredFolders,
+    compiles,
     builds: [...builds].map(textOfBytes),
     isBuildTreeBound: buildTree !== null && builds.has(look.entries.get(bytesOfText(buildTree))?.top ?? ''),
     cold: cold.get(key) as Lacks,
@@ -68,11 +71,19 @@ function summaryOf(entries: Entries): Summary {
   const known = summaries.get(entries);
   if (known !== undefined) return known;
   const [builds, ignoredFolders] = [new Set<string>(), new Array<string>()];
+  let compiles = false;
   for (const [path, entry] of entries) {
+    compiles ||= isCompiledSource(path);
     if (entry.kind === 'file' && entry.isBuilt === true) builds.add(entry.top ?? path);
     else if (entry.kind === 'folder' && entry.top === path) ignoredFolders.push(path);
   }
-  const summary = { builds, ignoredFolders, cold: new Map(), lastLacks: new WeakMap() };
+  const summary = {
+    builds,
+    ignoredFolders,
+    compiles: compiles || builds.size > 0,
+    cold: new Map(),
+    lastLacks: new WeakMap(),
+  };
   summaries.set(entries, summary);
   return summary;
 }

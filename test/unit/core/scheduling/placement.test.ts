@@ -87,7 +87,7 @@ describe('requirements', () => {
     [{ os: 'darwin' }, ['mac']],
     [{ os: 'any' }, ['big', 'here', 'mac']],
     [{ os: 'linux' }, ['big', 'here']],
-    [{ arch: 'arm64' }, ['impossible: no_capable_node']],
+    [{ arch: 'arm64' }, ['mac']],
     [{ os: 'any', arch: 'arm64' }, ['mac']],
     [{ arch: 'any' }, ['big', 'here']],
     [{ capabilities: ['gpu'] }, ['big']],

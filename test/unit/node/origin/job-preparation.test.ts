@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { LocalDirectories } from '../../../../src/adapters/os/directories.ts';
+import { FACTS } from '../../core/scheduling/nodes.ts';
 import type { NodeProbe } from '../../../../src/adapters/os/system-probe.ts';
 import type { JobId, NodeId } from '../../../../src/base/ids.ts';
 import { classListsWith } from '../../../../src/core/policy/classify.ts';
@@ -31,7 +32,10 @@ const specOf = (command: Command, cwd = '/'): JobSpec => ({
 });
 const parsed = classListsWith([] as never);
 const LISTS = parsed.ok ? parsed.value : null;
-const probe = { hasTool: (tool: string) => Promise.resolve(tool !== 'cargo') } as unknown as NodeProbe;
+const probe = {
+  hasTool: (tool: string) => Promise.resolve(tool !== 'cargo'),
+  facts: () => FACTS,
+} as unknown as NodeProbe;
 const evidence = (cwd: string): CwdEvidence => ({
   path: cwd,
   home_relative: null,

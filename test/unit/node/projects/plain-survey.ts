@@ -21,6 +21,7 @@ export const SURVEY: Survey = {
   standing: [],
   ignoredFolders: [],
   builds: [],
+  compiles: false,
   isBuildTreeBound: false,
   cold: lacking(3000),
   warm: [],

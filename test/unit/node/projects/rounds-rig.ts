@@ -143,7 +143,12 @@ export class RoundsRig {
       batch: this.batch,
     });
     this.open.add(job);
-    await this.#service.terms(job, spec, { class: 'heavy', servesOrWatches: false });
+    await this.#service.terms(job, spec, {
+      class: 'heavy',
+      servesOrWatches: false,
+      purpose: 'other',
+      containers: null,
+    });
     const place = {
       node: idOf(name),
       name,

@@ -62,6 +62,8 @@ class Rig {
     const target = { kind: 'any' } as const;
     return this.service.terms(JOB, specOf({ cwd: this.root, target, sync: { ...SHIPPED, ...sync }, ...more }), {
       class: jobClass,
+      purpose: 'other',
+      containers: null,
       servesOrWatches: false,
     });
   }
@@ -178,8 +180,11 @@ test('what a job needs outside of its project keeps it here before any file is l
   const outside = { code: 'files', text: 'it names ../x, outside the project' } as const;
   const termsFor = (target: JobSpec['target']) => {
     const spec = specOf({ cwd: rig.root, target, sync: SHIPPED });
-    return rig.service.terms(JOB, spec, { class: 'heavy', servesOrWatches: false }, async ([root]) =>
-      root === rig.root ? outside : null,
+    return rig.service.terms(
+      JOB,
+      spec,
+      { class: 'heavy', servesOrWatches: false, purpose: 'other', containers: null },
+      async ([root]) => (root === rig.root ? outside : null),
     );
   };
   expect(await termsFor({ kind: 'any' })).toMatchObject({ staysHere: outside, refused: null });

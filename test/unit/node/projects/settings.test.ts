@@ -11,6 +11,7 @@ const folder = temporaryFolders();
 const DEFAULTS = {
   outputs: [],
   prepare: { run: null, inputs: [], makes: [] },
+  route: { os: 'same' },
   ship: { ignored: [], include: [], exclude: [], git: true },
 };
 

@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
+import { hashOf } from '../../../../src/adapters/workspace/files/file-content.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import { MIB } from '../../../../src/base/units.ts';
 import { serveChannel, TreeChannel } from '../../../../src/node/workspaces/tree-channel.ts';
@@ -34,7 +35,7 @@ describe('the channel for calls about a tree', () => {
       void Promise.all(some.map((call) => channel.call(call, PATIENCE_MS))).then((got) => answers.push(...got));
       await vi.waitFor(() => (wire.deliverAll(), expect(answers).toHaveLength(count)), { interval: 1 });
     }
-    expect(answers.map((answer, at) => Buffer.compare(answer, calls[at]!))).toEqual([0, 0, 0, 0, 0]);
+    expect(answers.map(hashOf)).toEqual(calls.map(hashOf));
     expect(wire.violations).toEqual([]);
     close();
   });

@@ -1,0 +1,81 @@
+import { canonicalName, operandsOf } from './command-pattern.ts';
+import type { Invocation } from './command-walk.ts';
+import { defaultClassTexts } from './default-class-patterns.ts';
+import { scriptCallOf } from './package-runner.ts';
+
+/**
+ * What a command is run for, which decides whether it may go to a node whose products can't come home. A `check` is run
+ * for its verdict, so it may. A `build` is run for its machine code, so it may not. Of `other` commands neither is known.
+ */
+export type Purpose = 'check' | 'build' | 'other';
+
+const words = (text: string): ReadonlySet<string> => new Set(text.split(/\s+/));
+
+/** These make machine code, or the state of a build tool, whatever their operands are called. */
+const COMPILERS =
+  words(`gcc g++ cc c++ clang clang++ ld lld gold mold as nasm yasm ar icc icx nvcc hipcc rustc swiftc ghc
+  ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim cythonize nuitka pyinstaller mypyc cmake cpack configure qmake gn
+  node-gyp cmake-js napi prebuildify maturin`);
+/** These build, unless all the goals that they are given are checks. */
+const GOAL_BUILDERS = words('make ninja samu scons waf b2 just task');
+/** These do so unless their subcommand is a check. */
+const BUILDERS = words('meson bazel bazelisk buck buck2 xmake xcodebuild');
+/** These build by one of BUILDING. */
+const TOOLCHAINS = words('cargo cross go swift zig stack cabal dune dotnet crystal odin tauri');
+const BUILDING = words('build b rustc zigbuild clean build-exe build-lib cc c++ v2-build publish');
+const BUILD_SCRIPT = /^(?:build|compile|make|bootstrap|autogen)(?:$|[-_.])/;
+
+const CHECK_NAME =
+  /(?:^|[-_:./])(?:tests?|checks?|lint|typecheck|spec|unit|integration|e2e|verify|validate|coverage|cov|clippy|vet|nextest|runtest|analyze)(?:$|[-_:./A-Z])/;
+const BUILD_NAME = /(?:^|[-_:.])(?:build|compile)(?:$|[-_:.])/;
+const isCheckName = (name: string): boolean => CHECK_NAME.test(name) && !BUILD_NAME.test(name);
+/** Words among the goals of make that are none: `CC=gcc`, and the number of `-j 4`. */
+const NO_GOAL = /=|^\d+$/;
+
+/** @param pattern the built-in pattern that fits the invocation, if one does */
+export function purposeOf({ name, args, argv, scripts }: Invocation, pattern: string | null): Purpose {
+  const tool = canonicalName(name);
+  const script = scriptCallOf(tool, args);
+  if ([...scripts, script?.name ?? ''].some(isCheckName)) return 'check';
+  if (COMPILERS.has(tool)) return 'build';
+  const { operands, options } = operandsOf(tool, args);
+  if (GOAL_BUILDERS.has(tool)) {
+    const goals = operands.filter((word) => !NO_GOAL.test(word) && word !== 'clean');
+    return goals.length > 0 && goals.every(isCheckName) ? 'check' : 'build';
+  }
+  const [first = ''] = operands;
+  if (TOOLCHAINS.has(tool) && BUILDING.has(first)) return tool === 'zig' && operands[1] === 'test' ? 'check' : 'build';
+  const isFile = argv[0]?.text.includes('/') === true;
+  const isCheck =
+    (pattern !== null && defaultClassTexts.checks.includes(`\n${pattern}\n`)) ||
+    options.has('--noEmit') ||
+    (tool === 'cargo' && (first === 't' || first === 'c')) ||
+    (isFile && isCheckName(name)) ||
+    (takesTasks(tool) && operands.some((word, at) => isCheckName(word) && (at === 0 || operands[at - 1] === 'clean')));
+  if (isCheck) return 'check';
+  return BUILDERS.has(tool) || (isFile && BUILD_SCRIPT.test(name)) ? 'build' : 'other';
+}
+
+/** Their first operand says what they do: a subcommand, a task or a script. That of `tar` or `gzip` is only data. */
+const TASK_TAKERS = words(`node python ruby perl php deno bun tsx mvn gradle ant sbt mill lein mix rake flutter dart
+  hatch rye rails turbo nx rush composer manage.py`);
+const takesTasks = (tool: string): boolean => TASK_TAKERS.has(tool) || TOOLCHAINS.has(tool) || BUILDERS.has(tool);
+
+/** A line builds if any part does. It is a check if all its parts are, light ones aside. */
+export function purposeOfAll(parts: readonly Purpose[]): Purpose {
+  if (parts.includes('build')) return 'build';
+  return parts.length > 0 && parts.every((part) => part === 'check') ? 'check' : 'other';
+}
+
+const CONTAINER_TOOLS = words('docker docker-compose podman podman-compose nerdctl buildah');
+const MAKES_IMAGES = words('build buildx bud bake pull load import commit tag up');
+
+export const isContainerTool = ({ name }: Invocation): boolean => CONTAINER_TOOLS.has(canonicalName(name));
+
+/** Whether a container command leaves images on its machine, which later commands will look for. */
+export function makesImages({ name, args }: Invocation): boolean {
+  const { operands } = operandsOf(name, args);
+  // What follows `run` and `exec` is the command of a container.
+  const end = operands.findIndex((word) => word === 'run' || word === 'exec');
+  return operands.slice(0, end < 0 ? undefined : end).some((word) => MAKES_IMAGES.has(word));
+}

@@ -1,0 +1,53 @@
+import { expect, test } from 'vitest';
+import { classify, defaultClassLists } from '../../../../src/core/policy/classify.ts';
+
+const SCRIPTS: Record<string, string> = {
+  test: 'npm run native && node run.js',
+  native: 'node-gyp rebuild',
+  build: 'tsc',
+  all: 'eslint . && vitest run',
+  image: 'docker build .',
+};
+const classified = (line: string) =>
+  classify({ kind: 'line', line }, { lists: defaultClassLists, scripts: (name) => SCRIPTS[name] ?? null });
+const lines = (text: string): string[] => text.split(/\s*[;\n]\s*/);
+
+test.each(
+  lines(`make test; make -j 4 check CC=clang; make clean test; ninja -C out test; cargo test; cargo t; cargo clippy
+    cargo +nightly nextest run; go vet ./...; go test ./...; swift test; ctest; meson test; bazel test //...; pytest -q
+    python -m pytest; python3 test_app.py; node --test; npm test; npm run all; yarn lint:css; npx eslint .; tsc --noEmit
+    ./run-tests.sh; sh scripts/test.sh; mvn clean verify; ./gradlew :app:testDebugUnitTest; cd sub && nice make check | tail`),
+)('%s is a check', (line) => {
+  expect(classified(line).purpose).toBe('check');
+});
+
+test.each(
+  lines(`make; make -j4; make all test; make clean; make build-tests; gcc -c test.c; aarch64-linux-gnu-gcc x.c; cmake -B build
+    cmake --build build; ninja; cargo build --release; cargo clean; go build ./...; swift build; xcodebuild; ./configure
+    ./build.sh; npm run native; make && make test; meson compile -C out; zig build`),
+)('%s is a build', (line) => {
+  expect(classified(line).purpose).toBe('build');
+});
+
+test.each(
+  lines(`npm run build; tsc; vite build; tar czf test.tgz test; gzip test; cargo run; cargo bench; hyperfine ./a; ls test
+    pytest && ./report; git commit -m test; mvn package; python train.py`),
+)('%s is neither', (line) => {
+  expect(classified(line).purpose).toBe('other');
+});
+
+test.each([
+  ['docker build -t app .', ['docker'], true, true],
+  ['docker --context x compose up -d', ['docker'], true, true],
+  ['podman run --rm app make build', ['podman'], false, true],
+  ['npm run image && podman ps', ['docker', 'podman'], true, true],
+  ['docker build . && git push', ['docker'], true, false],
+  ['sudo docker ps', ['docker'], false, false],
+])('%s uses containers', (line, tools, makesImages, areAllThatBinds) => {
+  expect(classified(line).containers).toEqual({ tools, makesImages, areAllThatBinds });
+});
+
+test('other commands use no containers', () => {
+  for (const line of ['make docker', 'echo docker build', './docker build'])
+    expect(classified(line).containers).toBeNull();
+});
