@@ -13,7 +13,7 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
 }
 
 /** Waits for `done`, but not longer than `waitMsMax`. Leaves no timer, which would keep a daemon from ending. */
-export async function within(done: Promise<void>, waitMsMax: number): Promise<void> {
+export async function within(done: Promise<unknown>, waitMsMax: number): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const waited = new Promise<void>((resolve) => {
     timer = setTimeout(resolve, waitMsMax);

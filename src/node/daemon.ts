@@ -15,6 +15,7 @@ import { classListsWith } from '../core/policy/classify.ts';
 import { fileFault } from '../host/file-fault.ts';
 import { ONE_COLLECTION } from '../host/one-collection.ts';
 import { replaceFile } from '../host/replace-file.ts';
+import { dieIfBlocked } from '../host/user-files.ts';
 import { connectDaemon } from './api/client.ts';
 import { serveControl } from './control/server.ts';
 import { LocalNode, type Ending } from './local-node.ts';
@@ -59,6 +60,7 @@ export async function runDaemon(options: DaemonOptions): Promise<number> {
       return await runInLockedHome(options);
     } finally {
       lock.release();
+      dieIfBlocked();
     }
   } catch (thrown) {
     const error = fileFault(thrown, home.path) ?? thrown;
@@ -189,7 +191,10 @@ async function serveUntilAsked(node: LocalNode, home: Home, log: Logger): Promis
 }
 
 /** Ends the process after STOP_MS_MAX at the latest, whatever still keeps it running. */
-const endSoon = (code: number): void => void setTimeout(() => process.exit(code), STOP_MS_MAX).unref();
+function endSoon(code: number): void {
+  process.once('exit', dieIfBlocked);
+  setTimeout(() => process.exit(code), STOP_MS_MAX).unref();
+}
 
 /** Logs a bug that ends this daemon. Jobs belong to the runner, so they go on. */
 function logCrashes(log: Logger): void {

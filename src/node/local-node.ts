@@ -232,7 +232,7 @@ export class LocalNode {
     await this.#control.stop(why);
     this.#loop.stop();
     await Promise.all([this.#executors.close(), this.#origins.release(), this.#thread.stop()]);
-    await this.#views.tidy();
+    await within(this.#views.tidy(), COLLECT_MS_MAX);
   }
 
   /** Leaves the runner, its commands and the jobs that were submitted here to the next daemon. */

@@ -1,21 +1,17 @@
-import {
-  appendFileSync,
-  lstatSync,
-  mkdirSync,
-  readFileSync,
-  realpathSync,
-  rmdirSync,
-  symlinkSync,
-  unlinkSync,
-} from 'node:fs';
+import { appendFileSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { systemCodeOf } from '../../base/errors.ts';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
+import { Turns } from '../../base/turns.ts';
+import { ifThere, UNSEEN, whenThere } from '../../host/if-there.ts';
 import { replaceFile } from '../../host/replace-file.ts';
+import { userFiles } from '../../host/user-files.ts';
 
 /** Lists and removes what was made outside of MESHWORK_HOME to show other nodes' projects at their own paths. */
 export class MadePaths {
   readonly #list: string;
+  /** By path, since two commands may ask for the same link at once. */
+  readonly #turns = new Turns();
+  #isWanted = false;
 
   /** @param list a file with one line for each path: the topmost folder or link made for it, a tab, the path */
   constructor(list: string) {
@@ -27,19 +23,22 @@ export class MadePaths {
   }
 
   /** Makes a link from `path` to a tree if nothing is there. @returns true if the path leads to the tree now */
-  link(tree: string, path: string): boolean {
+  link(tree: string, path: string): Promise<boolean> {
+    this.#isWanted = true;
+    return this.#turns.take(path, () => this.#link(tree, path));
+  }
+
+  async #link(tree: string, path: string): Promise<boolean> {
     try {
-      const found = lstatSync(path, { throwIfNoEntry: false });
       // Our own link to a tree that was removed since.
-      if (found?.isSymbolicLink() === true && this.#read().some((line) => line.endsWith(`\t${path}`))) {
-        if (ifThere(() => realpathSync(path)) === null) unlinkSync(path);
-      }
-      if (lstatSync(path, { throwIfNoEntry: false }) === undefined) {
-        const top = mkdirSync(dirname(path), { recursive: true });
+      const isOwn = (await isLink(path)) && this.#read().some((line) => line.endsWith(`\t${path}`));
+      if (isOwn && (await whenThere(userFiles.realpath(path))) === null) await userFiles.unlink(path);
+      if ((await whenThere(userFiles.lstat(path))) === null) {
+        const top = await userFiles.mkdir(dirname(path), { recursive: true });
         this.note(top ?? path, path);
-        symlinkSync(tree, path);
+        await userFiles.symlink(tree, path);
       }
-      return realpathSync(path) === realpathSync(tree);
+      return (await userFiles.realpath(path)) === (await userFiles.realpath(tree));
     } catch (error) {
       if ([...UNSEEN, 'EEXIST', 'EROFS', 'EOPNOTSUPP'].includes(systemCodeOf(error))) return false;
       throw error;
@@ -50,10 +49,18 @@ export class MadePaths {
     return this.#read().length === 0;
   }
 
-  /** Removes the links, and empty folders. Only call this while no command runs: it would lose its project. */
-  tidy(): void {
-    const kept = this.#read().filter((line) => !tryRemove(line));
-    replaceFile(this.#list, kept.map((line) => `${line}\n`).join(''));
+  /** Removes the links, and empty folders. Only call this while no command runs. It stops if a link is asked for. */
+  async tidy(): Promise<void> {
+    const remove = async (line: string): Promise<void> => {
+      const [top = '', path = ''] = line.split('\t');
+      await this.#turns.take(path, async () => {
+        if (!(await tryRemove(top, path))) return;
+        const kept = this.#read().filter((other) => other !== line);
+        replaceFile(this.#list, kept.map((other) => `${other}\n`).join(''));
+      });
+    };
+    this.#isWanted = false;
+    for (const line of this.#read()) if (!this.#isWanted) await remove(line);
   }
 
   #read(): string[] {
@@ -62,16 +69,18 @@ export class MadePaths {
   }
 }
 
+const isLink = async (path: string): Promise<boolean> =>
+  (await whenThere(userFiles.lstat(path)))?.isSymbolicLink() === true;
+
 /** Removes a link or folder, and empty ones made above it. @returns false if one is busy: it has to be tried again */
-function tryRemove(line: string): boolean {
-  const [top = '', path = ''] = line.split('\t');
+async function tryRemove(top: string, path: string): Promise<boolean> {
   try {
     let folder = path;
-    if (lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true) {
-      unlinkSync(path);
+    if (await isLink(path)) {
+      await userFiles.unlink(path);
       folder = dirname(path);
     }
-    for (; folder.length >= top.length; folder = dirname(folder)) rmdirSync(folder);
+    for (; folder.length >= top.length; folder = dirname(folder)) await userFiles.rmdir(folder);
     return true;
   } catch (error) {
     // Somebody else uses the folder now, so it stays.

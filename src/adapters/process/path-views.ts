@@ -207,9 +207,12 @@ export class PathViews {
   }
 
   /** For systems without views: makes links at the tree's own paths. @returns true if all paths lead into the tree */
-  link(tree: string, shown: readonly ShownFolder[]): boolean {
+  async link(tree: string, shown: readonly ShownFolder[]): Promise<boolean> {
     if (this.#options.user !== null) return false;
-    return shown.every(({ folder, path }) => this.#made.link(folder === '' ? tree : `${tree}/${folder}`, path));
+    for (const { folder, path } of shown) {
+      if (!(await this.#made.link(folder === '' ? tree : `${tree}/${folder}`, path))) return false;
+    }
+    return true;
   }
 
   release(view: PathView): void {
@@ -223,7 +226,7 @@ export class PathViews {
     if (this.#made.isEmpty) return;
     await this.#each(({ view }) => view.close());
     this.#known.clear();
-    this.#made.tidy();
+    await this.#made.tidy();
   }
 
   /** Closes all views. Commands that run in one keep it. */

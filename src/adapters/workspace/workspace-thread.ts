@@ -3,7 +3,8 @@ import { namedOwnHome } from '../../base/own-command.ts';
 import { MeshError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { MS_PER_SECOND } from '../../base/units.ts';
-import { pause } from '../../host/pause.ts';
+import { pause, within } from '../../host/pause.ts';
+import { holdingThread } from '../../host/user-files.ts';
 import type { MirrorFiles, ProjectFiles } from '../../ports/rounds.ts';
 import type { WorkspaceFiles } from '../../ports/workspace.ts';
 import { ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-messages.ts';
@@ -118,6 +119,7 @@ export class WorkspaceThread {
     worker.once('exit', () => exited.abort());
     worker.postMessage({ t: 'stop' }, []);
     await pause(patienceMs, exited.signal);
-    await worker.terminate();
+    // A thread that waits for a folder which does not answer can't be ended.
+    await within(holdingThread(worker.terminate()), STOP_MS_MAX);
   }
 }

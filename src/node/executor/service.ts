@@ -8,6 +8,7 @@ import { RUNNER_SILENT } from '../../core/jobs/admission.ts';
 import type { AttemptResult, ExecutorEffect, ExecutorInput, LeaseInput } from '../../core/jobs/executor-state.ts';
 import type { Executor } from '../../core/jobs/executor.ts';
 import { pause } from '../../host/pause.ts';
+import { blockedPaths, blockedText } from '../../host/user-files.ts';
 import type { Runner, RunRequest } from '../../ports/runner.ts';
 import type { LoginEnvironment } from '../../ports/system.ts';
 import { SHOWN_COMMAND_CHARS_MAX, type JobRecord } from '../../wire/job-record.ts';
@@ -126,7 +127,9 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   get notice(): string | null {
-    return this.#pulse.answers ? this.#options.attempts.notice : runnerSilentNotice();
+    const [blocked] = blockedPaths();
+    if (!this.#pulse.answers) return runnerSilentNotice();
+    return this.#options.attempts.notice ?? (blocked === undefined ? null : `this node ${blockedText(blocked)}`);
   }
 
   nestingOf(job: JobId): number | null {

@@ -68,7 +68,7 @@ export async function placeOf(
       release: () => views.release(view),
     };
   }
-  if (isAllowed && views.link(tree, shown)) return { ...WITHOUT_VIEW, root, cwd };
+  if (isAllowed && (await views.link(tree, shown))) return { ...WITHOUT_VIEW, root, cwd };
   const real = ifThere(() => realpathSync(tree)) ?? tree;
   const here = (text: string): string =>
     shown.reduce((known, one) => translated(known, one.path, join(real, one.folder)), text);

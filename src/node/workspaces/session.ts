@@ -4,6 +4,7 @@ import { messageOf } from '../../base/errors.ts';
 import { attemptKey, type NodeId } from '../../base/ids.ts';
 import type { Logger } from '../../base/log.ts';
 import { ok, type Result } from '../../base/result.ts';
+import { tellIfBlocked } from '../../host/user-files.ts';
 import type { LeaseInput, LeaseKey } from '../../core/jobs/executor-state.ts';
 import { SYNC_SIGN_MS } from '../../core/timings.ts';
 import type { OldJob, OpenedWorkspace, WorkspaceFiles, WorkspaceRefusal } from '../../ports/workspace.ts';
@@ -147,7 +148,7 @@ export class WorkspaceSession {
     // Whether the project is seen at its own path decides which of its files the origin sends. Until the round has
     // ended, only the project's own folders are shown, which it never replaces.
     for (const part of parts ?? []) folderWithin(workspace.tree, part, user);
-    const early = (taken.place = await placeOf({ root, folder: '', parts }, workspace.tree, this.#options));
+    const early = (taken.place = await this.#placeOf({ root, folder: '', parts }, workspace.tree));
     if (wish.build_tree !== undefined && early.root !== root) {
       const message = `${wish.build_tree} works at ${root} only, and this node cannot show the project there`;
       return { code: 'refused', message };
@@ -165,7 +166,7 @@ export class WorkspaceSession {
     // An old origin runs no round that would take changes out of a private tree, so that tree need not wait for one.
     const awaitsRound = wish.returns && !(isPrivate && old !== undefined);
     await files.begin(workspace.id, JSON.stringify({ asked, old } satisfies SessionNote), awaitsRound);
-    const place = (taken.place = await placeOf(asked, workspace.tree, this.#options));
+    const place = (taken.place = await this.#placeOf(asked, workspace.tree));
     early.release();
     if (this.#isOver) return null;
     const onProgress = (line: string): void =>
@@ -181,6 +182,16 @@ export class WorkspaceSession {
     const notices = prepared.value.notices.slice(0, NOTICES_MAX).map((notice) => notice.slice(0, REASON_CHARS_MAX));
     this.#link.send({ t: 'ws.ready', job, attempt, cwd: place.cwd, notices, prepare_ms: prepared.value.ms });
     return null;
+  }
+
+  /** Shows the project at its own path, and tells the origin if that path does not answer here. */
+  async #placeOf(asked: AskedPlace, tree: string): Promise<ProjectPlace> {
+    const before = this.#progress;
+    const place = await tellIfBlocked(placeOf(asked, tree, this.#options), asked.root, (line) =>
+      this.#noteProgress({ phase: 'preparing', files: 0, bytes: 0, line: line.slice(0, LINE_CHARS_MAX) }),
+    );
+    this.#progress = before;
+    return place;
   }
 
   #fill({ id, name }: OpenedWorkspace, { isOwnPath }: ProjectPlace): Promise<Result<null, WorkspaceRefusal>> {

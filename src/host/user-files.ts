@@ -1,0 +1,264 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import fs, { type Stats } from 'node:fs';
+import { messageOf } from '../base/errors.ts';
+import { Turns } from '../base/turns.ts';
+import { UNREADABLE, whenThere } from './if-there.ts';
+
+/**
+ * How the daemon and the runner touch paths that a user or a peer names. A call on such a path may never return: macOS
+ * holds it until somebody answers a dialog, and a dead network mount for good. So none is made on the main thread.
+ * Node.js has four threads for all other calls, the journals' too, and these take only IN_POOL_MAX of them. While those
+ * hang, further calls go to a spare process with many threads, so that other folders can still be used.
+ */
+const IN_POOL_MAX = 2;
+const SPARE_THREADS = 256;
+/** A call that takes longer than this counts as blocked. */
+const BLOCKED_MS = 500;
+const SPARE_IDLE_MS = 10_000;
+/** Calls that may be open at once. Each job makes a few. */
+const OPEN_MAX = 65_536;
+
+type Plain =
+  | 'access'
+  | 'lstat'
+  | 'mkdir'
+  | 'readlink'
+  | 'realpath'
+  | 'rename'
+  | 'rmdir'
+  | 'stat'
+  | 'symlink'
+  | 'unlink';
+type Path = string | Buffer;
+
+interface UserFiles extends Pick<typeof fs.promises, Plain> {
+  readdir(folder: string): Promise<string[]>;
+  /** Opens a path, and reads at most its first `bytesMax`. Null if it is no file; a FIFO is not waited for. */
+  readStart(path: Path, bytesMax: number): Promise<{ readonly bytes: Buffer; readonly isWhole: boolean } | null>;
+  /** False if this process can't see anything there, for whatever reason. */
+  exists(path: Path): Promise<boolean>;
+}
+
+type Operation = Plain | 'readdir' | 'readStart';
+
+/** Makes one call. The spare process gets this function as text, so it uses nothing but its parameters and globals. */
+async function perform({ promises, constants }: typeof fs, operation: Operation, args: unknown[]): Promise<unknown> {
+  if (operation !== 'readStart') return Reflect.apply(promises[operation], promises, args);
+  const [path, bytesMax] = args as [Path, number];
+  const file = await promises.open(path, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
+  try {
+    const stats = await file.stat();
+    if (!stats.isFile()) return null;
+    const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(Math.min(stats.size, bytesMax)) });
+    return { bytes: buffer.subarray(0, bytesRead), isWhole: stats.size <= bytesMax };
+  } finally {
+    await file.close();
+  }
+}
+
+/** The program of the spare process. It kills itself, because an exit waits for blocked threads. */
+const SPARE = `const perform = ${perform.toString()};
+const end = () => process.kill(process.pid, 'SIGKILL');
+process.on('disconnect', end).on('error', end).on('message', ({ id, operation, args }) =>
+  perform(require('node:fs'), operation, args).then(
+    (value) => process.send({ id, value }),
+    (error) => process.send({ id, fault: { ...error, message: error.message } })));`;
+
+interface Call {
+  readonly operation: Operation;
+  readonly args: unknown[];
+  readonly resolve: (value: unknown) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+interface SpareAnswer {
+  readonly id: number;
+  readonly value?: unknown;
+  readonly fault?: { readonly message: string };
+}
+
+/** The process that makes calls while the threads of this one hang. It ends when it has had none for a while. */
+class Spare {
+  readonly #calls = new Map<number, Call>();
+  #child: ChildProcess | null = null;
+  #idle: NodeJS.Timeout | undefined;
+  #lastId = 0;
+
+  take(call: Call): void {
+    clearTimeout(this.#idle);
+    const id = (this.#lastId += 1);
+    this.#calls.set(id, call);
+    try {
+      const child = (this.#child ??= this.#start());
+      child.channel?.ref();
+      child.send({ id, operation: call.operation, args: call.args });
+    } catch (error) {
+      this.#end(messageOf(error));
+    }
+  }
+
+  #start(): ChildProcess {
+    const child = spawn(process.execPath, ['-e', SPARE], {
+      argv0: 'meshwork-files',
+      cwd: '/',
+      env: { ...process.env, UV_THREADPOOL_SIZE: String(SPARE_THREADS) },
+      stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+      serialization: 'advanced',
+    });
+    const onLost = (why: unknown): void => void (child === this.#child && this.#end(messageOf(why ?? 'it was killed')));
+    child.on('message', (answer: SpareAnswer) => this.#onAnswer(answer));
+    child.on('error', onLost).on('exit', onLost).unref();
+    return child;
+  }
+
+  #onAnswer({ id, value, fault }: SpareAnswer): void {
+    const call = this.#calls.get(id);
+    this.#calls.delete(id);
+    if (fault !== undefined) call?.reject(Object.assign(new Error(fault.message), fault));
+    else call?.resolve(call.operation.endsWith('stat') ? withMethods(value as Stats) : value);
+    if (this.#calls.size > 0) return;
+    this.#child?.channel?.unref();
+    this.#idle = setTimeout(() => this.#end('it was idle'), SPARE_IDLE_MS).unref();
+  }
+
+  #end(why: string): void {
+    this.#child?.kill('SIGKILL');
+    this.#child = null;
+    for (const { reject } of this.#calls.values())
+      reject(new Error(`the process that looks at files is lost (${why})`));
+    this.#calls.clear();
+  }
+}
+
+/** Gives back the methods that stats lose on their way from another process. Node.js exports only one of two classes. */
+const withMethods = (stats: Stats): unknown =>
+  Object.setPrototypeOf(stats, Object.getPrototypeOf(fs.statSync('/', { bigint: typeof stats.ino === 'bigint' })));
+
+/** Lets IN_POOL_MAX calls run in this process at once, and gives the others to the spare process while those hang. */
+class Lanes {
+  readonly #spare = new Spare();
+  readonly #queue: Call[] = [];
+  #running = 0;
+  #isJammed = false;
+  #jam: NodeJS.Timeout | undefined;
+
+  take(call: Call): void {
+    if (this.#running < IN_POOL_MAX) return void this.#run(call);
+    if (this.#isJammed) return this.#spare.take(call);
+    this.#queue.push(call);
+    this.#jam ??= setTimeout(() => {
+      this.#isJammed = true;
+      for (const waiting of this.#queue.splice(0)) this.#spare.take(waiting);
+    }, BLOCKED_MS).unref();
+  }
+
+  async #run(first: Call): Promise<void> {
+    this.#running += 1;
+    for (let call: Call | undefined = first; call !== undefined; call = this.#queue.shift()) {
+      await holdingThread(perform(fs, call.operation, call.args)).then(call.resolve, call.reject);
+      this.#isJammed = false;
+      this.#jam?.refresh();
+    }
+    clearTimeout(this.#jam);
+    this.#jam = undefined;
+    this.#running -= 1;
+  }
+}
+
+const lanes = new Lanes();
+/** Calls on one path take turns, so that all jobs in a folder that does not answer hold one thread. */
+const turns = new Turns();
+/** When the call on each path began that is under way, in monotonic ms. The oldest comes first. */
+const underWay = new Map<string, number>();
+let openCount = 0;
+
+async function enqueue(operation: Operation, path: string, args: unknown[]): Promise<unknown> {
+  if (openCount >= OPEN_MAX) throw new Error(`${OPEN_MAX} calls wait for folders that do not answer`);
+  openCount += 1;
+  return turns.take(path, async () => {
+    underWay.set(path, performance.now());
+    try {
+      return await new Promise((resolve, reject) => lanes.take({ operation, args, resolve, reject }));
+    } finally {
+      underWay.delete(path);
+      openCount -= 1;
+    }
+  });
+}
+
+/** @param pathAt which of the arguments is the path that is touched */
+const callOf =
+  (operation: Operation, pathAt = 0) =>
+  (...args: unknown[]) =>
+    enqueue(operation, String(args[pathAt]), args) as Promise<never>;
+
+/** These behave like their namesakes of `node:fs/promises`. */
+export const userFiles: UserFiles = {
+  access: callOf('access'),
+  lstat: callOf('lstat'),
+  mkdir: callOf('mkdir'),
+  readdir: callOf('readdir'),
+  readlink: callOf('readlink'),
+  readStart: callOf('readStart'),
+  realpath: callOf('realpath'),
+  rename: callOf('rename'),
+  rmdir: callOf('rmdir'),
+  stat: callOf('stat'),
+  symlink: callOf('symlink', 1),
+  unlink: callOf('unlink'),
+  exists: async (path) => (await whenThere(userFiles.access(path), UNREADABLE)) !== null,
+};
+
+/** A job says that it waits for a path once a call on that has taken this long. */
+export const TELL_AFTER_MS = 2000;
+
+/** The paths on which a call has been waiting for `ms` or longer, the oldest first. */
+export const blockedPaths = (ms = TELL_AFTER_MS): string[] =>
+  [...underWay].filter(([, sinceMs]) => performance.now() - sinceMs >= ms).map(([path]) => path);
+
+/** Says why something waits for a path, and what a person can do. */
+export const blockedText = (path: string): string =>
+  `waits for ${path}, which does not answer: a network mount may be dead, or macOS asks on its screen whether node may use that folder`;
+
+/**
+ * Waits for work that touches users' files, and calls `tell` once if it hangs meanwhile.
+ * @param near the path that the work is about: of all blocked ones, the most similar is named
+ */
+export async function tellIfBlocked<T>(work: Promise<T>, near: string, tell: (text: string) => void): Promise<T> {
+  const startMs = performance.now();
+  const sameChars = (path: string): number => [...path, ''].findIndex((char, at) => char !== near[at]);
+  const timer = setInterval(() => {
+    if (performance.now() - startMs < TELL_AFTER_MS) return;
+    const [path] = blockedPaths().toSorted((one, other) => sameChars(other) - sameChars(one));
+    if (path === undefined) return;
+    clearInterval(timer);
+    tell(blockedText(path));
+  }, BLOCKED_MS).unref();
+  try {
+    return await work;
+  } finally {
+    clearInterval(timer);
+  }
+}
+
+/** Since when each thread of this process has been at work that may block, in monotonic ms. */
+const heldThreads = new Map<Promise<unknown>, number>();
+
+/** Waits for what a thread of this process does, and lets `dieIfBlocked` know of it meanwhile. */
+export function holdingThread<T>(work: Promise<T>): Promise<T> {
+  heldThreads.set(work, performance.now());
+  return work.finally(() => heldThreads.delete(work));
+}
+
+/** Call this when a process has done all that it must: it can't exit while one of its threads is blocked. */
+export function dieIfBlocked(): void {
+  const isBlocked = [...heldThreads.values()].some((sinceMs) => performance.now() - sinceMs >= BLOCKED_MS);
+  if (isBlocked) process.kill(process.pid, 'SIGKILL');
+}
+
+/** Has a shell enter `cwd` and start the program. `spawn` itself waits on the main thread until both are done. */
+export const throughShell = (cwd: string, file: string, args: readonly string[]) => ({
+  file: '/bin/sh',
+  args: ['-c', 'cd -- "$1" && shift && exec "$@"', 'sh', cwd, file, ...args],
+  cwd: '/',
+});
