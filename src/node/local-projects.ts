@@ -199,12 +199,12 @@ export class LocalProjects implements ProjectCarrier {
 
   /** Deletes project files that are too old or exceed their quota. If nothing runs, also the folders of `PathViews`. */
   async #sweep(): Promise<void> {
-    const { files, log, config } = this.#options;
+    const { files, log, config, home } = this.#options;
     const shelfDays = config.jobs.keep_days;
     const stateDays = Math.max(shelfDays, config.workspaces.keep_days);
     try {
       this.returns.sweep(Date.now() - stateDays * DAY_MS);
-      for (const jobs of await files.sweepProjects(shelfDays, stateDays))
+      for (const jobs of await files.sweepProjects(shelfDays, stateDays, home.conflicts))
         log.info('the shelf let go of old changes', { jobs });
       this.#oldOrigins.packs.sweep({ keepDays: shelfDays, quotaBytes: config.workspaces.quota_bytes }, Date.now());
       await files.sweep(config.workspaces.keep_days);

@@ -25,7 +25,7 @@ export interface ProjectFiles {
   /** @param offset the index of the first file */
   diff(shelved: ShelvedJob, offset: number): Promise<DiffReport>;
   /** Lets go of what is too old. @returns lines for the log about what was let go of the shelf */
-  sweepProjects(shelfDays: number, stateDays: number): Promise<readonly string[]>;
+  sweepProjects(shelfDays: number, stateDays: number, conflicts: string): Promise<readonly string[]>;
 }
 
 export interface SurveyRequest {

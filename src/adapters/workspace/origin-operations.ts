@@ -10,6 +10,7 @@ import { findProject, homeFolders } from './look/project-root.ts';
 import { diffOf } from './rounds/diff.ts';
 import { PROJECT_FILE, ProjectStore, SHELF_FILE } from './rounds/project-store.ts';
 import { runRound } from './rounds/round.ts';
+import { removeCopies } from './rounds/shelving.ts';
 import { survey } from './rounds/survey.ts';
 import { take } from './rounds/take.ts';
 import { Shelf, type ShelfSet } from './shelf/shelf.ts';
@@ -78,12 +79,14 @@ export class OriginOperations implements ProjectFiles {
     return last?.batch ?? last?.jobs[0] ?? null;
   }
 
-  async sweepProjects(shelfDays: number, stateDays: number): Promise<readonly string[]> {
+  async sweepProjects(shelfDays: number, stateDays: number, conflicts: string): Promise<readonly string[]> {
     const lines: string[] = [];
     for (const project of this.#projects()) {
       await this.inTurn(project, (store) => {
         const nowMs = Date.now();
-        const jobs = new Set(store.shelf.letGoBefore(nowMs - shelfDays * DAY_MS, nowMs).flatMap((set) => set.jobs));
+        const old = store.shelf.letGoBefore(nowMs - shelfDays * DAY_MS, nowMs);
+        for (const set of old) removeCopies(store.shelf, set, conflicts);
+        const jobs = new Set(old.flatMap((set) => (set.isGone ? [] : set.jobs)));
         if (jobs.size > 0) lines.push(`${project.root}: ${[...jobs].join(' ')}`);
         store.sweep(nowMs - stateDays * DAY_MS);
         const isUnused = statSync(join(store.folder, PROJECT_FILE)).mtimeMs < nowMs - stateDays * DAY_MS;

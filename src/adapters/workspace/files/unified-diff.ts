@@ -8,7 +8,7 @@ export type Version =
   | { readonly kind: 'link'; readonly target: string };
 
 /** The size of one file's hunks as JSON. A change of kind has two parts, and both fit into one frame of 1 MiB. */
-export const HUNKS_BYTES_MAX = 448 * KIB;
+const HUNKS_BYTES_MAX = 448 * KIB;
 /** The search for the shortest patch takes the square of its changed lines. Beyond these, all between is replaced. */
 const EDIT_LINES_MAX = 2000;
 const SEARCH_MS_MAX = 500;

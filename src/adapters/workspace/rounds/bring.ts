@@ -13,8 +13,8 @@ export interface Bringing {
   readonly here: ReadonlyMap<string, At>;
   readonly contentOf: (path: string) => Pick<Placing, 'content' | 'appends'>;
   readonly areClocksApart: boolean;
-  /** Called for each step with the placings that were done. */
-  readonly onPlaced: (placings: readonly Placing[]) => void;
+  /** This is called for each step with the placings that were done. */
+  readonly onPlaced?: (placings: readonly Placing[]) => void;
 }
 
 /** Makes the project's folder as the plan says. @returns what was not placed, as in `Sender.unplaced` */
@@ -39,7 +39,7 @@ export async function bringHere(store: ProjectStore, report: Report, bringing: B
       const isOnlyDated = fileOf(entry)?.hash === null && fileOf(seen)?.mode === fileOf(entry)?.mode;
       if (!looksTheSame(seen, entry) && !isOnlyDated) report.placed(path, seen, entry);
     }
-    onPlaced(done);
+    onPlaced?.(done);
   }
   return unplaced;
 }

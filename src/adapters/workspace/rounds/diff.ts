@@ -6,13 +6,13 @@ import { unifiedDiff, type Version } from '../files/unified-diff.ts';
 import { describeGitChange } from '../repository/git-shelf.ts';
 import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import type { ProjectStore } from './project-store.ts';
-import { namesOfPaths } from './report.ts';
+import { Report } from './report.ts';
 
 /** An answer ends with the file that passes this size, so that it fits into a frame of the control socket. */
 const PAGE_BYTES = 64 * KIB;
 const GIT_LINES_MAX = 100;
 
-/** What a job did to the project, and what of it waits, from the file at `offset` on. */
+/** Shows what a job did to the project, and what of it waits, from the file at `offset` on. */
 export async function diffOf(store: ProjectStore, job: string, offset: number): Promise<DiffReport> {
   const sets = store.shelf.of(job).map(([, set]) => set);
   const versionOf = (entry: At): Version | null => {
@@ -34,34 +34,25 @@ export async function diffOf(store: ProjectStore, job: string, offset: number): 
     const lines = (await describeGitChange(store.git, change)).split('\n').filter((line) => line !== '');
     git.push(...lines.map((line) => (isApplied ? line : `not in effect here: ${line}`)));
   }
+  const more = Math.max(0, all.length - offset - files.length);
+  return { job, notices: noticesOf(job, sets), git: git.slice(0, GIT_LINES_MAX), files, more };
+}
+
+function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
+  const report = new Report();
+  const cameHome = sets.flatMap(({ why, files }) => (why === 'came home' ? files : []));
+  const ignored = cameHome.flatMap(({ path, before }) =>
+    isFileOrLink(before) && before?.top !== undefined ? [path] : [],
+  );
+  report.tellOf(ignored, (names) => `it also replaced or deleted ignored files, which \`undo\` puts back: ${names}`);
+  if (sets.some(({ isGone }) => isGone))
+    report.tell('the shelf has let go of some of its changes, for their age or its size');
   const others = new Set(sets.flatMap(({ jobs }) => jobs)).size - 1;
-  const ignored = sets
-    .flatMap(({ why, files: some }) => (why === 'came home' ? some : []))
-    .filter(({ before }) => isFileOrLink(before) && before?.top !== undefined);
-  const notices = [
-    ...(ignored.length > 0
-      ? [
-          `it also replaced or deleted ignored files, which \`undo\` puts back: ${namesOfPaths(ignored.map(({ path }) => path))}`,
-        ]
-      : []),
-    ...(sets.some(({ isGone }) => isGone)
-      ? ['the shelf has let go of some of its changes, for their age or its size']
-      : []),
-    ...(others > 0
-      ? [
-          sets[0]?.batch === job
-            ? `these are the changes of a whole batch, in which ${others + 1} commands ran`
-            : `${others} more ran in the project on that node meanwhile, and their changes are among these`,
-        ]
-      : []),
-  ];
-  return {
-    job,
-    notices,
-    git: git.slice(0, GIT_LINES_MAX),
-    files,
-    more: Math.max(0, all.length - offset - files.length),
-  };
+  if (others > 0 && sets[0]?.batch === job)
+    report.tell(`these are the changes of a whole batch, in which ${others + 1} commands ran`);
+  else if (others > 0)
+    report.tell(`${others} more ran in the project on that node meanwhile, and their changes are among these`);
+  return [...report.notices];
 }
 
 type Shown = ShelfFile & Pick<DiffFile, 'state'>;

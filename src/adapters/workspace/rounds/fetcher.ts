@@ -1,7 +1,7 @@
 import { readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { formatSize } from '../../../base/units.ts';
 import { isText, TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
-import { fileOf } from '../../../core/workspace/rounds/states.ts';
+import { type FileAt, fileOf } from '../../../core/workspace/rounds/states.ts';
 import type { Entries, FileEntry } from '../../../wire/entry.ts';
 import type { Placing } from '../../../wire/tree-calls.ts';
 import { hashOf } from '../files/file-content.ts';
@@ -9,9 +9,7 @@ import { resumableName } from '../side/folder-side.ts';
 import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './carry.ts';
 import type { RoundParts } from './compare.ts';
 
-export interface Wanted {
-  readonly path: string;
-  readonly entry: FileEntry;
+export interface Wanted extends FileAt {
   /** The file here has this many of its first bytes, and gets the rest appended. */
   readonly offset?: number;
 }
@@ -68,14 +66,14 @@ export class Fetcher {
     return this.#staged.get(path) ?? {};
   }
 
-  /** The bytes of a small file that was fetched whole; else null. */
+  /** Reads a small file that was fetched whole. */
   bytesOf(path: string): Uint8Array | null {
     const staged = this.#staged.get(path);
     return staged === undefined || staged.appends ? null : readFileSync(this.#parts.store.side.staged(staged.content));
   }
 
   /** Keeps a file that was fetched whole, for the shelf. */
-  keep(path: string, { hash, size }: FileEntry): void {
+  keep({ path, entry: { hash, size } }: FileAt): void {
     const { side, contents } = this.#parts.store;
     const staged = this.#staged.get(path);
     if (hash === null || staged === undefined) return;
@@ -96,14 +94,8 @@ export class Fetcher {
     const content = resumableName(path, offset ?? 0, entry.hash);
     const like = offset === undefined ? likeOf(path, entry, this.#here) : null;
     const piece = { path, offset: offset ?? 0, size: entry.size - (offset ?? 0) };
-    const copied = await copyLarge({
-      ...piece,
-      from: tree,
-      to: store.side,
-      name: content,
-      like,
-      onBytes: () => undefined,
-    });
+    const ends = { from: tree, to: store.side, onBytes: () => undefined };
+    const copied = await copyLarge({ ...piece, ...ends, name: content, like });
     if (copied === null) return;
     if (offset !== undefined) this.#staged.set(path, { content, appends: true });
     else if ((copied.hash ?? (await store.side.hashOfStaged(content))) === entry.hash)

@@ -3,15 +3,18 @@ import { TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
 import {
   type At,
   fileOf,
+  filesOf,
   FOLDER,
   foldersAbove,
   hasSameContent,
   isFileOrLink,
   isLog,
   looksTheSame,
+  pathsWhere,
+  type SideName,
   sizeOf,
+  withUnits,
 } from '../../../core/workspace/rounds/states.ts';
-import type { FileEntry } from '../../../wire/entry.ts';
 import { isWithin } from '../../../wire/tree-path.ts';
 import { lookAt } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
@@ -20,8 +23,7 @@ import type { ShelfFile } from '../shelf/shelf.ts';
 import { NO_BYTES } from '../side/call-frame.ts';
 import { bringHere } from './bring.ts';
 import { type RoundParts, SECRET_MODE } from './compare.ts';
-import { type Decided, madeOf, type Situation } from './decide.ts';
-import { namesOfPaths } from './report.ts';
+import { type Decided, madeOf, type Situation, startOf } from './decide.ts';
 import type { Shelving } from './shelving.ts';
 import { keepHere } from './texts.ts';
 
@@ -33,98 +35,82 @@ const LINK_MODE = 0o120_000;
 export async function shelve(
   parts: RoundParts,
   situation: Situation,
-  decided: Decided,
-  shelving: Shelving,
-  git: GitRound,
-) {
-  const { store } = parts;
-  const { states, looks } = situation;
-  const { plan, waits, losers, fetcher, unitOf, left } = decided;
-  const fileAt = (path: string, before: At, after: At, isApplied = false): ShelfFile => {
-    const unit = unitOf.get(path);
-    const marked = (entry: At): At => entry && { ...entry, top: states.topOf(path) ?? undefined };
-    return {
-      path,
-      before: marked(before),
-      after: marked(after),
-      isApplied,
-      unit: unit && { name: unit.name, kind: unit.kind },
-    };
-  };
-  const final = (path: string): At => (plan.has(path) ? plan : states.here).get(path);
-  const lostHere = new Set(losers.flatMap(({ path, side }) => (side === 'here' ? [path] : [])));
-  const replaced = [...plan.keys()].filter((path) => isRecorded(parts, situation, decided, path));
-  const members = replaced.flatMap((path) =>
-    unitOf.get(path)?.kind === 'database' ? (unitOf.get(path)?.members ?? []) : path,
-  );
-  const recorded = [...new Set(members)];
-  const needed = [...new Set([...recorded, ...lostHere])].flatMap((path): [string, FileEntry][] => {
-    const entry = fileOf(states.here.get(path));
-    return entry === undefined ? [] : [[path, entry]];
-  });
-  for (const path of [...waits.keys(), ...losers.map((one) => one.path)]) {
-    const entry = fileOf(states.there.get(path));
-    if (entry !== undefined && !lostHere.has(path)) fetcher.keep(path, entry);
-  }
-  for (const path of await keepHere(store, needed)) {
-    for (const member of unitOf.get(path)?.members ?? [path]) if (plan.delete(member)) left.add(member);
-    states.unsteady.add(path);
-  }
-  await shelveWaiting(parts, states, waits, { shelving, git, fileAt });
-  const hasCut = situation.jobs.some(({ stage }) => stage === 'cut');
-  const isFirstCopy = (path: string): boolean =>
-    parts.request.isSecondCopy || (hasCut && madeOf(store, states, path)?.isSecondCopy === true);
-  const lost = losers.filter(({ path }) => !left.has(path));
-  for (const { path, side } of lost) shelving.losses.set(path, isFirstCopy(path) ? 'first copy' : side);
-  shelving.add(
-    'conflict',
-    lost.map(({ path, entry }) => fileAt(path, final(path), entry)),
-  );
-  const real = (path: string): At =>
-    looks.here.secrets.has(path) ? withRealMode(situation, path, states.here.get(path)) : states.here.get(path);
-  const record = recorded.filter((path) => !left.has(path));
-  shelving.add(
-    'came home',
-    record.map((path) => fileAt(path, real(path), withRealMode(situation, path, final(path)), true)),
-  );
-}
-
-async function shelveWaiting(
-  parts: RoundParts,
-  states: Situation['states'],
-  waits: Decided['waits'],
   {
-    shelving,
-    git,
-    fileAt,
-  }: { shelving: Shelving; git: GitRound; fileAt: (path: string, before: At, after: At) => ShelfFile },
+    plan,
+    waits,
+    losers,
+    fetcher,
+    units,
+    left,
+  }: Pick<Decided, 'plan' | 'waits' | 'losers' | 'fetcher' | 'units' | 'left'>,
+  shelving: Shelving,
 ): Promise<void> {
+  const { store, request } = parts;
+  const { states, jobs, git } = situation;
+  const fileAt = (path: string, before: At, after: At, isApplied = false): ShelfFile => {
+    const [top, unit] = [states.topOf(path) ?? undefined, units.get(path)];
+    const marked = { before: before && { ...before, top }, after: after && { ...after, top } };
+    return { path, ...marked, isApplied, unit: unit && { name: unit.name, kind: unit.kind } };
+  };
+  const lostOn = (side: SideName): string[] =>
+    losers.flatMap((one) => (one.side === side && !left.has(one.path) ? [one.path] : []));
+  const replaced = pathsWhere(plan, (planned, path) => isRecorded(parts, situation, planned, path));
+  const recorded = new Set(
+    replaced.flatMap((path) => (units.get(path)?.kind === 'database' ? [...withUnits([path], units)] : path)),
+  );
+  for (const file of filesOf(states.there, [...waits.keys(), ...lostOn('there')])) fetcher.keep(file);
+  const unkept = await keepHere(store, filesOf(states.here, new Set([...recorded, ...lostOn('here')])));
+  for (const path of unkept) states.unsteady.add(path);
+  for (const path of withUnits(unkept, units)) if (plan.delete(path)) left.add(path);
+
   const committed = await committedOf(
     parts,
     git,
-    [...waits].flatMap(([path, why]) => (why === 'another branch' ? [path] : [])),
+    pathsWhere(waits, (why) => why === 'another branch'),
   );
   for (const why of new Set(waits.values())) {
-    const files = [...waits].flatMap(([path, reason]) => {
-      const agreed = (states.isStateless ? states.here : states.agreed).get(path);
-      const [before, after] = [committed.has(path) ? committed.get(path) : agreed, states.there.get(path)];
+    const files = pathsWhere(waits, (reason) => reason === why).flatMap((path) => {
+      const before = (committed.has(path) ? committed : states.isStateless ? states.here : states.agreed).get(path);
+      const after = states.there.get(path);
       const isCommitted = committed.has(path) && hasSameContent(before, after);
       const isCommitsFolder = committed.size > 0 && !isFileOrLink(before) && !isFileOrLink(after);
-      return reason !== why || isCommitted || isCommitsFolder ? [] : [fileAt(path, before, after)];
+      return isCommitted || isCommitsFolder ? [] : [fileAt(path, before, after)];
     });
     shelving.add(why, shelving.unheld(why, files));
   }
+
+  const final = (path: string): At => (plan.has(path) ? plan : states.here).get(path);
+  const hasCut = jobs.some(({ stage }) => stage === 'cut');
+  const lost = losers
+    .filter(({ path }) => !left.has(path))
+    .map(({ path, entry, side }) => {
+      const isFirstCopy = request.isSecondCopy || (hasCut && madeOf(store, states, path)?.isSecondCopy === true);
+      shelving.losses.set(path, isFirstCopy ? 'first copy' : side);
+      return fileAt(path, final(path), entry);
+    });
+  shelving.add('conflict', lost);
+  const record = [...recorded]
+    .filter((path) => !left.has(path))
+    .map((path) =>
+      fileAt(
+        path,
+        withRealMode(situation, path, states.here.get(path)),
+        withRealMode(situation, path, final(path)),
+        true,
+      ),
+    );
+  shelving.add('came home', record);
 }
 
 /** All changes of sources keep a way back. So does an ignored file that was made here, unless it is built or a log that grew. */
-function isRecorded({ store }: RoundParts, { states }: Situation, { plan, unitOf }: Decided, path: string): boolean {
+function isRecorded({ store }: RoundParts, { states }: Situation, planned: At, path: string): boolean {
   const mine = states.here.get(path);
-  if (looksTheSame(plan.get(path), mine)) return false;
-  if (states.topOf(path) === null) return true;
+  if (looksTheSame(planned, mine)) return false;
+  const top = states.topOf(path);
+  if (top === null) return true;
   if (!isFileOrLink(mine) || (isLog(path) && states.grewThere.has(path))) return false;
   // One program makes a build folder of any folder, so small files that vanish from it may be somebody's work.
-  if (unitOf.get(path)?.kind === 'build' && (plan.get(path) !== undefined || sizeOf(mine) > TEXT_BYTES_MAX))
-    return false;
+  if (states.builds.has(top) && !isLog(path) && (planned !== undefined || sizeOf(mine) > TEXT_BYTES_MAX)) return false;
   return mine?.kind === 'link' || store.made.get(path)?.hash !== fileOf(mine)?.hash;
 }
 
@@ -158,8 +144,10 @@ export async function placeHere(parts: RoundParts, situation: Situation, { plan,
   const { store, pair, report, request } = parts;
   const { states, looks } = situation;
   await clearRemovedFolders(parts, situation, plan);
-  const real = (entries: ReadonlyMap<string, At>): Map<string, At> =>
-    new Map([...plan.keys()].map((path) => [path, withRealMode(situation, path, entries.get(path))]));
+  const real = (entries: ReadonlyMap<string, At>): ReadonlyMap<string, At> =>
+    looks.here.secrets.size === 0
+      ? entries
+      : new Map([...plan.keys()].map((path) => [path, withRealMode(situation, path, entries.get(path))]));
   for (const [path, planned] of plan) {
     const [old, theirs] = [fileOf(states.here.get(path)), states.there.get(path)];
     if (old === undefined || theirs === undefined || planned?.kind !== 'file' || hasSameContent(old, planned)) continue;
@@ -167,8 +155,8 @@ export async function placeHere(parts: RoundParts, situation: Situation, { plan,
   }
   pair.bringing.flush();
   const unplaced = await bringHere(store, report, {
-    plan: looks.here.secrets.size === 0 ? plan : real(plan),
-    here: looks.here.secrets.size === 0 ? states.here : real(states.here),
+    plan: real(plan),
+    here: real(states.here),
     contentOf: (path) => fetcher.contentOf(path),
     areClocksApart: looks.skewMs !== 0,
     onPlaced: (placings) => {
@@ -195,18 +183,18 @@ async function clearRemovedFolders(
   plan: ReadonlyMap<string, At>,
 ): Promise<void> {
   const cleared = new Set(jobs.flatMap((job) => job.cleared));
-  const sinceMs = Math.min(...jobs.map((job) => job.sinceMs));
   const isOld = (path: string): boolean =>
-    (lookAt(`${bytesOfText(store.project.root)}/${path}`)?.ctimeMs ?? 0) <= sinceMs;
-  const inside = [...looks.here.out].filter(([path]) => liesInRemovedFolder(path, plan));
-  const goes = ([path, why]: readonly [string, string]): boolean =>
-    why === 'cache' || (why === 'dependency' && isWithin(path, cleared) && isOld(path));
-  const going = new Set(inside.filter(goes).map(([path]) => path));
-  await store.side.clear([...going]);
-  const staying = inside.map(([path]) => path).filter((path) => !going.has(path));
-  if (staying.length === 0) return;
-  report.tell(
-    `a folder was deleted on ${request.nodeName}, but what had not gone there is still here: ${namesOfPaths(staying)}`,
+    (lookAt(`${bytesOfText(store.project.root)}/${path}`)?.ctimeMs ?? 0) <= startOf(jobs);
+  const [going, staying]: [string[], string[]] = [[], []];
+  for (const [path, why] of looks.here.out) {
+    if (!liesInRemovedFolder(path, plan)) continue;
+    const goes = why === 'cache' || (why === 'dependency' && isWithin(path, cleared) && isOld(path));
+    (goes ? going : staying).push(path);
+  }
+  await store.side.clear(going);
+  report.tellOf(
+    staying,
+    (names) => `a folder was deleted on ${request.nodeName}, but what had not gone there is still here: ${names}`,
   );
 }
 
@@ -217,16 +205,9 @@ export async function removeEmptied(
   plan: ReadonlyMap<string, At>,
 ): Promise<void> {
   const folders = repositories.flatMap((folder) => [folder, ...foldersAbove(folder)]);
-  const gone = folders
-    .filter((path) => plan.has(path) && plan.get(path) === undefined)
-    .sort()
-    .toReversed();
-  if (gone.length > 0)
-    await store.side.place(
-      gone.map((path) => ({ path, seen: FOLDER })),
-      NO_BYTES,
-      false,
-    );
+  const gone = folders.filter((path) => plan.has(path) && plan.get(path) === undefined).sort();
+  const placings = gone.toReversed().map((path) => ({ path, seen: FOLDER }));
+  if (placings.length > 0) await store.side.place(placings, NO_BYTES, false);
 }
 
 export const liesInRemovedFolder = (path: string, plan: ReadonlyMap<string, At>): boolean =>

@@ -1,161 +1,104 @@
-import { bytesOfText } from '../../../base/byte-text.ts';
 import {
   type At,
   fileOf,
+  filesOf,
+  FOLDER,
   foldersAbove,
   hasSameContent,
   looksTheSame,
+  pathsWhere,
   seemsTheSame,
   timeOf,
 } from '../../../core/workspace/rounds/states.ts';
 import { OLDEST_US } from '../../../core/workspace/rounds/times.ts';
 import { waitingChanges } from '../../../core/workspace/rounds/waiting.ts';
-import type { Entry, FileEntry } from '../../../wire/entry.ts';
+import type { Entry } from '../../../wire/entry.ts';
 import type { Placed } from '../../../wire/tree-calls.ts';
 import { isWithin } from '../../../wire/tree-path.ts';
 import { OutputGlobs } from '../patterns/output-globs.ts';
-import type { Side } from '../side/folder-side.ts';
 import { bringHere } from './bring.ts';
-import type { RoundParts } from './compare.ts';
-import { pathsThatRun, type Situation } from './decide.ts';
+import type { Compared, RoundParts } from './compare.ts';
+import { type Situation, startOf, waitRulesOf } from './decide.ts';
 import { Fetcher } from './fetcher.ts';
-import { namesOfPaths, wordFor } from './report.ts';
+import { shelve } from './home.ts';
+import { wordFor } from './report.ts';
 import type { Shelving } from './shelving.ts';
-import { keepHere } from './texts.ts';
+import { hashUnread } from './texts.ts';
 
-const NOTHING_WAITS = {
-  verdict: null,
-  owed: new Set<string>(),
-  isSplit: false,
-  units: [],
-  removed: new Set<string>(),
-  deletedBefore: 0,
-  isOfJobs: () => false,
-} as const;
-
-export interface Outputs {
+interface Outputs {
   readonly unplaced: ReadonlyMap<string, Exclude<Placed, true>>;
   readonly unmatched: readonly string[];
   readonly globs: OutputGlobs;
 }
 
-/** The outputs that differ, with their folders, and what lies at these paths on each side. */
-interface Apart {
-  readonly here: Map<string, Entry>;
-  readonly there: Map<string, Entry>;
-  readonly changed: Set<string>;
-}
-
 /**
  * Brings the files that `--out` names and that no round exchanges, since they are bound to their place, over the budget,
- * or dependencies. They replace what is here, and are not agreed.
+ * or dependencies. They replace what is here, and are not agreed. The shelf does for them what it does in any round.
  */
-export async function bringOutputs(parts: RoundParts, situation: Situation, shelving: Shelving): Promise<Outputs> {
-  const { store, report, request } = parts;
-  const { states, looks, jobs } = situation;
+export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelving: Shelving): Promise<Outputs> {
+  const { store, report } = parts;
+  const { looks, jobs } = ofRound;
   const globs = new OutputGlobs(jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)));
-  const unplaced = new Map<string, Exclude<Placed, true>>();
-  if (globs.isEmpty) return { unplaced, unmatched: [], globs };
-  const all = [...looks.there.entries].filter(([, entry]) => entry.kind !== 'folder').map(([path]) => path);
-  const { here, there, changed } = await apartOf(
-    parts,
-    situation,
-    all.filter((path) => globs.matches(path)),
-  );
-  const { waits } = waitingChanges(
-    { ...states, agreed: here, here, there, changed },
-    {
-      ...NOTHING_WAITS,
-      root: bytesOfText(request.scan.project.root),
-      pathsThatRun: await pathsThatRun(store, looks.here),
-      named: new Set(jobs.flatMap(({ named }) => named)),
-    },
-  );
+  if (globs.isEmpty) return { unplaced: new Map(), unmatched: [], globs };
+  const all = pathsWhere(looks.there.entries, ({ kind }) => kind !== 'folder');
+  const matching = all.filter((path) => globs.matches(path));
+  const states = await statesOf(parts, ofRound, matching);
+  const { here, there, changed, bound } = states;
+  const situation = { ...ofRound, states, verdict: null, isSplit: false };
+  const waits = new Map(waitingChanges(states, await waitRulesOf(parts, situation)).waits);
   const fetcher = new Fetcher(parts, here);
   const wanted = filesOf(there, changed);
-  // As in any round, a file that was made here keeps a way back, unless it is built.
-  const replaced = filesOf(here, changed).filter(({ path }) => !isWithin(path, states.builds) && !waits.has(path));
-  const open = await store.side.writing(wanted.map(({ path }) => path));
-  const unkept = await keepHere(
-    store,
-    replaced.map(({ path, entry }) => [path, entry]),
-  );
-  for (const path of [...open, ...unkept, ...(await fetcher.fetch(wanted))])
-    if (changed.delete(path)) unplaced.set(path, 'EBUSY');
-  for (const { path, entry } of wanted) if (waits.has(path)) fetcher.keep(path, entry);
-  store.contents.flush();
-  const shelved = (paths: readonly string[], isApplied: boolean) =>
-    paths.map((path) => ({ path, before: here.get(path), after: there.get(path), isApplied }));
-  shelving.add(
-    'runs things',
-    shelved(
-      [...waits.keys()].filter((path) => changed.delete(path)),
-      false,
-    ),
-  );
-  shelving.add(
-    'came home',
-    shelved(
-      replaced.map(({ path }) => path).filter((path) => changed.has(path)),
-      true,
-    ),
-  );
-  // What was built for another place must not pass for up to date here.
-  const dated = (path: string, entry: At): At =>
-    entry?.kind === 'file' && isWithin(path, states.bound) ? { ...entry, timeUs: OLDEST_US } : entry;
-  const failed = await bringHere(store, report, {
-    plan: new Map([...changed].map((path) => [path, dated(path, there.get(path))])),
+  const left = new Set([
+    ...(await store.side.writing(wanted.map(({ path }) => path))),
+    ...(await fetcher.fetch(wanted)),
+  ]);
+  const plan = new Map<string, At>();
+  for (const path of changed) {
+    const entry = there.get(path);
+    // What was built for another place must not pass for up to date here.
+    const dated = entry?.kind === 'file' && isWithin(path, bound) ? { ...entry, timeUs: OLDEST_US } : entry;
+    if (left.has(path)) waits.delete(path);
+    else if (!waits.has(path)) plan.set(path, dated);
+  }
+  await shelve(parts, situation, { plan, waits, losers: [], fetcher, units: new Map(), left }, shelving);
+  const unplaced = await bringHere(store, report, {
+    plan,
     here,
     contentOf: (path) => fetcher.contentOf(path),
     areClocksApart: looks.skewMs !== 0,
-    onPlaced: () => undefined,
   });
-  return { unplaced: new Map([...unplaced, ...failed]), unmatched: globs.unmatchedBy(all), globs };
+  for (const path of left) unplaced.set(path, 'EBUSY');
+  return { unplaced, unmatched: globs.unmatchedBy(all), globs };
 }
 
-async function apartOf(parts: RoundParts, situation: Situation, outputs: readonly string[]): Promise<Apart> {
+/** The states in which only the node has changed those outputs that differ, with their folders. All count as ignored. */
+async function statesOf(
+  parts: RoundParts,
+  { states, looks, jobs }: Situation,
+  outputs: readonly string[],
+): Promise<Compared> {
   const { store, tree, report, request } = parts;
-  const { states, looks, jobs } = situation;
-  const secrets = [...looks.here.out].flatMap(([path, why]) => (why === 'secret' ? [path] : []));
-  const spared = new Set([...secrets, ...states.folded]);
-  const paths = outputs.filter(
-    (path) =>
-      !states.changed.has(path) &&
-      !looksTheSame(states.here.get(path), states.there.get(path)) &&
-      !isWithin(path, spared),
-  );
+  const spared = new Set([...pathsWhere(looks.here.out, (why) => why === 'secret'), ...states.folded]);
+  const isApart = (path: string): boolean =>
+    !states.changed.has(path) && !looksTheSame(states.here.get(path), states.there.get(path));
+  const paths = outputs.filter((path) => isApart(path) && !isWithin(path, spared));
   const changed = new Set([...paths, ...paths.flatMap(foldersAbove)]);
   const here = await store.side.entriesAt(changed);
-  const there = new Map<string, Entry>(
-    [...changed].map((path) => [path, looks.there.entries.get(path) ?? { kind: 'folder' }]),
-  );
-  for (const path of changed) if (seemsTheSame(there.get(path), here.get(path))) changed.delete(path);
-  await Promise.all([hashInto(here, changed, store.side), hashInto(there, changed, tree)]);
-  for (const path of changed) if (hasSameContent(there.get(path), here.get(path))) changed.delete(path);
-  const sinceUs = (Math.min(...jobs.map(({ sinceMs }) => sinceMs)) + looks.skewMs) * 1000;
-  const isOutdated = ({ path, entry }: { path: string; entry: FileEntry }): boolean =>
-    entry.timeUs < Math.min(sinceUs, timeOf(here.get(path))) && !isWithin(path, states.bound);
-  const outdated = filesOf(there, changed)
-    .filter(isOutdated)
-    .map(({ path }) => path);
-  for (const path of outdated) changed.delete(path);
-  if (outdated.length > 0) {
-    const what = `${namesOfPaths(outdated)} ${wordFor(outdated, 'is', 'are')} as new here as on ${request.nodeName}, or newer`;
-    report.tell(`${what}, and the command wrote nothing to that: it was not replaced`);
+  const there = new Map<string, Entry>();
+  for (const path of changed) {
+    const entry = looks.there.entries.get(path) ?? FOLDER;
+    there.set(path, entry.kind === 'file' ? { ...entry, twin: undefined } : entry);
+    if (seemsTheSame(entry, here.get(path))) changed.delete(path);
   }
-  return { here, there, changed };
-}
-
-function filesOf(side: ReadonlyMap<string, Entry>, paths: Iterable<string>): { path: string; entry: FileEntry }[] {
-  return [...paths].flatMap((path) => {
-    const entry = fileOf(side.get(path));
-    return entry === undefined ? [] : [{ path, entry }];
-  });
-}
-
-async function hashInto(entries: Map<string, Entry>, paths: Iterable<string>, side: Side): Promise<void> {
-  const files = filesOf(entries, paths);
-  const hashed = await side.hash(files.map(({ path, entry }) => ({ ...entry, path, prefixBytes: 0 })));
-  for (const [at, { path, entry }] of files.entries())
-    entries.set(path, { ...entry, twin: undefined, hash: hashed[at]?.hash ?? null });
+  await Promise.all([hashUnread(store.side, here, changed), hashUnread(tree, there, changed)]);
+  for (const path of changed) if (hasSameContent(there.get(path), here.get(path))) changed.delete(path);
+  const sinceUs = (startOf(jobs) + looks.skewMs) * 1000;
+  const isOutdated = (path: string): boolean =>
+    (fileOf(there.get(path))?.timeUs ?? Infinity) < Math.min(sinceUs, timeOf(here.get(path)));
+  const outdated = [...changed].filter((path) => isOutdated(path) && !isWithin(path, states.bound));
+  for (const path of outdated) changed.delete(path);
+  const isNew = `${wordFor(outdated, 'is', 'are')} as new here as on ${request.nodeName}, or newer`;
+  report.tellOf(outdated, (names) => `${names} ${isNew}, and the command wrote nothing to that: it was not replaced`);
+  const topOf = (path: string): string => states.topOf(path) ?? path;
+  return { ...states, agreed: here, here, there, changed, topOf, unsteady: new Set() };
 }

@@ -1,5 +1,6 @@
 import { textOfBytes } from '../../../base/byte-text.ts';
 import { namesOf } from '../../../base/names.ts';
+import { ownCommand } from '../../../base/own-command.ts';
 import { isFileOrLink, type At } from '../../../core/workspace/rounds/states.ts';
 import { cappedChanges, type Changes, type LeftThere } from '../../../wire/changes.ts';
 import { folderOf } from '../../../wire/tree-path.ts';
@@ -13,15 +14,21 @@ export class Report {
   readonly conflicts = new Set<string>();
   readonly held = new Set<string>();
   leftThere: readonly LeftThere[] = [];
-  /** Why files there were not fetched, for people. */
+  /** This tells people why files there were not fetched. */
   noRoom: string | null = null;
   readonly notices = new Set<string>();
   /** See `RoundOutcome.advice`. */
   readonly advice: string[] = [];
+  readonly #emptied = new Set<string>();
 
   tell = (notice: string): void => {
     if (this.notices.size < NOTICES_MAX) this.notices.add(notice);
   };
+
+  /** Gives a notice that names these paths, if there are any. */
+  tellOf(paths: readonly string[], notice: (names: string) => string, shownMax?: number): void {
+    if (paths.length > 0) this.tell(notice(namesOfPaths(paths, shownMax)));
+  }
 
   /** Notes what was placed here. A folder counts only as long as nothing in it does. */
   placed(path: string, before: At, after: At): void {
@@ -32,8 +39,6 @@ export class Report {
     } else if (isFileOrLink(before) || !this.#emptied.has(path)) this.deleted.add(path);
     if (after === undefined) this.#emptied.add(folderOf(path));
   }
-
-  readonly #emptied = new Set<string>();
 
   get changes(): Changes {
     const sorted = (paths: ReadonlySet<string>): string[] => [...paths].sort().map(textOfBytes);
@@ -47,10 +52,13 @@ export class Report {
   }
 }
 
-/** Paths, which are bytes, for one line of text. */
+/** Names paths, which are bytes, in one line of text. */
 export function namesOfPaths(paths: readonly string[], shownMax = 8): string {
   return namesOf(paths.slice(0, shownMax).map(textOfBytes), paths.length, shownMax);
 }
+
+/** A command of this program, as a notice quotes it. */
+export const quoted = (words: string): string => `\`${ownCommand(words)}\``;
 
 /** Picks the word for one thing or for several. */
 export const wordFor = ({ length }: readonly unknown[], one: string, several: string): string =>

@@ -102,7 +102,7 @@ class Round {
     const situation = { looks, states, jobs, verdict, isSplit, git };
     const decided = await decide(parts, situation);
     await this.#hashRaised(situation, decided);
-    await shelve(parts, situation, decided, this.#shelving, git);
+    await shelve(parts, situation, decided, this.#shelving);
     await git.before({ isHeld: verdict !== null && !pair.facts.owesGit, isSplit });
     const { unplaced, sent } = await this.#place(situation, decided);
     const { isSettled, hasMovedHere } = await git.after();

@@ -1,6 +1,5 @@
 import { chmodSync, copyFileSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { ownCommand } from '../../../base/own-command.ts';
 import { formatSize } from '../../../base/units.ts';
 import { hasSameContent, isFileOrLink, looksTheSame, type SideName } from '../../../core/workspace/rounds/states.ts';
 import type { WaitReason } from '../../../core/workspace/rounds/waiting.ts';
@@ -8,22 +7,21 @@ import { folderOf, isProtected, nameOf } from '../../../wire/tree-path.ts';
 import { pathOf } from '../files/byte-files.ts';
 import { at, TreeFolders } from '../files/tree-folders.ts';
 import { type GitChange, namesOfGitChange } from '../repository/git-shelf.ts';
-import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
+import type { Shelf, ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import type { RoundParts } from './compare.ts';
-import { namesOfPaths, wordFor } from './report.ts';
+import { namesOfPaths, quoted, wordFor } from './report.ts';
 
 /** So many losers of a round are also written to `conflicts/JOB`, where people can open them. */
 const CONFLICT_COPIES_MAX = 1000;
 
 /** Puts the sets of one round on the shelf, one for each reason, and says so. */
 export class Shelving {
-  /** Whose version lost at each path. Nobody needs to be told of a job's first copy. */
+  /** This says whose version lost at each path. Nobody needs to be told of a job's first copy. */
   readonly losses = new Map<string, SideName | 'first copy'>();
   readonly #parts: RoundParts;
   readonly #atMs: number;
   #hasRecorded = false;
-  readonly #ids = new Map<ShelfSet['why'], string>();
-  readonly #sets = new Map<ShelfSet['why'], ShelfSet>();
+  readonly #sets = new Map<ShelfSet['why'], { readonly id: string; readonly set: ShelfSet }>();
 
   constructor(parts: RoundParts, atMs: number) {
     this.#parts = parts;
@@ -49,10 +47,10 @@ export class Shelving {
 
   /** Ends the record of what came home. Another pass of the round may replace the same files, and makes its own. */
   endRecord(): void {
-    const id = this.#ids.get('came home');
+    const id = this.#sets.get('came home')?.id;
     if (id !== undefined) this.#parts.store.shelf.joinWithEarlier(id);
     this.#hasRecorded ||= id !== undefined;
-    for (const known of [this.#ids, this.#sets]) known.delete('came home');
+    this.#sets.delete('came home');
   }
 
   addGit(why: ShelfSet['why'], change: GitChange): void {
@@ -70,18 +68,16 @@ export class Shelving {
     const { store, report, request } = this.#parts;
     this.endRecord();
     if (this.#sets.size === 0 && !this.#hasRecorded) return;
-    for (const set of this.#sets.values()) {
+    for (const { set } of this.#sets.values()) {
       if (set.why === 'conflict') this.#tellOfConflicts(set);
       else if (set.why !== 'came home') this.#tellOfWaiting(set, set.why);
     }
     const gone = [...new Set(store.shelf.fitInto(request.shelfBytesMax).flatMap(({ jobs }) => jobs))];
     let needed: ReadonlySet<string> | undefined;
     store.contents.dropLarge((hash) => (needed ??= store.shelf.hashes()).has(hash));
-    if (gone.length === 0) return;
     const limit = `${formatSize(request.shelfBytesMax)} (workspaces.shelf_bytes_max)`;
-    report.tell(
-      `to stay within ${limit}, the shelf let go of what it kept for \`undo\` and \`apply\` of ${namesOfPaths(gone, 3)}`,
-    );
+    const what = `to stay within ${limit}, the shelf let go of what it kept for \`undo\` and \`apply\``;
+    report.tellOf(gone, (jobs) => `${what} of ${jobs}`, 3);
   }
 
   /** What no job made is named to the job that starts. What a later round brings belongs to the last jobs there. */
@@ -96,9 +92,9 @@ export class Shelving {
     const { store, request } = this.#parts;
     const { batch, nodeName } = request;
     const empty = { jobs: this.#jobsOf(why), batch, nodeName, why, atMs: this.#atMs, files: [], git: [] };
-    const set = change(this.#sets.get(why) ?? empty);
-    this.#sets.set(why, set);
-    this.#ids.set(why, store.shelf.put(set, this.#ids.get(why)));
+    const known = this.#sets.get(why);
+    const set = change(known?.set ?? empty);
+    this.#sets.set(why, { id: store.shelf.put(set, known?.id), set });
   }
 
   #tellOfWaiting(set: ShelfSet, why: WaitReason): void {
@@ -108,7 +104,7 @@ export class Shelving {
     const names = [...paths, ...set.git.flatMap(({ change }) => namesOfGitChange(change))];
     for (const name of names) report.held.add(name);
     if (names.length === 0) return;
-    const apply = `\`${ownCommand(`apply ${set.jobs[0] ?? ''}`)}\``;
+    const apply = quoted(`apply ${set.jobs[0] ?? ''}`);
     const named = namesOfPaths(names, why === 'cut off' ? 3 : 8);
     const count = wordFor(names, '1 change is', `${names.length} changes are`);
     const whyCut = request.jobs[0]?.whyCut ?? 'how it ended is not known';
@@ -142,7 +138,7 @@ export class Shelving {
     const sides = new Set(lost.map(({ path }) => this.losses.get(path)));
     const stayed =
       sides.size > 1 ? 'one version' : `the version ${sides.has('here') ? `of ${request.nodeName}` : 'that was here'}`;
-    report.tell(`${what}: ${stayed} stayed, ${other}, and \`${ownCommand(`apply ${job} PATH`)}\` takes that instead`);
+    report.tell(`${what}: ${stayed} stayed, ${other}, and ${quoted(`apply ${job} PATH`)} takes that instead`);
   }
 
   #writeCopies(folder: string, files: readonly ShelfFile[]): void {
@@ -164,6 +160,13 @@ export class Shelving {
       folders.close();
     }
   }
+}
+
+/** Copies of losers go with their job's last set of them. Those of earlier releases have no set, and stay as the only ones. */
+export function removeCopies(shelf: Shelf, { why, jobs: [job] }: ShelfSet, conflicts: string): void {
+  if (why !== 'conflict' || job === undefined) return;
+  if (shelf.of(job).every(([, set]) => set.why !== why || set.isGone))
+    rmSync(join(conflicts, job), { recursive: true, force: true });
 }
 
 /** The paths of files that differ, and of folders with none of those in them. */

@@ -3,14 +3,14 @@ import { ok, type Result } from '../../../base/result.ts';
 import { isCompiledSource } from '../../../core/workspace/machine-code.ts';
 import { bindsProject } from '../../../core/workspace/newest-products.ts';
 import { type Budget, type Group, groupsOf, groupsOverBudget } from '../../../core/workspace/rounds/scope.ts';
-import { isSame, seemsTheSame, sizeOf } from '../../../core/workspace/rounds/states.ts';
+import { isSame, pathsWhere, seemsTheSame, sizeOf } from '../../../core/workspace/rounds/states.ts';
 import type { Lack, Lacks, Survey, SurveyRequest } from '../../../ports/rounds.ts';
 import type { ScanRefusal } from '../../../ports/workspace.ts';
 import type { LeftThere } from '../../../wire/changes.ts';
 import type { Entries } from '../../../wire/entry.ts';
 import { SHARED_TREE } from '../../../wire/workspace.ts';
 import type { LookHere } from '../look/look.ts';
-import type { Pair, ProjectStore } from './project-store.ts';
+import type { ProjectStore } from './project-store.ts';
 
 const NOTHING: Entries = new Map();
 /** What is known of a look's files, which a batch asks for again and again. */
@@ -20,8 +20,8 @@ interface Summary {
   readonly builds: ReadonlySet<string>;
   readonly ignoredFolders: readonly string[];
   readonly compiles: boolean;
-  readonly cold: Map<string, Lacks>;
-  readonly lastLacks: WeakMap<Pair, { readonly inputs: string; readonly lacks: Lacks }>;
+  /** What a node with this agreed state lacked when it was last asked for. */
+  readonly last: WeakMap<Entries, { readonly inputs: string; readonly lacks: Lacks }>;
 }
 
 /** Looks at a project, and works out what each node lacks of it. */
@@ -32,21 +32,25 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
   if (!looked.ok) return looked;
   const look = looked.value;
   store.repositories = look.repositories;
-  const { builds, ignoredFolders, compiles, cold, lastLacks } = summaryOf(look.entries);
-  const lacksOf = (agreed: Entries, rests: string | null): Lacks => {
-    const changed = new Set<string>();
-    for (const [path, entry] of look.entries) {
-      const old = agreed.get(path);
-      if (!isSame(entry, old) && !seemsTheSame(entry, old)) changed.add(path);
-    }
-    const alike = lackOf(look, agreed, changed, budget);
-    const travelling = new Set(
-      builds.size === 0 ? [] : [...changed].filter((path) => !builds.has(look.entries.get(path)?.top ?? '')),
+  const { builds, ignoredFolders, compiles, last } = summaryOf(look.entries);
+  const lacksOf = (agreed: Entries, revision: number, rests: string | null): Lacks => {
+    const [inputs, known] = [JSON.stringify([budget, revision, rests]), last.get(agreed)];
+    if (known?.inputs === inputs) return known.lacks;
+    const changed = pathsWhere(
+      look.entries,
+      (entry, path) => !isSame(entry, agreed.get(path)) && !seemsTheSame(entry, agreed.get(path)),
     );
-    return { alike, unlike: builds.size === 0 ? alike : lackOf(look, agreed, travelling, budget), rests };
+    const travels = (path: string): boolean => !builds.has(look.entries.get(path)?.top ?? '');
+    const alike = lackOf(look, agreed, changed, budget);
+    const lacks = {
+      alike,
+      unlike: builds.size === 0 ? alike : lackOf(look, agreed, changed.filter(travels), budget),
+      rests,
+    };
+    last.set(agreed, { inputs, lacks });
+    return lacks;
   };
-  const key = JSON.stringify(budget);
-  if (!cold.has(key)) cold.set(key, lacksOf(NOTHING, null));
+  const pairs = warm.map((node) => store.pair(node, SHARED_TREE));
   const { buildTree } = look.facts;
   return ok({
     ...look.facts,
@@ -54,16 +58,8 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
     compiles,
     builds: [...builds].map(textOfBytes),
     isBuildTreeBound: buildTree !== null && builds.has(look.entries.get(bytesOfText(buildTree))?.top ?? ''),
-    cold: cold.get(key) as Lacks,
-    warm: warm
-      .map((node) => store.pair(node, SHARED_TREE))
-      .map((pair) => {
-        const inputs = JSON.stringify([budget, pair.agreed.revision, pair.facts.rests]);
-        const last = lastLacks.get(pair);
-        const lacks = last?.inputs === inputs ? last.lacks : lacksOf(pair.agreed.all, pair.facts.rests);
-        lastLacks.set(pair, { inputs, lacks });
-        return lacks;
-      }),
+    cold: lacksOf(NOTHING, 0, null),
+    warm: pairs.map(({ agreed, facts }) => lacksOf(agreed.all, agreed.revision, facts.rests)),
   });
 }
 
@@ -77,25 +73,14 @@ function summaryOf(entries: Entries): Summary {
     if (entry.kind === 'file' && entry.isBuilt === true) builds.add(entry.top ?? path);
     else if (entry.kind === 'folder' && entry.top === path) ignoredFolders.push(path);
   }
-  const summary = {
-    builds,
-    ignoredFolders,
-    compiles: compiles || builds.size > 0,
-    cold: new Map(),
-    lastLacks: new WeakMap(),
-  };
+  const summary = { builds, ignoredFolders, compiles: compiles || builds.size > 0, last: new WeakMap() };
   summaries.set(entries, summary);
   return summary;
 }
 
-function lackOf(
-  { entries, out }: LookHere,
-  agreed: Entries,
-  changed: ReadonlySet<string>,
-  budget: Budget | null,
-): Lack {
+function lackOf({ entries, out }: LookHere, agreed: Entries, changed: readonly string[], budget: Budget | null): Lack {
   const topOf = (path: string): string | null => entries.get(path)?.top ?? null;
-  const over = groupsOverBudget(groupsOf({ agreed, here: entries, there: agreed, changed, topOf }), budget);
+  const over = groupsOverBudget(groupsOf({ agreed, here: entries, there: agreed, topOf }, changed), budget);
   let bytes = -over.reduce((sum, group) => sum + group.bytes, 0);
   for (const path of changed) bytes += sizeOf(entries.get(path));
   const countless = [...out].flatMap(([path, why]) => (why === 'too_many' ? [{ path, files: 2, bytes: 0 }] : []));

@@ -1,34 +1,39 @@
 import { closeSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { commonLinesLength, isText, mergeEnds, TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
+import {
+  commonLinesLength,
+  isText,
+  mergeEnds,
+  mergeKindOf,
+  TEXT_BYTES_MAX,
+} from '../../../core/workspace/rounds/merging.ts';
+import { type FileAt, fileOf, filesOf, type States, timeOf } from '../../../core/workspace/rounds/states.ts';
 import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import type { FileEntry } from '../../../wire/entry.ts';
+import type { Entry, FileEntry } from '../../../wire/entry.ts';
 import { hashOf, readAt } from '../files/file-content.ts';
 import { createGit } from '../git/command.ts';
-import { isUnchanged } from '../side/folder-side.ts';
+import { isUnchanged, type Side } from '../side/folder-side.ts';
 import type { ProjectStore } from './project-store.ts';
 
-/** Reads, keeps and merges contents of the project's folder here. */
+/** Hashes, keeps and merges contents of the project's folder here. */
 
 /** So many bytes of small files wait in memory before they are written. */
 const UNWRITTEN_BYTES_MAX = 8 * TEXT_BYTES_MAX;
 
-/** A small file here; null if it does not have the entry's content any more. */
-export async function readHere({ side }: ProjectStore, path: string, entry: FileEntry): Promise<Uint8Array | null> {
-  const [bytes = null] = await side.read([{ path, offset: 0, size: entry.size }]);
-  return bytes !== null && hashOf(bytes) === entry.hash ? bytes : null;
+/** Gives their hashes to those of the files that have none yet. */
+export async function hashUnread(side: Side, entries: Map<string, Entry>, paths: Iterable<string>): Promise<void> {
+  const files = filesOf(entries, paths).filter(({ entry }) => entry.hash === null);
+  const hashed = await side.hash(files.map(({ path, entry }) => ({ ...entry, path, prefixBytes: 0 })));
+  for (const [at, { path, entry }] of files.entries()) entries.set(path, { ...entry, hash: hashed[at]?.hash ?? null });
 }
 
 /** Keeps the contents of files here that are about to be replaced. @returns the paths of those that have changed */
-export async function keepHere(
-  store: ProjectStore,
-  files: readonly (readonly [string, FileEntry])[],
-): Promise<string[]> {
-  const { side, contents } = store;
+export async function keepHere({ side, contents }: ProjectStore, files: readonly FileAt[]): Promise<string[]> {
   const changed: string[] = [];
   let unwrittenBytes = 0;
   await side.withFiles((open) => {
-    for (const [path, { hash, size }] of files) {
+    for (const { path, entry } of files) {
+      const { hash, size } = entry;
       const file = hash === null ? null : ifThere(() => open(path), UNSEEN);
       if (hash === null || file === null) {
         changed.push(path);
@@ -53,19 +58,37 @@ export async function keepHere(
   return changed;
 }
 
-export interface ToMerge {
-  /** Undefined if the file is new on both sides. */
-  readonly base: FileEntry | undefined;
-  readonly here: Uint8Array;
-  readonly there: Uint8Array;
-  readonly kind: 'lines' | 'ends';
+/**
+ * Merges the file here with the other side's text, if `mergeKindOf` allows that. The result is as new as the newer one.
+ * @param mayHaveArrived says that the other side may have got the file from here, although that was not confirmed
+ * @returns `changed` if the file here is not as the states say, and null if the two don't merge
+ */
+export async function mergeFile(
+  store: ProjectStore,
+  states: States,
+  path: string,
+  there: Uint8Array,
+  mayHaveArrived = false,
+): Promise<{ readonly entry: FileEntry & { hash: string }; readonly text: Uint8Array } | 'changed' | null> {
+  const [kind, mine] = [mergeKindOf(states, path), fileOf(states.here.get(path))];
+  if (kind === null || mine === undefined) return null;
+  const [here = null] = await store.side.read([{ path, offset: 0, size: mine.size }]);
+  if (here === null || hashOf(here) !== mine.hash) return 'changed';
+  // The file from here had arrived after all, and a job has appended to it since.
+  const hadArrived = mayHaveArrived && Buffer.compare(there.subarray(0, here.length), here) === 0;
+  const text = hadArrived ? there : await mergeTexts(store, kind, fileOf(states.agreed.get(path)), here, there);
+  const timeUs = Math.max(mine.timeUs, timeOf(states.there.get(path)));
+  return text && { entry: { ...mine, size: text.length, hash: hashOf(text), timeUs }, text };
 }
 
-/** A text with both changes: both ends if both sides appended, else as `git merge-file` makes it. Null if there is none. */
-export async function mergeTexts(
+/** Keeps both ends if both sides appended, and else asks `git merge-file`. A file that is new on both sides has no base. */
+async function mergeTexts(
   store: ProjectStore,
-  { base, here, there, kind }: ToMerge,
-): Promise<Uint8Array | null> {
+  kind: 'lines' | 'ends',
+  base: FileEntry | undefined,
+  here: Uint8Array,
+  there: Uint8Array,
+) {
   if (!isText(here) || !isText(there)) return null;
   if (base === undefined) return mergeEnds(commonLinesLength(here, there), here, there);
   const hasAppended = (text: Uint8Array): boolean =>
@@ -82,11 +105,3 @@ export async function mergeTexts(
   const merged = await createGit(dirname(store.side.staged()), store.env).run(['merge-file', '-p', '-q', ...files]);
   return merged.ok ? merged.value.stdout : null;
 }
-
-/** The entry of a merged text. It is as new as the newer of its two versions. */
-export const mergedEntry = (text: Uint8Array, here: FileEntry, there: FileEntry): FileEntry => ({
-  ...here,
-  size: text.length,
-  hash: hashOf(text),
-  timeUs: Math.max(here.timeUs, there.timeUs),
-});

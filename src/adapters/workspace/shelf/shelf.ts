@@ -36,7 +36,7 @@ export interface ShelfSet {
 
 /** A project's sets of changes: what waits, what lost a conflict, and what rounds replaced or deleted here. */
 export class Shelf {
-  /** By a number that grows with each set. */
+  /** The key is a number that grows with each set. */
   readonly #sets: StoredMap<ShelfSet>;
   #lastId = 0;
 
@@ -45,7 +45,7 @@ export class Shelf {
     for (const id of this.#sets.all.keys()) this.#lastId = Math.max(this.#lastId, Number(id));
   }
 
-  /** With their ids, the oldest first. */
+  /** All sets come with their ids, the oldest first. */
   get all(): (readonly [string, ShelfSet])[] {
     return [...this.#sets.all];
   }
@@ -54,7 +54,7 @@ export class Shelf {
     return this.all.filter(([, { jobs, batch }]) => jobs.includes(job) || batch === job);
   }
 
-  /** Writes a set to the disk. Null or an empty one removes it. @returns its id */
+  /** Writes a set to the disk. An empty one is removed. @returns its id */
   put(set: ShelfSet | null, id = String(++this.#lastId)): string {
     const isEmpty = set === null || (set.files.length + set.git.length === 0 && set.isGone !== true);
     this.#sets.set(id, isEmpty ? null : set);
@@ -106,14 +106,14 @@ export class Shelf {
     return gone;
   }
 
-  /** Lets go of the sets from before that moment, and forgets those that are twice as old. */
+  /** Lets go of the sets from before that moment, and forgets those that are twice as old. @returns all of these */
   letGoBefore(momentMs: number, nowMs: number): ShelfSet[] {
     const old = this.all.filter(([, { atMs }]) => atMs < momentMs);
     for (const [id, set] of old) {
       if (set.atMs < 2 * momentMs - nowMs) this.put(null, id);
       else if (set.isGone !== true) this.put(goneOf(set), id);
     }
-    return old.map(([, set]) => set).filter(({ isGone }) => isGone !== true);
+    return old.map(([, set]) => set);
   }
 }
 

@@ -28,7 +28,7 @@ export function commonLinesLength(one: Uint8Array, other: Uint8Array): number {
   return length;
 }
 
-/** Both ends, that of here first. Both texts begin with the same `baseLength` bytes. Null if these end within a line. */
+/** Joins two texts that begin with the same `baseLength` bytes, the end from here first. It gives null within a line. */
 export function mergeEnds(baseLength: number, here: Uint8Array, there: Uint8Array): Uint8Array | null {
   if (baseLength > 0 && here[baseLength - 1] !== NEWLINE) return null;
   // Two texts without a line's end are two values, and no lines of one list.

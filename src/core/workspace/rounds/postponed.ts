@@ -1,51 +1,25 @@
 import { isWithin } from '../../../wire/tree-path.ts';
 import type { Reconciled } from './reconcile.ts';
-import { foldersAbove, isLog, isSame, roleOf, type States, type Unit } from './states.ts';
+import { foldersAbove, isLog, isSame, roleOf, type SideName, type States, type Units, withUnits } from './states.ts';
 
 /** Decides which paths of a plan a round leaves alone. Their agreed state stays, so a later round comes to them. */
 
-export interface PostponeRules {
-  /** The round only brings edits to running jobs and their logs home. */
-  readonly isOutward: boolean;
-  /** Products that stay there were written since the last full round. */
-  readonly isBuildingThere: boolean;
-  readonly units: readonly Unit[];
-  /** Files that changed while the round read them. */
-  readonly unsteady: ReadonlySet<string>;
-  /** Files that a process has open for writing. */
-  readonly openHere: ReadonlySet<string>;
-  readonly openThere: ReadonlySet<string>;
-  /** Whether the file there is new, or begins with the agreed content. */
-  readonly grewThere: (path: string) => boolean;
-}
+/** Says whether the file there is new, or begins with the agreed content. */
+type HasGrown = (path: string) => boolean;
 
-export function postponedPaths(states: States, reconciled: Reconciled, rules: PostponeRules): Set<string> {
-  const { here, there } = states;
-  const { plan } = reconciled;
-  const left = rules.isOutward ? notOutward(states, reconciled, rules) : new Set<string>();
-  for (const path of rules.unsteady) if (plan.has(path)) left.add(path);
-  const [openHere, openThere] = [new Set(rules.openHere), new Set(rules.openThere)];
-  const inUnit = new Set<string>();
-  for (const { members } of rules.units) {
-    for (const open of [openHere, openThere]) {
-      if (members.some((path) => open.has(path))) for (const path of members) open.add(path);
-    }
-    for (const path of members) inUnit.add(path);
-  }
-  for (const path of openHere) if (plan.has(path) && !isSame(plan.get(path), here.get(path))) left.add(path);
-  for (const path of openThere) {
-    if (!plan.has(path)) continue;
-    const mayCome = rules.grewThere(path) && roleOf(states, path) !== 'product' && !inUnit.has(path);
-    const isUnchanged = isSame(there.get(path), here.get(path));
-    if (!isSame(plan.get(path), there.get(path)) || !(mayCome || isUnchanged)) left.add(path);
-  }
-  for (const { members } of rules.units) {
-    if (members.some((path) => left.has(path))) for (const path of members) if (plan.has(path)) left.add(path);
-  }
+/** Adds to the paths that can't be placed now all that depends on them: their units, and what is above or below them. */
+export function postponedPaths(
+  states: States,
+  { plan }: Reconciled,
+  units: Units,
+  stuck: readonly string[],
+): Set<string> {
+  const isPlanned = (path: string): boolean => plan.has(path);
+  const left = new Set([...withUnits(stuck.filter(isPlanned), units)].filter(isPlanned));
   // A folder stays as long as something in it does, and nothing is placed below a file or link that stays.
   const blocking = new Set<string>();
   for (const path of left) {
-    const sides = [here.get(path), there.get(path)];
+    const sides = [states.here.get(path), states.there.get(path)];
     if (sides.some((entry) => entry?.kind !== 'folder')) blocking.add(path);
     if (sides.every((entry) => entry === undefined)) continue;
     for (const folder of foldersAbove(path))
@@ -56,22 +30,50 @@ export function postponedPaths(states: States, reconciled: Reconciled, rules: Po
   return left;
 }
 
-/** What changed here alone goes there, products only while nothing is built there. Only grown logs come home. */
-function notOutward(states: States, { plan, losers }: Reconciled, rules: PostponeRules): Set<string> {
+/**
+ * A file that is open for writing is not replaced, and a unit is open if one of its files is. What is open there comes
+ * home only if it has grown, and is a source or a log outside of units.
+ */
+export function stuckWhileOpen(
+  states: States,
+  { plan }: Reconciled,
+  units: Units,
+  open: Readonly<Record<SideName, Iterable<string>>>,
+  hasGrown: HasGrown,
+): string[] {
+  const isReplaced = (side: SideName, path: string): boolean => !isSame(plan.get(path), states[side].get(path));
+  const mayCome = (path: string): boolean => hasGrown(path) && roleOf(states, path) !== 'product' && !units.has(path);
+  const isStuckThere = (path: string): boolean =>
+    isReplaced('there', path) || (isReplaced('here', path) && !mayCome(path));
+  return [
+    ...[...withUnits(open.here, units)].filter((path) => isReplaced('here', path)),
+    ...[...withUnits(open.there, units)].filter(isStuckThere),
+  ];
+}
+
+/**
+ * In an outward round, what changed here alone goes there, products only while nothing is built there. Only grown logs
+ * come home. @param isBuilding says that products which stay there were written since the last full round
+ */
+export function notOutward(
+  states: States,
+  { plan, losers }: Reconciled,
+  isBuilding: boolean,
+  hasGrown: HasGrown,
+): string[] {
   const { agreed, here, there } = states;
   const isChangedThere = (path: string): boolean => !isSame(there.get(path), agreed.get(path));
   const isGrownLog = (path: string): boolean =>
-    isLog(path) && rules.grewThere(path) && isSame(here.get(path), agreed.get(path));
+    isLog(path) && hasGrown(path) && isSame(here.get(path), agreed.get(path));
   const paths = [...plan.keys()];
-  const logs = new Set(paths.filter((path) => isChangedThere(path) && isGrownLog(path)));
-  const newFolders = [...logs].flatMap(foldersAbove).filter((folder) => !agreed.has(folder) && !here.has(folder));
+  const logs = paths.filter((path) => isChangedThere(path) && isGrownLog(path));
+  const newFolders = logs.flatMap(foldersAbove).filter((folder) => !agreed.has(folder) && !here.has(folder));
   const coming = new Set([...logs, ...newFolders]);
-  const isQuiet =
-    !rules.isBuildingThere && paths.every((path) => isLog(path) || coming.has(path) || !isChangedThere(path));
+  const isQuiet = !isBuilding && paths.every((path) => isLog(path) || coming.has(path) || !isChangedThere(path));
   const left = paths.filter((path) => {
     if (coming.has(path) || isSame(here.get(path), there.get(path))) return false;
     if (isChangedThere(path) || !isSame(plan.get(path), here.get(path))) return true;
     return !isQuiet && roleOf(states, path) === 'product';
   });
-  return new Set([...left, ...losers.map(({ path }) => path)].filter((path) => plan.has(path)));
+  return [...left, ...losers.map(({ path }) => path)];
 }

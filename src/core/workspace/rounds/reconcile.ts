@@ -12,38 +12,45 @@ import {
   type SideName,
   type States,
   timeOf,
-  type Unit,
+  type Units,
 } from './states.ts';
 
 /**
- * Decides what both sides have after a round. For each path that differs, the first row that fits holds:
+ * Decides what both sides have after a round. `scopeOf` has said before which paths take part. Afterwards
+ * `postponedPaths` leaves some of them to a later round, and `raiseSources` gives some files later times.
  *
- * | here                | there               | both sides get                             | goes on the shelf |
- * |---------------------|---------------------|--------------------------------------------|-------------------|
- * | anything            | a change that waits | what is here                               | the change        |
- * | part of a unit      | the same unit       | the whole unit of the side that wins       | the other, whole  |
- * | the same content    | the same content    | that, with the time that was changed       |                   |
- * | changed or deleted  | as agreed           | what is here                               |                   |
- * | as agreed           | changed or deleted  | what is there                              |                   |
- * | deleted, or changed | changed, or deleted | the change                                 |                   |
- * | a folder, or a file | a file, or a folder | the folder                                 | the file          |
- * | changed             | changed, and merges | the merged text                            |                   |
- * | changed             | changed             | that of the side that wins                 | the other         |
+ * For each path the first row that fits holds. "Changed" means that the content or the kind is not the agreed one.
  *
- * Here wins if a person or a command here made the change. If another node made it, the later change wins. Permission
- * bits and hard links are decided apart from the content: the side that changed them wins. Last, the folders above what
- * stays are made or kept, and nothing stays below what is no folder.
+ * | here                | there               | both sides get                              | goes on the shelf |
+ * |---------------------|---------------------|---------------------------------------------|-------------------|
+ * | anything            | a change that waits | what is here                                | the change        |
+ * | its unit is touched | its unit is touched | the whole unit of the side that wins        | the other, whole  |
+ * | the same content    | the same content    | that, with the time that moved or the later |                   |
+ * | changed or deleted  | not changed         | what is here                                |                   |
+ * | not changed         | changed or deleted  | what is there                               |                   |
+ * | deleted, or changed | changed, or deleted | what was changed                            |                   |
+ * | a folder, or a file | a file, or a folder | the folder                                  | the file          |
+ * | changed             | changed, and merges | the merged text (`mergeKindOf`)             |                   |
+ * | changed             | changed             | that of the side that wins                  | the other         |
+ *
+ * 1. Here wins if a person or a command here made the change. If another node made it, the later change wins, except
+ *    that the second copy of a job beats the first. A link counts as a file that is older than all others.
+ * 2. Any difference in a member touches a unit, even a new time. A side that wrote to it beats one that only deleted in
+ *    it, and if both only deleted, the other rows hold.
+ * 3. If both sides have a file, its permission bits and hard links come from the side that changed them. If both did,
+ *    they come with the content.
+ * 4. Last, the folders above all that stays are made or kept. If a file took the place of such a folder, here decides:
+ *    changes here keep their folder and the file there loses, while changes there lose against a file here.
  */
 
 export interface ReconcileRules {
-  /** The units that hold a changed path. */
-  readonly units: readonly Unit[];
-  /** Paths whose change there waits on the shelf (`waitingChanges`). */
+  readonly units: Units;
+  /** The paths whose change there waits on the shelf, as `waitingChanges` finds them. */
   readonly waits: Pick<ReadonlySet<string>, 'has'>;
-  /** Which side wins a conflict at this path whatever the times are; null: the later change. */
+  /** Says which side wins a conflict at this path whatever the times are. If none does, the later change wins. */
   readonly winnerAt: (path: string) => SideName | null;
-  /** The text with both sides' changes, or undefined if there is none. */
-  readonly merged: (path: string) => FileEntry | undefined;
+  /** The texts that have the changes of both sides. */
+  readonly merged: ReadonlyMap<string, FileEntry>;
 }
 
 /** A version that lost a conflict. For a member of a unit, `entry` may be undefined: that side lacked the file. */
@@ -54,7 +61,7 @@ export interface Loser {
 }
 
 export interface Reconciled {
-  /** What both sides are to have at each changed path; undefined: nothing. */
+  /** What both sides are to have at each changed path. */
   readonly plan: Map<string, At>;
   readonly losers: readonly Loser[];
 }
@@ -63,18 +70,18 @@ export function reconcile(states: States, rules: ReconcileRules): Reconciled {
   const { agreed, here, there, changed } = states;
   const plan = new Map<string, At>();
   const losers: Loser[] = [];
-  for (const unit of rules.units) {
-    const winner = winnerOfUnit(states, unit, rules);
+  for (const unit of new Set(rules.units.values())) {
+    const members = unit.members.filter((path) => !rules.waits.has(path));
+    const winner = winnerOfUnit(states, members, rules);
     if (winner === null) continue;
-    for (const path of unit.members) if (changed.has(path)) plan.set(path, states[winner].get(path));
+    for (const path of members) if (changed.has(path)) plan.set(path, states[winner].get(path));
     const side = winner === 'here' ? 'there' : 'here';
     const isLost = (path: string): boolean => {
       const entry = states[side].get(path);
       const isKnown = hasSameContent(entry, agreed.get(path)) || hasSameContent(entry, states[winner].get(path));
-      return changed.has(path) && isFileOrLink(entry) && !isKnown && !rules.waits.has(path);
+      return changed.has(path) && isFileOrLink(entry) && !isKnown;
     };
-    if (!unit.members.some(isLost)) continue;
-    for (const path of unit.members) losers.push({ path, entry: states[side].get(path), side });
+    if (members.some(isLost)) for (const path of members) losers.push({ path, entry: states[side].get(path), side });
   }
   for (const path of changed) {
     if (plan.has(path)) continue;
@@ -114,14 +121,14 @@ function decideContent(path: string, agreed: At, here: At, there: At, rules: Rec
   if (here === undefined || there === undefined) return { entry: here ?? there };
   if (here.kind === 'folder') return { entry: here, lost: 'there' };
   if (there.kind === 'folder') return { entry: there, lost: 'here' };
-  const merged = rules.merged(path);
+  const merged = rules.merged.get(path);
   if (merged !== undefined) return { entry: merged };
   const winner = rules.winnerAt(path) ?? (timeOf(here) > timeOf(there) ? 'here' : 'there');
   return winner === 'here' ? { entry: here, lost: 'there' } : { entry: there, lost: 'here' };
 }
 
-/** Null if only one side changed the unit, or both only deleted in it: its paths are then decided one by one. */
-function winnerOfUnit(states: States, { members }: Unit, rules: ReconcileRules): SideName | null {
+/** No side wins if only one touched the unit, or both only deleted in it. Its paths are then decided one by one. */
+function winnerOfUnit(states: States, members: readonly string[], rules: ReconcileRules): SideName | null {
   const changedOn = (side: SideName): string[] =>
     members.filter((path) => states.changed.has(path) && !isSame(states[side].get(path), states.agreed.get(path)));
   const [mine, theirs] = [changedOn('here'), changedOn('there')];
@@ -171,7 +178,7 @@ function keepFoldersAbove(states: States, plan: Map<string, At>, losers: Loser[]
   }
 }
 
-/** The order of placing: deletions from the deepest up, then folders from the top down, then files, the oldest first. */
+/** Deletions are placed from the deepest up, then folders from the top down, then files, the oldest first. */
 export function inPlacingOrder(plan: ReadonlyMap<string, At>, files: 'by time' | 'by path' = 'by time'): string[] {
   const gone: string[] = [];
   const folders: string[] = [];

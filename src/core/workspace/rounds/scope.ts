@@ -18,7 +18,7 @@ export interface SeenHere extends Seen {
   leavesOut(path: string, isFolder: boolean): boolean;
 }
 
-/** Limit for the ignored files that one round carries. */
+/** One round carries at most so much of ignored files. */
 export interface Budget {
   readonly bytesMax: number;
   readonly filesMax: number;
@@ -27,7 +27,7 @@ export interface Budget {
 export interface ScopeRules {
   /** Both sides have one platform and show the project at one real path, so build folders may pass between them. */
   readonly isSamePlace: boolean;
-  /** Null: no ignored file travels. */
+  /** Without a budget, no ignored file travels. */
   readonly budget: Budget | null;
 }
 
@@ -65,7 +65,7 @@ export function scopeOf(agreed: Entries, here: SeenHere, there: Seen, rules: Sco
     if (bound.size === 0 || !bound.has(topOf(path) ?? '')) changed.add(path);
   }
   const states = { agreed, here: here.entries, there: there.entries, changed, topOf, builds };
-  const overBudget = groupsOverBudget(groupsOf(states), rules.budget);
+  const overBudget = groupsOverBudget(groupsOf(states, changed), rules.budget);
   const tooMuch = overBudget.flatMap(({ paths }) => paths);
   // What was moved into a folder that stays there must not just vanish here.
   for (const path of [...tooMuch, ...movedTo(states, tooMuch).keys()]) changed.delete(path);
@@ -110,7 +110,10 @@ function differingPaths(agreed: Entries, here: Entries, there: Entries, bound: R
 }
 
 /** The changed ignored paths by group, with the bytes that would have to be carried. */
-export function groupsOf({ agreed, here, there, changed, topOf }: Omit<States, 'builds'>): Group[] {
+export function groupsOf(
+  { agreed, here, there, topOf }: Omit<States, 'builds' | 'changed'>,
+  changed: Iterable<string>,
+): Group[] {
   const groups = new Map<string, Group>();
   for (const path of changed) {
     const top = topOf(path);

@@ -2,7 +2,7 @@ import type { Entries, Entry, FileEntry } from '../../../wire/entry.ts';
 
 /** The three states that a round compares, and the words in which its rules speak of them. */
 
-/** What lies at a path; undefined if nothing does. */
+/** What lies at a path. It is undefined if nothing does. */
 export type At = Entry | undefined;
 export type SideName = 'here' | 'there';
 
@@ -13,7 +13,7 @@ export interface States {
   readonly there: Entries;
   /** The paths at which the three differ and which this round may exchange. */
   readonly changed: ReadonlySet<string>;
-  /** The topmost ignored folder above a path, or the path itself; null for a source. The rules here decide. */
+  /** Gives the topmost ignored folder above a path, or the path itself, by the rules here. A source has none. */
   readonly topOf: (path: string) => string | null;
   /** Those of the topmost ignored paths that hold machine code or a build tool's state, on either side. */
   readonly builds: ReadonlySet<string>;
@@ -87,6 +87,19 @@ export function pathsWhere<T>(map: ReadonlyMap<string, T>, test: (value: T, path
   return paths;
 }
 
+export interface FileAt {
+  readonly path: string;
+  readonly entry: FileEntry;
+}
+
+/** Those of the paths at which a side has a regular file. */
+export function filesOf(side: ReadonlyMap<string, At>, paths: Iterable<string>): FileAt[] {
+  return [...paths].flatMap((path) => {
+    const entry = fileOf(side.get(path));
+    return entry === undefined ? [] : [{ path, entry }];
+  });
+}
+
 /** Math.max would overflow the stack with the files of a large project. */
 export function largestOf(numbers: Iterable<number>): number {
   let largest = 0;
@@ -94,7 +107,7 @@ export function largestOf(numbers: Iterable<number>): number {
   return largest;
 }
 
-const BESIDE_DATABASE = ['-wal', '-shm', '-journal'];
+export const BESIDE_DATABASE = ['-wal', '-shm', '-journal'];
 
 /** A unit is a build folder, or a database with the files beside it. A mix of two versions of it would be damaged. */
 export interface Unit {
@@ -103,35 +116,43 @@ export interface Unit {
   readonly members: readonly string[];
 }
 
-/** The units that hold one of these paths. */
-export function unitsOf(states: Omit<States, 'changed'>, paths: Iterable<string>): Unit[] {
-  const { agreed, here, there, builds, topOf } = states;
-  const exists = (path: string): boolean => here.has(path) || there.has(path) || agreed.has(path);
-  const buildOf = (path: string): string | null => {
-    const top = builds.size === 0 || isLog(path) ? null : topOf(path);
-    return top !== null && builds.has(top) ? top : null;
-  };
-  const built = new Map<string, Set<string>>();
-  const databases = new Map<string, Unit>();
-  const hasJournal = (name: string): boolean =>
-    BESIDE_DATABASE.some((ending) => [agreed, here, there].some((side) => side.get(name + ending)?.kind === 'file'));
-  for (const path of paths) {
+/** Each unit under the paths of all its members. */
+export type Units = ReadonlyMap<string, Unit>;
+
+/** The units that hold a changed path. */
+export function unitsOf({ agreed, here, there, changed, builds, topOf }: States): Units {
+  const sides = [agreed, here, there];
+  const units = new Map<string, Unit>();
+  const built = new Map<string | null, Unit & { members: string[] }>();
+  const buildOf = (path: string): string | null => (builds.size === 0 || isLog(path) ? null : topOf(path));
+  for (const path of changed) {
     const top = buildOf(path);
-    const name = databaseOf(path);
-    if (top !== null) built.set(top, built.get(top) ?? new Set());
-    else if (hasJournal(name)) {
-      const members = [name, ...BESIDE_DATABASE.map((ending) => name + ending)].filter(exists);
-      databases.set(name, { name, kind: 'database', members });
+    if (top !== null && builds.has(top)) {
+      built.set(top, { name: top, kind: 'build', members: [] });
+      continue;
+    }
+    const name = path.slice(0, path.length - (BESIDE_DATABASE.find((ending) => path.endsWith(ending))?.length ?? 0));
+    const beside = BESIDE_DATABASE.map((ending) => name + ending);
+    if (!beside.some((one) => sides.some((side) => side.get(one)?.kind === 'file'))) continue;
+    const members = [name, ...beside].filter((one) => sides.some((side) => side.has(one)));
+    const unit: Unit = { name, kind: 'database', members };
+    for (const member of members) units.set(member, unit);
+  }
+  for (const side of built.size === 0 ? [] : sides) {
+    for (const path of side.keys()) {
+      const unit = units.has(path) ? undefined : built.get(buildOf(path));
+      unit?.members.push(path);
+      if (unit !== undefined) units.set(path, unit);
     }
   }
-  for (const side of built.size === 0 ? [] : [agreed, here, there]) {
-    for (const path of side.keys()) built.get(buildOf(path) ?? '')?.add(path);
-  }
-  const folders = [...built].map(([name, members]): Unit => ({ name, kind: 'build', members: [...members] }));
-  return [...folders, ...databases.values()];
+  return units;
 }
 
-function databaseOf(path: string): string {
-  for (const ending of BESIDE_DATABASE) if (path.endsWith(ending)) return path.slice(0, -ending.length);
-  return path;
+/** These paths and all that share a unit with one of them. */
+export function withUnits(paths: Iterable<string>, units: Units): Set<string> {
+  const all = new Set<string>();
+  for (const path of paths) {
+    if (!all.has(path)) for (const member of units.get(path)?.members ?? [path]) all.add(member);
+  }
+  return all;
 }

@@ -20,11 +20,13 @@ import {
 
 /** Build tools take a file with this time for older than all its sources. */
 export const OLDEST_US = 1_000_000;
+/** A product that is further in the future than this got its time on purpose, and no source is raised above it. */
+export const AHEAD_US_MAX = 5_000_000;
 
 export interface TimeRules {
   /** The newest product of each side that this round does not carry; 0 if there is none. */
   readonly staying: Readonly<Record<SideName, number>>;
-  /** A product with a later time got it on purpose, and no source is raised above it. */
+  /** This is AHEAD_US_MAX after now, by the clock that is ahead. */
   readonly limitUs: number;
   /** Whether the file on that side was written since the last round, and not brought with an old time by `mv` or `tar`. */
   readonly isWritten: (path: string, side: SideName) => boolean;
@@ -47,32 +49,27 @@ interface Late {
   readonly isPersons: boolean;
 }
 
-/** Gives entries of the plan later times, and adds entries for agreed sources that move along. @returns those renewed */
+/**
+ * Gives entries of the plan later times, and adds entries for agreed sources that move along.
+ * @returns the sources that were to be raised above all products
+ */
 export function raiseSources(states: States, plan: Map<string, At>, rules: TimeRules): readonly string[] {
   const { agreed, here, there } = states;
   // No file is late for a tree that has never had one.
   const late = agreed.size + there.size === 0 ? [] : lateFiles(states, plan, rules);
   const times = new SourceTimes(states, plan);
-  const newestProduct = (entries: Entries, except?: ReadonlyMap<string, At>): number => {
-    let newest = 0;
-    for (const [path, entry] of entries) {
-      const timeUs = entry.top === undefined ? 0 : timeOf(entry);
-      if (timeUs <= newest || timeUs >= rules.limitUs || except?.has(path) === true) continue;
-      if (roleOf(states, path) === 'product') newest = timeUs;
-    }
-    return newest;
-  };
   const newestOf = (files: readonly Late[]): number =>
     largestOf(files.map(({ path }) => timeOf(plan.get(path))).filter((timeUs) => timeUs < rules.limitUs));
-  raiseIgnoredSources(states, plan, late, newestOf(late.filter(({ side, isSource }) => side === 'there' && !isSource)));
+  const builtThereUs = newestOf(late.filter(({ side, isSource }) => side === 'there' && !isSource));
+  for (const path of builtThereUs === 0 ? [] : ignoredSources(states, late)) raiseAlone(plan, path, builtThereUs);
   // A source that was written since the last round is older than an agreed product only where the clocks differ.
-  const agreedUs = late.some(({ isSource }) => isSource) ? newestProduct(agreed, plan) : 0;
+  const agreedUs = late.some(({ isSource }) => isSource) ? newestProduct(states, agreed, rules.limitUs, plan) : 0;
   for (const side of ['there', 'both', 'here'] as const) {
     const others = late.filter((one) => one.side !== side || side === 'both');
     const staying = [side === 'here' ? 0 : rules.staying.here, side === 'there' ? 0 : rules.staying.there];
     const topUs = Math.max(newestOf(others.filter(({ isSource }) => !isSource)), ...staying);
     const sources = late.filter((one) => one.side === side && one.isSource);
-    for (const { path, isWritten } of sources) if (!isWritten) times.raiseAlone(path, topUs);
+    for (const { path, isWritten } of sources) if (!isWritten) raiseAlone(plan, path, topUs);
     const written = sources.filter(({ isWritten }) => isWritten);
     times.raise(pathsOf(written), topUs);
     times.raise(pathsOf(written.filter(({ isNew }) => isNew)), agreedUs);
@@ -81,9 +78,9 @@ export function raiseSources(states: States, plan: Map<string, At>, rules: TimeR
     const edits = written.filter(({ isNew, isPersons }) => isNew && isPersons);
     times.raise(pathsOf(edits), newestOf(generated), new Set(pathsOf(generated)));
   }
+  const builtOn = new Set(late.filter(({ isSource }) => !isSource).map(({ side }) => side));
   const wasBuiltWithout = (path: string): boolean =>
     rules.staying.here + rules.staying.there > 0 || builtOn.has(here.has(path) ? 'here' : 'there');
-  const builtOn = new Set(late.filter(({ isSource }) => !isSource).map(({ side }) => side));
   const gone = pathsWhere(plan, (entry, path) => {
     if (entry !== undefined || states.topOf(path) !== null) return false;
     const wasSource = isFileOrLink(here.get(path)) || isFileOrLink(there.get(path));
@@ -91,24 +88,40 @@ export function raiseSources(states: States, plan: Map<string, At>, rules: TimeR
   });
   const renewed = [...rules.renewed, ...[...rules.withdrawn].filter((path) => plan.has(path)), ...times.beside(gone)];
   if (renewed.length + rules.arrived.length === 0) return [];
-  const thereUs = Math.max(newestProduct(there), rules.staying.there);
-  times.raise(renewed, Math.max(thereUs, newestProduct(here), rules.staying.here));
+  const thereUs = Math.max(newestProduct(states, there, rules.limitUs), rules.staying.there);
+  times.raise(renewed, Math.max(thereUs, newestProduct(states, here, rules.limitUs), rules.staying.here));
   times.raise(rules.arrived, thereUs);
   return renewed;
 }
 
-/** An ignored file that was written here may be a source all the same, if others beside it have its ending: `config.h`. */
-function raiseIgnoredSources(states: States, plan: Map<string, At>, late: readonly Late[], topUs: number): void {
-  const written = late.filter(
-    ({ path, isPersons, isWritten }) => isPersons && isWritten && states.topOf(path) === path,
-  );
-  if (topUs === 0 || written.length === 0) return;
-  const kinds = new Set([...states.here].flatMap(([path, { top }]) => (top === undefined ? (kindOf(path) ?? []) : [])));
-  for (const { path } of written) {
-    const entry = fileOf(plan.get(path));
-    if (entry !== undefined && entry.timeUs <= topUs && kinds.has(kindOf(path) ?? ''))
-      plan.set(path, { ...entry, timeUs: topUs + 1 });
+/** When the newest product among `entries` was made before `limitUs`, or 0. */
+export function newestProduct(
+  states: States,
+  entries: Entries,
+  limitUs: number,
+  except?: ReadonlyMap<string, At>,
+): number {
+  let newest = 0;
+  for (const [path, entry] of entries) {
+    const timeUs = entry.top === undefined ? 0 : timeOf(entry);
+    if (timeUs <= newest || timeUs >= limitUs || except?.has(path) === true) continue;
+    if (roleOf(states, path) === 'product') newest = timeUs;
   }
+  return newest;
+}
+
+function raiseAlone(plan: Map<string, At>, path: string, topUs: number): void {
+  const entry = fileOf(plan.get(path));
+  if (entry !== undefined && topUs > 0 && entry.timeUs <= topUs) plan.set(path, { ...entry, timeUs: topUs + 1 });
+}
+
+/** An ignored file that was written here may be a source all the same, if others beside it have its ending: `config.h`. */
+function ignoredSources({ here, topOf }: States, late: readonly Late[]): string[] {
+  const written = pathsOf(
+    late.filter(({ path, isPersons, isWritten }) => isPersons && isWritten && topOf(path) === path),
+  );
+  const kinds = new Set(written.length === 0 ? [] : pathsWhere(here, ({ top }) => top === undefined).map(kindOf));
+  return written.filter((path) => kindOf(path) !== null && kinds.has(kindOf(path)));
 }
 
 const pathsOf = (files: readonly Late[]): string[] => files.map(({ path }) => path);
@@ -141,12 +154,6 @@ export class SourceTimes {
     this.#plan = plan;
   }
 
-  raiseAlone(path: string, topUs: number): void {
-    const entry = this.#sourceAt(path);
-    if (entry !== undefined && topUs > 0 && entry.timeUs <= topUs)
-      this.#plan.set(path, { ...entry, timeUs: topUs + 1 });
-  }
-
   /** Raises these sources above `topUs`. Newer sources move along in their order, except those that `stay`. */
   raise(paths: readonly string[], topUs: number, stay: ReadonlySet<string> = new Set()): void {
     if (topUs === 0) return;
@@ -159,7 +166,7 @@ export class SourceTimes {
     for (const [path, entry] of moved) this.#plan.set(path, { ...entry, timeUs: raised.get(entry.timeUs) ?? topUs });
   }
 
-  /** For each source that is gone, the newest one with its folder and ending: built again, it has all linked again. */
+  /** Finds for each source that is gone the newest one with its folder and ending. If that is built again, all is linked again. */
   beside(gone: readonly string[]): string[] {
     const kinds = new Set(gone.map(kindOf).filter((kind) => kind !== null));
     const newest = new Map<string, readonly [string, number]>();
@@ -178,7 +185,7 @@ export class SourceTimes {
     });
   }
 
-  /** Undefined also for a file that this round leaves alone although it differs. */
+  /** A file that this round leaves alone although it differs does not count as a source. */
   #sourceAt(path: string) {
     const { agreed, here, there, topOf } = this.#states;
     const isPlanned = this.#plan.has(path);
@@ -189,6 +196,7 @@ export class SourceTimes {
   }
 }
 
+/** Files of one folder with one ending have the same kind. */
 function kindOf(path: string): string | null {
   const name = nameOf(path);
   const dot = name.lastIndexOf('.');

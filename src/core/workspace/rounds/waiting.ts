@@ -1,19 +1,28 @@
-import type { Entries, Entry } from '../../../wire/entry.ts';
+import type { Entries } from '../../../wire/entry.ts';
 import { foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../wire/tree-path.ts';
 import { meansTheSame } from '../own-path.ts';
-import { foldersAbove, isFileOrLink, looksTheSame, movedTo, type States, type Unit } from './states.ts';
+import {
+  type At,
+  foldersAbove,
+  isFileOrLink,
+  looksTheSame,
+  movedTo,
+  pathsWhere,
+  type States,
+  type Units,
+} from './states.ts';
 
 /** Decides which changes there do not come home by themselves. They wait on the shelf, and the tree is made like here. */
 
 export type WaitReason = 'no job' | 'cut off' | 'another branch' | 'runs things' | 'mass deletion';
 
-/** A job that has run in a tree since the last full round. `cut`: it was cancelled, timed out or lost. */
+/** A job that has run in a tree since the last full round. It is `cut` if it was cancelled, timed out or lost. */
 export interface JobInTree {
   readonly stage: 'running' | 'done' | 'cut';
   readonly isLive: boolean;
 }
 
-/** Why the changes in a tree wait as a whole; null if they come home. */
+/** Says why the changes in a tree wait as a whole, or gives null if they come home. */
 export function verdictOn(jobs: readonly JobInTree[]): 'no job' | 'cut off' | null {
   const [only, ...others] = jobs;
   if (only === undefined) return 'no job';
@@ -26,7 +35,7 @@ export interface WaitRules {
   readonly owed: ReadonlySet<string>;
   /** The two sides are on different branches. */
   readonly isSplit: boolean;
-  readonly units: readonly Unit[];
+  readonly units: Units;
   /** The project's path here, as bytes. */
   readonly root: string;
   /** Paths that git's settings here name as hooks or as more settings, and those that protected links lead to. */
@@ -73,29 +82,28 @@ export function waitingChanges(states: States, rules: WaitRules): Waiting {
       for (const one of [path, ...foldersAbove(path)]) if (among.has(one)) waits.set(one, 'mass deletion');
     }
   }
-  for (const { members } of rules.units) {
+  for (const { members } of new Set(rules.units.values())) {
     const reason = members.map((path) => waits.get(path)).find((one) => one !== undefined);
     if (reason !== undefined) for (const path of members) if (states.changed.has(path)) waits.set(path, reason);
   }
   const coming = theirs.filter((path) => !waits.has(path));
   // What runs things is named as such, also where it would wait anyway.
-  const running = [coming, ...(waits.size === 0 ? [] : [theirs])].flatMap((paths) =>
-    thoseThatRunThings(states, paths, rules),
-  );
-  for (const path of running) if (waits.get(path) !== 'no job') waits.set(path, 'runs things');
+  const running = thoseThatRunThings(states, coming, rules);
+  const alsoRunning = waits.size === 0 ? [] : thoseThatRunThings(states, theirs, rules);
+  for (const path of [...running, ...alsoRunning]) if (waits.get(path) !== 'no job') waits.set(path, 'runs things');
   // A move waits as a whole.
   for (const [path, target] of movedTo(states, waits.keys()))
     waits.set(path, waits.get(path) ?? waits.get(target) ?? 'cut off');
   return { waits, deleted: isMass ? [] : deleted };
 }
 
-function sourcesIn({ agreed, here }: States): number {
-  let count = 0;
-  for (const [path, entry] of here)
-    if (entry.kind !== 'folder' && agreed.has(path) && (entry.top === undefined || agreed.get(path)?.top === undefined))
-      count += 1;
-  return count;
-}
+/** The agreed files and links here that are sources, or were when they were agreed. */
+const sourcesIn = ({ agreed, here }: States): number =>
+  pathsWhere(
+    here,
+    ({ kind, top }, path) =>
+      kind !== 'folder' && agreed.has(path) && (top === undefined || agreed.get(path)?.top === undefined),
+  ).length;
 
 /** Deleted sources, without those that were moved, that a command names, or that the jobs had made themselves. */
 function countedDeletions(
@@ -104,7 +112,7 @@ function countedDeletions(
   waits: ReadonlyMap<string, WaitReason>,
   { removed, isOfJobs, committed }: WaitRules,
 ): string[] {
-  const contentOf = (entry: Entry | undefined): string =>
+  const contentOf = (entry: At): string =>
     entry?.kind === 'file' ? (entry.hash ?? '') : entry?.kind === 'link' ? `link ${entry.target}` : '';
   const copies = new Map<string, number>();
   for (const path of theirs) {
@@ -123,11 +131,11 @@ function countedDeletions(
   });
 }
 
-/** Of the changes that would come home, those that make programs here run things, and links that lead out. */
+/** Finds among the changes that would come home those that make programs here run things, and links that lead out. */
 function thoseThatRunThings(states: States, coming: readonly string[], rules: WaitRules): string[] {
   const { here, there } = states;
   const isComing = new Set(coming);
-  const afterwards = (path: string): Entry | undefined => (isComing.has(path) ? there : here).get(path);
+  const afterwards = (path: string): At => (isComing.has(path) ? there : here).get(path);
   const bare = bareRepositories(coming, afterwards);
   const leadingOut = linksLeadingOut(states, isComing, afterwards, rules.root);
   const named = new Set([...rules.pathsThatRun].map(foldedPath));
@@ -144,25 +152,13 @@ function thoseThatRunThings(states: States, coming: readonly string[], rules: Wa
 
 /** What links such as `.envrc` or `.vscode` lead to, by other links too. A target that is protected has its own rule. */
 export function targetsOfProtectedLinks(here: Entries, root: string): Set<string> {
-  const targets = new Set<string>();
-  const links = [...here].flatMap(([path, { kind }]) =>
-    kind === 'link' && (isProtected(path) || isProtected(`${path}/settings.json`)) ? [path] : [],
-  );
-  for (const link of links) {
-    const entry = here.get(link);
-    if (entry?.kind !== 'link') continue;
-    const isInside = entry.target.startsWith(`${root}/`);
-    const parts = isInside || folderOf(link) === '' ? [] : folderOf(link).split('/');
-    for (const part of entry.target.slice(isInside ? root.length : 0).split('/')) {
-      if (part === '..') parts.pop();
-      else if (part !== '' && part !== '.') parts.push(part);
-    }
-    const target = parts.join('/');
-    if (target === '' || targets.has(target) || isProtected(target)) continue;
-    targets.add(target);
-    links.push(target);
-  }
-  return targets;
+  const isProtectedLink = (entry: At, path: string): boolean =>
+    entry?.kind === 'link' && (isProtected(path) || isProtected(`${path}/settings.json`));
+  const targets = pathsWhere(here, isProtectedLink).flatMap((link) => {
+    const { passed, end } = follow(link, root, (path) => here.get(path));
+    return [...passed.slice(1), end];
+  });
+  return new Set(targets.filter((target) => target !== '' && !isProtected(target)));
 }
 
 /** Git takes a folder for a repository if it has HEAD, and objects and refs or a file that says where they are. */
@@ -170,7 +166,7 @@ const BARE_PARTS: ReadonlySet<string> = new Set(['head', 'objects', 'refs', 'com
 const partOf = (path: string): string => foldedPath(path.split('/')[0] ?? '');
 
 /** Folders that git would take for a repository, and so obey their settings, in which the changes touch such a part. */
-function bareRepositories(coming: readonly string[], afterwards: (path: string) => Entry | undefined): Set<string> {
+function bareRepositories(coming: readonly string[], afterwards: (path: string) => At): Set<string> {
   const touched = new Map<string, Set<string>>();
   for (const path of coming) {
     if (!/(?:^|\/)(?:head|objects|refs|commondir|config|hooks)(?:\/|$)/.test(foldedPath(path))) continue;
@@ -189,45 +185,48 @@ function bareRepositories(coming: readonly string[], afterwards: (path: string) 
   return bare;
 }
 
-/** As Linux, which follows at most this many links in one path. */
-const LINKS_FOLLOWED_MAX = 40;
-
 /** The new links by which any link of the project would lead out of it. A link is judged by where it leads here. */
 function linksLeadingOut(
   { here, there }: States,
   coming: ReadonlySet<string>,
-  afterwards: (path: string) => Entry | undefined,
+  afterwards: (path: string) => At,
   root: string,
 ): ReadonlySet<string> {
-  const guilty = new Set<string>();
-  const links = [...coming].filter((path) => there.get(path)?.kind === 'link');
-  if (links.length === 0) return guilty;
-  for (const [path, { kind }] of here) if (kind === 'link' && afterwards(path)?.kind === 'link') links.push(path);
+  const fresh = [...coming].filter((path) => there.get(path)?.kind === 'link');
+  if (fresh.length === 0) return new Set();
+  const links = [
+    ...fresh,
+    ...pathsWhere(here, ({ kind }, path) => kind === 'link' && afterwards(path)?.kind === 'link'),
+  ];
   // Some disks take other spellings for the same name.
   const byName = new Map(links.map((path) => [foldedPath(path), path]));
-  for (const link of links) {
-    const passed: string[] = [];
-    const at: string[] = [];
-    const ahead = link.split('/');
-    let isOut = false;
-    for (let part = ahead.shift(); part !== undefined && !isOut; part = ahead.shift()) {
-      if (part === '..') isOut = at.pop() === undefined;
-      else if (part !== '' && part !== '.') at.push(part);
-      const spelt = at.join('/');
-      const path = afterwards(spelt) === undefined ? (byName.get(foldedPath(spelt)) ?? spelt) : spelt;
-      const entry = afterwards(path);
-      if (entry?.kind !== 'link') continue;
-      if (passed.push(path) > LINKS_FOLLOWED_MAX) break;
-      const { target } = entry;
-      const isInside = `${target}/`.startsWith(`${root}/`);
-      if (target.startsWith('/') && !isInside) {
-        isOut = !meansTheSame(target, root) || ahead.includes('..');
-        break;
-      }
-      at.length = isInside ? 0 : at.length - 1;
-      ahead.unshift(...target.slice(isInside ? root.length : 0).split('/'));
-    }
-    if (isOut) for (const path of passed) if (coming.has(path)) guilty.add(path);
+  const respell = (path: string): string =>
+    (afterwards(path) === undefined ? byName.get(foldedPath(path)) : null) ?? path;
+  const ways = links.map((link) => follow(link, root, afterwards, respell));
+  return new Set(ways.flatMap(({ passed, isOut }) => (isOut ? passed.filter((path) => coming.has(path)) : [])));
+}
+
+/** Linux follows at most this many links in one path. */
+const LINKS_FOLLOWED_MAX = 40;
+
+/** Follows a link as the system would. Its `end` is '' unless that lies below the root. */
+function follow(link: string, root: string, entryAt: (path: string) => At, respell = (path: string): string => path) {
+  const passed: string[] = [];
+  const at: string[] = [];
+  const ahead = link.split('/');
+  for (let part = ahead.shift(); part !== undefined; part = ahead.shift()) {
+    if (part === '..' && at.pop() === undefined) return { passed, end: '', isOut: true };
+    if (part !== '..' && part !== '' && part !== '.') at.push(part);
+    const path = respell(at.join('/'));
+    const entry = entryAt(path);
+    if (entry?.kind !== 'link') continue;
+    if (passed.push(path) > LINKS_FOLLOWED_MAX) return { passed, end: '', isOut: false };
+    const { target } = entry;
+    const isInside = `${target}/`.startsWith(`${root}/`);
+    if (target.startsWith('/') && !isInside)
+      return { passed, end: '', isOut: !meansTheSame(target, root) || ahead.includes('..') };
+    at.length = isInside ? 0 : at.length - 1;
+    ahead.unshift(...target.slice(isInside ? root.length : 0).split('/'));
   }
-  return guilty;
+  return { passed, end: at.join('/'), isOut: false };
 }

@@ -384,7 +384,7 @@ const NINJA_USUALLY = new Set<string>([
 ]);
 
 /**
- * One step too many, by case. Ninja's log has a touched file's time to the nanosecond, and times travel as whole milliseconds:
+ * One step too many, by case. Ninja's log has a touched file's time to the nanosecond, and times travel as whole microseconds:
  * a step that leaves its output as it was (`restat`) runs once more on the other side. So does a `build.rs` that names no files:
  * cargo compares the time of the latest one.
  */

@@ -79,6 +79,31 @@ describe('a job', () => {
     expect(sh(root, 'cat dev mise.toml; ls cfg').stdout).toBe('a\na\n');
   });
 
+  it('changes no protected file whose link leads through a link to a folder', async () => {
+    const { root, mesh } = setUp('mkdir real; echo mine > real/env; ln -s real conf; ln -s conf/env .envrc');
+    const { applied } = await mesh.run(root, 'echo theirs > real/env');
+    expect([applied.changes.held_back, sh(root, 'cat .envrc').stdout]).toEqual([['real/env'], 'mine\n']);
+  });
+
+  it('gets no protected file in with a build folder that wins', async () => {
+    const { root, mesh } = setUp('mkdir out; echo 1 > out/CMakeCache.txt; echo 1 > out/old');
+    const meanwhile = () => sh(root, 'rm out/old');
+    const { applied } = await mesh.run(root, 'echo x > out/.envrc; echo 2 > out/new', { ignored, meanwhile });
+    expect(applied.changes.held_back).toEqual(['out/.envrc']);
+    expect(readdirSync(join(root, 'out'))).toEqual(['CMakeCache.txt', 'new', 'old']);
+  });
+
+  it('has the copies of its losers removed when the shelf lets go of them, and no others', async () => {
+    const { root, mesh } = setUp();
+    const { job } = await mesh.run(root, 'echo theirs > f1', { meanwhile: () => sh(root, 'echo mine > f1') });
+    // Earlier releases had no shelf, so their copies are the only ones.
+    sh(mesh.conflicts, 'mkdir earlier');
+    await mesh.sweep(1);
+    expect(readdirSync(mesh.conflicts)).toEqual([job, 'earlier']);
+    await mesh.sweep(-1);
+    expect(readdirSync(mesh.conflicts)).toEqual(['earlier']);
+  });
+
   it('hides no mass deletion behind a rule that an earlier one wrote', async () => {
     const { root, mesh } = setUp('mkdir w; for n in 1 2 3 4 5 6 7 8; do echo w$n > w/$n; done');
     await mesh.run(root, 'echo w >> .gitignore', { ignored });

@@ -33,8 +33,8 @@ function decide(agreedTree: Tree, hereTree: Tree, thereTree: Tree, more: Partial
     topOf,
     builds: new Set(['build']),
   };
-  const units = unitsOf(states, states.changed);
-  const rules: ReconcileRules = { units, waits: new Set(), winnerAt: () => 'here', merged: () => undefined, ...more };
+  const units = unitsOf(states);
+  const rules: ReconcileRules = { units, waits: new Set(), winnerAt: () => 'here', merged: new Map(), ...more };
   const { plan, losers } = reconcile(states, rules);
   const result = mapOf({ ...agreedTree, ...Object.fromEntries(plan) });
   return { result: Object.fromEntries(result), lost: losers.map(({ path, side }) => `${path} ${side}`), losers };
@@ -56,7 +56,7 @@ describe('the table', () => {
     ['a change here and a deletion there', old, mine, undefined, {}, mine, []],
     ['a folder here and a file there', undefined, FOLDER, theirs, {}, FOLDER, ['a there']],
     ['a file here and a folder there', undefined, mine, FOLDER, {}, FOLDER, ['a here']],
-    ['texts that merge', old, mine, theirs, { merged: () => both }, both, []],
+    ['texts that merge', old, mine, theirs, { merged: new Map([['a', both]]) }, both, []],
     ["a person's edit", old, mine, theirs, {}, mine, ['a there']],
     ['the later of two nodes', old, mine, theirs, ofNodes, theirs, ['a here']],
     ['a mode here and a content there', old, file('old', 1, 0o755), theirs, {}, file('theirs', 3, 0o755), []],
@@ -73,6 +73,13 @@ describe('the table', () => {
     ];
     expect(decide(agreed, here, there).result).toEqual(here);
     expect(decide(agreed, here, there, ofNodes).result).toEqual(there);
+  });
+
+  it('keeps a change that waits out of a unit that wins', () => {
+    const agreed = { build: FOLDER, 'build/a': old };
+    const there = { ...agreed, 'build/b': theirs, 'build/waits': theirs };
+    const { result } = decide(agreed, { build: FOLDER }, there, { waits: new Set(['build/waits']) });
+    expect(result).toEqual({ ...agreed, 'build/b': theirs });
   });
 
   it('never mixes a database with the journal of another version', () => {
