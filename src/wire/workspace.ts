@@ -131,7 +131,13 @@ export type TreeWish = z.infer<typeof treeWishSchema>;
 
 export const workspaceMessageSchema = z.discriminatedUnion('t', [
   /** Origin → executor: asks for a tree of the project. A private one is for this job alone. */
-  z.object({ t: z.literal('ws.tree'), ...treeWishSchema.shape, is_private: z.boolean() }),
+  z.object({
+    t: z.literal('ws.tree'),
+    ...treeWishSchema.shape,
+    is_private: z.boolean(),
+    /** The project is compiled to machine code, so a tree at another place keeps a build of its own. */
+    compiles: z.boolean().optional(),
+  }),
   /** Executor → origin: the tree that the job will run in, and whether commands see it at the project's own real path. */
   z.object({ t: z.literal('ws.taken'), ...attemptShape, tree: treeNameSchema, is_own_path: z.boolean() }),
   /** Origin → executor: a round has filled the tree. */

@@ -35,10 +35,18 @@ export function isMachineCode(head: string): boolean {
 const BUILD_STATE =
   /(?:^|\/)(?:CMakeCache\.txt|\.ninja_(?:log|deps)|config\.(?:status|cache)|\.rustc_info\.json|meson-private\/coredata\.dat|\.sconsign\.dblite|c4che\/_cache\.py|XCBuildData\/build\.db|project\.assets\.json)$/;
 
+/** The first lines of makefiles and scripts that CMake and configure write. They may lie singly among the sources. */
+const GENERATED =
+  /^(?:# CMAKE generated file|# CMake generated Testfile|# Install script for directory: |(?:#.*\n){0,3}#.* Generated from \S+ by configure\.)/;
+
+/** Whether a file with these first bytes works only at the place where it was made. */
+export const isBoundContent = (head: string): boolean => isMachineCode(head) || GENERATED.test(head);
+
 /** Whether a build tool notes absolute paths or its platform in a file of this name. */
 export const isBuildState = (path: string): boolean => BUILD_STATE.test(path);
 
 const COMPILED_SOURCE = /\.(?:c|cc|cpp|cxx|m|mm|rs|go|swift|zig|s|asm|hs|ml|f|f90|cu|nim|cr|cs|adb|pas|vala|pyx)$/i;
 
-/** Whether a file of this name is written in a language that is compiled to machine code. */
-export const isCompiledSource = (path: string): boolean => COMPILED_SOURCE.test(path);
+/** Whether a file of this name is written in a language that is compiled to machine code, or describes such a build. */
+export const isCompiledSource = (path: string): boolean =>
+  COMPILED_SOURCE.test(path) || path.endsWith('CMakeLists.txt');

@@ -164,7 +164,9 @@ export class JobStarts {
     const { old } = this.#options;
     if (old?.isOld(link) === true) return this.#sendToOld(start, looked.value, old);
     start.stage = 'taken';
-    link.send({ t: 'ws.tree', ...this.#wishOf(start, looked.value), is_private: isPrivate(spec, looked.value) });
+    const { compiles } = looked.value.survey;
+    const wish = this.#wishOf(start, looked.value);
+    link.send({ t: 'ws.tree', ...wish, is_private: isPrivate(spec, looked.value), compiles });
   }
 
   async #sendToOld(start: Start, looked: JobProject, old: OldStarter): Promise<void> {

@@ -29,7 +29,13 @@ export interface ProjectPlace {
 }
 
 /** The part of an origin's request that says where the project lies at the origin. */
-export type AskedPlace = Pick<TreeWish, 'root' | 'folder' | 'typed' | 'parts'>;
+export interface AskedPlace extends Pick<TreeWish, 'root' | 'folder' | 'typed' | 'parts'> {
+  /**
+   * Builds stay in the tree, and note the path at which they were made. That must not be a link: later it may be gone, or
+   * somebody's clone may lie there, in which the build would then work.
+   */
+  readonly keepsBuilds?: boolean;
+}
 
 /** Without a view, the command sees the same files as every process of this machine, and paths stay as they are. */
 const WITHOUT_VIEW: Omit<ProjectPlace, 'root' | 'cwd'> = {
@@ -45,7 +51,7 @@ const WITHOUT_VIEW: Omit<ProjectPlace, 'root' | 'cwd'> = {
  * else by other paths in the command's words. `visible` names the folders of this machine that must not be covered.
  */
 export async function placeOf(
-  { root, folder, typed, parts }: AskedPlace,
+  { root, folder, typed, parts, keepsBuilds = false }: AskedPlace,
   tree: string,
   { views, visible }: { readonly views: PathViews; readonly visible: readonly string[] },
 ): Promise<ProjectPlace> {
@@ -68,7 +74,9 @@ export async function placeOf(
       release: () => views.release(view),
     };
   }
-  if (isAllowed && (await views.link(tree, shown))) return { ...WITHOUT_VIEW, root, cwd };
+  // Scripts that name the project's path need the link in any case.
+  const isLinked = isAllowed && (await views.link(tree, shown));
+  if (isLinked && !keepsBuilds) return { ...WITHOUT_VIEW, root, cwd };
   const real = ifThere(() => realpathSync(tree)) ?? tree;
   const here = (text: string): string =>
     shown.reduce((known, one) => translated(known, one.path, join(real, one.folder)), text);

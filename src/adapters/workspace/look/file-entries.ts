@@ -1,5 +1,5 @@
 import { closeSync, constants, openSync, readSync, type Stats } from 'node:fs';
-import { HEAD_BYTES, isBuildState, isMachineCode } from '../../../core/workspace/machine-code.ts';
+import { HEAD_BYTES, isBoundContent, isBuildState } from '../../../core/workspace/machine-code.ts';
 import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
 import type { Entry, FileEntry } from '../../../wire/entry.ts';
 import { nativePath } from '../files/byte-files.ts';
@@ -177,7 +177,7 @@ export class FileEntries {
     if (entry?.kind !== 'file' || entry.size === 0) return false;
     const known = this.#remembered(path, seen);
     if (known !== null && known.isCode !== null) return known.isCode;
-    const isCode = isMachineCode(headOf(`${this.#root}/${path}`));
+    const isCode = isBoundContent(headOf(`${this.#root}/${path}`));
     const { timeUs, hash } = known ?? entry;
     if (!mayBeSince(seen.ctimeMs, this.#lookMs)) this.#memory.set(path, seen, timeUs, hash, isCode);
     return isCode;

@@ -56,8 +56,9 @@ export function scopeOf(agreed: Entries, here: SeenHere, there: Seen, rules: Sco
       if (top !== null) builds.add(top);
     }
   }
-  const bound = rules.isSamePlace ? new Set<string>() : builds;
-  const out = new Set([...here.out.keys(), ...there.out.keys()]);
+  const unignored = rules.isSamePlace || rules.budget === null ? [] : unignoredBuilds(agreed, there.entries);
+  const bound = new Set(rules.isSamePlace ? [] : [...builds, ...unignored]);
+  const out = new Set([...here.out.keys(), ...there.out.keys(), ...unignored]);
   const changed = new Set<string>();
   for (const path of differingPaths(agreed, here.entries, there.entries, bound)) {
     const theirs = here.entries.has(path) ? undefined : there.entries.get(path);
@@ -75,6 +76,27 @@ export function scopeOf(agreed: Entries, here: SeenHere, there: Seen, rules: Sco
   const staying = [...bound, ...folded, ...overBudget.flatMap(({ name, paths }) => (name === '' ? paths : [name]))];
   dropHollowFolders(states, changed, [...out, ...staying], new Set([...here.repositories, ...there.repositories]));
   return { ...states, bound, overBudget, folded };
+}
+
+const CMAKE_CACHE = '/CMakeCache.txt';
+
+/** Finds folders without sources that CMake has filled there. They would not work here, although git does not ignore them. */
+function unignoredBuilds(agreed: Entries, there: Entries): string[] {
+  const folders: string[] = [];
+  for (const [path, { top }] of there) {
+    if (top === undefined && path.endsWith(CMAKE_CACHE)) folders.push(path.slice(0, -CMAKE_CACHE.length));
+  }
+  // A hidden file such as .gitkeep only holds the folder's place.
+  const hasSources = (folder: string): boolean =>
+    there.has(`${folder}/CMakeLists.txt`) ||
+    [...agreed.keys()].some((path) => path.startsWith(`${folder}/`) && !path.startsWith(`${folder}/.`));
+  return folders.filter((folder) => !hasSources(folder));
+}
+
+/** The bound folder or file that an entry belongs to; undefined if there is none. */
+function boundTopOf(path: string, { top }: Entry, bound: ReadonlySet<string>): string | undefined {
+  if (top !== undefined && bound.has(top)) return top;
+  return foldersAbove(path).find((folder) => bound.has(folder));
 }
 
 /** The rules here decide what is ignored. A node's word counts only within what it has newly made itself. */
@@ -189,7 +211,8 @@ export function newestStaying(scope: Scope, side: SideName, limitUs: number): nu
     if (entry?.kind === 'file' && entry.timeUs > newest && entry.timeUs < limitUs && !isLog(path))
       newest = entry.timeUs;
   };
-  if (bound.size > 0) for (const [path, entry] of entries) if (bound.has(entry.top ?? '')) count(path, entry);
+  if (bound.size > 0)
+    for (const [path, entry] of entries) if (boundTopOf(path, entry, bound) !== undefined) count(path, entry);
   for (const { paths } of overBudget) for (const path of paths) count(path, entries.get(path));
   return newest;
 }
@@ -210,12 +233,13 @@ export function leftThereOf(scope: Scope, sinceUs: number, isTaken: (path: strin
   const left = new Map<string, LeftThere>();
   const add = (path: string, entry: Entry | undefined): void => {
     if (entry?.kind !== 'file' || isTaken(path)) return;
-    const top = topOf(path) ?? path;
+    const top = boundTopOf(path, entry, bound) ?? topOf(path) ?? path;
     const { files = 0, bytes = 0 } = left.get(top) ?? {};
     left.set(top, { path: top, files: files + 1, bytes: bytes + entry.size });
   };
   for (const [path, entry] of bound.size === 0 ? [] : there) {
-    if (entry.kind === 'file' && entry.timeUs >= sinceUs && bound.has(entry.top ?? '')) add(path, entry);
+    if (entry.kind === 'file' && entry.timeUs >= sinceUs && boundTopOf(path, entry, bound) !== undefined)
+      add(path, entry);
   }
   for (const { paths } of overBudget) {
     for (const path of paths) {
