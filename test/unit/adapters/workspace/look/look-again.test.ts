@@ -122,7 +122,7 @@ test('watched and remembering looks find what a first look finds', async () => {
         const freshThere = await made.asThere(fresh, rules);
         expectComplete(made.root, freshThere);
         expect(comparable(valueOf(await there.look(rules, 'watched')))).toEqual(comparable(freshThere));
-        const sources = sourcesOf(fresh).filter((at) => !at.startsWith('b/b/'));
+        const sources = sourcesOf(fresh).filter((at) => !isWithin(at, new Set(rules.prepared)));
         expect(sourcesOf(freshThere)).toEqual(expect.arrayContaining(sources));
       }
     } finally {
