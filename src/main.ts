@@ -33,12 +33,16 @@ const parts: CliParts = {
       workspaceWorkerUrl,
     });
   },
-  examine: async (home) => {
+  examine: async (home, trial) => {
     const { examine } = await import('./node/doctor/doctor.ts');
-    return examine(home, async () => {
-      const { agentFindings } = await import('./front/agents/setup/setup.ts');
-      return agentFindings({ env: process.env, packageFolder: dirname(dirname(cliPath)) });
-    });
+    return examine(
+      home,
+      async () => {
+        const { agentFindings } = await import('./front/agents/setup/setup.ts');
+        return agentFindings({ env: process.env, packageFolder: dirname(dirname(cliPath)) });
+      },
+      trial,
+    );
   },
   runMcp: async (home, path) => {
     const { VERSION } = await import('./node/runtime/version.ts');

@@ -249,8 +249,7 @@ export class LocalNode {
   }
 
   get handlers(): ApiHandlers {
-    const control = this.#control;
-    const { directory } = this.#jobs;
+    const [control, { directory }] = [this.#control, this.#jobs];
     const projects = new ProjectRequests({
       files: this.#thread.files,
       projects: this.#projects,
@@ -264,7 +263,7 @@ export class LocalNode {
         const own = { facts: this.#state.facts(), load: this.#state.load() };
         return statusReport(this.#mesh, this.id, own, this.#statusNotices(), nowMs());
       },
-      doctor: () => findingsOf(this.#mesh, this.id, this.#options, this.#views, this.#executors),
+      doctor: () => findingsOf(this.#mesh, this.id, this.#state.facts(), this.#options, this.#views, this.#executors),
       settings: () => ({ ...this.#state.settings(), ...this.#options.startedWith }),
       explain: ({ spec }, _signal, environment, parent) =>
         this.#explainPlacement(newJobId(), this.#cwdHere(parent, spec), environment),
@@ -306,6 +305,7 @@ export class LocalNode {
       diff: (params) => projects.diff(params),
       workspaces: () => projects.workspaces(),
       workspaces_rm: (params) => projects.remove(params),
+      passing_project: (params, clientGone) => this.#projects.passing.note(params, clientGone),
       secrets: (params, _signal, environment) => projects.secrets(params, environment),
       nesting: {
         depthOf: (job) => this.#depthOf(job),

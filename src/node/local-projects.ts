@@ -6,7 +6,7 @@ import type { JobId, NodeId } from '../base/ids.ts';
 import type { LeaseInput, LeaseKey } from '../core/jobs/executor-state.ts';
 import type { MirrorFiles, ProjectFiles } from '../ports/rounds.ts';
 import type { WorkspaceFiles } from '../ports/workspace.ts';
-import type { WorkspaceMessage } from '../wire/workspace.ts';
+import type { WorkspaceMessage, WorkspaceMessageOf } from '../wire/workspace.ts';
 import { Mirrors } from './old-executors/mirrors.ts';
 import { AllJobEnds } from './old-executors/old-ends.ts';
 import { OldStarts } from './old-executors/old-starts.ts';
@@ -15,6 +15,7 @@ import { OldOrigins } from './old-origins/old-origins.ts';
 import type { ProjectCarrier } from './origin/kept-job.ts';
 import { ProjectBook } from './projects/book.ts';
 import { JobStarts, type JobStartsOptions } from './projects/job-starts.ts';
+import { PassingProjects } from './projects/passing.ts';
 import { Rounds } from './projects/rounds.ts';
 import { SecretDecisions } from './projects/secret-decisions.ts';
 import { ProjectService } from './projects/service.ts';
@@ -58,6 +59,7 @@ export class LocalProjects implements ProjectCarrier {
   readonly preparer: WorkspacePreparer;
   readonly sync: JobStarts;
   readonly returns: AllJobEnds;
+  readonly passing: PassingProjects;
   readonly #oldStarts: OldStarts;
   readonly #options: LocalProjectsOptions;
   readonly #book: ProjectBook;
@@ -84,6 +86,7 @@ export class LocalProjects implements ProjectCarrier {
       jobsOf: (project) => projects.jobsOf(project),
       noteApplied: (project) => projects.noteApplied(project),
     });
+    this.passing = new PassingProjects({ ...options, projects, book, jobs });
     this.#ticker = new Ticker({ ...options, rounds, jobs });
     const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
     const mirrors = new Mirrors({ ...options, shipped, book, secrets: this.secrets, conflicts: home.conflicts });
@@ -148,8 +151,9 @@ export class LocalProjects implements ProjectCarrier {
       case 'ws.filled':
       case 'ws.close':
       case 'ws.channel':
-      case 'ws.gone':
         return this.sessions.receive(from, message);
+      case 'ws.gone':
+        return void this.#removeGone(from, message);
       case 'ws.taken':
       case 'ws.progress':
       case 'ws.ready':
@@ -169,7 +173,8 @@ export class LocalProjects implements ProjectCarrier {
   }
 
   /** A job whose end was unknown may turn out to be running. */
-  linkUp(): void {
+  linkUp(peer: NodeId): void {
+    this.passing.linkUp(peer);
     this.returns.shelveHeld();
     this.#ticker.wake();
   }
@@ -197,6 +202,21 @@ export class LocalProjects implements ProjectCarrier {
     return (await files.list()).workspaces.filter((one) => one.origin === origin).length;
   }
 
+  async #removeGone(from: NodeId, { projects, for_good: isForGood }: WorkspaceMessageOf<'ws.gone'>): Promise<void> {
+    const { files, log } = this.#options;
+    try {
+      await files.removeGone(from, projects, isForGood);
+      if (isForGood === true) await this.#tidyIfIdle();
+    } catch (error) {
+      log.warn('trees of projects that are gone at their origin could not be removed', { error: messageOf(error) });
+    }
+  }
+
+  async #tidyIfIdle(): Promise<void> {
+    // Preparations are no jobs, but need these folders as well.
+    if (this.sessions.isIdle && this.#options.isIdle()) await this.#options.views.tidy();
+  }
+
   /** Deletes project files that are too old or exceed their quota. If nothing runs, also the folders of `PathViews`. */
   async #sweep(): Promise<void> {
     const { files, log, config, home } = this.#options;
@@ -208,8 +228,7 @@ export class LocalProjects implements ProjectCarrier {
         log.info('the shelf let go of old changes', { jobs });
       this.#oldOrigins.packs.sweep({ keepDays: shelfDays, quotaBytes: config.workspaces.quota_bytes }, Date.now());
       await files.sweep(config.workspaces.keep_days);
-      // Preparations are no jobs, but need these folders as well.
-      if (this.sessions.isIdle && this.#options.isIdle()) await this.#options.views.tidy();
+      await this.#tidyIfIdle();
     } catch (error) {
       log.warn('workspaces could not be looked through', { error: messageOf(error) });
     }

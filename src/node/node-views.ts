@@ -1,4 +1,5 @@
 import type { NodeId } from '../base/ids.ts';
+import { namesOf } from '../base/names.ts';
 import type { NodeView, UnheardMember } from '../core/scheduling/candidate.ts';
 import type { TrustSet } from '../core/trust/trust-set.ts';
 import { isSshUrl } from '../host/ssh.ts';
@@ -8,6 +9,7 @@ import { LOAD_FIELDS, TOLD_LOAD_NAMES } from '../wire/load-fields.ts';
 import type { Mesh } from './mesh/mesh.ts';
 import { sameNames } from './mesh/same-names.ts';
 import { formatHostPort } from './runtime/config-schema.ts';
+import { localNetworkAdvice, mayBeBarred, meansNoRoute } from './runtime/local-network.ts';
 
 /** Assumed for every link. Only its ratio to seconds of work matters. */
 const RTT_MS = 1;
@@ -114,10 +116,25 @@ export function statusReport(
     mesh_id: mesh.id,
     local_node: self,
     daemon_pid: process.pid,
-    notices: [...mesh.notices, ...sameNames(nodes.filter(({ state }) => state !== 'left')), ...notices],
+    notices: [
+      ...mesh.notices,
+      ...localNetworkNotices(mesh, own.facts, nodes),
+      ...sameNames(nodes.filter(({ state }) => state !== 'left')),
+      ...notices,
+    ],
     nodes,
     nearby: mesh.nearby.list(nowMs, taken),
   };
+}
+
+/** On a Mac, names the entry to allow if nodes without a link, or mDNS, have no route. */
+function localNetworkNotices({ watch, discovery }: Mesh, { os }: Facts, nodes: readonly NodeReport[]): string[] {
+  const names = nodes
+    .filter(({ id, state, reachable }) => !reachable && state !== 'left' && mayBeBarred(watch.answersOf(id)))
+    .map(({ name }) => name);
+  if (discovery.kind === 'failed' && meansNoRoute(discovery.message)) names.push('machines nearby');
+  const advice = localNetworkAdvice(os);
+  return advice === null || names.length === 0 ? [] : [`${namesOf(names)} cannot be reached (EHOSTUNREACH). ${advice}`];
 }
 
 const sshField = (remoteAddress = ''): Pick<NodeReport, 'linked_through'> =>

@@ -24,6 +24,8 @@ export interface ProjectFiles {
   take(request: TakeRequest): Promise<Result<Taken, ScanRefusal>>;
   /** @param offset the index of the first file */
   diff(shelved: ShelvedJob, offset: number): Promise<DiffReport>;
+  /** Removes all that is stored about a project, its shelf and its mirrors included. */
+  forgetProject(project: Project): Promise<void>;
   /** Lets go of what is too old. @returns lines for the log about what was let go of the shelf */
   sweepProjects(shelfDays: number, stateDays: number, conflicts: string): Promise<readonly string[]>;
 }

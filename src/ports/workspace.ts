@@ -179,8 +179,8 @@ export interface WorkspaceFiles {
     names: readonly string[] | null,
     of?: NodeId,
   ): Promise<{ readonly removed: readonly string[]; readonly bytes: number }>;
-  /** Removes the trees of these projects, which are gone at their origin. Those in use, or with changes that it lacks, stay. */
-  removeGone(origin: NodeId, projects: readonly string[]): Promise<void>;
+  /** Removes the trees of these projects, which are gone at their origin. Those in use stay, and unless `isForGood` those with changes that it lacks. */
+  removeGone(origin: NodeId, projects: readonly string[], isForGood?: boolean): Promise<void>;
   /** Removes trees that were unused for `keepDays`, and the oldest while a quota is exceeded. */
   sweep(keepDays: number): Promise<void>;
 }

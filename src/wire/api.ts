@@ -101,6 +101,11 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('workspaces', z.object({})),
   /** `names` are those that `workspaces` shows. An empty list removes all trees that no job uses. */
   request('workspaces_rm', z.object({ names: z.array(z.string().min(1).max(300)).max(PEERS_MAX) })),
+  /** A project that is run on that node, and of which nothing is kept once it `is_over` or this client has gone. */
+  request(
+    'passing_project',
+    z.object({ root: z.string().max(PATH_CHARS_MAX), node: nodeIdSchema, is_over: z.boolean() }),
+  ),
   /** Decides about files (absolute or relative to `cwd`) and variables of a project, or lists them. */
   request(
     'secrets',
@@ -452,6 +457,7 @@ export interface ApiResults {
     readonly bytes: number;
     readonly notices: readonly string[];
   };
+  readonly passing_project: Readonly<Record<string, never>>;
   readonly secrets: SecretsReport;
   readonly invite: InviteReport;
   readonly join: JoinReport;

@@ -56,6 +56,8 @@ export interface DoctorReport {
   readonly audit_last: string;
   /** Which entries the audit log lacks, to be read after its name. Older daemons don't tell. */
   readonly audit_loss?: string | null;
+  /** On a Mac: what to allow if connections to the local network fail. Older daemons don't tell. */
+  readonly local_network?: string | null;
   readonly peers: readonly PeerFindings[];
   /** Addresses of `--peer` at which no member has answered yet. */
   readonly unanswered: readonly DialAnswer[];

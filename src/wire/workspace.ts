@@ -210,7 +210,12 @@ export const workspaceMessageSchema = z.discriminatedUnion('t', [
   /** Origin → executor: the change pack is on the origin's disk, or not wanted, so it can be deleted. */
   z.object({ t: z.literal('ws.drop'), ...attemptShape }),
   /** Origin → executor: these projects are gone, so their trees can be deleted. Never sent to nodes of version 1. */
-  z.object({ t: z.literal('ws.gone'), projects: z.array(projectKeySchema).min(1).max(GONE_MAX) }),
+  z.object({
+    t: z.literal('ws.gone'),
+    projects: z.array(projectKeySchema).min(1).max(GONE_MAX),
+    /** Changes of jobs that have not come home are not wanted either. */
+    for_good: z.boolean().optional(),
+  }),
 ]);
 export type WorkspaceMessage = z.infer<typeof workspaceMessageSchema>;
 export type WorkspaceMessageOf<T extends WorkspaceMessage['t']> = Extract<WorkspaceMessage, { t: T }>;

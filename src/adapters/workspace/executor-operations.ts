@@ -181,9 +181,9 @@ export class ExecutorOperations implements WorkspaceFiles {
     return { removed, bytes };
   }
 
-  async removeGone(origin: NodeId, projects: readonly string[]): Promise<void> {
+  async removeGone(origin: NodeId, projects: readonly string[], isForGood = false): Promise<void> {
     const trees = projects.flatMap((project) => this.#trees.of(origin, project));
-    for (const tree of trees) if (tree.isSpare) await this.#room.remove(tree);
+    for (const tree of trees) if (tree.isSpare || isForGood) await this.#room.remove(tree);
   }
 
   async sweep(keepDays: number): Promise<void> {

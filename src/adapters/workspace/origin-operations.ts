@@ -7,6 +7,7 @@ import { ifThere } from '../../host/if-there.ts';
 import type { Ask, ProjectFiles, RoundRequest, ShelvedJob, SurveyRequest, TakeRequest } from '../../ports/rounds.ts';
 import type { Project, ScanRefusal, ScanRequest } from '../../ports/workspace.ts';
 import { findProject, homeFolders } from './look/project-root.ts';
+import { mirrorsIn } from './old-executors/mirror.ts';
 import { diffOf } from './rounds/diff.ts';
 import { PROJECT_FILE, ProjectStore, SHELF_FILE } from './rounds/project-store.ts';
 import { runRound } from './rounds/round.ts';
@@ -77,6 +78,16 @@ export class OriginOperations implements ProjectFiles {
       .sort((one, other) => one.atMs - other.atMs)
       .at(-1);
     return last?.batch ?? last?.jobs[0] ?? null;
+  }
+
+  forgetProject(project: Project): Promise<void> {
+    return this.#turns.take(project.key, async () => {
+      this.#drop(project.key);
+      const mirrors = mirrorsIn(this.#settings.folder);
+      const own = (ifThere(() => readdirSync(mirrors)) ?? []).filter((name) => name.startsWith(`${project.key}.`));
+      for (const folder of [join(this.#folder, project.key), ...own.map((name) => join(mirrors, name))])
+        rmSync(folder, { recursive: true, force: true });
+    });
   }
 
   async sweepProjects(shelfDays: number, stateDays: number, conflicts: string): Promise<readonly string[]> {

@@ -4,6 +4,7 @@ import type { Home } from '../../node/api/daemon.ts';
 import type { Check } from '../../node/api/types.ts';
 import type { CliContext } from './connect.ts';
 import { colourWanted, printJson, printLine, terminalColumns } from './output.ts';
+import { onSignal, signalExitCode } from './run/exit-code.ts';
 import { displayWidth, type Paint, painter, wrapped } from './text-table.ts';
 import { example, type Wiring } from './wiring.ts';
 
@@ -11,19 +12,28 @@ const EXIT_FAULTS = 1;
 const MARK = '! ';
 const GAP = '  ';
 
-export type Examine = (home: Home) => Promise<readonly Check[]>;
+/** With `trial`, a tiny project is run on each node, unless that is aborted. */
+export type Examine = (home: Home, trial: AbortSignal | null) => Promise<readonly Check[]>;
 
 export function addDoctorCommand(program: Command, { context, act }: Wiring, examine: Examine): void {
   example(
     program
       .command('doctor')
-      .description('look for faults of this machine and its peers, and show how to mend them; changes nothing'),
-    'meshwork doctor',
-  ).action(act(() => doctorCommand(context(), examine)));
+      .description('look for faults of this machine and its peers, and show how to mend them; changes nothing')
+      .option(
+        '--try',
+        'also run a tiny project on each node: files there and back, exit code, stdin, terminal, cancel',
+      ),
+    'meshwork doctor --try',
+  ).action(act((options: { try?: boolean }) => doctorCommand(context(), examine, options.try === true)));
 }
 
-async function doctorCommand({ home, json }: CliContext, examine: Examine): Promise<number> {
-  const checks = await examine(home);
+async function doctorCommand({ home, json }: CliContext, examine: Examine, tries: boolean): Promise<number> {
+  const trial = tries ? new AbortController() : null;
+  const interrupted = trial === null ? null : onSignal(() => trial.abort());
+  const checks = await examine(home, trial?.signal ?? null);
+  const signal = interrupted?.() ?? null;
+  if (signal !== null) return signalExitCode(signal);
   const ok = checks.every((check) => check.ok);
   if (json) printJson({ ok, checks });
   else printLine(doctorView(checks, terminalColumns(), painter(colourWanted())));

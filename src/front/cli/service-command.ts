@@ -160,7 +160,12 @@ async function finishInstall(
   const refusal = await service.requestStartAtBoot();
   const startsAt = await whenServiceStarts(service);
   const jobs = released?.jobs_running ?? 0;
+  const { linkNotices } = await import('../../node/api/links-after-start.ts');
+  const unlinked = await withApi(context.connect, linkNotices).catch((error: unknown) => [
+    `the links could not be checked: ${messageOf(error)}`,
+  ]);
   const notices = [
+    ...unlinked,
     ...(refusal === null
       ? []
       : [

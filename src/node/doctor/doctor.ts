@@ -6,6 +6,7 @@ import { sameNames } from '../mesh/same-names.ts';
 import { configSchema } from '../runtime/config-schema.ts';
 import { nodeName } from '../runtime/config.ts';
 import type { Home } from '../runtime/home.ts';
+import { meansNoRoute } from '../runtime/local-network.ts';
 import { claudeFinding } from './agents.ts';
 import { advice, checkOf, commandIn, fault, type Finding, well } from './check.ts';
 import { controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
@@ -14,9 +15,18 @@ import { multicastFinding, portFinding } from './network.ts';
 import { peerChecks } from './peers.ts';
 import { auditFinding, homeFindings, settingsFindings } from './records.ts';
 import { diskFindings, limitsFinding } from './room.ts';
+import { TRIAL, trialChecks } from './trial.ts';
 
-/** Checks this machine, its agents and each peer; changes nothing. @param agents checks what `meshwork setup` set up */
-export async function examine(home: Home, agents: () => Promise<readonly Finding[]>): Promise<readonly Check[]> {
+/**
+ * Checks this machine, its agents and each peer; changes nothing.
+ * @param agents checks what `meshwork setup` set up
+ * @param trial with it, a tiny project is run on each node, unless it is aborted
+ */
+export async function examine(
+  home: Home,
+  agents: () => Promise<readonly Finding[]>,
+  trial: AbortSignal | null,
+): Promise<readonly Check[]> {
   const noLook = (error: unknown): DaemonLook => ({ finding: failedCheck('daemon', error), api: null, report: null });
   const { finding, api, report } = await lookAtDaemon(home).catch(noLook);
   try {
@@ -43,7 +53,14 @@ export async function examine(home: Home, agents: () => Promise<readonly Finding
     const found = await Promise.all(looks.map(([name, look]) => findingsOrFault(name, look)));
     const own = [nodeVersionFinding(), finding, ...settings.findings, ...found.flat()];
     const peers = api === null || report === null ? [] : await peerChecks(api, report);
-    return [...own.map((one) => checkOf(node, one)), ...peers];
+    const checks = [...own.map((one) => checkOf(node, one)), ...peers];
+    if (trial === null) return checks;
+    const tried =
+      api === null || report === null
+        ? [checkOf(node, fault(TRIAL, 'nothing was tried, since that needs the daemon', finding.remedy))]
+        : await trialChecks(api, report, config.exec.user, trial);
+    const nodes = checks.map((check) => check.node);
+    return [...checks, ...tried].sort((one, other) => nodes.indexOf(one.node) - nodes.indexOf(other.node));
   } finally {
     api?.close();
   }
@@ -65,11 +82,11 @@ function failedCheck(name: string, error: unknown): Finding {
 }
 
 /** Addresses of `--peer` at which no member of the mesh answers. */
-const unansweredFindings = ({ unanswered }: DoctorReport): readonly Finding[] =>
+const unansweredFindings = ({ unanswered, local_network: permission = null }: DoctorReport): readonly Finding[] =>
   unanswered.map(({ address, message }) =>
     fault(
       'peer address',
-      `${address}, given by --peer or \`peers\` in config.toml, leads to no node of this mesh: ${message}`,
+      `${address}, given by --peer or \`peers\` in config.toml, leads to no node of this mesh: ${message}${permission !== null && meansNoRoute(message) ? `. ${permission}` : ''}`,
     ),
   );
 

@@ -8,6 +8,7 @@ import type { Mesh } from '../mesh/mesh.ts';
 import type { OpenAuditLog } from '../runtime/audit-log.ts';
 import type { Config } from '../runtime/config-schema.ts';
 import { nowMs } from '../runtime/core-loop.ts';
+import { localNetworkAdvice } from '../runtime/local-network.ts';
 import { programHash } from '../runtime/program-file.ts';
 
 export interface FindingsOptions {
@@ -24,6 +25,7 @@ const program = programHash();
 export function findingsOf(
   mesh: Mesh,
   self: NodeId,
+  { os }: { readonly os: string },
   { name: ownName, config, login, audit }: FindingsOptions,
   views: { readonly trouble: string | null },
   runner: { readonly notice: string | null },
@@ -44,6 +46,7 @@ export function findingsOf(
     admins: admins.map(({ node }) => (node === self ? ownName : nameOf(node))),
     audit_loss: audit.loss(),
     audit_last: audit.lastHash(),
+    local_network: localNetworkAdvice(os),
     peers: [...trust.members.keys()].filter((id) => id !== self).map((id) => peerFindings(mesh, id, nameOf(id))),
     // Some give all nodes the same list, which then names each node itself, too.
     unanswered: config.peers

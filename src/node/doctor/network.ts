@@ -37,7 +37,7 @@ function acceptsConnections(host: string, port: number): Promise<boolean> {
   });
 }
 
-export function multicastFinding({ mdns: { state, message } }: DoctorReport): Finding {
+export function multicastFinding({ mdns: { state, message }, local_network: advice = null }: DoctorReport): Finding {
   switch (state) {
     case 'off':
       return well('multicast', 'mDNS is off: nodes are found by known addresses and --peer');
@@ -45,13 +45,9 @@ export function multicastFinding({ mdns: { state, message } }: DoctorReport): Fi
     case 'running':
       return well('multicast', 'mDNS runs');
     case 'failed': {
-      const permission = process.platform === 'darwin' ? `. ${LOCAL_NETWORK}` : '';
+      const permission = advice === null ? '' : `. ${advice}`;
       const found = `mDNS does not work (${message}): nodes are found by known addresses and --peer alone${permission}`;
       return fault('multicast', found, ownCommand('restart --no-mdns'));
     }
   }
 }
-
-/** macOS refuses connections to the LAN until its user has allowed them, as if there were no way. */
-export const LOCAL_NETWORK =
-  'macOS may not let this program use the local network: allow it in System Settings, Privacy & Security, Local Network';

@@ -4,10 +4,10 @@ import { formatDuration } from '../../base/units.ts';
 import type { Check, DoctorReport, PeerFindings } from '../../wire/doctor.ts';
 import type { JobSpec } from '../../wire/job-spec.ts';
 import { PROTOCOLS } from '../../wire/version.ts';
+import { mayBeBarred } from '../runtime/local-network.ts';
 import { VERSION } from '../runtime/version.ts';
 import type { ApiClient } from '../api/client.ts';
 import { checkOf, commandIn, fault, type Finding, well } from './check.ts';
-import { LOCAL_NETWORK } from './network.ts';
 
 /** Tools such as make compare times of files, and invitations run out after minutes. */
 const CLOCK_MS_MAX = 5000;
@@ -24,10 +24,13 @@ const NO_FAULTS: ReadonlySet<string> = new Set([
 ]);
 
 /** Leaves out peers that have left the mesh. Of a peer without a link, only the link is checked. */
-export async function peerChecks(api: ApiClient, { peers }: DoctorReport): Promise<Check[]> {
+export async function peerChecks(
+  api: ApiClient,
+  { peers, local_network: advice = null }: DoctorReport,
+): Promise<Check[]> {
   const present = peers.filter(({ state }) => state !== 'left');
   const each = present.map(async (peer) => {
-    const findings = [linkFinding(peer)];
+    const findings = [linkFinding(peer, advice)];
     if (peer.reachable)
       findings.push(versionFinding(peer), clockFinding(peer), loadFinding(peer), await jobsFinding(api, peer));
     return findings.map((finding) => checkOf(peer.name, finding));
@@ -36,7 +39,7 @@ export async function peerChecks(api: ApiClient, { peers }: DoctorReport): Promi
 }
 
 /** Whether a peer is linked; if not, why this node refused it, or how its addresses answered. */
-function linkFinding({ name, reachable, refused, dials, state }: PeerFindings): Finding {
+function linkFinding({ name, reachable, refused, dials, state }: PeerFindings, advice: string | null): Finding {
   if (reachable) return well('link', 'is linked');
   const silent = state === null ? 'nothing was heard of it since the daemon started' : `it is ${state}`;
   if (refused !== null) return fault('link', `no link: it ${refused}`, commandIn(refused));
@@ -45,7 +48,7 @@ function linkFinding({ name, reachable, refused, dials, state }: PeerFindings): 
   const kinds = new Set(dials.map(({ kind }) => kind));
   if (kinds.has('untrusted') || kinds.has('revoked'))
     return fault('link', `${found}. A new invitation lets this node in again`, ownCommand('leave'));
-  if (kinds.has('unreachable') && process.platform === 'darwin') return fault('link', `${found}. ${LOCAL_NETWORK}`);
+  if (advice !== null && mayBeBarred(dials)) return fault('link', `${found}. If it is switched on, ${advice}`);
   return fault('link', found, `on ${name}: meshwork up`);
 }
 
@@ -87,21 +90,34 @@ const loadFinding = ({ overloaded_ms: overloadedMs }: PeerFindings): Finding =>
 /** Asks whether the peer would run a command of this node; nothing runs. What its owner chose is no fault. */
 async function jobsFinding(api: ApiClient, { id }: PeerFindings): Promise<Finding> {
   const spec: JobSpec = { ...NOTHING, target: { kind: 'node', node: id } };
+  const refusal = await whyTakesNone(api, id, spec);
+  if (refusal === null) return well('jobs', 'takes commands of this node');
+  return refusal.isFault ? fault('jobs', refusal.text, commandIn(refusal.text)) : well('jobs', refusal.text);
+}
+
+/** Why a node would not take a job; null if it would. */
+export async function whyTakesNone(
+  api: ApiClient,
+  id: string,
+  spec: JobSpec,
+): Promise<{ readonly text: string; readonly isFault: boolean } | null> {
   const answer = await api.call('explain', { spec }).catch((error: unknown) => messageOf(error));
-  if (typeof answer === 'string') return fault('jobs', `could not be asked whether it runs commands: ${answer}`);
+  if (typeof answer === 'string')
+    return { text: `could not be asked whether it runs commands: ${answer}`, isFault: true };
   const { candidates, rejected, error } = answer;
-  if (candidates.some((one) => one.id === id)) return well('jobs', 'takes commands of this node');
+  if (candidates.some((one) => one.id === id)) return null;
   const reasons = rejected.find((one) => one.id === id)?.reasons ?? [];
   // The reason itself names a command that admins alone can carry out.
   const drained = 'is drained: it takes no new jobs of others';
   const texts = reasons.map(({ code, text }) => (code === 'draining' ? drained : text));
-  const told = texts.join('; ') || (error?.message ?? 'no reason is told');
-  const isFault = reasons.length === 0 || reasons.some(({ code }) => !NO_FAULTS.has(code));
-  return isFault ? fault('jobs', told, commandIn(told)) : well('jobs', told);
+  return {
+    text: texts.join('; ') || (error?.message ?? 'no reason is told'),
+    isFault: reasons.length === 0 || reasons.some(({ code }) => !NO_FAULTS.has(code)),
+  };
 }
 
 /** A command that every node can run. */
-const NOTHING: JobSpec = {
+export const NOTHING: JobSpec = {
   command: { kind: 'line', line: ':' },
   cwd: '/',
   env: {},

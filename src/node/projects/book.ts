@@ -88,6 +88,12 @@ export class ProjectBook {
     }
   }
 
+  forget({ key }: Named): void {
+    if (!this.#projects.has(key)) return;
+    this.#projects.delete(key);
+    this.#write();
+  }
+
   imagesAt({ key }: Named): NodeId | null {
     return this.#projects.get(key)?.images_at ?? null;
   }
@@ -143,10 +149,14 @@ export class ProjectBook {
     return this.#projects.get(key) ?? { key, root, warm: [], products_at: null };
   }
 
-  /** If the disk refuses the facts, they are kept in memory, and the log says so. */
   #save(facts: ProjectFacts): void {
     this.#projects.set(facts.key, facts);
     this.#lastSavedKey = facts.key;
+    this.#write();
+  }
+
+  /** If the disk refuses the facts, they are kept in memory, and the log says so. */
+  #write(): void {
     try {
       writeWhole(this.#path, [...this.#projects.values()]);
     } catch (error) {

@@ -49,7 +49,7 @@ export class WorkspaceSessions {
     this.#options = options;
   }
 
-  receive(from: NodeId, message: Wish | WorkspaceMessageOf<'ws.filled' | 'ws.close' | 'ws.channel' | 'ws.gone'>): void {
+  receive(from: NodeId, message: Wish | WorkspaceMessageOf<'ws.filled' | 'ws.close' | 'ws.channel'>): void {
     const { files, log, origin } = this.#options;
     const link = origin(from);
     switch (message.t) {
@@ -68,10 +68,6 @@ export class WorkspaceSessions {
         const close = serveChannel(link.mux, message, (call) => files.serve(from, call), log);
         return void this.#channels.set(from, close);
       }
-      case 'ws.gone':
-        return void files.removeGone(from, message.projects).catch((error: unknown) => {
-          log.warn('trees of projects that are gone at their origin could not be removed', { error: messageOf(error) });
-        });
       default:
         unreachable(message);
     }

@@ -50,6 +50,7 @@ const LATER_METHODS = new Set<unknown>([
   'revoke',
   'drain',
   'reach',
+  'passing_project',
   'undo',
   'diff',
 ]);

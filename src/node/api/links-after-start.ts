@@ -1,0 +1,33 @@
+import { ownCommand } from '../../base/own-command.ts';
+import { namesOf } from '../../base/names.ts';
+import { pause } from '../../host/pause.ts';
+import type { PeerFindings } from '../../wire/doctor.ts';
+import { mayBeBarred } from '../runtime/local-network.ts';
+import type { ApiClient } from './client.ts';
+
+const LINKS_MS_MAX = 8000;
+const LOOK_AGAIN_MS = 100;
+
+/** Waits until a new daemon has dialled each peer, or is linked to it. @returns notices about those that it can't reach */
+export async function linkNotices(api: ApiClient): Promise<string[]> {
+  const isOpen = ({ state, reachable, dials }: PeerFindings): boolean =>
+    state !== 'left' && !reachable && (dials.length === 0 || dials.some(({ kind }) => kind === 'linked'));
+  let report = await api.call('doctor', {});
+  for (const untilMs = performance.now() + LINKS_MS_MAX; report.peers.some(isOpen) && performance.now() < untilMs;) {
+    await pause(LOOK_AGAIN_MS);
+    report = await api.call('doctor', {});
+  }
+  const peers = report.peers.filter(({ state }) => state !== 'left');
+  const unlinked = peers.filter(({ reachable }) => !reachable).map(({ name }) => name);
+  // macOS lets connections in, so a peer that has dialled first is linked although this node could not dial it.
+  const barred = peers.filter(({ dials }) => mayBeBarred(dials) && dials.every(({ kind }) => kind !== 'linked'));
+  const names = [
+    ...barred.map(({ name }) => name),
+    ...report.unanswered.filter((dial) => mayBeBarred([dial])).map(({ address }) => address),
+  ];
+  const advice = names.length === 0 ? null : (report.local_network ?? null);
+  return [
+    ...(unlinked.length === 0 ? [] : [`no link stands to ${namesOf(unlinked)}: \`${ownCommand('doctor')}\` says why`]),
+    ...(advice === null ? [] : [`${namesOf(names)} cannot be reached (EHOSTUNREACH). ${advice}`]),
+  ];
+}

@@ -1,0 +1,169 @@
+import { chownSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
+import { resolveExecUser } from '../../adapters/os/exec-user.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { NodeId } from '../../base/ids.ts';
+import { formatDuration } from '../../base/units.ts';
+import { pause, within } from '../../host/pause.ts';
+import type { Check, DoctorReport } from '../../wire/doctor.ts';
+import type { JobSpec } from '../../wire/job-spec.ts';
+import type { ApiClient, JobHandle } from '../api/client.ts';
+import { checkOf, commandIn, fault, type Finding, well } from './check.ts';
+import { NOTHING, whyTakesNone } from './peers.ts';
+import { FILES, READY, type Step, type StepEnd, STEPS, writeProject } from './trial-steps.ts';
+
+/** The check of a node on which the trial was not made, or not to its end. */
+export const TRIAL = 'trial';
+const STEP_MS_MAX = 45_000;
+/** How often a job that has not started is looked at: its node may be busy for hours. */
+const QUEUE_MS = 3000;
+const CANCEL_MS_MAX = 10_000;
+const OUTPUT_CHARS_SHOWN = 160;
+
+interface Trial {
+  readonly api: ApiClient;
+  readonly node: NodeId;
+  /** Null for a node of the first release, which cannot be asked to remove a project, and so gets none. */
+  readonly root: string | null;
+  readonly interrupted: AbortSignal;
+}
+
+/** Runs a tiny project on this node and on each peer, all at once. Nothing of it is left, even if it is `interrupted`. */
+export async function trialChecks(
+  api: ApiClient,
+  report: DoctorReport,
+  execUser: string,
+  interrupted: AbortSignal,
+): Promise<Check[]> {
+  const self = { id: report.id, name: report.name, reachable: true, protocol: null };
+  const each = [self, ...report.peers.filter(({ state }) => state !== 'left')].map(async (peer) => {
+    const { id, name, reachable, protocol } = peer;
+    if (!reachable) return [checkOf(name, fault(TRIAL, 'nothing was tried, since it has no link'))];
+    const trial = { api, node: id as NodeId, root: null, interrupted };
+    const findings = await (protocol === 1 ? tryAll(trial) : tryInProject(trial, peer === self ? execUser : '')).catch(
+      (error: unknown) => [fault(TRIAL, `could not be made: ${messageOf(error)}`, commandIn(messageOf(error)))],
+    );
+    return findings.map((finding) => checkOf(name, finding));
+  });
+  return (await Promise.all(each)).flat();
+}
+
+/** @param execUser the account that must be able to write into the project here, or '' */
+async function tryInProject(trial: Trial, execUser: string): Promise<Finding[]> {
+  const { api, node } = trial;
+  const root = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-try-')));
+  const remove = (): void => rmSync(root, { recursive: true, force: true });
+  // A second Ctrl-C ends this process at once. The daemon then does the rest.
+  process.once('exit', remove);
+  try {
+    writeProject(root);
+    const { own, uid, gid } = await resolveExecUser(execUser, process.env);
+    if (!own) for (const path of [root, join(root, 'changed.txt'), join(root, 'sent.bin')]) chownSync(path, uid, gid);
+    await api.call('passing_project', { root, node, is_over: false });
+    const findings = await tryAll({ ...trial, root });
+    await api.call('passing_project', { root, node, is_over: true });
+    return findings;
+  } finally {
+    process.off('exit', remove);
+    remove();
+  }
+}
+
+/** Takes one step after the other, so that one free slot is enough. */
+async function tryAll(trial: Trial): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  for (const step of STEPS) {
+    if (trial.interrupted.aborted) break;
+    const finding =
+      step === FILES && trial.root === null
+        ? well(step.name, 'not tried: its release cannot be asked to remove the project afterwards')
+        : await tryStep(trial, step);
+    findings.push(finding);
+    if (finding.name === TRIAL) break;
+  }
+  return findings;
+}
+
+/** A finding with the name TRIAL says that no further step is of use. */
+async function tryStep(trial: Trial, step: Step): Promise<Finding> {
+  const spec = specOf(trial, step);
+  const { job, hasStarted, ended } = submit(trial, step, spec);
+  const over = new AbortController();
+  const stop = (): void => over.abort();
+  trial.interrupted.addEventListener('abort', stop);
+  const settled = ended.then(stop, stop);
+  const notTried = (why: string): string => `${step === FILES ? 'nothing' : 'not all'} was tried: ${why}`;
+  try {
+    for (const untilMs = performance.now() + STEP_MS_MAX; !over.signal.aborted;) {
+      if (performance.now() > untilMs)
+        return fault(TRIAL, notTried(`the job for "${step.name}" took more than ${formatDuration(STEP_MS_MAX)}`));
+      await pause(QUEUE_MS, over.signal);
+      const why = over.signal.aborted || hasStarted() ? null : await whyBusy(trial, spec);
+      if (why !== null && !hasStarted()) return well(TRIAL, notTried(why));
+    }
+    if (trial.interrupted.aborted) return fault(TRIAL, notTried('it was interrupted'));
+    const end = await ended;
+    if (step.hasWorked(end)) return well(step.name, step.worked);
+    const why = end.result.reason === 'refused' ? await whyBusy(trial, spec) : null;
+    if (why !== null) return well(TRIAL, notTried(why));
+    const told = whatHappened(end);
+    const isLost = end.result.reason === 'lost' || end.result.reason === 'unknown';
+    return isLost ? fault(TRIAL, notTried(told)) : fault(step.name, `${step.failed}: ${told}`, commandIn(told));
+  } finally {
+    trial.interrupted.removeEventListener('abort', stop);
+    if (!over.signal.aborted || trial.interrupted.aborted) job.cancel();
+    await within(settled, CANCEL_MS_MAX);
+  }
+}
+
+const specOf = ({ node, root }: Trial, { script, stdin, terminal }: Step): JobSpec => ({
+  ...NOTHING,
+  command: { kind: 'argv', argv: ['sh', '-c', script] },
+  cwd: root ?? '/',
+  target: { kind: 'node', node },
+  stdin: stdin !== undefined || terminal !== undefined,
+  terminal: terminal ?? null,
+  sync: root === null ? null : { root, include: [], exclude: [], outputs: [], returns: true, clean: false },
+});
+
+/** Submits a step's job, and plays its user. */
+function submit({ api, root }: Trial, { stdin, whenReady }: Step, spec: JobSpec) {
+  const input = new PassThrough();
+  if (stdin !== undefined) input.end(stdin);
+  let [stdout, stderr, hasStarted] = [Buffer.alloc(0), Buffer.alloc(0), false];
+  const job: JobHandle = api.submit(spec, {
+    stdin: spec.stdin ? input : null,
+    onStdout: (bytes) => {
+      const wasReady = stdout.includes(READY);
+      stdout = Buffer.concat([stdout, bytes]);
+      if (wasReady || whenReady === undefined || !stdout.includes(READY)) return;
+      if (whenReady === 'cancel') job.cancel();
+      else input.write(whenReady.keys);
+    },
+    onStderr: (bytes) => {
+      stderr = Buffer.concat([stderr, bytes]);
+    },
+    onEvent: (event) => {
+      if (event.kind === 'state') hasStarted = event.state !== 'queued';
+    },
+  });
+  const ended = job.result.then((result): StepEnd => ({ result, stdout, stderr, root: root ?? '/' }));
+  return { job, ended, hasStarted: (): boolean => hasStarted || stdout.length > 0 };
+}
+
+/** Why the node takes no job now, if its owner wants that or if it passes by itself; else null. */
+async function whyBusy({ api, node }: Trial, spec: JobSpec): Promise<string | null> {
+  const refusal = await whyTakesNone(api, node, spec);
+  if (refusal !== null) return refusal.isFault ? null : refusal.text;
+  const { slots, jobs_running: running } = (await api.call('status', {})).nodes.find(({ id }) => id === node) ?? {};
+  return (running ?? 0) >= (slots ?? Number.POSITIVE_INFINITY) ? 'all its slots are taken' : null;
+}
+
+function whatHappened({ result, stdout, stderr }: StepEnd): string {
+  if (result.error !== undefined) return result.error.message;
+  const printed = JSON.stringify(`${String(stdout)}${String(stderr)}`.slice(0, OUTPUT_CHARS_SHOWN));
+  const end = result.reason === 'exited' ? `exited with ${result.return_code}` : `ended as "${result.reason}"`;
+  return [`the command ${end}, and printed ${printed}`, ...result.notices].join('; ');
+}

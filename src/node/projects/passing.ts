@@ -1,0 +1,90 @@
+import { MeshError, messageOf } from '../../base/errors.ts';
+import type { NodeId } from '../../base/ids.ts';
+import type { Logger } from '../../base/log.ts';
+import { pause } from '../../host/pause.ts';
+import type { ProjectFiles } from '../../ports/rounds.ts';
+import type { Project } from '../../ports/workspace.ts';
+import type { ApiParams, ApiResults } from '../../wire/api.ts';
+import { GONE_MAX } from '../../wire/workspace.ts';
+import { nowMs } from '../runtime/core-loop.ts';
+import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
+import type { ProjectBook } from './book.ts';
+import type { ProjectService } from './service.ts';
+import type { TreeJobs } from './tree-jobs.ts';
+
+const OPEN_MAX = 256;
+/** A cancelled job has 5 s before it is killed. */
+const JOBS_END_MS_MAX = 10_000;
+const LOOK_AGAIN_MS = 100;
+/** `ws.gone` has no answer, and a node keeps a tree that it has not let go of yet. So it is told after each of these times. */
+const TELL_AFTER_MS = [0, 100, 1000, 5000, 20_000];
+const ANSWER_AFTER_MS = 250;
+
+export interface PassingProjectsOptions {
+  readonly files: Pick<ProjectFiles, 'findProject' | 'forgetProject'>;
+  readonly projects: Pick<ProjectService, 'jobsOf'>;
+  readonly book: ProjectBook;
+  readonly jobs: TreeJobs;
+  readonly log: Logger;
+  readonly link: (node: NodeId) => WorkspaceLink | null;
+}
+
+/** Projects that last only as long as the client that made them, such as those of `doctor --try`. No node keeps them. */
+export class PassingProjects {
+  readonly #options: PassingProjectsOptions;
+  /** By the root that the client has named. */
+  readonly #open = new Map<string, Project>();
+  /** The last projects that are over. A node that was out of reach then is told when it is back. */
+  #over: readonly { readonly key: string; readonly node: NodeId }[] = [];
+
+  constructor(options: PassingProjectsOptions) {
+    this.#options = options;
+  }
+
+  /** Notes a project, or has it forgotten. @param clientGone has it forgotten, too @throws MeshError `no_project`, `limit` */
+  async note(params: ApiParams<'passing_project'>, clientGone: AbortSignal): Promise<ApiResults['passing_project']> {
+    const { files, log } = this.#options;
+    const { root, node } = params;
+    if (params.is_over) return this.#end(root, node).then(() => ({}));
+    if (this.#open.size >= OPEN_MAX) throw new MeshError('limit', `${OPEN_MAX} trials are under way; nothing was run`);
+    const found = await files.findProject(root, root);
+    if (!found.ok) throw new MeshError('no_project', found.error.message);
+    if (found.value !== null) this.#open.set(root, found.value);
+    const end = (): void =>
+      void this.#end(root, node).catch((error: unknown) => {
+        log.warn('a passing project could not be forgotten', { root, error: messageOf(error) });
+      });
+    if (clientGone.aborted) end();
+    else clientGone.addEventListener('abort', end);
+    return {};
+  }
+
+  linkUp(node: NodeId): void {
+    const projects = this.#over.filter((one) => one.node === node).map(({ key }) => key);
+    if (projects.length > 0) this.#tell(node, projects);
+  }
+
+  async #end(root: string, node: NodeId): Promise<void> {
+    const { files, projects, book, jobs } = this.#options;
+    const project = this.#open.get(root);
+    if (project === undefined) return;
+    this.#open.delete(root);
+    const { key } = project;
+    for (const untilMs = nowMs() + JOBS_END_MS_MAX; projects.jobsOf(project) > 0 && nowMs() < untilMs;)
+      await pause(LOOK_AGAIN_MS);
+    for (const job of jobs.all) if (job.terms.scan.project.key === key) jobs.forget(job);
+    await files.forgetProject(project);
+    book.forget(project);
+    this.#over = [...this.#over, { key, node }].slice(-GONE_MAX);
+    this.#tell(node, [key]);
+    await pause(ANSWER_AFTER_MS);
+  }
+
+  #tell(node: NodeId, projects: readonly string[]): void {
+    const send = (): void => {
+      const link = this.#options.link(node);
+      if (link !== null && link.protocol > 1) link.send({ t: 'ws.gone', projects: [...projects], for_good: true });
+    };
+    for (const afterMs of TELL_AFTER_MS) setTimeout(send, afterMs).unref();
+  }
+}

@@ -1,0 +1,19 @@
+import { basename } from 'node:path';
+import type { DialAnswer } from '../../wire/doctor.ts';
+
+/*
+ * Since macOS 15 a launch agent needs its user's leave to connect to the local network, while programs that Terminal or
+ * ssh has started don't (Apple's TN3179). Without it connections fail with EHOSTUNREACH, as to a machine that is off.
+ */
+
+/** For people: the entry to allow, which is named after this process's program. Null on other systems. */
+export const localNetworkAdvice = (os: string): string | null =>
+  os === 'darwin'
+    ? `macOS may keep the daemon off the local network: in System Settings, Privacy & Security, Local Network, allow "${basename(process.execPath)}" (${process.execPath}), or the app from which the daemon was started`
+    : null;
+
+export const meansNoRoute = (message: string): boolean => message.includes('EHOSTUNREACH');
+
+/** Whether the last dials of a node look as if macOS had refused them. */
+export const mayBeBarred = (dials: readonly DialAnswer[]): boolean =>
+  dials.some(({ message }) => meansNoRoute(message));
