@@ -1,6 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import fs, { type Stats } from 'node:fs';
+import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
+import { escapeControls } from '../base/escape.ts';
 import { Turns } from '../base/turns.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
 
@@ -31,12 +33,19 @@ type Plain =
   | 'unlink';
 type Path = string | Buffer;
 
+export interface FileStart {
+  readonly bytes: Buffer;
+  readonly isWhole: boolean;
+}
+
 interface UserFiles extends Pick<typeof fs.promises, Plain> {
   readdir(folder: string): Promise<string[]>;
   /** Opens a path, and reads at most its first `bytesMax`. Null if it is no file; a FIFO is not waited for. */
-  readStart(path: Path, bytesMax: number): Promise<{ readonly bytes: Buffer; readonly isWhole: boolean } | null>;
+  readStart(path: Path, bytesMax: number): Promise<FileStart | null>;
   /** False if this process can't see anything there, for whatever reason. */
   exists(path: Path): Promise<boolean>;
+  /** Whether one of these paths exists, relative to the folder. */
+  hasAny(folder: string, names: readonly string[]): Promise<boolean>;
 }
 
 type Operation = Plain | 'readdir' | 'readStart';
@@ -207,33 +216,48 @@ export const userFiles: UserFiles = {
   symlink: callOf('symlink', 1),
   unlink: callOf('unlink'),
   exists: async (path) => (await whenThere(userFiles.access(path), UNREADABLE)) !== null,
+  hasAny: async (folder, names) =>
+    (await Promise.all(names.map((name) => userFiles.exists(join(folder, name))))).includes(true),
 };
 
+/** Waits until a folder can be opened, or is known not to. Call this before the one workspace thread is sent there. */
+export async function whenAnswering(folder: string): Promise<void> {
+  await whenThere(userFiles.readStart(folder, 0), UNREADABLE);
+}
+
 /** A job says that it waits for a path once a call on that has taken this long. */
-export const TELL_AFTER_MS = 2000;
+const TELL_AFTER_MS = 2000;
 
 /** The paths on which a call has been waiting for `ms` or longer, the oldest first. */
 export const blockedPaths = (ms = TELL_AFTER_MS): string[] =>
   [...underWay].filter(([, sinceMs]) => performance.now() - sinceMs >= ms).map(([path]) => path);
 
+/** The whole text must fit into a line of progress. */
+const SHOWN_CHARS_MAX = 100;
+
 /** Says why something waits for a path, and what a person can do. */
 export const blockedText = (path: string): string =>
-  `waits for ${path}, which does not answer: a network mount may be dead, or macOS asks on its screen whether node may use that folder`;
+  `waits for ${escapeControls(path.length > SHOWN_CHARS_MAX ? `${path.slice(0, SHOWN_CHARS_MAX)}…` : path)}, which does not answer: a mount may be dead, or macOS asks on its screen for access`;
 
 /**
  * Waits for work that touches users' files, and calls `tell` once if it hangs meanwhile.
  * @param near the path that the work is about: of all blocked ones, the most similar is named
  */
-export async function tellIfBlocked<T>(work: Promise<T>, near: string, tell: (text: string) => void): Promise<T> {
+export async function tellIfBlocked<T>(
+  work: Promise<T>,
+  near: string,
+  tell: (text: string) => void,
+  afterMs = TELL_AFTER_MS,
+): Promise<T> {
   const startMs = performance.now();
   const sameChars = (path: string): number => [...path, ''].findIndex((char, at) => char !== near[at]);
   const timer = setInterval(() => {
-    if (performance.now() - startMs < TELL_AFTER_MS) return;
-    const [path] = blockedPaths().toSorted((one, other) => sameChars(other) - sameChars(one));
+    if (performance.now() - startMs < afterMs) return;
+    const [path] = blockedPaths(afterMs).toSorted((one, other) => sameChars(other) - sameChars(one));
     if (path === undefined) return;
     clearInterval(timer);
     tell(blockedText(path));
-  }, BLOCKED_MS).unref();
+  }, afterMs / 4).unref();
   try {
     return await work;
   } finally {

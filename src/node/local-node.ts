@@ -441,7 +441,7 @@ export class LocalNode {
     try {
       return await this.#explain.explain(await prepareJob(job, spec, { ...this.#options, projects }, environment));
     } finally {
-      projects.forget(job);
+      await projects.forget(job);
     }
   }
 

@@ -185,7 +185,9 @@ export class LocalProjects implements ProjectCarrier {
 
   /** Forgets what was kept for a job's files, except changes that may still be applied. */
   finished(job: JobId, ranOn: NodeId | null): void {
-    this.service.forget(job, ranOn === this.#options.self().id);
+    this.service.forget(job, ranOn === this.#options.self().id).catch((error: unknown) => {
+      this.#options.log.warn('the products of a job cannot be looked for', { job, error: messageOf(error) });
+    });
     this.returns.finished(job);
   }
 

@@ -1,10 +1,11 @@
-import { existsSync, lstatSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { bytesOfText, textOfBytes } from '../base/byte-text.ts';
 import { MeshError, messageOf } from '../base/errors.ts';
 import { escapeControls } from '../base/escape.ts';
 import type { JobId, NodeId } from '../base/ids.ts';
 import { ownCommand } from '../base/own-command.ts';
+import { UNREADABLE, whenThere } from '../host/if-there.ts';
+import { userFiles, whenAnswering } from '../host/user-files.ts';
 import { describesMachine, looksSecret } from '../core/environment/variable-tables.ts';
 import type { SecretDecision } from '../core/workspace/secret-files.ts';
 import type { ProjectFiles, ShelvedJob, Taken, TakeRequest } from '../ports/rounds.ts';
@@ -16,6 +17,7 @@ import type { JobRecord } from '../wire/job-record.ts';
 import { type ClientEnvironment, ENV_NAME } from '../wire/job-spec.ts';
 import { changeCounts } from './api/changes.ts';
 import type { LocalProjects } from './local-projects.ts';
+import { settingsOf } from './projects/parts.ts';
 import { variableKey } from './projects/secret-decisions.ts';
 
 export interface ProjectRequestsOptions {
@@ -90,8 +92,9 @@ export class ProjectRequests {
     const { files, projects } = this.#options;
     const [shelved] = await files.findShelved(request.job);
     if (shelved === undefined) return null;
-    const paths = named?.map((path) => pathInProject(shelved, path)) ?? null;
-    const taken = await files.take({ ...request, scan: projects.service.scanRequest(shelved.project), paths });
+    const paths = named === undefined ? null : await Promise.all(named.map((path) => pathInProject(shelved, path)));
+    const scan = projects.service.scanRequest(shelved.project, await settingsOf(shelved.project));
+    const taken = await files.take({ ...request, scan, paths });
     if (!taken.ok) throw new MeshError('no_project', `${taken.error.message} Nothing was changed`);
     projects.service.noteApplied(shelved.project);
     return taken.value;
@@ -108,6 +111,7 @@ export class ProjectRequests {
   /** @throws MeshError `no_project`, `job_unknown` */
   async #lastJobAround(cwd: string): Promise<string> {
     const { files } = this.#options;
+    await whenAnswering(cwd);
     // A folder that `--sync` named is no project by itself.
     const found = await files.findProject(cwd, null);
     const last = await files.lastShelved((found.ok ? found.value?.root : null) ?? cwd);
@@ -120,6 +124,7 @@ export class ProjectRequests {
   }
 
   async #projectAround(cwd: string): Promise<Project> {
+    await whenAnswering(cwd);
     const found = await this.#options.files.findProject(cwd, null);
     if (!found.ok) throw new MeshError('no_project', found.error.message);
     if (found.value === null) throw new MeshError('no_project', `${cwd} lies in no project; nothing was changed`);
@@ -151,9 +156,10 @@ export class ProjectRequests {
   ): Promise<ApiResults['secrets']> {
     const project = await this.#projectAround(cwd);
     const { secrets } = this.#options.projects;
-    const variables = files.flatMap((name) => variableNamed(project, cwd, name) ?? []);
-    const named = files.filter((name) => variableNamed(project, cwd, name) === null);
-    const paths = named.map((file) => pathBelow(project, cwd, file));
+    const meant = await Promise.all(files.map((name) => variableNamed(project, cwd, name)));
+    const variables = meant.filter((variable) => variable !== null);
+    const named = files.filter((_, at) => meant[at] === null);
+    const paths = await Promise.all(named.map((file) => pathBelow(project, cwd, file)));
     const decided = new Map(Object.entries(secrets.of(project.root)));
     for (const path of paths) {
       if (decision === 'ask') decided.delete(path);
@@ -172,7 +178,8 @@ export class ProjectRequests {
     const all = new Map<string, SecretDecision | null>(undecided.map((path) => [path, null]));
     for (const path of skipped) all.set(path, 'skip');
     for (const [path, one] of decided) if (!isTracked(path)) all.set(textOfBytes(path), one);
-    const missing = paths.filter((path) => !isThere(project, path)).map((path) => textOfBytes(path));
+    const areThere = await Promise.all(paths.map((path) => isThere(project, path)));
+    const missing = paths.filter((_, at) => areThere[at] === false).map((path) => textOfBytes(path));
     if (missing.length > 0) notices.push(`not there now: ${missing.join(', ')}`);
     if (tracked.length > 0) notices.push(`tracked, so sent whatever is decided: ${tracked.join(', ')}`);
     return {
@@ -198,7 +205,10 @@ export class ProjectRequests {
 
   /** Which secrets of the project would be sent or not if these decisions held. */
   async #scanSecrets(project: Project, decided: ReadonlyMap<string, SecretDecision>) {
-    const scan = { ...this.#options.projects.service.scanRequest(project), secrets: Object.fromEntries(decided) };
+    const scan = {
+      ...this.#options.projects.service.scanRequest(project, await settingsOf(project)),
+      secrets: Object.fromEntries(decided),
+    };
     const scanned = await this.#options.files.survey({ scan, isBusy: false, budget: null, warm: [] });
     if (!scanned.ok) {
       const notices = [`the project cannot be looked through: ${scanned.error.message}`];
@@ -235,9 +245,12 @@ export class ProjectRequests {
 }
 
 /** An absolute path below the project's root, as bytes. It need not exist. @throws MeshError `bad_argument` */
-function pathInProject({ job, project: { root } }: ShelvedJob, path: string): string {
-  const real = (one: string): string => (existsSync(one) ? realpathSync(one) : join(real(dirname(one)), basename(one)));
-  const below = [path, join(real(dirname(path)), basename(path)), real(path)].map((one) => relative(root, one));
+async function pathInProject({ job, project: { root } }: ShelvedJob, path: string): Promise<string> {
+  const real = async (one: string): Promise<string> =>
+    (await whenThere(userFiles.realpath(one), UNREADABLE)) ?? join(await real(dirname(one)), basename(one));
+  const below = [path, join(await real(dirname(path)), basename(path)), await real(path)].map((one) =>
+    relative(root, one),
+  );
   const inside = below.find((one) => one !== '..' && !one.startsWith('../'));
   if (inside !== undefined) return bytesOfText(inside);
   throw new MeshError(
@@ -247,10 +260,12 @@ function pathInProject({ job, project: { root } }: ShelvedJob, path: string): st
 }
 
 /** The variable that a user means by `$NAME`, or by NAME in capitals if no file has that name; else null. */
-function variableNamed({ root }: Project, cwd: string, name: string): string | null {
+async function variableNamed({ root }: Project, cwd: string, name: string): Promise<string | null> {
   const variable = name.startsWith('$') ? name.slice(1) : name;
   if (!ENV_NAME.test(variable) || (variable === name && name !== name.toUpperCase())) return null;
-  return [cwd, root].some((folder) => existsSync(resolve(folder, name))) ? null : variable;
+  return (await userFiles.exists(resolve(cwd, name))) || (await userFiles.exists(resolve(root, name)))
+    ? null
+    : variable;
 }
 
 function whyTrackedAreSent(files: readonly string[]): string {
@@ -266,8 +281,8 @@ function whyDependenciesStay(path: string): string {
 }
 
 /** The path below the root, as bytes, of a file named relative to `cwd` or the root; a folder's ends in a slash. */
-function pathBelow({ root }: Project, cwd: string, file: string): string {
-  const isFromRoot = !existsSync(resolve(cwd, file)) && existsSync(resolve(root, file));
+async function pathBelow({ root }: Project, cwd: string, file: string): Promise<string> {
+  const isFromRoot = !(await userFiles.exists(resolve(cwd, file))) && (await userFiles.exists(resolve(root, file)));
   const absolute = resolve(isFromRoot ? root : cwd, file);
   const below = relative(root, absolute);
   if (below === '') {
@@ -279,13 +294,13 @@ function pathBelow({ root }: Project, cwd: string, file: string): string {
   if (below === '..' || below.startsWith('../')) {
     throw new MeshError('bad_argument', `${file} does not lie in ${root}: decide there; nothing was changed`);
   }
-  const isHere = existsSync(absolute);
-  const isFolder = isHere ? statSync(absolute).isDirectory() : file.endsWith('/');
-  if (isHere && isFolder && lstatSync(absolute).isSymbolicLink()) {
+  const isHere = await userFiles.exists(absolute);
+  const isFolder = isHere ? (await userFiles.stat(absolute)).isDirectory() : file.endsWith('/');
+  if (isHere && isFolder && (await userFiles.lstat(absolute)).isSymbolicLink()) {
     throw new MeshError('bad_argument', `${file} is a link to a folder: name that folder; nothing was changed`);
   }
   return `${bytesOfText(below)}${isFolder ? '/' : ''}`;
 }
 
-const isThere = ({ root }: Project, path: string): boolean =>
-  existsSync(Buffer.from(`${bytesOfText(root)}/${path}`, 'latin1'));
+const isThere = ({ root }: Project, path: string): Promise<boolean> =>
+  userFiles.exists(Buffer.from(`${bytesOfText(root)}/${path}`, 'latin1'));

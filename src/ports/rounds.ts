@@ -54,6 +54,8 @@ export interface Lacks extends Readonly<Record<'alike' | 'unlike', Lack>> {
 }
 
 export interface Survey extends ProjectFacts {
+  /** The git folder that all work trees of the repository share, if the project is the top of one. */
+  readonly sharedGit?: { readonly folder: string; readonly isLinked: boolean } | undefined;
   /** The topmost ignored folders, as bytes. */
   readonly ignoredFolders: readonly string[];
   /** The build folders, which pass to no other place, as text. */

@@ -4,6 +4,7 @@ import type { Logger } from '../base/log.ts';
 import { DURATION_MS_MAX } from '../base/units.ts';
 import { closeQuietly, type PipePool } from '../adapters/process/pipe-pool.ts';
 import type { ControlGroup, ControlGroups } from '../adapters/process/control-groups.ts';
+import { findProgram, type NotStarted, type Program } from '../adapters/process/program-search.ts';
 import { type ForkPlace, pipesNeeded, type Spawned, spawnCommand } from '../adapters/process/spawn.ts';
 import type { Exit, Starter } from '../adapters/process/starter.ts';
 import {
@@ -16,6 +17,7 @@ import {
 import { spawnTerminal } from '../adapters/process/terminal.ts';
 import { pause } from '../host/pause.ts';
 import { pipeReaderAt, type ProcessRow } from '../host/process-table.ts';
+import { tellIfBlocked, throughShell } from '../host/user-files.ts';
 import type { LogStream } from '../wire/job-query.ts';
 import type { TerminalSize } from '../wire/job-spec.ts';
 import type { Outcome, RunResult, StopSignal } from '../wire/jobs.ts';
@@ -26,6 +28,7 @@ import { OutputPump, StdinPump } from './pumps.ts';
 
 const CANCELLED_DRAIN_MS = 1000;
 const MESSAGE_CHARS_MAX = 500;
+const NO_EXIT: Exit = { code: null, signal: null };
 const TEXT = new TextEncoder();
 
 export interface AttemptHost {
@@ -67,6 +70,7 @@ export class Attempt {
   #group: ControlGroup | null = null;
   #ending: Promise<unknown> | null = null;
   #size: TerminalSize | null;
+  #giveUpSearch: (() => void) | null = null;
 
   constructor(order: RunnerRun, mux: StreamMux, host: AttemptHost) {
     this.#order = order;
@@ -98,9 +102,9 @@ export class Attempt {
   async run(): Promise<RunResult> {
     try {
       const spawned = await this.#spawn();
-      if (spawned === null) return await this.#finish({ kind: 'cancelled', code: null, signal: null }, 0, 0);
+      if (spawned?.kind !== 'spawned') this.#stdin?.close();
+      if (spawned === null) return await this.#finish(outcomeOf(this.#cause ?? 'cancelled', NO_EXIT), 0, 0);
       if (spawned.kind === 'spawned') return await this.#followCommand(spawned);
-      this.#stdin?.close();
       if (spawned.kind === 'failed') {
         const message = spawned.message.slice(0, MESSAGE_CHARS_MAX);
         return await this.#finish({ kind: 'spawn_failed', message }, 0, 0);
@@ -125,6 +129,7 @@ export class Attempt {
     if (this.#cause !== null) return;
     this.#cause = cause;
     this.#stopSignal = signal;
+    this.#giveUpSearch?.();
     // If there is no process yet, `#followCommand` ends it as soon as there is one.
     if (this.#command !== null) this.#endTree(this.#command);
   }
@@ -184,15 +189,33 @@ export class Attempt {
     }
   }
 
-  /** Starts the command's process. @returns null if the attempt was cancelled before */
+  /** Finds the command's program, and says on its stderr if a folder does not answer. Null if the attempt ends first. */
+  async #findProgram(): Promise<Program | NotStarted | null> {
+    const { cwd, timeout_ms: timeoutMs, terminal } = this.#order;
+    let hasWaited = false as boolean;
+    let timer: NodeJS.Timeout | undefined;
+    const givenUp = new Promise<null>((resolve) => (this.#giveUpSearch = () => resolve(null)));
+    const found = await tellIfBlocked(Promise.race([findProgram(this.#order), givenUp]), cwd, (text) => {
+      hasWaited = true;
+      this.#pumps.at(-1)?.write(TEXT.encode(`meshwork: the command ${text}${terminal === null ? '' : '\r'}\n`));
+      if (timeoutMs !== null) timer = setTimeout(() => this.end('timeout'), Math.min(timeoutMs, DURATION_MS_MAX));
+    }).finally(() => clearTimeout(timer));
+    // A folder that was slow once may be so again. The start of a terminal waits for nothing anyway.
+    if (!hasWaited || terminal !== null || found === null || 'kind' in found) return found;
+    return { ...throughShell(cwd, found.file, found.args), argv0: '/bin/sh' };
+  }
+
+  /** Starts the command's process. @returns null if the attempt was ended before */
   async #spawn(): Promise<Spawned | null> {
+    const program = await this.#findProgram();
+    if (program === null || 'kind' in program) return program;
     const { contain } = this.#order;
     const { pool, groups, starter, log } = this.#host;
     const group = contain ? groups.groupOf(attemptName(this.#order)) : null;
     this.#group = group;
     const inPlace: ForkPlace = (fork) =>
       group === null ? fork() : groups.around(group, fork, () => (this.#group = null));
-    if (this.#size !== null) return spawnTerminal(this.#order, this.#size, inPlace, log);
+    if (this.#size !== null) return spawnTerminal(this.#order, program, this.#size, inPlace, log);
     const count = pipesNeeded(this.#order);
     const pipes = pool.takeNow(count) ?? (await pool.take(count));
     if (this.#cause !== null) {
@@ -200,11 +223,10 @@ export class Attempt {
         closeQuietly(pipe.readFd, log);
         closeQuietly(pipe.writeFd, log);
       }
-      this.#stdin?.close();
       return null;
     }
     starter.wake();
-    return spawnCommand(this.#order, pipes, { starter, group: group?.folder ?? null, inPlace }, log);
+    return spawnCommand(this.#order, program, pipes, { starter, group: group?.folder ?? null, inPlace }, log);
   }
 
   /** Connects the command's pipes, keeps its time limit, and waits until its process tree has ended. */

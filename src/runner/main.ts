@@ -9,6 +9,7 @@ import { Starter } from '../adapters/process/starter.ts';
 import { messageOf, systemCodeOf } from '../base/errors.ts';
 import type { LogFields, Logger } from '../base/log.ts';
 import { DEFAULT_PATIENCE } from '../core/timings.ts';
+import { dieIfBlocked } from '../host/user-files.ts';
 import { Service } from './service.ts';
 
 /** An earlier runner may still be ending its process trees (SIGTERM, 5 s, SIGKILL). */
@@ -114,6 +115,7 @@ async function main(log: Logger): Promise<void> {
 const log = stderrLogger();
 // The runner must survive the terminal that the daemon was started from.
 process.on('SIGHUP', () => undefined);
+process.once('exit', dieIfBlocked);
 main(log).then(
   () => process.exit(0),
   (error: unknown) => {

@@ -1,13 +1,11 @@
-import { type BigIntStats, realpathSync, statSync } from 'node:fs';
-import { stat } from 'node:fs/promises';
 import { isAbsolute, join, relative } from 'node:path';
 import { MeshError, systemCodeOf } from '../../base/errors.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { ifThere, UNREADABLE } from '../../host/if-there.ts';
+import { UNREADABLE, whenThere } from '../../host/if-there.ts';
 import type { Directories } from '../../ports/system.ts';
 import type { CwdEvidence } from '../../wire/job-spec.ts';
 import { createGitCheckouts, type GitCheckout, type GitCheckouts } from './git-checkout.ts';
 import { readBootId } from '../../host/process-table.ts';
+import { userFiles } from '../../host/user-files.ts';
 
 export interface DirectoriesOptions {
   readonly home: string;
@@ -51,7 +49,7 @@ class MachineDirectories implements LocalDirectories {
     const clean = checkout !== null && checkout.commit !== null;
     return {
       path: cwd,
-      home_relative: this.#homeRelative(cwd),
+      home_relative: await this.#homeRelative(cwd),
       boot_id: this.#bootId,
       device: found.device,
       inode: found.inode,
@@ -118,10 +116,10 @@ class MachineDirectories implements LocalDirectories {
   }
 
   /** Null if the directory lies elsewhere. Also looks behind symbolic links, since a home directory may be one. */
-  #homeRelative(cwd: string): string | null {
+  async #homeRelative(cwd: string): Promise<string | null> {
     // A service account may have `/` as its home. Paths relative to that mean nothing on other nodes.
     if (this.#home === '/') return null;
-    return below(this.#home, cwd) ?? below(realOrNull(this.#home) ?? this.#home, realOrNull(cwd) ?? cwd);
+    return below(this.#home, cwd) ?? below(await realOf(this.#home), await realOf(cwd));
   }
 
   /** Null if the path leads out of the home. */
@@ -134,20 +132,6 @@ class MachineDirectories implements LocalDirectories {
 
 const GO_ALONG = 'Files go along with a project alone: run `git init` in that folder, or add `--sync .`';
 
-/** For so long the system surely has the attributes of a directory in memory, even those of network file systems. */
-const SEEN_MS = 1000;
-const SEEN_MAX = 64;
-const SEEN = new RecentMap<string, number>(SEEN_MAX);
-
-/** Calls the system synchronously if the path was seen within SEEN_MS: then it answers from memory, which is faster. */
-async function statsOf(path: string): Promise<BigIntStats> {
-  if (performance.now() - (SEEN.get(path) ?? Number.NEGATIVE_INFINITY) < SEEN_MS)
-    return statSync(path, { bigint: true });
-  const stats = await stat(path, { bigint: true });
-  SEEN.set(path, performance.now());
-  return stats;
-}
-
 interface Place {
   readonly device: string;
   readonly inode: string;
@@ -156,7 +140,7 @@ interface Place {
 /** The directory's device and inode; else the end of a sentence that says what is wrong with the path. */
 async function findDirectory(path: string): Promise<Place | string> {
   try {
-    const stats = await statsOf(path);
+    const stats = await userFiles.stat(path, { bigint: true });
     return stats.isDirectory() ? { device: String(stats.dev), inode: String(stats.ino) } : 'is not a directory';
   } catch (error) {
     switch (systemCodeOf(error)) {
@@ -186,7 +170,7 @@ function below(parent: string, path: string): string | null {
   return rest === '..' || rest.startsWith('../') || isAbsolute(rest) ? null : rest;
 }
 
-const realOrNull = (path: string): string | null => ifThere(() => realpathSync.native(path), UNREADABLE);
+const realOf = async (path: string): Promise<string> => (await whenThere(userFiles.realpath(path), UNREADABLE)) ?? path;
 
 function refuse(code: 'files' | 'cwd_missing', message: string): Resolved {
   return { ok: false, code, message };

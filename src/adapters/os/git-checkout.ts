@@ -1,7 +1,7 @@
-import { realpathSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
+import { UNSEEN, whenThere } from '../../host/if-there.ts';
 import { type ProgramEnd, runProgram } from '../../host/run-program.ts';
+import { userFiles } from '../../host/user-files.ts';
 import { findExecutable } from './tool-scan.ts';
 
 /** A directory's place in a git work tree, and whether its files are those of a commit, apart from ignored ones. */
@@ -65,8 +65,8 @@ export function createGitCheckouts(options: GitOptions): GitCheckouts {
 
   return {
     async look(directory: string): Promise<GitCheckout | null> {
-      const real = realpathSync.native(directory);
-      const top = findTop(real, ifThere(() => realpathSync.native(options.home), UNSEEN) ?? options.home);
+      const real = await userFiles.realpath(directory);
+      const top = await findTop(real, (await whenThere(userFiles.realpath(options.home), UNSEEN)) ?? options.home);
       if (top === null) return null;
       const prefix = relative(top, real);
       if (prefix === '.git' || prefix.startsWith('.git/')) return null;
@@ -95,7 +95,6 @@ async function lookAtTree(top: string, options: GitOptions): Promise<TreeState> 
       file: git,
       args: [...QUIET, '-C', top, ...args],
       env,
-      cwd: top,
       timeoutMs: options.timeoutMs ?? GIT_TIMEOUT_MS,
       outputBytesMax: GIT_OUTPUT_BYTES_MAX,
       isUrgent: true,
@@ -151,12 +150,11 @@ function whyGitFailed(end: ProgramEnd): string {
 }
 
 /** Finds the folder with the nearest `.git` upwards, which may be a file. Null if that is `home` or above it. */
-function findTop(real: string, home: string): string | null {
+async function findTop(real: string, home: string): Promise<string | null> {
   let directory = real;
   for (let depth = 0; depth < TREE_DEPTH_MAX; depth++) {
     if (directory === '/' || home === directory || home.startsWith(`${directory}/`)) return null;
-    const marker = join(directory, '.git');
-    if ((ifThere(() => statSync(marker, { throwIfNoEntry: false }), UNSEEN) ?? null) !== null) return directory;
+    if (await userFiles.exists(join(directory, '.git'))) return directory;
     directory = dirname(directory);
   }
   return null;

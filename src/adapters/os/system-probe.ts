@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
-import { realpath } from 'node:fs/promises';
 import { MeshError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { UNREADABLE, whenThere } from '../../host/if-there.ts';
 import { outputOf } from '../../host/run-program.ts';
+import { userFiles } from '../../host/user-files.ts';
 import type { DetectedFacts, MeasuredLoad, SystemProbe } from '../../ports/system.ts';
 import { ARCH_NAMES, OS_NAMES, type ArchName, type OsName } from '../../wire/facts.ts';
 import { type FactsFile, openFactsFile, overrideFacts, overrideLoad } from './facts-file.ts';
@@ -251,7 +251,9 @@ class MachineProbe implements NodeProbe {
 /** Compares without symbolic links, since /bin is often one to /usr/bin. True if both are null. */
 async function isSameFile(one: string | null, other: string | null): Promise<boolean> {
   if (one === null || other === null || one === other) return one === other;
-  const [real, otherReal] = await Promise.all([one, other].map((path) => whenThere(realpath(path), UNREADABLE)));
+  const [real, otherReal] = await Promise.all(
+    [one, other].map((path) => whenThere(userFiles.realpath(path), UNREADABLE)),
+  );
   return real !== null && real === otherReal;
 }
 

@@ -1,7 +1,7 @@
 import { constants } from 'node:fs';
-import { access, opendir, realpath, stat } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import { UNREADABLE, whenThere } from '../../host/if-there.ts';
+import { userFiles } from '../../host/user-files.ts';
 import { TOOLS_MAX } from '../../wire/facts.ts';
 import { KNOWN_TOOLS } from './tool-list.ts';
 
@@ -31,13 +31,12 @@ export async function scanTools(path: string): Promise<ReadonlyMap<string, strin
   let entriesLeft = PATH_ENTRIES_MAX;
   for (const dir of pathDirectories(path)) {
     // /bin is often a link to /usr/bin. Each directory is read only once.
-    const real = await orNull(realpath(dir));
+    const real = await orNull(userFiles.realpath(dir));
     if (real === null || seen.has(real)) continue;
     seen.add(real);
-    const names: string[] = [];
-    entriesLeft -= await readNames(dir, entriesLeft, (name) => {
-      if (KNOWN_TOOLS.has(name) && !found.has(name)) names.push(name);
-    });
+    const all = ((await orNull(userFiles.readdir(dir))) ?? []).slice(0, entriesLeft);
+    entriesLeft -= all.length;
+    const names = all.filter((name) => KNOWN_TOOLS.has(name) && !found.has(name));
     for (const name of names) {
       if (found.size < TOOLS_MAX && (await isExecutable(join(dir, name)))) found.set(name, join(dir, name));
     }
@@ -50,30 +49,17 @@ export async function scanTools(path: string): Promise<ReadonlyMap<string, strin
 export async function pathStamp(path: string): Promise<string> {
   const stamps: string[] = [];
   for (const dir of pathDirectories(path)) {
-    const stats = await orNull(stat(dir, { bigint: true }));
+    const stats = await orNull(userFiles.stat(dir, { bigint: true }));
     stamps.push(stats === null ? '-' : `${stats.dev}.${stats.ino}.${stats.mtimeNs}`);
   }
   return stamps.join(' ');
 }
 
-/** @returns how many entries were read */
-async function readNames(dir: string, entriesMax: number, each: (name: string) => void): Promise<number> {
-  const handle = await orNull(opendir(dir, { bufferSize: 512 }));
-  if (handle === null) return 0;
-  let entries = 0;
-  for await (const entry of handle) {
-    if (entries >= entriesMax) break;
-    entries += 1;
-    each(entry.name);
-  }
-  return entries;
-}
-
 async function isExecutable(path: string): Promise<boolean> {
-  const stats = await orNull(stat(path));
+  const stats = await orNull(userFiles.stat(path));
   // For root, access(2) may succeed even if no execute bit is set.
   if (stats === null || !stats.isFile() || (stats.mode & 0o111) === 0) return false;
-  return (await orNull(access(path, constants.X_OK).then(() => true))) ?? false;
+  return (await orNull(userFiles.access(path, constants.X_OK).then(() => true))) ?? false;
 }
 
 const orNull = <T>(look: Promise<T>): Promise<T | null> => whenThere(look, UNREADABLE);

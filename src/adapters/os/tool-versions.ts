@@ -1,4 +1,3 @@
-import { readFile, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { z } from 'zod';
 import { messageOf } from '../../base/errors.ts';
@@ -6,6 +5,7 @@ import type { Logger } from '../../base/log.ts';
 import { RecentMap } from '../../base/recent-map.ts';
 import { UNSEEN, whenThere } from '../../host/if-there.ts';
 import { runProgram } from '../../host/run-program.ts';
+import { throughShell, userFiles } from '../../host/user-files.ts';
 import { QUIET_ENVIRONMENT, VERSION_QUESTIONS, type VersionQuestion } from './tool-list.ts';
 
 const VERSION_TIMEOUT_MS = 3000;
@@ -49,7 +49,7 @@ export function createToolVersions(options: ToolVersionsOptions): ToolVersions {
   const called = new RecentMap<string, string>(CALLED_KEPT_MAX);
 
   const askOne = async (name: string, path: string, question: VersionQuestion): Promise<string | null> => {
-    const stats = await stat(path, { bigint: true });
+    const stats = await userFiles.stat(path, { bigint: true });
     const stamp = `${path} ${stats.mtimeNs} ${stats.size} ${stats.ino}`;
     const cached = known.get(name);
     if (cached?.stamp === stamp) return cached.version;
@@ -65,7 +65,7 @@ export function createToolVersions(options: ToolVersionsOptions): ToolVersions {
     },
     async asCalled(name, path, { env, cwd, pins }): Promise<string> {
       const question = VERSION_QUESTIONS.get(name);
-      const stats = question === undefined ? null : await whenThere(stat(path, { bigint: true }), UNSEEN);
+      const stats = question === undefined ? null : await whenThere(userFiles.stat(path, { bigint: true }), UNSEEN);
       if (question === undefined || stats === null) return '';
       // Only settings of version managers are taken from the caller's environment, since others may be secrets.
       const settings = Object.entries(env).filter(([variable]) => isShim(path) && MANAGER_VARIABLE.test(variable));
@@ -108,10 +108,8 @@ async function versionByRunning(
   options: ToolVersionsOptions,
 ): Promise<string | null> {
   const end = await runProgram({
-    file: path,
-    args: question.args,
+    ...throughShell(options.cwd, path, question.args),
     env: { ...options.env, ...QUIET_ENVIRONMENT },
-    cwd: options.cwd,
     timeoutMs: options.timeoutMs ?? VERSION_TIMEOUT_MS,
     user: options.user,
   });
@@ -135,12 +133,12 @@ function modernJava(version: string): string {
 
 /** Finds out the version without running the tool, mostly from a file near it, which is faster. Null if that fails. */
 async function versionByFile(name: string, path: string): Promise<string | null> {
-  const real = await realpath(path);
+  const real = await userFiles.realpath(path);
   // …/npm/bin/npm-cli.js, …/typescript/bin/tsc, …/java-17-openjdk-amd64/bin/java
   const root = dirname(dirname(real));
   switch (name) {
     case 'node':
-      return real === (await realpath(process.execPath)) ? process.versions.node : null;
+      return real === (await userFiles.realpath(process.execPath)) ? process.versions.node : null;
     case 'npm':
     case 'npx':
       return packageVersion(root, 'npm');
@@ -181,6 +179,6 @@ const BESIDE_BYTES_MAX = 1024 * 1024;
 
 /** Null if the file is missing or too large. Then the tool itself is asked. */
 async function smallFile(path: string): Promise<string | null> {
-  const size = (await whenThere(stat(path), UNSEEN))?.size ?? Infinity;
-  return size > BESIDE_BYTES_MAX ? null : whenThere(readFile(path, 'utf8'), UNSEEN);
+  const file = await whenThere(userFiles.readStart(path, BESIDE_BYTES_MAX), UNSEEN);
+  return file?.isWhole === true ? file.bytes.toString() : null;
 }

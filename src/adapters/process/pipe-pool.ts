@@ -5,9 +5,8 @@ import type { Logger } from '../../base/log.ts';
 import type { Starter } from './starter.ts';
 
 /**
- * A real pipe for the stdio of commands. Node.js uses socket pairs, which `> /dev/stderr` can't open, and with which
- * bash reads ~/.bashrc, since it thinks that rshd started it. The starter makes the pipes or, until there is one, a
- * shell does by here-documents. `/proc/PID/fd/N` opens both ends.
+ * A real pipe for the stdio of commands. Node.js uses socket pairs, which `> /dev/stderr` can't open on Linux. The
+ * starter makes the pipes or, until there is one, a shell does by here-documents. `/proc/PID/fd/N` opens both ends.
  */
 export interface Pipe {
   readonly readFd: number;

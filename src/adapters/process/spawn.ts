@@ -1,9 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { accessSync, constants, fchownSync, statSync } from 'node:fs';
+import { fchownSync } from 'node:fs';
 import { Socket } from 'node:net';
-import path from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { closeQuietly, type Pipe } from './pipe-pool.ts';
+import { failed, findExecutable, type NotStarted, type Program } from './program-search.ts';
 import { type Exit, type Started, type Starter, StarterLost, type StdioEnd } from './starter.ts';
 import { cookieOf } from './tree.ts';
 import { messageOf, systemCodeOf } from '../../base/errors.ts';
@@ -22,8 +22,7 @@ export type Spawned =
       readonly stderr: Readable | null;
       readonly resize: ((size: TerminalSize) => void) | null;
     }
-  | { readonly kind: 'not_executable'; readonly code: 126 | 127; readonly message: string }
-  | { readonly kind: 'failed'; readonly message: string };
+  | NotStarted;
 
 /** Calls `fork`, and nothing else, in the surroundings that the child should inherit, such as a control group. */
 export type ForkPlace = <T>(fork: () => T) => T;
@@ -35,27 +34,20 @@ export interface Birth {
   readonly inPlace: ForkPlace;
 }
 
-export interface Program {
-  readonly file: string;
-  readonly argv0: string;
-  readonly args: readonly string[];
-}
-
-export const failed = (message: string): Extract<Spawned, { kind: 'failed' }> => ({ kind: 'failed', message });
-
 /**
  * Starts a command as the leader of its own session and process group. If the starter can't, this process forks it.
  * @param pipes as many as `pipesNeeded` says, now owned by this call; null: Node's socket pairs @throws StarterLost
  */
 export async function spawnCommand(
   order: RunnerRun,
+  program: Program,
   pipes: readonly Pipe[] | null,
   birth: Birth,
   log: Logger,
 ): Promise<Spawned> {
   const ends = new StdioEnds(order, pipes, log);
   try {
-    const identity = prepareProgram(order, { mergeByShell: pipes === null && order.merge, idsBySetpriv: false });
+    const identity = await prepareProgram(order, program, { hasSockets: pipes === null, idsBySetpriv: false });
     if ('kind' in identity) return identity;
     const stdio = ends.childStdio();
     const started = await startApart(order, identity, stdio, birth);
@@ -65,7 +57,7 @@ export async function spawnCommand(
       birth.inPlace(() =>
         spawn(identity.file, identity.args, {
           argv0: identity.argv0,
-          cwd: order.cwd,
+          cwd: identity.cwd,
           env: identity.env,
           detached: true,
           stdio,
@@ -85,8 +77,8 @@ export async function spawnCommand(
 
 /** Has the starter start a command. @returns null if nothing was run */
 function startApart(
-  { cwd, umask }: RunnerRun,
-  { file, argv0, args, env, ids }: Program & UserIds,
+  { umask }: RunnerRun,
+  { file, argv0, args, cwd, env, ids }: Program & UserIds,
   stdio: readonly (StdioEnd | 'pipe')[],
   { starter, group }: Birth,
 ): Promise<Started | null> {
@@ -100,6 +92,7 @@ export const pipesNeeded = ({ merge, stdin_stream: stdin }: RunnerRun): number =
 
 /** Without real pipes, stdout and stderr are two separate sockets. So a shell has to merge them. */
 const mergedByShell = (program: Program): Program => ({
+  cwd: program.cwd,
   file: '/bin/sh',
   argv0: 'sh',
   args: ['-c', 'exec "$@" 2>&1', 'sh', program.file, ...program.args],
@@ -116,38 +109,27 @@ export function withUmask<T>(umask: number, fork: () => T): T {
 }
 
 /** Finds out what to execute, as which user and in which environment; else says why nothing can be run. */
-export function prepareProgram(
+export async function prepareProgram(
   order: RunnerRun,
-  how: { readonly mergeByShell: boolean; readonly idsBySetpriv: boolean },
-): (Program & UserIds) | Spawned {
-  const trouble = cwdTrouble(order.cwd);
-  if (trouble !== null) return failed(trouble);
-  const program = resolveProgram(order);
-  if ('kind' in program) return program;
-  const identity = asUser(how.mergeByShell ? mergedByShell(program) : program, order, how.idsBySetpriv);
+  program: Program,
+  { hasSockets, idsBySetpriv }: { readonly hasSockets: boolean; readonly idsBySetpriv: boolean },
+): Promise<(Program & UserIds) | NotStarted> {
+  const identity = await asUser(hasSockets && order.merge ? mergedByShell(program) : program, order, idsBySetpriv);
   if ('kind' in identity) return identity;
-  return { ...identity, env: { ...identity.env, ...cookieOf(order) } };
+  return { ...identity, env: { ...identity.env, ...shellLevelOf(order, hasSockets), ...cookieOf(order) } };
+}
+
+/**
+ * A `bash -c` with no shell above it reads ~/.bashrc if its stdin is a socket, or if a variable of sshd is set: it takes
+ * itself for a remote login. SHLVL says that there is one above. Unlike `--norc`, it also reaches a bash that the
+ * command starts, as make and npm do.
+ */
+function shellLevelOf({ env, stdin_stream: stdin }: RunnerRun, hasSockets: boolean): RunnerRun['env'] {
+  const seemsRemote = (hasSockets && stdin !== null) || 'SSH_CLIENT' in env || 'SSH2_CLIENT' in env;
+  return seemsRemote && !/^[1-9]\d?$/.test(env['SHLVL'] ?? '') ? { SHLVL: '1' } : {};
 }
 
 const spawnError = (child: ChildProcess): Promise<unknown> => new Promise((resolve) => child.once('error', resolve));
-
-function resolveProgram(order: RunnerRun): Program | Spawned {
-  const { command, cwd } = order;
-  const searchPath = order.env['PATH'];
-  if (command.kind === 'argv') {
-    const [name = '', ...args] = command.argv;
-    const lookup = findExecutable(name, searchPath, cwd);
-    if (lookup.kind === 'found') return { file: lookup.file, argv0: name, args };
-    return { kind: 'not_executable', code: lookup.code, message: lookup.message };
-  }
-  for (const shell of ['bash', '/bin/bash', 'sh', '/bin/sh']) {
-    const lookup = findExecutable(shell, searchPath, cwd);
-    // `--` is only added if the line looks like an option, so that process lists show the usual `bash -c LINE`.
-    const guard = /^[-+]/.test(command.line) ? ['--'] : [];
-    if (lookup.kind === 'found') return { file: lookup.file, argv0: shell, args: ['-c', ...guard, command.line] };
-  }
-  return failed('there is no bash and no sh here. Nothing was run.');
-}
 
 export interface UserIds {
   readonly ids: { readonly uid: number; readonly gid: number } | null;
@@ -162,7 +144,11 @@ const LOADER_VARIABLE =
  * Decides how to run the command as the job's user: by uid and gid, with which Node.js clears all supplementary groups,
  * or through setpriv(1) if the user has some. This starts as root without LOADER_VARIABLEs, which env(1) adds then.
  */
-function asUser(program: Program, order: RunnerRun, idsBySetpriv: boolean): (Program & UserIds) | Spawned {
+async function asUser(
+  program: Program,
+  order: RunnerRun,
+  idsBySetpriv: boolean,
+): Promise<(Program & UserIds) | NotStarted> {
   const { user, env } = order;
   const ownUid = process.geteuid?.() ?? 0;
   if (user === null || (user.uid === ownUid && ownUid !== 0)) return { ...program, env, ids: null };
@@ -171,7 +157,7 @@ function asUser(program: Program, order: RunnerRun, idsBySetpriv: boolean): (Pro
   }
   const groups = [...new Set(user.groups)].filter((group) => group !== user.gid);
   if (groups.length === 0 && !idsBySetpriv) return { ...program, env, ids: { uid: user.uid, gid: user.gid } };
-  const setpriv = findExecutable('setpriv', process.env['PATH'], '/');
+  const setpriv = await findExecutable('setpriv', process.env['PATH'], '/');
   if (setpriv.kind !== 'found') {
     return failed(
       `setpriv (util-linux), which sets the supplementary groups of user ${user.uid}, is not here. Nothing was run.`,
@@ -179,13 +165,14 @@ function asUser(program: Program, order: RunnerRun, idsBySetpriv: boolean): (Pro
   }
   // setpriv searches PATH as well. So a command found by its bare name is passed by that name, which keeps its argv[0].
   const name = program.argv0.includes('/') ? program.file : program.argv0;
-  const envCall = envCallFor(env, name);
+  const envCall = await envCallFor(env, name);
   if (envCall === null) {
     return failed(`"${name}" cannot be run with loader variables such as LD_PRELOAD as another user. Nothing was run.`);
   }
   const held = groups.length === 0 ? ['--clear-groups'] : ['--groups', groups.join(',')];
   const ids = ['--reuid', String(user.uid), '--regid', String(user.gid), ...held];
   return {
+    cwd: program.cwd,
     file: setpriv.file,
     argv0: 'setpriv',
     args: [...ids, '--', ...envCall, name, ...program.args],
@@ -195,10 +182,10 @@ function asUser(program: Program, order: RunnerRun, idsBySetpriv: boolean): (Pro
 }
 
 /** Makes the env(1) call that adds each LOADER_VARIABLE. Null if env(1) is missing or would misread `name`. */
-function envCallFor(env: RunnerRun['env'], name: string): readonly string[] | null {
+async function envCallFor(env: RunnerRun['env'], name: string): Promise<readonly string[] | null> {
   const settings = Object.entries(env).filter(([variable]) => LOADER_VARIABLE.test(variable));
   if (settings.length === 0) return [];
-  const setter = findExecutable('env', process.env['PATH'], '/');
+  const setter = await findExecutable('env', process.env['PATH'], '/');
   if (setter.kind !== 'found' || name.includes('=')) return null;
   return [setter.file, '--', ...settings.map(([variable, value]) => `${variable}=${value}`)];
 }
@@ -270,19 +257,6 @@ class StdioEnds {
   }
 }
 
-function cwdTrouble(cwd: string): string | null {
-  try {
-    if (!statSync(cwd).isDirectory()) return `${cwd} is not a directory here. Nothing was run.`;
-    accessSync(cwd, constants.X_OK);
-    return null;
-  } catch (error) {
-    const code = systemCodeOf(error);
-    if (code === 'ENOENT') return `the directory ${cwd} does not exist here. Nothing was run.`;
-    if (code === 'EACCES') return `the directory ${cwd} may not be entered by this user. Nothing was run.`;
-    return `the directory ${cwd} cannot be used: ${messageOf(error)}. Nothing was run.`;
-  }
-}
-
 /** Translates the error of a failed start. Causes that a lookup can see were excluded before. */
 export function startFailure(error: unknown, { command }: Pick<RunnerRun, 'command'>): Spawned {
   const name = command.kind === 'argv' ? (command.argv[0] ?? '') : 'bash';
@@ -304,59 +278,5 @@ export function startFailure(error: unknown, { command }: Pick<RunnerRun, 'comma
       return { kind: 'not_executable', code: 126, message: `${name}: cannot execute: Exec format error` };
     default:
       return failed(`cannot start a process: ${messageOf(error)}. Nothing was run.`);
-  }
-}
-
-/** Where execvp(3) searches if PATH is not set. */
-const DEFAULT_PATH = '/usr/local/bin:/usr/bin:/bin';
-const ANY_EXECUTE_BIT = 0o111;
-
-export type Lookup =
-  | { readonly kind: 'found'; readonly file: string }
-  /** 127: the command does not exist; 126: it can't be executed. As in a shell. */
-  | { readonly kind: 'missing'; readonly code: 126 | 127; readonly message: string };
-
-/** Finds a command as a shell does, by the job's PATH. Names with a slash and empty entries of PATH refer to `cwd`. */
-export function findExecutable(name: string, searchPath: string | undefined, cwd: string): Lookup {
-  if (name === '') return { kind: 'missing', code: 127, message: `${name}: command not found` };
-  if (name.includes('/')) {
-    const file = path.resolve(cwd, name);
-    const state = inspect(file);
-    if (state === 'executable') return { kind: 'found', file };
-    return state === 'missing'
-      ? { kind: 'missing', code: 127, message: `${name}: No such file or directory` }
-      : { kind: 'missing', code: 126, message: `${name}: ${state}` };
-  }
-  let denied: string | null = null;
-  for (const folder of (searchPath ?? DEFAULT_PATH).split(':')) {
-    const file = path.resolve(cwd, folder, name);
-    const state = inspect(file);
-    if (state === 'executable') return { kind: 'found', file };
-    if (state === 'Permission denied') denied ??= state;
-  }
-  return denied === null
-    ? { kind: 'missing', code: 127, message: `${name}: command not found` }
-    : { kind: 'missing', code: 126, message: `${name}: ${denied}` };
-}
-
-/** `executable`, `missing`, or why the file can't be executed, in a shell's words. */
-function inspect(file: string): string {
-  try {
-    // Making an error for each folder of PATH would take longer than looking.
-    const stat = statSync(file, { throwIfNoEntry: false });
-    if (stat === undefined) return 'missing';
-    if (stat.isDirectory()) return 'Is a directory';
-    return (stat.mode & ANY_EXECUTE_BIT) === 0 ? 'Permission denied' : 'executable';
-  } catch (error) {
-    switch (systemCodeOf(error)) {
-      case 'ENOTDIR':
-        return 'Not a directory';
-      case 'EACCES':
-        return 'Permission denied';
-      case 'ENAMETOOLONG':
-        return 'File name too long';
-      default:
-        return messageOf(error);
-    }
   }
 }

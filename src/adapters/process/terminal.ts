@@ -7,7 +7,8 @@ import type { RunnerRun } from '../../wire/runner.ts';
 import { closeQuietly } from './pipe-pool.ts';
 import { type Exit, SIGNALS } from './starter.ts';
 import { readProcess } from '../../host/process-table.ts';
-import { failed, type ForkPlace, prepareProgram, type Spawned, startFailure, withUmask } from './spawn.ts';
+import { failed, type Program } from './program-search.ts';
+import { type ForkPlace, prepareProgram, type Spawned, startFailure, withUmask } from './spawn.ts';
 
 /** The part of the library used here. Without an encoding it passes bytes on, although its types say otherwise. */
 interface Library {
@@ -50,6 +51,7 @@ const FULL_MS = 2;
 /** Starts a command on its own pseudo-terminal, as `spawnCommand` does with pipes. All output is stdout. */
 export async function spawnTerminal(
   order: RunnerRun,
+  found: Program,
   size: TerminalSize,
   inPlace: ForkPlace,
   log: Logger,
@@ -57,7 +59,7 @@ export async function spawnTerminal(
   const library = await loadLibrary(log);
   if (library === null) return failed(NO_TERMINALS);
   // The library sets uid and gid, but keeps root's supplementary groups. So setpriv is used.
-  const program = prepareProgram(order, { mergeByShell: false, idsBySetpriv: true });
+  const program = await prepareProgram(order, found, { hasSockets: false, idsBySetpriv: true });
   if ('kind' in program) return program;
   try {
     const terminal = withUmask(order.umask, () =>

@@ -7,8 +7,10 @@ import { endedEntry, startedEntry, type AttemptFacts } from '../../core/jobs/att
 import { RUNNER_SILENT } from '../../core/jobs/admission.ts';
 import type { AttemptResult, ExecutorEffect, ExecutorInput, LeaseInput } from '../../core/jobs/executor-state.ts';
 import type { Executor } from '../../core/jobs/executor.ts';
+import { reasonOf } from '../../core/scheduling/reason.ts';
+import { RESERVE_TIMEOUT_MS } from '../../core/scheduling/slot-search.ts';
 import { pause } from '../../host/pause.ts';
-import { blockedPaths, blockedText } from '../../host/user-files.ts';
+import { blockedPaths, blockedText, tellIfBlocked } from '../../host/user-files.ts';
 import type { Runner, RunRequest } from '../../ports/runner.ts';
 import type { LoginEnvironment } from '../../ports/system.ts';
 import { SHOWN_COMMAND_CHARS_MAX, type JobRecord } from '../../wire/job-record.ts';
@@ -29,6 +31,7 @@ import { takeOverWorkspaces, type AttemptWorkspaces } from '../workspaces/sessio
 import type { ProjectPlace } from '../workspaces/place.ts';
 
 const OUTCOME_CHARS_MAX = 200;
+const CHECK_BLOCKED_MS = RESERVE_TIMEOUT_MS / 2;
 /** How often attempts that are too old are dropped, besides at each attempt's end. */
 const RETENTION_MS = 600_000;
 /** An origin that comes back while the runner restarts waits in steps of this length, then does without the output. */
@@ -322,7 +325,7 @@ export class ExecutorService implements ExecutorJobs {
   /** `from` may be this node. If the check itself fails, that counts as a refusal. */
   async #judge(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<Verdict> {
     try {
-      return await this.#options.check(from, reserve);
+      return await unlessBlocked(this.#options.check(from, reserve), reserve.cwd.path);
     } catch (error) {
       this.#options.log.error('a reservation could not be judged', { job: reserve.job, error: String(error) });
       return { ok: false, reasons: [{ code: 'other', text: 'could not judge the request (see its daemon.log)' }] };
@@ -520,6 +523,14 @@ export class ExecutorService implements ExecutorJobs {
   #record(entry: AttemptEntry): boolean {
     return this.#options.attempts.record(entry);
   }
+}
+
+/** Refuses for now if a check waits for a path, before the origin gives up on the answer. It will ask again. */
+function unlessBlocked(check: Promise<Verdict>, cwd: string): Promise<Verdict> {
+  return new Promise((resolve, reject) => {
+    const refuse = (text: string): void => resolve({ ok: false, reasons: [reasonOf('full', text)] });
+    tellIfBlocked(check, cwd, refuse, CHECK_BLOCKED_MS).then(resolve, reject);
+  });
 }
 
 type EndedBy = AttemptKey & { readonly by: NodeId };

@@ -5,6 +5,7 @@ import { MeshError, messageOf } from '../../base/errors.ts';
 import type { AttemptKey, JobId, NodeId } from '../../base/ids.ts';
 import { bindsProject } from '../../core/workspace/newest-products.ts';
 import { pause } from '../../host/pause.ts';
+import { settingsOf } from '../projects/parts.ts';
 import type { RoundOutcome, TreeTerms } from '../../ports/rounds.ts';
 import { cappedChanges, type ChangePack, type Changes, NO_CHANGES, NONE_MORE } from '../../wire/changes.ts';
 import { endedByItself } from '../../wire/jobs.ts';
@@ -114,7 +115,7 @@ export class AllJobEnds extends JobEnds {
 
   async #bringBack(shipped: ShippedJob, { changes: pack = null, outcome }: JobEnd): Promise<Returned> {
     const { job, node_name: name, withheld, bound_here: boundHere, asked } = shipped;
-    const terms = this.#termsOf(shipped);
+    const terms = await this.#termsOf(shipped);
     const told = [
       ...lackedNotices(
         { withheld, boundHere, terms, namesBuild: false, changes: withLeftThere(NO_CHANGES, pack) },
@@ -226,7 +227,7 @@ export class AllJobEnds extends JobEnds {
     if (known !== undefined) return known;
     const control = new AbortController();
     const work = async (): Promise<Brought> => {
-      const terms = this.#termsOf(shipped);
+      const terms = await this.#termsOf(shipped);
       return this.#mirrors.inTurn(terms, () =>
         this.#fetchAndUnpack(shipped, terms, { patienceMs, isInOrder }, control.signal),
       );
@@ -283,9 +284,9 @@ export class AllJobEnds extends JobEnds {
   }
 
   /** Earlier releases noted no terms. All that their packs hold was meant to come here. */
-  #termsOf({ terms, project, node, node_name: nodeName, shared }: ShippedJob): TreeTerms {
+  async #termsOf({ terms, project, node, node_name: nodeName, shared }: ShippedJob): Promise<TreeTerms> {
     if (terms !== undefined) return terms;
-    const scan = this.#options.projects.scanRequest(project);
+    const scan = this.#options.projects.scanRequest(project, await settingsOf(project));
     return {
       node,
       tree: SHARED_TREE,

@@ -1,4 +1,3 @@
-import { realpath } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { listeningPorts } from '../../adapters/os/listening-ports.ts';
 import type { NodeProbe } from '../../adapters/os/system-probe.ts';
@@ -6,6 +5,7 @@ import type { ToolCaller } from '../../adapters/os/tool-versions.ts';
 import { localPortsNamedBy } from '../../core/environment/local-ports.ts';
 import type { PlacementRequest, StaysHere } from '../../core/scheduling/placement-request.ts';
 import { UNSEEN, whenThere } from '../../host/if-there.ts';
+import { userFiles } from '../../host/user-files.ts';
 import type { ClientEnvironment } from '../../wire/job-spec.ts';
 
 /** What variables name: the jobs of a batch share theirs, which take a while to look through. */
@@ -49,7 +49,7 @@ export async function toolsAsCalled(
   const versionsHere = Object.fromEntries([...found].map(([name, { version }]) => [name, version]));
   const needed = new Set(tools);
   const isSent = async (file: string): Promise<boolean> =>
-    (await whenThere(realpath(file), UNSEEN))?.startsWith(`${root}/`) === true;
+    (await whenThere(userFiles.realpath(file), UNSEEN))?.startsWith(`${root}/`) === true;
   for (const [name, { path: file, version }] of found) {
     if (root === null || file === null || !needed.has(name)) continue;
     if (await isSent(file)) needed.delete(name);

@@ -3,7 +3,6 @@ import { MeshError } from '../../base/errors.ts';
 import type { JobId, NodeId } from '../../base/ids.ts';
 import { noticesOf, type PassedOn, passOn, type Submitter, variablesThere } from '../../core/environment/passed-on.ts';
 import type { SecretDecision } from '../../core/workspace/secret-files.ts';
-import { directoryAsShown } from '../../host/current-folder.ts';
 import type { LoginEnvironment } from '../../ports/system.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../wire/job-spec.ts';
 import type { SecretDecisions } from '../projects/secret-decisions.ts';
@@ -25,6 +24,8 @@ interface SubmittedJob {
   readonly job: JobId;
   readonly spec: JobSpec;
   readonly environment: ClientEnvironment | null;
+  /** What the submitter's shell calls the job's directory. */
+  readonly shownCwd?: string | null;
 }
 
 export interface PassedEnvironment {
@@ -51,14 +52,14 @@ export class EnvironmentPassing {
   }
 
   /** Picks the variables for a job on that node. @returns null if the node gets all, or if the submitter sent none */
-  to(node: NodeId, { job, spec, environment }: SubmittedJob): PassedEnvironment | null {
+  to(node: NodeId, { job, spec, environment, shownCwd }: SubmittedJob): PassedEnvironment | null {
     const { login, projects, getsAll } = this.#options;
     if (environment === null || getsAll(node)) return null;
     const { root, folder } = projects.placeOf(job) ?? { root: spec.cwd, folder: '' };
     const below = folder === '' ? '' : `/${folder}`;
     const rootOf = (directory: string): string | null =>
       directory.endsWith(below) ? directory.slice(0, directory.length - below.length) : null;
-    const shown = rootOf(directoryAsShown(environment['PWD'], `${root}${below}`)) ?? root;
+    const shown = rootOf(shownCwd ?? `${root}${below}`) ?? root;
     const decisions = this.#decisionsOf(root);
     if (decisions instanceof MeshError) {
       const notices = [`no variables were sent: ${decisions.message}`];

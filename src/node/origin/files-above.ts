@@ -1,5 +1,3 @@
-import { constants } from 'node:fs';
-import { lstat, open, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isSettled } from '../../adapters/workspace/files/disk-clock.ts';
 import { systemCodeOf } from '../../base/errors.ts';
@@ -7,12 +5,11 @@ import { RecentMap } from '../../base/recent-map.ts';
 import { PIN_FILE_CHARS_MAX, PIN_FILES, type PinFile } from '../../core/policy/tool-versions.ts';
 import { UNSEEN, whenThere } from '../../host/if-there.ts';
 import { withParents } from '../../host/with-parents.ts';
+import { userFiles } from '../../host/user-files.ts';
 
 /** Limits for reading a project's files; no real project needs more. */
 const LEVELS_UP_MAX = 32;
 const MANIFEST_BYTES_MAX = 1024 * 1024;
-/** Without O_NONBLOCK, a FIFO of that name would block the daemon for ever. */
-const READ_FLAGS = constants.O_RDONLY | constants.O_NONBLOCK;
 
 const FOLDERS_KNOWN_MAX = 1024;
 
@@ -22,7 +19,7 @@ const missing = new RecentMap<string, { readonly stamp: string; readonly names: 
 /** Reads these files of a folder. Left out are those that are missing, unreadable or too large. */
 async function readThere(folder: string, names: readonly string[], bytesMax: number): Promise<Map<string, string>> {
   const startedMs = Date.now();
-  const times = await whenThere(stat(folder), UNSEEN);
+  const times = await whenThere(userFiles.stat(folder), UNSEEN);
   if (times === null) return new Map();
   const stamp = `${times.ino} ${times.mtimeMs} ${times.ctimeMs}`;
   const known = missing.get(folder);
@@ -33,7 +30,7 @@ async function readThere(folder: string, names: readonly string[], bytesMax: num
       if (unseen.has(name)) return;
       const text = await readSmall(join(folder, name), bytesMax);
       if (text !== null) found.set(name, text);
-      else if ((await whenThere(lstat(join(folder, name)), UNSEEN)) === null) unseen.add(name);
+      else if ((await whenThere(userFiles.lstat(join(folder, name)), UNSEEN)) === null) unseen.add(name);
     }),
   );
   if (isSettled(times, startedMs)) missing.set(folder, { stamp, names: unseen });
@@ -62,13 +59,8 @@ export async function readPins(folder: string): Promise<PinFile[]> {
 /** Null if the file is missing, unreadable, or larger than such a file can reasonably be. */
 async function readSmall(path: string, bytesMax: number): Promise<string | null> {
   try {
-    const file = await open(path, READ_FLAGS);
-    try {
-      const stats = await file.stat();
-      return stats.isFile() && stats.size <= bytesMax ? await file.readFile('utf8') : null;
-    } finally {
-      await file.close();
-    }
+    const file = await userFiles.readStart(path, bytesMax);
+    return file?.isWhole === true ? file.bytes.toString() : null;
   } catch (error) {
     if (systemCodeOf(error) === '') throw error;
     return null;

@@ -1,4 +1,3 @@
-import { existsSync, readFileSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
@@ -25,6 +24,7 @@ import {
 import { MemoryHistory, PEAKS_MAX, type MemorySnapshot } from '../../core/history/memory-history.ts';
 import type { JobHistory } from '../../core/scheduling/placement-request.ts';
 import { replaceFileMeanwhile } from '../../host/replace-file.ts';
+import { userFiles } from '../../host/user-files.ts';
 import type { JobRecord } from '../../wire/job-record.ts';
 import type { Command, JobSpec } from '../../wire/job-spec.ts';
 import { nodeIdSchema } from '../../wire/trust.ts';
@@ -84,6 +84,11 @@ export class HistoryStore {
     this.#writeSoon();
   }
 
+  /** Finds the project of a directory, which all other methods go by. */
+  async learn(cwd: string): Promise<void> {
+    await this.#places.learn(cwd);
+  }
+
   /** The top of the work tree in which a directory lies; the directory itself outside of any project. */
   readonly projectOf = (cwd: string): string => this.#places.at(cwd).root;
 
@@ -100,6 +105,7 @@ export class HistoryStore {
   /** Estimates for many commands in one directory, in seconds; null for unknown ones. */
   async estimates(cwd: string, commands: readonly string[]): Promise<(number | null)[]> {
     const found: (number | null)[] = [];
+    await this.learn(cwd);
     for (const line of commands) {
       found.push(this.estimate(cwd, { kind: 'line', line }));
       if (found.length % ESTIMATES_A_TURN === 0) await nextTurn();
@@ -257,25 +263,41 @@ const MARKS = ['.meshwork.toml', '.meshworkignore'];
 
 /** Finds the project of a directory, so that a command has the same history in all work trees of a repository. */
 export class ProjectPlaces {
-  readonly #known = new RecentMap<string, ProjectPlace>(PLACES_MAX);
+  readonly #known = new RecentMap<string, { place: ProjectPlace; readonly learnt: Promise<ProjectPlace> }>(PLACES_MAX);
+
+  /** Does not wait: until its project is found, a directory counts as a project of its own. */
+  at(cwd: string): ProjectPlace {
+    return this.#entryOf(cwd).place;
+  }
 
   /** @param cwd absolute path. A directory outside of any project counts as a project of its own */
-  at(cwd: string): ProjectPlace {
-    const place = this.#known.get(cwd) ?? projectPlaceOf(cwd);
-    this.#known.set(cwd, place);
-    return place;
+  learn(cwd: string): Promise<ProjectPlace> {
+    return this.#entryOf(cwd).learnt;
+  }
+
+  #entryOf(cwd: string) {
+    const known = this.#known.get(cwd);
+    const entry = known ?? { place: { id: cwd, root: cwd, prefix: '' }, learnt: projectPlaceOf(cwd) };
+    this.#known.set(cwd, entry);
+    if (known !== undefined) return known;
+    // After a failure, the next question looks again.
+    entry.learnt.then(
+      (place) => (entry.place = place),
+      () => this.#known.delete(cwd),
+    );
+    return entry;
   }
 }
 
-function projectPlaceOf(cwd: string): ProjectPlace {
+async function projectPlaceOf(cwd: string): Promise<ProjectPlace> {
   const home = homedir();
   let root = cwd;
   for (let level = 0; level < LEVELS_UP_MAX; level += 1) {
     const above = dirname(root);
     // Home directories and folders above them are no projects.
     if (root === above || root === home || home.startsWith(`${root}/`)) break;
-    const repository = repositoryOf(root);
-    if (repository !== null || MARKS.some((mark) => existsSync(join(root, mark)))) {
+    const repository = await repositoryOf(root);
+    if (repository !== null || (await userFiles.hasAny(root, MARKS))) {
       return { id: repository ?? root, root, prefix: relative(root, cwd) };
     }
     root = above;
@@ -284,15 +306,14 @@ function projectPlaceOf(cwd: string): ProjectPlace {
 }
 
 /** The top of the repository's main work tree, if `folder` is the top of any of its work trees; else null. */
-function repositoryOf(folder: string): string | null {
+async function repositoryOf(folder: string): Promise<string | null> {
   const path = join(folder, '.git');
   try {
-    const stats = statSync(path);
+    const stats = await userFiles.stat(path);
     if (stats.isDirectory()) return folder;
-    // Reading a FIFO could block the daemon for ever.
-    if (!stats.isFile()) return null;
-    if (stats.size > GIT_FILE_BYTES_MAX) return folder;
-    const linked = /^gitdir: (\/.+)\/\.git\/worktrees\/[^/\n]+\n?$/.exec(readFileSync(path, 'utf8'));
+    const file = await userFiles.readStart(path, GIT_FILE_BYTES_MAX);
+    if (file === null) return null;
+    const linked = /^gitdir: (\/.+)\/\.git\/worktrees\/[^/\n]+\n?$/.exec(file.bytes.toString());
     return linked?.[1] ?? folder;
   } catch (error) {
     if (systemCodeOf(error) === '') throw error;

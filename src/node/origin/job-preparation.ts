@@ -57,7 +57,7 @@ export interface PreparationContext {
   readonly probe: NodeProbe;
   /** Null: projects' files are not sent. */
   readonly projects: Pick<ProjectService, 'terms' | 'missedHere' | 'placeOf'> | null;
-  readonly history?: Pick<HistoryStore, 'memoryOf'>;
+  readonly history?: Pick<HistoryStore, 'learn' | 'memoryOf'>;
 }
 
 /** A job that is ready for placement, with notices for people that hold wherever it runs. */
@@ -78,7 +78,7 @@ export async function prepareJob(
 ): Promise<PreparedJob> {
   checkCommand(spec);
   const { command, requires, target } = spec;
-  const classified = await classifyInProject(spec, context.lists);
+  const [classified] = await Promise.all([classifyInProject(spec, context.lists), context.history?.learn(spec.cwd)]);
   const variables =
     environment !== null && Object.keys(spec.env).length === 0 ? environment : { ...environment, ...spec.env };
   const mustLeave = await whyItMustLeave(spec, classified, context.probe, environment === null ? null : variables);

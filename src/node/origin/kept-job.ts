@@ -71,7 +71,7 @@ export type JobStage =
   /** The job is in the journal. If it is cancelled now, the next stage ends it. */
   | { readonly at: 'accepted' }
   /** The command and the project are being examined. If the job is cancelled now, it ends at once. */
-  | { readonly at: 'reading' }
+  | { readonly at: 'reading'; readonly waitsFor?: string }
   | {
       readonly at: 'scheduled';
       /** The fault of the project's files that makes automatic routing keep the job here; null if there is none. */
@@ -99,6 +99,8 @@ export interface KeptJob {
   spec: JobSpec;
   /** Null if the submitter did not send it. */
   readonly environment: ClientEnvironment | null;
+  /** The submitter's PWD, once it is known to name the job's directory, maybe through links; else null. */
+  shownCwd: string | null;
   /** Null if nobody waits for the answer, or after it was given. */
   client: JobClient | null;
   /** Null if nobody reads the output here. */
@@ -123,6 +125,7 @@ export const keptFrom = (
   entry,
   spec: entry.spec,
   environment,
+  shownCwd: environment?.['PWD'] === entry.spec.cwd ? entry.spec.cwd : null,
   client,
   streams: null,
   end: null,

@@ -1,5 +1,4 @@
 import { constants } from 'node:fs';
-import { access, open, realpath } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { namesOf } from '../../base/names.ts';
@@ -10,6 +9,7 @@ import { PROJECT_FILES, referencesIn } from '../../core/policy/project-reference
 import { isSystemPath } from '../../core/policy/system-paths.ts';
 import type { StaysHere } from '../../core/scheduling/placement-request.ts';
 import { UNSEEN, whenThere } from '../../host/if-there.ts';
+import { userFiles } from '../../host/user-files.ts';
 
 /** How many paths of one command are checked on the disk. Paths whose names lie in the project don't count. */
 const LOOKS_MAX = 64;
@@ -44,7 +44,7 @@ export async function whatIsOutside(
 /** Leaves out what every system has. @returns at most FOUND_MAX files, as written or relative to the directory */
 async function filesOutside({ roots, cwd }: Place, files: readonly NamedFile[]): Promise<string[]> {
   if (files.length === 0) return [];
-  const from = (await whenThere(realpath(cwd), UNSEEN)) ?? cwd;
+  const from = (await whenThere(userFiles.realpath(cwd), UNSEEN)) ?? cwd;
   const found: string[] = [];
   let looks = 0;
   for (const { path, countsIf } of files) {
@@ -65,15 +65,15 @@ async function filesOutside({ roots, cwd }: Place, files: readonly NamedFile[]):
 
 /** Resolves links. @returns null if the path does not count, see NamedFile */
 async function placeOnDisk(path: string, countsIf: NamedFile['countsIf']): Promise<string | null> {
-  const itself = countsIf === 'folder' ? null : await whenThere(realpath(path), UNSEEN);
+  const itself = countsIf === 'folder' ? null : await whenThere(userFiles.realpath(path), UNSEEN);
   if (itself !== null || countsIf === 'exists') return itself;
-  const folder = await whenThere(realpath(dirname(path)), UNSEEN);
+  const folder = await whenThere(userFiles.realpath(dirname(path)), UNSEEN);
   // A word that looks like a file in `/` is more often a regular expression or a route.
   if (folder === null || folder === '/') return null;
   const isOpen =
     countsIf === 'folder' ||
     (await whenThere(
-      access(folder, constants.W_OK).then(() => true),
+      userFiles.access(folder, constants.W_OK).then(() => true),
       NOT_OPEN,
     ));
   return isOpen === true ? join(folder, basename(path)) : null;
@@ -93,21 +93,15 @@ const kept = new Map<string, { readonly stamp: string; readonly references: read
 
 /** Reads what one of PROJECT_FILES names outside of its folder. The answer is kept until the file changes. */
 async function readReferences(path: string): Promise<readonly string[]> {
-  // Without O_NONBLOCK, a FIFO of that name would block the daemon for ever.
-  const file = await whenThere(open(path, constants.O_RDONLY | constants.O_NONBLOCK), UNSEEN);
-  if (file === null) return [];
-  try {
-    const stats = await file.stat({ bigint: true });
-    if (!stats.isFile() || stats.size > PROJECT_FILE_BYTES_MAX) return [];
-    const stamp = `${stats.ino} ${stats.size} ${stats.mtimeNs} ${stats.ctimeNs}`;
-    const known = kept.get(path);
-    if (known?.stamp === stamp) return known.references;
-    const references = referencesIn(basename(path), await file.readFile('utf8'));
-    const [oldest] = kept.keys();
-    if (kept.size >= FILES_KEPT_MAX && oldest !== undefined) kept.delete(oldest);
-    kept.set(path, { stamp, references });
-    return references;
-  } finally {
-    await file.close();
-  }
+  const stats = await whenThere(userFiles.stat(path, { bigint: true }), UNSEEN);
+  if (stats === null || stats.size > PROJECT_FILE_BYTES_MAX) return [];
+  const stamp = `${stats.ino} ${stats.size} ${stats.mtimeNs} ${stats.ctimeNs}`;
+  const known = kept.get(path);
+  if (known?.stamp === stamp) return known.references;
+  const file = await whenThere(userFiles.readStart(path, PROJECT_FILE_BYTES_MAX), UNSEEN);
+  const references = file === null ? [] : referencesIn(basename(path), file.bytes.toString());
+  const [oldest] = kept.keys();
+  if (kept.size >= FILES_KEPT_MAX && oldest !== undefined) kept.delete(oldest);
+  kept.set(path, { stamp, references });
+  return references;
 }

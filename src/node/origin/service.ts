@@ -2,6 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { MeshError, messageOf } from '../../base/errors.ts';
 import { isJobId, makeJobId, type JobId, type MeshId, type NodeId } from '../../base/ids.ts';
 import { ownCommand } from '../../base/own-command.ts';
+import { UNREADABLE, whenThere } from '../../host/if-there.ts';
+import { tellIfBlocked, userFiles } from '../../host/user-files.ts';
 import { droppedAt } from '../../core/jobs/attempt-book.ts';
 import type { OriginEffect, OriginInput, SyncInput } from '../../core/scheduling/origin-job.ts';
 import { whatKeepsHere } from '../../core/scheduling/placement-request.ts';
@@ -15,6 +17,7 @@ import { DAEMON_DOWN } from '../api/node-down.ts';
 import { runObjectOf } from '../api/run-object.ts';
 import { OriginEffects } from './effects.ts';
 import { liveRecordOf, resumedRecordOf, withoutApplyAdvice } from './job-facts.ts';
+import type { PreparedJob } from './job-preparation.ts';
 import { StepTimes } from './job-trace.ts';
 import {
   markToEnd,
@@ -282,8 +285,12 @@ export class OriginService implements OriginJobs {
     return droppedAt(this.#options.book.dropped, prefix, only);
   }
 
+  /** The submitter's environment. It has PWD only if that names the job's directory. */
   environmentOf(job: JobId): ClientEnvironment | null {
-    return this.#jobs.get(job)?.environment ?? null;
+    const { environment = null, shownCwd } = this.#jobs.get(job) ?? {};
+    if (environment === null || shownCwd !== null) return environment;
+    const { PWD: _elsewhere, ...others } = environment;
+    return others;
   }
 
   /** How many jobs an unfinished job is inside of; null if the job is unknown or has finished. */
@@ -428,8 +435,15 @@ export class OriginService implements OriginJobs {
     // The job may have been cancelled while its entry was written.
     if (kept.end !== null) return this.#effects.finish(job, { kind: 'cancelled', ...NOT_PLACED });
     kept.stage = { at: 'reading' };
+    const onBlocked = (detail: string): void => {
+      if (this.#jobs.get(job) !== kept) return;
+      kept.stage = { at: 'reading', waitsFor: detail };
+      kept.client?.onEvent({ kind: 'state', state: 'queued', node: null, detail });
+      // A client that only waits until the job is under way gets its answer now.
+      if (kept.spec.durable) this.#answerUnfinished(kept);
+    };
     try {
-      const { notices = [], ...submission } = await this.#options.prepare(job, spec, kept.environment);
+      const { notices = [], ...submission } = await tellIfBlocked(this.#read(kept), spec.cwd, onBlocked);
       if (this.#jobs.get(job) !== kept) return;
       kept.notices = [...kept.notices, ...notices];
       const staysHere = whatKeepsHere(submission.placement);
@@ -444,6 +458,15 @@ export class OriginService implements OriginJobs {
       // The job was cancelled meanwhile, so what was noted about its project must be removed.
       if (this.#jobs.get(job) !== kept) this.#options.projects?.finished(job, null);
     }
+  }
+
+  async #read(kept: KeptJob): Promise<PreparedJob> {
+    const { job, spec, environment } = kept;
+    const shown = environment?.['PWD'];
+    if (shown?.startsWith('/') === true && shown !== spec.cwd) {
+      if ((await whenThere(userFiles.realpath(shown), UNREADABLE)) === spec.cwd) kept.shownCwd = shown;
+    }
+    return this.#options.prepare(job, spec, environment);
   }
 
   /** Answers a client that comes back to a job that has ended or gone to the background. */
@@ -473,7 +496,8 @@ export class OriginService implements OriginJobs {
     const { mesh, submitted_ms: submittedMs } = entry;
     const facts = { job, spec, mesh, submittedMs, notices: noticesOf(kept), factsOf, projectOf, origin: self() };
     const view = stage.at === 'scheduled' ? origin.view(job, atMs) : null;
-    return liveRecordOf(view, { ...facts, received: streams?.received ?? null }, atMs);
+    const record = liveRecordOf(view, { ...facts, received: streams?.received ?? null }, atMs);
+    return stage.at === 'reading' && stage.waitsFor !== undefined ? { ...record, detail: stage.waitsFor } : record;
   }
 
   *#all(): Iterable<JobRecord> {

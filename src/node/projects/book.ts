@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { z } from 'zod';
 import { messageOf, systemCodeOf } from '../../base/errors.ts';
@@ -8,6 +8,7 @@ import { namesOf } from '../../base/names.ts';
 import { RecentMap } from '../../base/recent-map.ts';
 import { isAtOrBelow } from '../../base/path-below.ts';
 import { replaceFile } from '../../host/replace-file.ts';
+import { blockedPaths, userFiles } from '../../host/user-files.ts';
 import type { TreeTerms } from '../../ports/rounds.ts';
 import type { Project } from '../../ports/workspace.ts';
 import { PATH_CHARS_MAX } from '../../wire/job-spec.ts';
@@ -74,11 +75,15 @@ export class ProjectBook {
   }
 
   /** Keys of git work trees that were deleted here, but not their repository, and of which the node has copies. */
-  removedWorkTreesAt(node: NodeId): readonly string[] {
-    const isGone = ({ root, repository }: ProjectFacts): boolean =>
-      repository !== undefined && !existsSync(root) && existsSync(repository);
+  async removedWorkTreesAt(node: NodeId): Promise<readonly string[]> {
     const there = [...this.#projects.values()].filter(({ warm }) => warm.some((one) => one.node === node));
-    return there.filter(isGone).map(({ key }) => key);
+    const removed: string[] = [];
+    for (const { key, root, repository } of there) {
+      // Nothing waits for this answer, so a folder that hangs is not asked again and again.
+      if (repository === undefined || blockedPaths().some((path) => path === root || path === repository)) continue;
+      if (!(await userFiles.exists(root)) && (await userFiles.exists(repository))) removed.push(key);
+    }
+    return removed;
   }
 
   /** Notes that the node has no trees of these projects any more. */

@@ -1,8 +1,7 @@
 import { basename } from 'node:path';
 import { hashOf } from '../../adapters/workspace/files/file-content.ts';
-import { gitPlacesOf } from '../../adapters/workspace/git/places.ts';
 import { unreachable } from '../../base/assert.ts';
-import { bytesOfText, textOfBytes } from '../../base/byte-text.ts';
+import { bytesOfText } from '../../base/byte-text.ts';
 import { MeshError, messageOf } from '../../base/errors.ts';
 import type { JobId, NodeId } from '../../base/ids.ts';
 import type { Logger } from '../../base/log.ts';
@@ -10,7 +9,6 @@ import { formatDuration, MS_PER_SECOND } from '../../base/units.ts';
 import type { AttemptPlace, SyncInput, SyncKey } from '../../core/scheduling/origin-job.ts';
 import { reasonOf } from '../../core/scheduling/reason.ts';
 import type { RoundFault, RoundOutcome, RoundProgress, TreeTerms } from '../../ports/rounds.ts';
-import type { Project } from '../../ports/workspace.ts';
 import { NO_CHANGES } from '../../wire/changes.ts';
 import type { JobSpec } from '../../wire/job-spec.ts';
 import { GONE_MAX, SHARED_TREE, type TreeWish, type WorkspaceMessageOf } from '../../wire/workspace.ts';
@@ -215,7 +213,7 @@ export class JobStarts {
 
   #wishOf({ key, spec }: Start, { project, survey, folder, prepare, sync }: JobProject): TreeWish {
     const { shownAs } = this.#options;
-    const git = sharedGitOf(project);
+    const git = survey.sharedGit ?? null;
     const builds = git === null || sync.clean ? [] : missingBuilds(spec.command, folder, survey);
     return {
       ...key,
@@ -339,11 +337,16 @@ export class JobStarts {
     notify(key.job, [...survey.notices, ...standing, ...start.notices, ...notices], start.sent);
     post({ kind: 'synced', ...key, cwd });
     // Written last: it only speeds up the next job, and the command should not wait for the disk.
-    const git = sharedGitOf(project);
+    const git = survey.sharedGit ?? null;
     book.sentTo(project, node, git?.isLinked === true ? git.folder : undefined);
     if (containers !== null) book.noteContainers(project, node, containers);
-    // Trees of work trees that were removed here can go there, too.
-    const projects = link.protocol === 1 ? [] : book.removedWorkTreesAt(node).slice(0, GONE_MAX);
+    if (link.protocol > 1) void this.#failOnError(start, () => this.#tellOfRemoved(start));
+  }
+
+  /** Trees of work trees that were removed here can go there, too. */
+  async #tellOfRemoved({ node, link }: Start): Promise<void> {
+    const { book } = this.#options;
+    const projects = (await book.removedWorkTreesAt(node)).slice(0, GONE_MAX);
     if (projects.length > 0 && link.send({ t: 'ws.gone', projects })) book.treesRemoved(node, projects);
   }
 
@@ -376,12 +379,6 @@ export class JobStarts {
       this.#fail(start, { code: 'busy', message: messageOf(error) });
     }
   }
-}
-
-/** The git folder that all work trees of the project's repository share; null if it is not the top of a work tree. */
-function sharedGitOf({ root, kind, parts }: Project): { readonly folder: string; readonly isLinked: boolean } | null {
-  const places = kind === 'git' && parts === undefined ? gitPlacesOf(bytesOfText(root)) : null;
-  return places === null ? null : { folder: textOfBytes(places.shared), isLinked: places.own !== places.shared };
 }
 
 const withheldOf = ({ command }: JobSpec, { survey, project, folder }: JobProject): string[] =>

@@ -18,9 +18,9 @@ const ownFolder = ({ parts }: Project): string => parts?.[0]?.folder ?? '';
 export const fromOwnFolder = (project: Project, path: string): string => relative(ownFolder(project), path);
 
 /** The settings of the command's own folder, made relative to the root. @throws MeshError `bad_config` */
-export function settingsOf(project: Project): ProjectSettings {
+export async function settingsOf(project: Project): Promise<ProjectSettings> {
   const [own = project.root] = rootsOf(project);
-  const settings = readProjectSettings(own);
+  const settings = await readProjectSettings(own);
   const folder = ownFolder(project);
   if (folder === '') return settings;
   const { outputs, prepare, ship } = settings;

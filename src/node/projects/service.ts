@@ -1,5 +1,3 @@
-import { existsSync } from 'node:fs';
-import { realpath } from 'node:fs/promises';
 import { join, posix, relative, resolve } from 'node:path';
 import { namesOf } from '../../base/names.ts';
 import { bytesOfText, textOfBytes } from '../../base/byte-text.ts';
@@ -11,6 +9,7 @@ import { RecentMap } from '../../base/recent-map.ts';
 import { err, ok, type Result } from '../../base/result.ts';
 import { Turns } from '../../base/turns.ts';
 import { formatSize } from '../../base/units.ts';
+import { userFiles, whenAnswering } from '../../host/user-files.ts';
 import type { Classification } from '../../core/policy/classify.ts';
 import type { Purpose } from '../../core/policy/purpose.ts';
 import { isLive } from '../../core/policy/live.ts';
@@ -119,6 +118,7 @@ export class ProjectService {
     const elsewhere = this.#options.book.withProductsElsewhere(spec.cwd);
     if (elsewhere !== undefined && (jobClass === 'heavy' || jobClass === 'other')) this.#makers.set(job, elsewhere);
     if (sync === null || !this.#mayLeave(spec, classified)) return null;
+    await whenAnswering(spec.cwd);
     const found = await this.#options.files.findProject(spec.cwd, sync.root);
     if (!found.ok) throw new MeshError('no_project', found.error.message);
     const project = found.value;
@@ -129,7 +129,7 @@ export class ProjectService {
       return { ...SENT_ANYWHERE, staysHere: tied, productsAt: this.#options.book.productsAt(project) };
     }
     const folder = await folderBelow(project, spec.cwd);
-    const settings = settingsOf(project);
+    const settings = await settingsOf(project);
     const item = spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs };
     const asked = {
       project,
@@ -157,7 +157,7 @@ export class ProjectService {
     const appliedMs = known.scanTookMs <= SCAN_AGE_MS_MAX ? this.#appliedAtMs.get(known.project.key) : undefined;
     const afterMs = Math.max(nowMs() - ageMaxMs, appliedMs ?? Number.NEGATIVE_INFINITY);
     if (known.scannedAtMs > afterMs) return ok(known);
-    const looked = await this.#scanProject({ ...known, settings: settingsOf(known.project) }, spec, afterMs);
+    const looked = await this.#scanProject({ ...known, settings: await settingsOf(known.project) }, spec, afterMs);
     if (looked.ok) {
       this.#jobs.set(job, looked.value);
       return looked;
@@ -185,11 +185,11 @@ export class ProjectService {
   }
 
   /** @param ranHere if true, the job may have made its project's newest products here */
-  forget(job: JobId, ranHere = false): void {
+  async forget(job: JobId, ranHere = false): Promise<void> {
     this.#jobs.delete(job);
     const project = this.#makers.get(job);
     this.#makers.delete(job);
-    if (project !== undefined && ranHere && this.#areHere(project)) this.#options.book.setProductsAt(project, null);
+    if (project !== undefined && ranHere) await this.#noteIfHere(project);
   }
 
   /** Warns if a command stays here but seems to use products whose newest version is elsewhere; else null. */
@@ -204,14 +204,17 @@ export class ProjectService {
     return `stays here, where the project's newest products (${products.what}) are not: what is here is older, or missing`;
   }
 
-  /** Whether the products exist here now. A command that failed may have made none. */
-  #areHere(project: Pick<Project, 'key' | 'root'>): boolean {
-    const paths = this.#options.book.productsAt(project)?.paths ?? [];
-    return paths.length === 0 || paths.some((path) => existsSync(join(project.root, path)));
+  /** Notes that the newest products are here, if they exist now. A command that failed may have made none. */
+  async #noteIfHere(project: Pick<Project, 'key' | 'root'>): Promise<void> {
+    const { book } = this.#options;
+    const products = book.productsAt(project);
+    const paths = products?.paths ?? [];
+    const areHere = paths.length === 0 || (await userFiles.hasAny(project.root, paths));
+    if (areHere && book.productsAt(project) === products) book.setProductsAt(project, null);
   }
 
   /** What to look for in a project, with the globs that the user typed. @throws MeshError `bad_config` */
-  scanRequest(project: Project, { ship } = settingsOf(project), typed?: SyncSpec): ScanRequest {
+  scanRequest(project: Project, { ship }: ProjectSettings, typed?: SyncSpec): ScanRequest {
     const { files_max: filesMax, project_bytes_max: bytesMax } = this.#options.config.workspaces;
     const typedInclude = typed?.include.map((glob) => patternOf(project, glob)) ?? [];
     const typedExclude = typed?.exclude.map((glob) => patternOf(project, glob)) ?? [];
@@ -249,7 +252,7 @@ export class ProjectService {
     const request = { scan, budget, warm, isBusy: this.jobsOf(project) > 0 };
     const scanned = await this.#scans.scan(request, afterMs);
     if (!scanned.ok) return scanned;
-    const plan = planPreparation(project.root, scanned.value.survey, settings, spec.command, folder);
+    const plan = await planPreparation(project.root, scanned.value.survey, settings, spec.command, folder);
     if (!plan.ok) return plan;
     const at = { root: project.root, cwd: spec.cwd, folder: textOfBytes(folder) };
     const outputs = [...settings.outputs, ...sync.outputs.map((glob) => globBelow(at, glob))];
@@ -332,7 +335,7 @@ function cannotBeSent({ code, message }: Refusal): WorkspaceTerms {
 async function folderBelow(project: Project, cwd: string): Promise<string> {
   let real: string;
   try {
-    real = await realpath(cwd);
+    real = await userFiles.realpath(cwd);
   } catch (error) {
     // U+FFFD stands for bytes that a decoder could not read.
     const why = cwd.includes('\uFFFD') ? 'its name is not UTF-8: meshwork passes paths on as text' : messageOf(error);

@@ -5,7 +5,7 @@ import { SYNC_GLOBS_MAX } from '../../wire/job-spec.ts';
 import { TREE_PATH_BYTES_MAX } from '../../wire/manifest.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../wire/changes.ts';
 import { PREPARE_INPUTS_MAX } from '../../wire/workspace.ts';
-import { faultIn, type KnownSettings, readSettingsFile, shownValue } from '../runtime/settings-file.ts';
+import { faultIn, type KnownSettings, readUserSettingsFile, shownValue } from '../runtime/settings-file.ts';
 
 /** The settings file in a project's root. It travels with the project. Only `meshwork apply` brings changes back. */
 const PROJECT_SETTINGS_NAME = '.meshwork.toml';
@@ -98,9 +98,9 @@ const KNOWN: KnownSettings = {
 export const PROJECT_SETTING_NAMES: readonly string[] = [...KNOWN.accepts.keys()];
 
 /** Reads `.meshwork.toml` in a project's root, if there is one. @throws MeshError `bad_config` with what is wrong */
-export function readProjectSettings(root: string): ProjectSettings {
+export async function readProjectSettings(root: string): Promise<ProjectSettings> {
   const file = join(root, PROJECT_SETTINGS_NAME);
-  const read = readSettingsFile(file);
+  const read = await readUserSettingsFile(file);
   if (!read.ok) throw badSettings(read.error);
   const values = read.value ?? {};
   // A decoder puts U+FFFD where bytes are not UTF-8, and such a name would match no file.

@@ -1,6 +1,5 @@
 import type { JobId } from '../../base/ids.ts';
 import { isInheritedVariable } from '../../base/submitter-env.ts';
-import { directoryAsShown } from '../../host/current-folder.ts';
 import type { LoginEnvironment } from '../../ports/system.ts';
 import type { AttemptSpec, ClientEnvironment } from '../../wire/job-spec.ts';
 import type { Config } from './config-schema.ts';
@@ -37,7 +36,10 @@ export function jobEnvironment(
   return { ...env, ...meshworkVariables(place) };
 }
 
-/** The environment of a command that runs where it was submitted: its submitter's own, and what `--env` adds. */
+/**
+ * The environment of a command that runs where it was submitted: its submitter's own, and what `--env` adds.
+ * @param submitter has PWD only if that names the command's directory
+ */
 export function environmentHere(
   submitter: ClientEnvironment,
   spec: Pick<AttemptSpec, 'env'>,
@@ -46,7 +48,7 @@ export function environmentHere(
   // A shell sets `_` to the program that it starts, which was meshwork here.
   const { _: _program, ...own } = submitter;
   const env = Object.fromEntries(Object.entries({ ...own, ...spec.env }).filter(([name]) => !isOfMeshwork(name)));
-  return { ...env, PWD: directoryAsShown(submitter['PWD'], place.cwd), ...meshworkVariables(place) };
+  return { ...env, PWD: submitter['PWD'] ?? place.cwd, ...meshworkVariables(place) };
 }
 
 export const maySet = (name: string, rules: EnvironmentRules): boolean =>

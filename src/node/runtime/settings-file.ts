@@ -6,30 +6,50 @@ import { editDistance } from '../../base/edit-distance.ts';
 import { messageOf, systemCodeOf } from '../../base/errors.ts';
 import { err, ok, type Result } from '../../base/result.ts';
 import { MIB } from '../../base/units.ts';
+import { type FileStart, userFiles } from '../../host/user-files.ts';
 
 const SETTINGS_FILE_BYTES_MAX = MIB;
 const SHOWN_CHARS_MAX = 120;
 
 export type Table = { readonly [key: string]: unknown };
 
+type Read = Result<Table | null, string>;
+
 /** Reads a TOML file. @returns null if there is none, or a message that names the file and the place of the fault */
-export function readSettingsFile(file: string): Result<Table | null, string> {
-  let text: string;
+export function readSettingsFile(file: string): Read {
+  let start: FileStart | null;
   try {
     // Without O_NONBLOCK, a FIFO of that name would block the daemon for ever.
     const fd = openSync(file, constants.O_RDONLY | constants.O_NONBLOCK);
     try {
       const stats = fstatSync(fd);
-      if (!stats.isFile()) return err(`${file} is no file`);
-      if (stats.size > SETTINGS_FILE_BYTES_MAX) return err(`${file} is larger than ${SETTINGS_FILE_BYTES_MAX} bytes`);
-      text = textOfBytes(unifiedText(readFileSync(fd, 'latin1')));
+      const isWhole = stats.size <= SETTINGS_FILE_BYTES_MAX;
+      start = stats.isFile() ? { bytes: isWhole ? readFileSync(fd) : Buffer.alloc(0), isWhole } : null;
     } finally {
       closeSync(fd);
     }
   } catch (error) {
-    if (systemCodeOf(error) === 'ENOENT') return ok(null);
-    return err(`${file} cannot be read (${systemCodeOf(error) || messageOf(error)})`);
+    return unread(file, error);
   }
+  return parseSettings(file, start);
+}
+
+/** Like `readSettingsFile`, for a file in a user's folder. */
+export const readUserSettingsFile = (file: string): Promise<Read> =>
+  userFiles.readStart(file, SETTINGS_FILE_BYTES_MAX).then(
+    (start) => parseSettings(file, start),
+    (error: unknown) => unread(file, error),
+  );
+
+const unread = (file: string, error: unknown): Read =>
+  systemCodeOf(error) === 'ENOENT'
+    ? ok(null)
+    : err(`${file} cannot be read (${systemCodeOf(error) || messageOf(error)})`);
+
+function parseSettings(file: string, start: FileStart | null): Read {
+  if (start === null) return err(`${file} is no file`);
+  if (!start.isWhole) return err(`${file} is larger than ${SETTINGS_FILE_BYTES_MAX} bytes`);
+  const text = textOfBytes(unifiedText(start.bytes.toString('latin1')));
   if (text.includes('\0')) return err(`${file} is not saved as UTF-8`);
   try {
     return ok(parseLines(text.split('\n')));

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { STREAM_WINDOW_BYTES } from '../../../src/wire/stream-mux.ts';
-import { BASE_ENV, has, makePlainRig, makeRig, type Rig, run, until } from './rig.ts';
+import { BASE_ENV, has, makePlainRig, makeRig, type Rig, run, type RunOptions, until } from './rig.ts';
 import { sized } from '../../fixtures/soak.ts';
 
 let rig: Rig;
@@ -241,12 +241,32 @@ describe('stdin', () => {
     expect(await job.result).toMatchObject({ stdout: 'end\n', outcome: { kind: 'exited', code: 0 } });
     expect(aborted).toBe(1);
   });
+});
 
-  it('does not make bash read its start-up files', async () => {
+describe("a command does not read bash's start-up files", () => {
+  let socketRig: Rig;
+  beforeAll(async () => {
     writeFileSync(path.join(folder, '.bashrc'), 'echo from-bashrc\n');
-    const job = run(rig.runner, 'cat', { stdin: true, env: { ...BASE_ENV, HOME: folder } });
-    job.stdin?.end();
-    expect(await job.result).toMatchObject({ stdout: '' });
+    socketRig = await makePlainRig(null, []);
+  });
+  afterAll(() => socketRig.close());
+
+  it.each<[string, () => Rig, RunOptions, Record<string, string>]>([
+    ['a pipe', () => rig, {}, {}],
+    ['a socket', () => socketRig, {}, {}],
+    ['a socket, with stderr merged', () => socketRig, { merge: true }, { SHLVL: '0' }],
+    ['a pipe, below sshd', () => rig, {}, { SSH_CLIENT: '127.0.0.1 1 22' }],
+  ])('where stdin is %s', async (_what, by, options, more) => {
+    for (const command of ['cat', 'bash -c cat', ['bash', '-c', 'cat'], ['sh', '-c', 'bash -c cat; true']]) {
+      const job = run(by().runner, command, { ...options, stdin: true, env: { ...BASE_ENV, HOME: folder, ...more } });
+      job.stdin?.end();
+      expect(await job.result).toMatchObject({ stdout: '', outcome: { code: 0 } });
+    }
+  });
+
+  it('and that runner really gives sockets', async () => {
+    const job = run(socketRig.runner, 'test -S /dev/stdin', { stdin: true });
+    expect((await job.result).outcome).toEqual({ kind: 'exited', code: 0 });
   });
 });
 

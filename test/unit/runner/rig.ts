@@ -134,10 +134,16 @@ export async function makeRig(
   };
 }
 
-/** A runner that finds no perl, and so starts commands itself. @param perl a script that it finds by that name instead */
-export async function makePlainRig(perl: string | null = null): Promise<Rig> {
+/**
+ * A runner that finds no perl, and so starts commands itself.
+ * @param perl a script that it finds by that name instead @param programs without shells it has no pipes, as on macOS
+ */
+export async function makePlainRig(
+  perl: string | null = null,
+  programs = ['bash', 'sh', 'env', 'setpriv'],
+): Promise<Rig> {
   const folder = mkdtempSync(path.join(tmpdir(), 'mw-path-'));
-  for (const name of ['bash', 'sh', 'env', 'setpriv'].filter(has)) {
+  for (const name of programs.filter(has)) {
     symlinkSync(execFileSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).trim(), path.join(folder, name));
   }
   if (perl !== null) writeFileSync(path.join(folder, 'perl'), perl, { mode: 0o755 });

@@ -9,6 +9,7 @@ import type { ScanRefusal } from '../../../ports/workspace.ts';
 import type { LeftThere } from '../../../wire/changes.ts';
 import type { Entries } from '../../../wire/entry.ts';
 import { SHARED_TREE } from '../../../wire/workspace.ts';
+import { gitPlacesOf } from '../git/places.ts';
 import type { LookHere } from '../look/look.ts';
 import type { ProjectStore } from './project-store.ts';
 
@@ -54,6 +55,7 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
   const { buildTree } = look.facts;
   return ok({
     ...look.facts,
+    sharedGit: sharedGitOf(scan.project),
     ignoredFolders,
     compiles,
     builds: [...builds].map(textOfBytes),
@@ -61,6 +63,11 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
     cold: lacksOf(NOTHING, 0, null),
     warm: pairs.map(({ agreed, facts }) => lacksOf(agreed.all, agreed.revision, facts.rests)),
   });
+}
+
+function sharedGitOf({ root, kind, parts }: SurveyRequest['scan']['project']): Survey['sharedGit'] {
+  const places = kind === 'git' && parts === undefined ? gitPlacesOf(bytesOfText(root)) : null;
+  return places === null ? undefined : { folder: textOfBytes(places.shared), isLinked: places.own !== places.shared };
 }
 
 function summaryOf(entries: Entries): Summary {

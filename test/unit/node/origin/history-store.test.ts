@@ -107,7 +107,7 @@ describe('the history of durations', () => {
 });
 
 describe('the project of a directory', () => {
-  it('is its work tree, the main one for linked work trees, a marked folder, or the directory itself', () => {
+  it('is its work tree, the main one for linked work trees, a marked folder, or the directory itself', async () => {
     const root = folder();
     writeTree(root, {
       'main/.git/HEAD': '',
@@ -119,23 +119,23 @@ describe('the project of a directory', () => {
       'plain/deep/x': '',
     });
     const places = new ProjectPlaces();
-    expect(places.at(join(root, 'main/sub/a'))).toEqual({
+    expect(await places.learn(join(root, 'main/sub/a'))).toEqual({
       id: join(root, 'main'),
       root: join(root, 'main'),
       prefix: 'sub/a',
     });
-    expect(places.at(join(root, 'linked/sub'))).toEqual({
+    expect(await places.learn(join(root, 'linked/sub'))).toEqual({
       id: join(root, 'main'),
       root: join(root, 'linked'),
       prefix: 'sub',
     });
-    expect(places.at(join(root, 'module')).id).toBe(join(root, 'module'));
-    expect(places.at(join(root, 'marked')).id).toBe(join(root, 'marked'));
-    expect(places.at(join(root, 'plain/deep'))).toEqual({
+    expect((await places.learn(join(root, 'module'))).id).toBe(join(root, 'module'));
+    expect((await places.learn(join(root, 'marked'))).id).toBe(join(root, 'marked'));
+    expect(await places.learn(join(root, 'plain/deep'))).toEqual({
       id: join(root, 'plain/deep'),
       root: join(root, 'plain/deep'),
       prefix: '',
     });
-    expect(places.at('/')).toEqual({ id: '/', root: '/', prefix: '' });
+    expect(await places.learn('/')).toEqual({ id: '/', root: '/', prefix: '' });
   });
 });

@@ -25,7 +25,7 @@ it('is not held up by FIFOs of these names, which nobody writes into', async () 
   );
   expect(await readScripts(root)).toEqual({});
   expect(await readPins(root)).toEqual([]);
-  expect(new ProjectPlaces().at(root)).toEqual({ id: root, root, prefix: '' });
+  expect(await new ProjectPlaces().learn(root)).toEqual({ id: root, root, prefix: '' });
 });
 
 it('finds a file that comes after the folder was remembered without it, also where a link names it', async () => {

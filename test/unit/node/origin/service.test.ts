@@ -1,3 +1,5 @@
+import { mkdirSync, realpathSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { MeshError } from '../../../../src/base/errors.ts';
 import type { JobId } from '../../../../src/base/ids.ts';
@@ -5,6 +7,7 @@ import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { numbered } from '../../wire/joined-muxes.ts';
 import { LOAD } from '../../core/scheduling/nodes.ts';
 import { OriginRig, peek, specOf } from './origin-rig.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const ignore = (): void => undefined;
 const bytesOf = (numbers: readonly number[]): Uint8Array => Uint8Array.from(numbers);
@@ -626,6 +629,22 @@ describe("a submitter's environment", () => {
     };
     return { file, rig, job, isOnDisk };
   };
+
+  const folder = temporaryFolders();
+  test("has the shell's name of the directory, where that is the job's", async () => {
+    const root = realpathSync(folder());
+    mkdirSync(join(root, 'real'));
+    symlinkSync('real', join(root, 'link'));
+    const rig = new OriginRig(new MemoryJournalFile());
+    const shownIn = async (shown: string, cwd: string): Promise<string | undefined> => {
+      const { job } = rig.service.submit(specOf({ cwd }), rig.front().streams, () => {}, null, { PWD: shown });
+      await expect.poll(() => rig.service.record(job)?.state).not.toBe('preparing');
+      return rig.service.environmentOf(job)?.['PWD'];
+    };
+    expect(await shownIn(join(root, 'link'), join(root, 'real'))).toBe(join(root, 'link'));
+    expect(await shownIn(join(root, 'link'), root)).toBeUndefined();
+    expect(await shownIn(join(root, 'gone'), root)).toBeUndefined();
+  });
 
   test('outlives a restart with a job that goes on without its client', async () => {
     const { file, rig, job, isOnDisk } = await submitted(true);

@@ -19,7 +19,7 @@ function joined(): Project {
   return { root, key: '0'.repeat(32), kind: 'plain', parts };
 }
 
-test('settings of the folder that the command runs in hold there, in a project of several folders', () => {
+test('settings of the folder that the command runs in hold there, in a project of several folders', async () => {
   const project = joined();
   const settings = `outputs = ["*.log", "!a/b"]
 [prepare]
@@ -30,7 +30,7 @@ ignored = ["third_party"]
 `;
   writeFileSync(join(project.root, 'my app/.meshwork.toml'), settings);
   expect(rootsOf(project)).toEqual([join(project.root, 'my app'), join(project.root, 'dep')]);
-  expect(settingsOf(project)).toMatchObject({
+  expect(await settingsOf(project)).toMatchObject({
     outputs: ['my app/*.log', '!my app/a/b'],
     prepare: { run: ["cd 'my app'", 'npm ci'], makes: ['my app/node_modules'] },
     ship: { ignored: ['/my app/**/third_party'] },

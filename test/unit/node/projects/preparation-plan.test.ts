@@ -7,11 +7,11 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 
 const folder = temporaryFolders();
 
-function planned(
+async function planned(
   files: Readonly<Record<string, string>>,
   lockfiles: readonly string[],
   dependency = 'node_modules',
-): readonly string[] {
+): Promise<readonly string[]> {
   const root = folder();
   for (const [path, text] of Object.entries(files)) {
     mkdirSync(dirname(join(root, path)), { recursive: true });
@@ -19,55 +19,57 @@ function planned(
   }
   const scan = { dependencies: [{ folder: dependency }], lockfiles };
   const settings = { prepare: { run: null, inputs: [], makes: [] } };
-  const plan = planPreparation(root, scan, settings, { kind: 'line', line: 'make' }, '');
+  const plan = await planPreparation(root, scan, settings, { kind: 'line', line: 'make' }, '');
   return plan.ok ? plan.value.map((step) => step.run) : [plan.error.code];
 }
 
-it('tells the versions of yarn apart by the header of the lockfile', () => {
-  expect(planned({ 'yarn.lock': '# yarn lockfile v1\n' }, ['yarn.lock'])).toEqual(['yarn install --frozen-lockfile']);
-  expect(planned({ 'yarn.lock': '# …\n\n__metadata:\n' }, ['yarn.lock'])).toEqual(['yarn install --immutable']);
+it('tells the versions of yarn apart by the header of the lockfile', async () => {
+  expect(await planned({ 'yarn.lock': '# yarn lockfile v1\n' }, ['yarn.lock'])).toEqual([
+    'yarn install --frozen-lockfile',
+  ]);
+  expect(await planned({ 'yarn.lock': '# …\n\n__metadata:\n' }, ['yarn.lock'])).toEqual(['yarn install --immutable']);
 });
 
-it('looks at what filled node_modules where there are several lockfiles', () => {
+it('looks at what filled node_modules where there are several lockfiles', async () => {
   const locks = { 'yarn.lock': '# yarn lockfile v1\n', 'package-lock.json': '{}' };
   const by = (mark: string) => planned({ ...locks, [`node_modules/${mark}`]: '' }, Object.keys(locks));
-  expect(by('.package-lock.json')).toEqual(['npm ci']);
-  expect(by('.yarn-integrity')).toEqual(['yarn install --frozen-lockfile']);
-  expect(by('.yarn-state.yml')).toEqual(['yarn install --immutable']);
-  expect(planned(locks, Object.keys(locks))).toEqual(['needs_prepare']);
+  expect(await by('.package-lock.json')).toEqual(['npm ci']);
+  expect(await by('.yarn-integrity')).toEqual(['yarn install --frozen-lockfile']);
+  expect(await by('.yarn-state.yml')).toEqual(['yarn install --immutable']);
+  expect(await planned(locks, Object.keys(locks))).toEqual(['needs_prepare']);
 });
 
-it('makes a vendor folder of Go again when another list of packages lies in the one here', () => {
+it('makes a vendor folder of Go again when another list of packages lies in the one here', async () => {
   const root = folder();
-  const inputs = (): readonly string[] => {
+  const inputs = async (): Promise<readonly string[]> => {
     const scan = { dependencies: [{ folder: 'svc/vendor' }], lockfiles: ['svc/go.mod'] };
     const settings = { prepare: { run: null, inputs: [], makes: [] } };
-    const plan = planPreparation(root, scan, settings, { kind: 'line', line: 'make' }, '');
+    const plan = await planPreparation(root, scan, settings, { kind: 'line', line: 'make' }, '');
     return plan.ok ? (plan.value[0]?.inputs ?? []) : [];
   };
   writeTree(root, { 'svc/go.mod': '', 'svc/vendor/modules.txt': '# a v1\na\n' });
-  const first = inputs();
+  const first = await inputs();
   expect(first).toEqual(['svc/go.mod', expect.stringMatching(/^svc\/vendor\/modules\.txt#[0-9a-f]{16}$/)]);
-  expect(inputs()).toEqual(first);
+  expect(await inputs()).toEqual(first);
   writeTree(root, { 'svc/vendor/modules.txt': '# a v1\na\na/b\n' });
-  expect(inputs()).not.toEqual(first);
+  expect(await inputs()).not.toEqual(first);
   writeTree(root, { 'svc/vendor/modules.txt': '# a v1\na\n' });
-  expect(inputs()).toEqual(first);
+  expect(await inputs()).toEqual(first);
 });
 
-it('does without a lockfile that is gone since', () => {
-  expect(planned({}, ['yarn.lock'])).toEqual(['yarn install --frozen-lockfile']);
+it('does without a lockfile that is gone since', async () => {
+  expect(await planned({}, ['yarn.lock'])).toEqual(['yarn install --frozen-lockfile']);
 });
 
-it('takes paths as text, and looks for their bytes', () => {
+it('takes paths as text, and looks for their bytes', async () => {
   const locks = { 'ä/yarn.lock': '__metadata:\n' };
-  expect(planned(locks, Object.keys(locks), 'ä/node_modules')).toEqual(['yarn install --immutable']);
+  expect(await planned(locks, Object.keys(locks), 'ä/node_modules')).toEqual(['yarn install --immutable']);
 });
 
-it('is not held up by a FIFO in the place of a lockfile', () => {
+it('is not held up by a FIFO in the place of a lockfile', async () => {
   const root = folder();
   execFileSync('mkfifo', [join(root, 'yarn.lock')]);
   const scan = { dependencies: [{ folder: 'node_modules' }], lockfiles: ['yarn.lock'] };
   const settings = { prepare: { run: null, inputs: [], makes: [] } };
-  expect(planPreparation(root, scan, settings, { kind: 'line', line: 'make' }, '').ok).toBe(true);
+  expect((await planPreparation(root, scan, settings, { kind: 'line', line: 'make' }, '')).ok).toBe(true);
 });

@@ -28,6 +28,16 @@ import { jobId } from '../../core/scheduling/origin-world.ts';
 import { JoinedMuxes } from '../../wire/joined-muxes.ts';
 import { SURVEY } from './plain-survey.ts';
 
+// The clock here is virtual, and would race ahead of calls on other threads. The rig's projects are empty anyway.
+vi.mock(import('../../../../src/host/user-files.ts'), async (original) => {
+  const actual = await original();
+  const atOnce = {
+    realpath: async (path: unknown) => realpathSync(String(path)) as never,
+    readStart: () => Promise.reject(Object.assign(new Error('no such file'), { code: 'ENOENT' })),
+  };
+  return { ...actual, whenAnswering: async () => undefined, userFiles: { ...actual.userFiles, ...atOnce } };
+});
+
 export const LEASE = 'a'.repeat(26) as LeaseId;
 export const EXITED: Outcome = { kind: 'exited', code: 0 };
 const CONFIG = {
@@ -181,7 +191,7 @@ export class RoundsRig {
   finish(number: number): void {
     const job = jobId(number);
     this.open.delete(job);
-    this.#service.forget(job);
+    void this.#service.forget(job);
     this.ends.finished(job);
   }
 

@@ -142,11 +142,11 @@ test('bytes are those that a node lacks; where products are is told', async () =
   const again = new ProjectBook(join(rig.home, 'projects.json'), silentLogger);
   expect(again.warm(rig.project)).toEqual(rig.book.warm(rig.project));
   // What ended here did not make them here.
-  rig.service.forget(JOB, true);
+  await rig.service.forget(JOB, true);
   expect(rig.book.productsAt(rig.project)).not.toBeNull();
   await rig.terms();
   mkdirSync(join(rig.root, 'dist'));
-  rig.service.forget(JOB, true);
+  await rig.service.forget(JOB, true);
   expect(rig.book.productsAt(rig.project)).toBeNull();
 });
 
@@ -271,7 +271,7 @@ test('settings, options and decisions reach the scan; outputs are relative to th
   if (fresh?.ok !== true) throw new Error('it is not known');
   expect(Buffer.from(fresh.value.folder, 'latin1').toString()).toBe('sub/ü');
   expect(fresh.value.outputs).toEqual(['dist/**', 'sub/ü/out/*', '!sub/ü/out/y']);
-  rig.service.forget(JOB);
+  await rig.service.forget(JOB);
   expect(await rig.service.fresh(JOB, specOf())).toBeNull();
 });
 

@@ -21,9 +21,9 @@ function read(toml: string | Buffer) {
   return readProjectSettings(root);
 }
 
-function failure(toml: string | Buffer): string {
+async function failure(toml: string | Buffer): Promise<string> {
   try {
-    read(toml);
+    await read(toml);
   } catch (error) {
     expect(error).toMatchObject({ name: 'MeshError', code: 'bad_config' });
     expect(String(error)).toMatch(/\.meshwork\.toml.*Nothing was sent or run/s);
@@ -35,8 +35,8 @@ function failure(toml: string | Buffer): string {
 describe('config/meshwork-project.example.toml', () => {
   const text = readFileSync(new URL('../../../../config/meshwork-project.example.toml', import.meta.url), 'utf8');
 
-  it('has the defaults for values, and names every setting', () => {
-    expect(read(text)).toEqual(DEFAULTS);
+  it('has the defaults for values, and names every setting', async () => {
+    expect(await read(text)).toEqual(DEFAULTS);
     const whole = parse(text.replace(/^# (?=\w+ = )/gm, ''));
     const named = Object.entries(whole).flatMap(([key, value]) =>
       Array.isArray(value) ? [key] : Object.keys(Object(value)).map((inner) => `${key}.${inner}`),
@@ -44,8 +44,8 @@ describe('config/meshwork-project.example.toml', () => {
     expect(named.sort()).toEqual([...PROJECT_SETTING_NAMES].sort());
   });
 
-  it('is accepted with what it shows behind a #', () => {
-    const shown = read(text.replace(/^# (?=\w+ = )/gm, ''));
+  it('is accepted with what it shows behind a #', async () => {
+    const shown = await read(text.replace(/^# (?=\w+ = )/gm, ''));
     expect(shown.prepare.run).toEqual(['npm ci', 'npm run generate']);
   });
 });
@@ -53,20 +53,20 @@ describe('config/meshwork-project.example.toml', () => {
 describe('.meshwork.toml', () => {
   it.each(['outputs = ["../x"]', '[ship]\nignored = ["a/../../b"]', '[ship]\nexclude = ["!../c"]'])(
     'refuses a glob that leads out of the project: %s',
-    (toml) => {
-      expect(failure(toml)).toMatch(/(outputs|ship\.\w+) = \[.*\]: must be a list of .*globs.*without "\.\."/);
+    async (toml) => {
+      expect(await failure(toml)).toMatch(/(outputs|ship\.\w+) = \[.*\]: must be a list of .*globs.*without "\.\."/);
     },
   );
 
-  it('may be absent', () => {
-    expect(readProjectSettings(folder())).toEqual(DEFAULTS);
+  it('may be absent', async () => {
+    expect(await readProjectSettings(folder())).toEqual(DEFAULTS);
   });
 
-  it('takes one line, several, or none', () => {
-    expect(read('[prepare]\nrun = "make deps"').prepare.run).toEqual(['make deps']);
-    expect(read('[prepare]\nrun = ["a", "b"]').prepare.run).toEqual(['a', 'b']);
-    expect(read('[prepare]\nrun = false').prepare.run).toBe(false);
-    expect(read('outputs = ["dist/**"]').outputs).toEqual(['dist/**']);
+  it('takes one line, several, or none', async () => {
+    expect((await read('[prepare]\nrun = "make deps"')).prepare.run).toEqual(['make deps']);
+    expect((await read('[prepare]\nrun = ["a", "b"]')).prepare.run).toEqual(['a', 'b']);
+    expect((await read('[prepare]\nrun = false')).prepare.run).toBe(false);
+    expect((await read('outputs = ["dist/**"]')).outputs).toEqual(['dist/**']);
   });
 
   it.each([
@@ -85,26 +85,26 @@ describe('.meshwork.toml', () => {
     ['[prepare]\nmakes = ["x"]', /prepare\.makes = \["x"\] needs prepare\.run/],
     ['outputs = [""]', /outputs = \[""\]: must be/],
     ['[prepare\n', /line \d+, column \d+/],
-  ])('refuses %j', (toml, message) => {
-    expect(failure(toml)).toMatch(message);
+  ])('refuses %j', async (toml, message) => {
+    expect(await failure(toml)).toMatch(message);
   });
 
-  it.each(SAVED_FORMS)('is read where it was saved as %s', (_, saved) => {
+  it.each(SAVED_FORMS)('is read where it was saved as %s', async (_, saved) => {
     const toml = '# für Entwürfe\noutputs = ["Entwürfe/**"]\n[ship]\ngit = false\n';
-    expect(read(saved(toml))).toMatchObject({ outputs: ['Entwürfe/**'], ship: { git: false } });
+    expect(await read(saved(toml))).toMatchObject({ outputs: ['Entwürfe/**'], ship: { git: false } });
   });
 
-  it.each(UNCLEAR_FORMS)('is refused in %s', (_, saved) => {
-    expect(failure(saved('outputs = ["Entwürfe/**"]\n'))).toContain('is not saved as UTF-8');
+  it.each(UNCLEAR_FORMS)('is refused in %s', async (_, saved) => {
+    expect(await failure(saved('outputs = ["Entwürfe/**"]\n'))).toContain('is not saved as UTF-8');
   });
 
-  it('may have any letters in its comments', () => {
-    expect(read(Buffer.from('# für\noutputs = ["a"]\n', 'latin1')).outputs).toEqual(['a']);
+  it('may have any letters in its comments', async () => {
+    expect((await read(Buffer.from('# für\noutputs = ["a"]\n', 'latin1'))).outputs).toEqual(['a']);
   });
 
-  it('is read only where it is a file: a FIFO holds nobody up', () => {
+  it('is read only where it is a file: a FIFO holds nobody up', async () => {
     const root = folder();
     execFileSync('mkfifo', [join(root, '.meshwork.toml')]);
-    expect(() => readProjectSettings(root)).toThrow(/is no file/);
+    await expect(readProjectSettings(root)).rejects.toThrow(/is no file/);
   });
 });

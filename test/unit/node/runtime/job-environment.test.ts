@@ -1,9 +1,6 @@
-import { mkdirSync, realpathSync, symlinkSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { JobId } from '../../../../src/base/ids.ts';
 import { environmentHere, jobEnvironment } from '../../../../src/node/runtime/job-environment.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
 const login = { env: { HOME: '/home/u', PATH: '/usr/bin' } };
@@ -57,7 +54,6 @@ describe('the environment of a job of another node', () => {
 });
 
 describe('the environment of a job where it was submitted', () => {
-  const folder = temporaryFolders();
   const shell = { PATH: '/proj/.venv/bin:/usr/bin', TOKEN: 't', 'BASH_FUNC_f%%': '() { :; }', _: '/usr/bin/meshwork' };
   const place = { job: JOB, cwd: '/proj', home: null };
 
@@ -74,16 +70,5 @@ describe('the environment of a job where it was submitted', () => {
       MESHWORK_JOB_ID: JOB,
       MESHWORK_HOME: '/home',
     });
-  });
-
-  test('calls the directory as the shell does, where that is the one', () => {
-    const root = realpathSync(folder());
-    mkdirSync(join(root, 'real'));
-    symlinkSync('real', join(root, 'link'));
-    const shownIn = (shown: string, cwd: string): string | undefined =>
-      environmentHere({ PWD: shown }, { env: {} }, { ...place, cwd })['PWD'];
-    expect(shownIn(join(root, 'link'), join(root, 'real'))).toBe(join(root, 'link'));
-    expect(shownIn(join(root, 'link'), root)).toBe(root);
-    expect(shownIn(join(root, 'gone'), root)).toBe(root);
   });
 });

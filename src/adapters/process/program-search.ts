@@ -1,0 +1,107 @@
+import { constants } from 'node:fs';
+import path from 'node:path';
+import { messageOf, systemCodeOf } from '../../base/errors.ts';
+import { userFiles } from '../../host/user-files.ts';
+import type { RunnerRun } from '../../wire/runner.ts';
+
+/** Why a command did not start: a shell would have said so with an exit code, or nothing can be run at all. */
+export type NotStarted =
+  | { readonly kind: 'not_executable'; readonly code: 126 | 127; readonly message: string }
+  | { readonly kind: 'failed'; readonly message: string };
+
+export interface Program {
+  readonly file: string;
+  readonly argv0: string;
+  readonly args: readonly string[];
+  readonly cwd: string;
+}
+
+export const failed = (message: string): NotStarted => ({ kind: 'failed', message });
+
+/** Finds the program that an order means, and sees that its directory can be entered. */
+export async function findProgram(order: RunnerRun): Promise<Program | NotStarted> {
+  const { command, cwd } = order;
+  const trouble = await cwdTrouble(cwd);
+  if (trouble !== null) return failed(trouble);
+  const searchPath = order.env['PATH'];
+  if (command.kind === 'argv') {
+    const [name = '', ...args] = command.argv;
+    const lookup = await findExecutable(name, searchPath, cwd);
+    if (lookup.kind === 'found') return { file: lookup.file, argv0: name, args, cwd };
+    return { kind: 'not_executable', code: lookup.code, message: lookup.message };
+  }
+  for (const shell of ['bash', '/bin/bash', 'sh', '/bin/sh']) {
+    const lookup = await findExecutable(shell, searchPath, cwd);
+    // `--` is only added if the line looks like an option, so that process lists show the usual `bash -c LINE`.
+    const guard = /^[-+]/.test(command.line) ? ['--'] : [];
+    if (lookup.kind === 'found') return { file: lookup.file, argv0: shell, args: ['-c', ...guard, command.line], cwd };
+  }
+  return failed('there is no bash and no sh here. Nothing was run.');
+}
+
+async function cwdTrouble(cwd: string): Promise<string | null> {
+  try {
+    if (!(await userFiles.stat(cwd)).isDirectory()) return `${cwd} is not a directory here. Nothing was run.`;
+    await userFiles.access(cwd, constants.X_OK);
+    return null;
+  } catch (error) {
+    const code = systemCodeOf(error);
+    if (code === 'ENOENT') return `the directory ${cwd} does not exist here. Nothing was run.`;
+    if (code === 'EACCES') return `the directory ${cwd} may not be entered by this user. Nothing was run.`;
+    return `the directory ${cwd} cannot be used: ${messageOf(error)}. Nothing was run.`;
+  }
+}
+
+/** Where execvp(3) searches if PATH is not set. */
+const DEFAULT_PATH = '/usr/local/bin:/usr/bin:/bin';
+const ANY_EXECUTE_BIT = 0o111;
+
+export type Lookup =
+  | { readonly kind: 'found'; readonly file: string }
+  /** 127: the command does not exist; 126: it can't be executed. As in a shell. */
+  | { readonly kind: 'missing'; readonly code: 126 | 127; readonly message: string };
+
+/** Finds a command as a shell does, by the job's PATH. Names with a slash and empty entries of PATH refer to `cwd`. */
+export async function findExecutable(name: string, searchPath: string | undefined, cwd: string): Promise<Lookup> {
+  if (name === '') return { kind: 'missing', code: 127, message: `${name}: command not found` };
+  if (name.includes('/')) {
+    const file = path.resolve(cwd, name);
+    const state = await inspect(file);
+    if (state === 'executable') return { kind: 'found', file };
+    return state === 'missing'
+      ? { kind: 'missing', code: 127, message: `${name}: No such file or directory` }
+      : { kind: 'missing', code: 126, message: `${name}: ${state}` };
+  }
+  let denied: string | null = null;
+  for (const folder of (searchPath ?? DEFAULT_PATH).split(':')) {
+    const file = path.resolve(cwd, folder, name);
+    const state = await inspect(file);
+    if (state === 'executable') return { kind: 'found', file };
+    if (state === 'Permission denied') denied ??= state;
+  }
+  return denied === null
+    ? { kind: 'missing', code: 127, message: `${name}: command not found` }
+    : { kind: 'missing', code: 126, message: `${name}: ${denied}` };
+}
+
+/** `executable`, `missing`, or why the file can't be executed, in a shell's words. */
+async function inspect(file: string): Promise<string> {
+  try {
+    const stat = await userFiles.stat(file);
+    if (stat.isDirectory()) return 'Is a directory';
+    return (stat.mode & ANY_EXECUTE_BIT) === 0 ? 'Permission denied' : 'executable';
+  } catch (error) {
+    switch (systemCodeOf(error)) {
+      case 'ENOENT':
+        return 'missing';
+      case 'ENOTDIR':
+        return 'Not a directory';
+      case 'EACCES':
+        return 'Permission denied';
+      case 'ENAMETOOLONG':
+        return 'File name too long';
+      default:
+        return messageOf(error);
+    }
+  }
+}
