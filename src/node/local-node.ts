@@ -411,6 +411,7 @@ export class LocalNode {
         secrets: this.#projects.secrets,
         // If jobs run as another account, they get that account's environment, as on another node.
         getsAll: (node) => node === this.id && user === null,
+        hasThisPlatform: (id) => id === this.id || haveOnePlatform(this.#state.facts(), this.#mesh.member(id)?.facts),
       }),
       clientGraceMs: timings.clientMs,
     });

@@ -22,6 +22,8 @@ export interface LoginEnvironment {
   readonly warning: string | null;
   /** What the shell's start files print to stdout, which breaks scp and rsync. Jobs do not notice. */
   readonly printed?: string;
+  /** What `locale -a` lists; empty on a machine without that program. */
+  readonly locales?: readonly string[];
 }
 
 export interface Directories {

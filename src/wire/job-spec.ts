@@ -156,5 +156,7 @@ export const attemptSpecSchema = z.object({
   nesting: z.int().min(0).max(NESTING_MAX),
   /** Entries to put before the PATH of the executor's login environment: relative, or paths at the executor. */
   path_first: z.array(path).max(PATH_FIRST_MAX).optional(),
+  /** Variables whose locale `--env` gave. The executor keeps these even if it lacks the locale. */
+  named_locales: z.array(z.string().regex(ENV_NAME)).max(ENV_NAMES_MAX).optional(),
 });
 export type AttemptSpec = z.infer<typeof attemptSpecSchema>;

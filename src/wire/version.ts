@@ -61,7 +61,7 @@ export const LATER_FIELDS: LaterFields = {
     'job.refused': ['load.draining', 'load.memory_room_bytes'],
     'job.slot_free': ['load.draining', 'load.memory_room_bytes'],
     'job.reserve': ['variables', 'memory_peak_bytes'],
-    'job.start': ['spec.path_first'],
+    'job.start': ['spec.path_first', 'spec.named_locales'],
     'job.cancel': ['signal'],
     'job.ended': ['lost', 'memory_peak_bytes', 'changes.base', 'changes.others_bring'],
     'query.answer': ['mesh', 'memory_peak_bytes', 'session', 'project', 'waits_at', 'trace'].map(

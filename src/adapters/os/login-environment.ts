@@ -26,13 +26,16 @@ export interface LoginOptions {
 export async function captureLoginEnvironment(options: LoginOptions): Promise<LoginEnvironment> {
   const { user } = options;
   const shell = await usableShell(user.shell);
+  const locales = await listLocales(joinPaths(user.own ? (options.daemonEnv['PATH'] ?? '') : '', DEFAULT_PATH));
+  // macOS 13 has no C.UTF-8.
+  const usual = locales.length === 0 || locales.some((name) => /^C\.utf-?8$/i.test(name)) ? 'C.UTF-8' : 'en_US.UTF-8';
   const minimal: Record<string, string> = {
     HOME: user.home,
     USER: user.name,
     LOGNAME: user.name,
     SHELL: shell,
     PATH: DEFAULT_PATH,
-    LANG: options.daemonEnv['LANG'] ?? 'C.UTF-8',
+    LANG: options.daemonEnv['LANG'] ?? usual,
   };
   const captured = await runLoginShell(shell, minimal, options);
   const env: Record<string, string> = { ...(captured.ok ? withoutShellNoise(captured.env) : minimal), HOME: user.home };
@@ -46,7 +49,14 @@ export async function captureLoginEnvironment(options: LoginOptions): Promise<Lo
     user: user.name,
     warning: captured.ok ? null : captured.warning,
     printed: captured.printed,
+    locales,
   };
+}
+
+async function listLocales(path: string): Promise<string[]> {
+  const limits = { timeoutMs: LOGIN_SHELL_TIMEOUT_MS, outputBytesMax: LOGIN_OUTPUT_BYTES_MAX, isUrgent: true };
+  const end = await runProgram({ file: 'locale', args: ['-a'], env: { PATH: path, LC_ALL: 'C' }, ...limits });
+  return end.kind === 'exited' && end.code === 0 ? (end.stdout.toString().match(/\S+/g) ?? []) : [];
 }
 
 type Captured =

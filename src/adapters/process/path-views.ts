@@ -19,7 +19,8 @@ const ERROR_CHARS_MAX = 300;
  * A script that makes a view, then sleeps until its stdin closes, as it does when the daemon ends. Its arguments are
  * the tree and, for each folder to show: the folder in the tree, the path at which to show it, and the project's own
  * path of it. In a user namespace, root's files seem to belong to nobody, and ssh refuses such settings, so the script
- * copies ssh's settings. If this account can't make a path, it builds a new root with that path and all that / has.
+ * copies ssh's settings. If this account can't make a path, the script covers the last folder on the way, which may be
+ * the root, with a new one that has the same entries and that path.
  */
 const HOLD = `set -eu
 tree=$1; shift
@@ -31,43 +32,50 @@ if [ "$(id -u)" != 0 ] && [ -d /etc/ssh/ssh_config.d ]; then
   rm -rf "$copy"
 fi
 carry_over() {
-  for entry in "$1"/* "$1"/.[!.]*; do
-    if [ "$entry" = "$top" ] && [ -d "$entry" ]; then continue
-    elif [ -L "$entry" ]; then cp -P "$entry" "$new$entry"
-    elif [ -d "$entry" ]; then mkdir "$new$entry"; mount --rbind "$entry" "$new$entry"
-    elif [ -e "$entry" ]; then : > "$new$entry"; mount --bind "$entry" "$new$entry"
+  for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
+    to=$2/\${entry##*/}
+    if [ -L "$entry" ]; then cp -P "$entry" "$to"
+    elif [ -d "$entry" ]; then mkdir "$to"; mount -n --rbind "$entry" "$to"
+    elif [ -e "$entry" ]; then : > "$to"; mount -n --bind "$entry" "$to"
     fi
   done
 }
-new_root() {
-  new=$(mktemp -d); mount -t tmpfs -o mode=755 tmpfs "$new"
-  top=\${1#/}; top=/\${top%%/*}
-  carry_over ''
-  if [ -d "$top" ]; then mkdir "$new$top"; carry_over "$top"; fi
-  mkdir -p "$new$1"
-  mkdir "$new/.old"; cd "$new"; pivot_root . .old; umount -l /.old "$new"; rmdir /.old "$new"
+cover() {
+  new=$(mktemp -d); mount -n -t tmpfs -o mode=755 tmpfs "$new"
+  # Otherwise the copy of /tmp would hold the new folder once more.
+  mount -n --make-unbindable "$new"; carry_over "$1" "$new"; mount -n --make-private "$new"
+  if [ -n "$1" ]; then mount -n --move "$new" "$1"
+  else mkdir "$new/.old"; cd "$new"; pivot_root . .old; umount -n -l /.old; rmdir /.old
+  fi
+  rmdir "$new"
 }
-exec 3< "$tree"
 while [ $# -gt 2 ]; do
   if [ ! -d "$2" ]; then
     missing=$2
-    while [ ! -e "\${missing%/*}/." ]; do missing=\${missing%/*}; done
+    while [ ! -d "\${missing%/*}/" ]; do missing=\${missing%/*}; done
+    above=\${missing%/*}
     if [ "$2" != "$3" ] && mkdir -p "\${2%/*}" 2>/dev/null && ln -s "$3" "$2" 2>/dev/null; then echo "made $missing"
     elif mkdir -p "$2" 2>/dev/null; then echo "made $missing"
     else
-      # Below a folder of another account nothing can be added. This says so, and ends the script.
-      case $missing in /*/*/*) mkdir -p "$2";; esac
-      new_root "$2"
+      # A cover would swallow what is written to the folder, and hide what can't be listed. Then mkdir ends the script.
+      if [ -w "$above/" ] || { [ -x "$above/" ] && [ ! -r "$above/" ]; }; then :
+      elif [ -L "$above" ] && [ -z "\${above%/*}" ]; then
+        # Where /home is a link, it becomes a folder, so that the project's path is its real one.
+        real=$(readlink -f "$above"); cover ''; rm "$above"; mkdir "$above"; carry_over "$real" "$above"
+      else cover "$above"
+      fi
+      mkdir -p "$2"
     fi
   fi
-  if [ "$2" = "$3" ] || ! [ "$2" -ef "$3" ]; then mount --bind "/proc/self/fd/3/$1" "$2"; fi
+  if [ "$2" = "$3" ] || ! [ "$2" -ef "$3" ]; then mount -n --rbind "$tree/$1" "$2"; fi
   shift 3
 done
-exec 3<&-
 cd /
 echo ready
 exec setpriv --inh-caps=-all --ambient-caps=-all cat >/dev/null`;
 
+/** An ordinary account can't make this path, as it can't make /Users, so the trial needs all that a view may need. */
+const TRIAL_PATH = '/meshwork-trial';
 const MADE = 'made ';
 /** The programs that start a command are found here, whatever the command's own PATH is. */
 const SYSTEM_PATH = '/usr/sbin:/usr/bin:/sbin:/bin';
@@ -153,6 +161,10 @@ export class PathViews {
     this.#made = new MadePaths(options.madeList);
   }
 
+  get #isRoot(): boolean {
+    return process.geteuid?.() === 0 && this.#options.user === null;
+  }
+
   get trouble(): string | null {
     return this.#trouble;
   }
@@ -164,7 +176,7 @@ export class PathViews {
       return;
     }
     try {
-      const view = await this.#hold('/', [{ folder: 'tmp', path: '/tmp' }]);
+      const view = await this.#hold('/', [{ folder: 'tmp', path: this.#isRoot ? '/tmp' : TRIAL_PATH }]);
       view.close();
       this.#trouble = null;
     } catch (error) {
@@ -258,7 +270,7 @@ export class PathViews {
   /** Starts the process that makes a view and keeps it, see HOLD. */
   #hold(tree: string, shown: readonly ShownFolder[]): Promise<PathView> {
     const { user } = this.#options;
-    const isRoot = process.geteuid?.() === 0 && user === null;
+    const isRoot = this.#isRoot;
     const namespaces = isRoot ? ['--mount'] : ['--user', '--map-current-user', '--keep-caps', '--mount'];
     const paths = shown.flatMap(({ folder, path }) => [folder, path, ownPathOf(path, shown)]);
     const args = [...namespaces, '--propagation', 'private', '/bin/sh', '-c', HOLD, 'sh', tree, ...paths];

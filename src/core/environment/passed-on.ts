@@ -12,7 +12,7 @@ import { isSystemPath } from '../policy/system-paths.ts';
 import type { SecretDecision } from '../workspace/secret-files.ts';
 import { isProxyOnThisMachine } from './local-ports.ts';
 import { type Ground, findOutsidePath, translated } from './named-paths.ts';
-import { describesMachine, keepsTools, looksSecret } from './variable-tables.ts';
+import { describesMachine, fitsOnePlatform, keepsTools, looksSecret } from './variable-tables.ts';
 
 /** Limit for names and values together, in characters. They share a message with the command. */
 export const PASSED_CHARS_MAX = 256 * 1024;
@@ -24,6 +24,8 @@ export interface Submitter extends Ground {
   /** The job's `env`, such as from `--env`: sent whatever the names and values are. */
   readonly named: Readonly<Record<string, string>>;
   readonly decisions: Readonly<Record<string, SecretDecision>>;
+  /** The executor has another operating system or architecture. */
+  readonly isOtherPlatform: boolean;
 }
 
 /** The part of a submitter's environment that its command gets on another node. */
@@ -39,6 +41,8 @@ export interface PassedOn {
   /** Not sent, because they are named like secrets and nobody has decided about them. */
   readonly secrets: readonly string[];
   readonly tooMuch: readonly string[];
+  /** Not sent, because they are right only for the submitter's platform. */
+  readonly ofPlatform: readonly string[];
 }
 
 /** Chooses which variables of a submitter go to another node (docs/cli.md, "Environment of a command"). */
@@ -47,7 +51,7 @@ export function passOn(submitter: Submitter): PassedOn {
   const everywhere: Record<string, string> = { ...named };
   const inProject: Record<string, string> = {};
   const outside: { name: string; path: string }[] = [];
-  const [secrets, tooMuch]: [string[], string[]] = [[], []];
+  const [secrets, tooMuch, ofPlatform]: [string[], string[], string[]] = [[], [], []];
   let namesLeft = ENV_NAMES_MAX - Object.keys(named).length;
   let charsLeft = PASSED_CHARS_MAX;
   for (const name of Object.keys(variables).toSorted()) {
@@ -65,6 +69,10 @@ export function passOn(submitter: Submitter): PassedOn {
       tooMuch.push(name);
       continue;
     }
+    if (decision === undefined && submitter.isOtherPlatform && fitsOnePlatform(name, value)) {
+      if (!keepsTools(name)) ofPlatform.push(name);
+      continue;
+    }
     const sent = withoutOutsidePaths(name, value, submitter);
     if (sent.outside !== null && !keepsTools(name)) outside.push({ name, path: sent.outside });
     if (sent.value === null) continue;
@@ -78,7 +86,7 @@ export function passOn(submitter: Submitter): PassedOn {
     (sent.isInProject ? inProject : everywhere)[name] = sent.value;
   }
   const path = Object.hasOwn(named, 'PATH') ? [] : pathFirst(submitter);
-  return { roots, everywhere, inProject, path, outside, secrets, tooMuch };
+  return { roots, everywhere, inProject, path, outside, secrets, tooMuch, ofPlatform };
 }
 
 interface SentValue {
@@ -108,8 +116,8 @@ function isPathList(name: string, value: string): boolean {
   return entries.length > 1 && entries.every((entry) => entry === '' || entry.startsWith('/'));
 }
 
-/** Entries to put first in the executor's PATH: the project's, and system folders that the login PATH lacks. */
-function pathFirst({ variables, login, ...ground }: Submitter): string[] {
+/** Entries to put first in the executor's PATH: the project's, and on this platform system folders beyond the login's. */
+function pathFirst({ variables, login, isOtherPlatform, ...ground }: Submitter): string[] {
   const usual = new Set((login['PATH'] ?? '').split(':'));
   const entries = [...new Set((variables['PATH'] ?? '').split(':'))].filter(
     (entry) => entry !== '' && entry.length <= PATH_CHARS_MAX,
@@ -117,6 +125,7 @@ function pathFirst({ variables, login, ...ground }: Submitter): string[] {
   const isOfProject = (entry: string): boolean =>
     entry.startsWith('/') ? findOutsidePath(entry, ground).isInProject : !/^(?:\.\.|~)(?:\/|$)/.test(entry);
   const ofProject = entries.filter(isOfProject);
+  if (isOtherPlatform) return ofProject.slice(0, PATH_FIRST_MAX);
   const ofSystem = entries.filter((entry) => !usual.has(entry) && !ofProject.includes(entry) && isSystemPath(entry));
   return [...ofProject, ...ofSystem].slice(0, PATH_FIRST_MAX);
 }
@@ -133,9 +142,10 @@ export function variablesThere(
 }
 
 const NAMES_SHOWN_MAX = 5;
+const TOOLCHAIN_NAMES_SHOWN_MAX = 20;
 
 /** Notices about variables that were not sent, or not whole: some for every result, others only if the command fails. */
-export function noticesOf({ everywhere, inProject, outside, tooMuch, secrets }: PassedOn): {
+export function noticesOf({ everywhere, inProject, outside, tooMuch, secrets, ofPlatform }: PassedOn): {
   readonly notices: readonly string[];
   readonly onFailure: readonly string[];
 } {
@@ -158,14 +168,18 @@ export function noticesOf({ everywhere, inProject, outside, tooMuch, secrets }: 
   ];
   const remedy = `\`${ownCommand(`secrets send ${secrets.slice(0, NAMES_SHOWN_MAX).join(' ')}`)}\` lets them go along with this project, \`--env NAME\` with one command`;
   const hidden = `variables not sent, since they are named like secrets: ${brief(secrets)}; ${remedy}`;
-  return { notices, onFailure: secrets.length === 0 ? [] : [hidden] };
+  const foreign = `variables not sent, since they are for the toolchain of this platform and the command ran on another: ${brief(ofPlatform, TOOLCHAIN_NAMES_SHOWN_MAX)}; \`--env NAME\` sends one all the same`;
+  return {
+    notices,
+    onFailure: [...(secrets.length === 0 ? [] : [hidden]), ...(ofPlatform.length === 0 ? [] : [foreign])],
+  };
 }
 
-const brief = (names: readonly string[]): string => {
-  const more = names.length - NAMES_SHOWN_MAX;
+const brief = (names: readonly string[], shownMax = NAMES_SHOWN_MAX): string => {
+  const more = names.length - shownMax;
   return (
     names
-      .slice(0, NAMES_SHOWN_MAX)
+      .slice(0, shownMax)
       .map((name) => escapeControls(name))
       .join(', ') + (more > 0 ? ` and ${more} more` : '')
   );

@@ -25,6 +25,21 @@ const TOOL_PLACES = [
   'NODE npm_execpath npm_node_execpath npm_config_* MANPATH INFOPATH',
 ].join(' ');
 
+/** These choose compilers, their flags, their targets and their libraries, which are right for one platform only. */
+const TOOLCHAIN = [
+  'CC CXX CPP CXXCPP OBJC OBJCXX FC F77 F90 AS AR LD NM RANLIB STRIP OBJCOPY OBJDUMP LIBTOOL LDSHARED CC_* CXX_* AR_*',
+  'HOST_CC HOST_CXX TARGET_CC TARGET_CXX *CFLAGS *CXXFLAGS *CPPFLAGS *LDFLAGS CFLAGS_* CXXFLAGS_* LDFLAGS_* FFLAGS FCFLAGS',
+  'ASFLAGS ARFLAGS ARCHFLAGS LIBS LDLIBS CPATH *_INCLUDE_PATH LIBRARY_PATH COMPILER_PATH GCC_EXEC_PREFIX CROSS_COMPILE',
+  'LD_* DYLD_* PKG_CONFIG PKG_CONFIG_* ACLOCAL_PATH CONFIG_SITE SDKROOT DEVELOPER_DIR TOOLCHAINS *_DEPLOYMENT_TARGET',
+  'CMAKE_OSX_* CMAKE_APPLE_* CMAKE_*_COMPILER CMAKE_*_FLAGS CMAKE_PREFIX_PATH CMAKE_TOOLCHAIN_FILE CONDA_BUILD_SYSROOT',
+  'RUSTFLAGS CARGO_ENCODED_RUSTFLAGS CARGO_BUILD_RUSTFLAGS CARGO_BUILD_TARGET CARGO_TARGET_*_LINKER CARGO_TARGET_*_RUNNER',
+  'CARGO_TARGET_*_RUSTFLAGS BINDGEN_EXTRA_CLANG_ARGS LIBCLANG_PATH OPENSSL_DIR OPENSSL_*_DIR JAVA_HOME GOROOT NIX_CC',
+  'NIX_CFLAGS_* npm_config_arch npm_config_target_arch npm_config_platform',
+].join(' ');
+/** Folders of installed programs, which another platform has elsewhere or not at all, and flags of Apple's compilers. */
+const OF_ONE_PLATFORM =
+  /(?:^|[\s"'=:,;]|(?:^|\s)-[A-Za-z])\/(?:opt\/(?:homebrew|local)|usr\/local\/(?:Cellar|opt)|home\/linuxbrew|Applications|Library|System|nix\/store|snap|usr\/lib(?:64|\/\w+-linux-\w+))(?![\w.-])|(?:^|[\s"'=])-(?:arch|isysroot|framework) /;
+
 /** Names of secrets, in any case. They are sent after `meshwork secrets send NAME`, or with `--env NAME`. */
 const SECRET = [
   '*TOKEN *TOKENS *_TOKEN_* *SECRET* *PASSWORD* *PASSWD* *PASSPHRASE* *_PASS *_PWD *CREDENTIAL*',
@@ -39,6 +54,10 @@ const matcherOf = (names: string, flags = ''): ((name: string) => boolean) => {
 
 export const describesMachine = matcherOf(MACHINE_OR_SESSION);
 export const keepsTools = matcherOf(TOOL_PLACES);
+
+const isOfToolchain = matcherOf(TOOLCHAIN);
+export const fitsOnePlatform = (name: string, value: string): boolean =>
+  isOfToolchain(name) || OF_ONE_PLATFORM.test(value);
 
 const isNamedLikeSecret = matcherOf(SECRET, 'i');
 /** An empty value, a digit or a word such as `true` is a switch, not a secret. */

@@ -1,5 +1,5 @@
 import { shownPath, wrongWithFilePath } from '../../wire/tree-path.ts';
-import { allowedValues } from './git-config.ts';
+import { allowedValues, describesDisk } from './git-config.ts';
 import { foldersAbove } from './rounds/states.ts';
 
 /**
@@ -43,9 +43,9 @@ const REF_THAT_COMES_HOME = /^refs\/(?:heads|tags|remotes|notes)\//;
 /** See git-check-ref-format(1). */
 // oxlint-disable-next-line no-control-regex -- that is what must not be there
 const WRONG_IN_REF = /[\0-\x20\x7f~^:?*[\\]|\.\.|@\{|\/[./]|\.lock(?:\/|$)|[./]$/;
-/** These describe a disk, or let git go without objects. */
+/** These describe the repository's form, or let git go without objects. */
 const SETTING_OF_HERE =
-  /^config:(?:core\.(?:filemode|symlinks|ignorecase|precomposeunicode|bare|repositoryformatversion)|extensions\..*|remote\..*\.(?:promisor|partialclonefilter))$/s;
+  /^config:(?:core\.(?:bare|repositoryformatversion)|extensions\..*|remote\..*\.(?:promisor|partialclonefilter))$/s;
 
 export const isRef = (key: string): boolean => key.startsWith('refs/');
 export const isIndex = (key: string): boolean => key.startsWith(INDEX);
@@ -105,7 +105,7 @@ export function isAcceptable(key: string, value: string | null, digits: number):
   if (key.startsWith(CONFIG)) {
     const [name, values] = [key.slice(CONFIG.length), value ?? 'x'];
     const allowed = allowedValues(values.split('\0').map((one) => ({ key: name, value: one })));
-    return allowed.get(name)?.join('\0') === values;
+    return !describesDisk(name) && allowed.get(name)?.join('\0') === values;
   }
   if (key === SHALLOW) return linesOf(value).every(isObject);
   if (key === 'stash' ? !linesOf(value).every((line) => STASH_LINE.test(line)) : !GIT_FILES.has(key)) return false;

@@ -1,6 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { MeshError } from '../../base/errors.ts';
 import type { JobId, NodeId } from '../../base/ids.ts';
+import { isLocaleVariable } from '../../core/environment/locales.ts';
 import { noticesOf, type PassedOn, passOn, type Submitter, variablesThere } from '../../core/environment/passed-on.ts';
 import type { SecretDecision } from '../../core/workspace/secret-files.ts';
 import type { LoginEnvironment } from '../../ports/system.ts';
@@ -18,6 +19,7 @@ export interface EnvironmentPassingOptions {
   readonly secrets: Pick<SecretDecisions, 'variablesOf'>;
   /** Whether commands on the node get the submitter's whole environment, as on this node itself. */
   readonly getsAll: (node: NodeId) => boolean;
+  readonly hasThisPlatform: (node: NodeId) => boolean;
 }
 
 interface SubmittedJob {
@@ -35,7 +37,7 @@ export interface PassedEnvironment {
   /** The variables that name no path in the project, and so are the same on every node. */
   readonly everywhere: Readonly<Record<string, string>>;
   /** All variables for a given directory. @param cwd the job's directory on its executor */
-  readonly at: (cwd: string) => Pick<AttemptSpec, 'env' | 'path_first'>;
+  readonly at: (cwd: string) => Pick<AttemptSpec, 'env' | 'path_first' | 'named_locales'>;
 }
 
 /** Decides which variables of a submitter go to another node: no secrets without consent, and none right only here. */
@@ -70,15 +72,23 @@ export class EnvironmentPassing {
       login: login.env,
       named: spec.env,
       decisions,
+      isOtherPlatform: !this.#options.hasThisPlatform(node),
       roots: [...new Set([root, shown])].filter((path) => path !== '/' && path !== ''),
       topNames: this.#topLevelNames(),
     });
     const { notices, onFailure } = noticesOf(passed);
+    // The job's `env` also has the locales of the submitter's shell. One that differs from those is from `--env`.
+    const named = Object.keys(spec.env).filter(
+      (name) => isLocaleVariable(name) && spec.env[name] !== environment[name],
+    );
     return {
       notices: this.#standing.dueFor(job, spec.command, root, notices, nowMs()),
       onFailure: [...notices, ...onFailure],
       everywhere: passed.everywhere,
-      at: (cwd) => variablesThere(passed, rootOf(cwd)),
+      at: (cwd) => ({
+        ...variablesThere(passed, rootOf(cwd)),
+        ...(named.length === 0 ? {} : { named_locales: named }),
+      }),
     };
   }
 

@@ -1,5 +1,6 @@
 import type { JobId } from '../../base/ids.ts';
 import { isInheritedVariable } from '../../base/submitter-env.ts';
+import { withUsableLocales } from '../../core/environment/locales.ts';
 import type { LoginEnvironment } from '../../ports/system.ts';
 import type { AttemptSpec, ClientEnvironment } from '../../wire/job-spec.ts';
 import type { Config } from './config-schema.ts';
@@ -18,11 +19,11 @@ interface JobPlace {
  * The environment of a command that another node submitted: the login environment here, and over it what the submitter
  * passes on, as far as `exec.env_allow` lists it. If `exec.mode` is `commands`, a `*` in that list covers only the
  * variables that every job inherits, such as LANG, because others can make one command run another (PATH, LD_PRELOAD,
- * BASH_ENV, GIT_CONFIG_*, NODE_OPTIONS).
+ * BASH_ENV, GIT_CONFIG_*, NODE_OPTIONS). A locale that this machine lacks is replaced by one that it has.
  */
 export function jobEnvironment(
-  login: Pick<LoginEnvironment, 'env'>,
-  spec: Pick<AttemptSpec, 'env' | 'path_first'>,
+  login: Pick<LoginEnvironment, 'env' | 'locales'>,
+  spec: Pick<AttemptSpec, 'env' | 'path_first' | 'named_locales'>,
   place: JobPlace,
   rules: EnvironmentRules,
 ): Record<string, string> {
@@ -33,7 +34,7 @@ export function jobEnvironment(
   for (const [name, value] of Object.entries(spec.env)) {
     if (!isOfMeshwork(name) && maySet(name, rules)) env[name] = value;
   }
-  return { ...env, ...meshworkVariables(place) };
+  return { ...withUsableLocales(env, login.locales ?? [], spec.named_locales), ...meshworkVariables(place) };
 }
 
 /**

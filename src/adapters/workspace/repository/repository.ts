@@ -1,6 +1,12 @@
 import { posix } from 'node:path';
 import { isUtf8, textOfBytes } from '../../../base/byte-text.ts';
-import { allowedValues, type GitSetting, parseGitConfigList, refusedKeys } from '../../../core/workspace/git-config.ts';
+import {
+  allowedValues,
+  describesDisk,
+  type GitSetting,
+  parseGitConfigList,
+  refusedKeys,
+} from '../../../core/workspace/git-config.ts';
 import {
   CONFIG,
   EXCLUDE,
@@ -88,7 +94,8 @@ export class Repository {
     this.#checkForm();
     const state = look.rest();
     const settings = this.isHere ? await this.#listSettings(look, state.get('HEAD') ?? '') : look.settings.value;
-    for (const [key, values] of allowedValues(settings)) if (!FORM.has(key)) state.set(CONFIG + key, values.join('\0'));
+    for (const [key, values] of allowedValues(settings))
+      if (!FORM.has(key) && !describesDisk(key)) state.set(CONFIG + key, values.join('\0'));
     for (const key of this.isHere ? [] : refusedKeys(settings)) if (!SET_BY_GIT.test(key)) state.set(REFUSED + key, '');
     const excludes = this.isHere ? this.#reader.text(this.settingsFiles.excludesFiles(settings).at(-1) ?? '') : null;
     if (excludes !== null && excludes.value !== '') state.set('excludes', excludes.value);

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { constants, copyFileSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { RecentMap } from '../../../base/recent-map.ts';
-import { writeGitConfig } from '../../../core/workspace/git-config.ts';
+import { describesDisk, writeGitConfig } from '../../../core/workspace/git-config.ts';
 import { CONFIG, deltaOf, type GitDelta, isRef, NO_STATE, withDelta } from '../../../core/workspace/git-state.ts';
 import { ifThere } from '../../../host/if-there.ts';
 import {
@@ -81,6 +81,7 @@ export class GitServer {
     const settings = delta.flatMap(([key, values]) =>
       (values?.split('\0') ?? []).map((value) => ({ key: key.slice(CONFIG.length), value })),
     );
+    settings.push(...repository.settingsFiles.own().value.filter(({ key }) => describesDisk(key)));
     if (format !== 'sha1')
       settings.push(
         { key: 'core.repositoryformatversion', value: '1' },

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
-import { chmodSync, lstatSync, readdirSync } from 'node:fs';
+import { chmodSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { type PathView, PathViews } from '../../../../src/adapters/process/path-views.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
 import type { Command } from '../../../../src/wire/job-spec.ts';
@@ -91,9 +91,32 @@ describe.skipIf(ofNobody !== null)(`a view for an account that may not make the 
     expect(listed).toEqual(expect.arrayContaining(beside.filter((path) => lstatSync(path, { throwIfNoEntry: false }))));
   });
 
-  it('is not made where the path is below the folder of another account', async () => {
-    const folder = temporaryFolder();
-    chmodSync(folder, 0o755);
-    expect(await opened(join(folder, 'project'))).toBeNull();
+  it('shows a tree that lies on a file system of its own', async () => {
+    const tree = mkdtempSync('/dev/shm/mw-tree-');
+    onTestFinished(() => rmSync(tree, { recursive: true }));
+    mkdirSync(join(tree, 'src'));
+    chmodSync(tree, 0o755);
+    const views = await madeFor(NOBODY);
+    const path = '/Users-of-a-test/ada/app';
+    const view = await views.open(tree, [{ folder: '', path }]);
+    expect(view && saidIn(view, line('pwd -P; ls'), path)).toBe(`${path}\nsrc\n`);
+    views.close();
+  });
+
+  it.each([
+    ['that it may list', 0o755, 'beside\nnew\n'],
+    ['that is closed to it', 0o700, 'new\n'],
+    ['that it may enter but not list, and so could not show whole', 0o711, null],
+  ])('is tried below a folder of another account %s', async (_, mode, listed) => {
+    const [folder, tree] = [temporaryFolder(), temporaryFolder()];
+    mkdirSync(join(folder, 'beside'));
+    chmodSync(folder, mode);
+    chmodSync(tree, 0o755);
+    const views = await madeFor(NOBODY);
+    const path = join(folder, 'new/project');
+    const view = await views.open(tree, [{ folder: '', path }]);
+    expect(view && saidIn(view, line(`ls ${folder}`), path)).toBe(listed);
+    expect(readdirSync(folder)).toEqual(['beside']);
+    views.close();
   });
 });

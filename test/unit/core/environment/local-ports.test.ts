@@ -24,7 +24,7 @@ test.each<[Record<string, string>, number[]]>([
 test('a proxy on this machine is not sent, another one is', () => {
   const variables = { HTTP_PROXY: 'http://localhost:3128', https_proxy: 'http://proxy.example.org:3128' };
   const ground = { roots: [], topNames: new Set<string>() };
-  const passed = passOn({ variables, login: {}, named: {}, decisions: {}, ...ground });
+  const passed = passOn({ variables, login: {}, named: {}, decisions: {}, isOtherPlatform: false, ...ground });
   expect(passed.everywhere).toEqual({ https_proxy: 'http://proxy.example.org:3128' });
 });
 
@@ -41,6 +41,9 @@ test('long values take no longer than they are long', () => {
   // What takes the square of their length needs minutes, which is more than the test's time limit.
   expect(() => localPortsNamedBy(all)).not.toThrow();
   expect(() =>
-    variablesThere(passOn({ variables: all, login: {}, named: {}, decisions: {}, ...ground }), '/tree'),
+    variablesThere(
+      passOn({ variables: all, login: {}, named: {}, decisions: {}, isOtherPlatform: false, ...ground }),
+      '/tree',
+    ),
   ).not.toThrow();
 });

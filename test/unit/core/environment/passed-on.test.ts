@@ -18,6 +18,7 @@ const submitter = (variables: Record<string, string>, more: Partial<Submitter> =
   decisions: {},
   roots: [ROOT],
   topNames,
+  isOtherPlatform: false,
   ...more,
 });
 const sent = (variables: Record<string, string>, more: Partial<Submitter> = {}) => {

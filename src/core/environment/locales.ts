@@ -1,0 +1,36 @@
+const LOCALE_VARIABLE =
+  /^(?:LANG|LC_(?:ALL|CTYPE|COLLATE|MESSAGES|MONETARY|NUMERIC|TIME|ADDRESS|IDENTIFICATION|MEASUREMENT|NAME|PAPER|TELEPHONE))$/;
+const UTF8 = /(?:^|\.)utf-?8(?:@|$)/i;
+/** Stand-ins for a locale with UTF-8, the best first. macOS 13 has only the second. */
+const USUAL_UTF8 = ['C.UTF-8', 'en_US.UTF-8'];
+
+export const isLocaleVariable = (name: string): boolean => LOCALE_VARIABLE.test(name);
+
+/** glibc lists `en_US.utf8`, and takes every spelling of the character set. */
+const asGlibcLists = (locale: string): string =>
+  locale.replace(/\.[^@]*/, (set) => set.toLowerCase().replaceAll('-', ''));
+
+/**
+ * The locale itself if the machine has it, else one that it has, with UTF-8 if the wanted one has that.
+ * @param present what `locale -a` lists there; empty if that is not known
+ */
+export function usableLocale(wanted: string, present: readonly string[]): string {
+  const has = (locale: string): boolean => present.includes(locale) || present.includes(asGlibcLists(locale));
+  if (present.length === 0 || ['', 'C', 'POSIX'].includes(wanted) || has(wanted)) return wanted;
+  if (!UTF8.test(wanted)) return 'C';
+  const respelled = wanted.replace(/\.[^@]*/, '.UTF-8');
+  return [respelled, ...USUAL_UTF8].find(has) ?? present.find((locale) => UTF8.test(locale)) ?? 'C';
+}
+
+/** Replaces the locales that the machine lacks, except in the variables that are named in `kept`. */
+export const withUsableLocales = (
+  env: Readonly<Record<string, string>>,
+  present: readonly string[],
+  kept: readonly string[] = [],
+): Record<string, string> =>
+  Object.fromEntries(
+    Object.entries(env).map(([name, value]) => [
+      name,
+      isLocaleVariable(name) && !kept.includes(name) ? usableLocale(value, present) : value,
+    ]),
+  );
