@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type ProjectConfig, type TestSpecification } from 'vitest/node';
 
@@ -16,6 +17,13 @@ class LongestFirst extends BaseSequencer {
 
 const RUN_FOLDER = 'test/fixtures/run-folder.ts';
 
+/** Test files, by what they need of Linux. Other systems skip them, and scripts/test says so. */
+const NEEDS_LINUX = JSON.parse(readFileSync(new URL('test/needs-linux.json', import.meta.url), 'utf8')) as Record<
+  string,
+  string[]
+>;
+const SKIPPED = process.platform === 'linux' ? [] : Object.values(NEEDS_LINUX).flat();
+
 /** One project per suite, so that `vitest run --project unit` runs that suite alone. */
 const suite = (name: string, timeoutMs: number, more: Partial<ProjectConfig>) => ({
   test: {
@@ -27,6 +35,7 @@ const suite = (name: string, timeoutMs: number, more: Partial<ProjectConfig>) =>
     // One second, as it is usual, is short on a busy machine.
     expect: { poll: { timeout: 60_000 } },
     ...more,
+    exclude: [...SKIPPED, ...(more.exclude ?? [])],
   },
 });
 

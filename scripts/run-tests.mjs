@@ -1,6 +1,6 @@
 // Runs the checks and the test suites, and closes with "N passed, N failed". Called by scripts/test.
 import { execFileSync, spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suitesTouchedBy } from './touched-suites.mjs';
@@ -30,6 +30,8 @@ if (unknown.length > 0) {
 const environment = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !name.startsWith('MESHWORK_') || name === 'MESHWORK_SEEDS'),
 );
+// The temporary folder of macOS lies behind a link, and its path leaves too little room for those of sockets.
+if (process.platform === 'darwin') environment.TMPDIR = realpathSync('/tmp');
 const work = mkdtempSync(join(tmpdir(), 'meshwork-test-'));
 const failures = [];
 let passed = 0;
@@ -97,10 +99,10 @@ async function installed(name, version) {
   return null;
 }
 
-/** The binary of the newest supported Node.js, which npm has as a package; null where this is that one. */
+/** The binary of the newest supported Node.js, which npm has as a package for Linux; null elsewhere, or if this is that one. */
 async function newestNode() {
-  if (process.versions.node === NODE_NEWEST) return null;
-  const folder = await installed(`node-${process.platform}-${process.arch}`, NODE_NEWEST);
+  if (process.versions.node === NODE_NEWEST || process.platform !== 'linux') return null;
+  const folder = await installed(`node-linux-${process.arch}`, NODE_NEWEST);
   return folder === null ? null : join(folder, 'bin', 'node');
 }
 
@@ -154,6 +156,10 @@ try {
   else await testAll(node);
 } finally {
   rmSync(work, { recursive: true, force: true });
+}
+if (process.platform !== 'linux' && !agents) {
+  for (const [what, files] of Object.entries(JSON.parse(readFileSync('test/needs-linux.json', 'utf8'))))
+    console.log(`\nSkipped, since they need ${what}: ${files.join(' ')}`);
 }
 if (failures.length > 0) console.log(`\nFailed: ${failures.join('; ')}`);
 console.log(`\n${passed} passed, ${failed} failed`);
