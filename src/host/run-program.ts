@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { setPriority } from 'node:os';
 import { execa } from 'execa';
 import { messageOf, systemCodeOf } from '../base/errors.ts';
-import { signalGroup } from './process-table.ts';
+import { signalGroup } from './signals.ts';
 
 /** A program that meshwork runs for itself: git, a tool that tells its version, a login shell. */
 export interface Program {

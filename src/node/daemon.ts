@@ -24,6 +24,7 @@ import { openAuditLog } from './runtime/audit-log.ts';
 import { loadConfig, nodeName, type ConfigFlags } from './runtime/config.ts';
 import { openDaemonLog } from './runtime/daemon-log.ts';
 import { ensureHome, type Home } from './runtime/home.ts';
+import { keepHostName } from './runtime/kept-name.ts';
 import { acquireLock } from './runtime/lock.ts';
 import { VERSION } from './runtime/version.ts';
 
@@ -139,7 +140,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
       user: user.own ? null : { uid: user.uid, gid: user.gid },
     }),
     identity: await loadOrCreateIdentity(home.identity, Date.now()),
-    name: nodeName(config),
+    name: nodeName(config, keepHostName(home)),
     random: seededRandom(randomInt(2 ** 32)),
     history,
     newLeaseId: () => base32(randomBytes(16)) as LeaseId,

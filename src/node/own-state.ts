@@ -107,7 +107,8 @@ export class OwnState {
 
   load(): Load {
     const { config, machines } = this.#options;
-    const { machine: measured, hasRoom } = this.#measureLoadAndDiskRoom();
+    const { machine, hasRoom } = this.#measureLoadAndDiskRoom();
+    const { isMemoryShort, ...measured } = machine;
     const { cpu_percent: cpu, load_per_core: perCore, memory_percent: memory } = config.overloaded;
     const cores = this.#detected?.cores ?? 1;
     const { origin, executor } = machines();
@@ -123,7 +124,7 @@ export class OwnState {
         !hasRoom ||
         measured.cpu_percent >= cpu ||
         measured.load_1m / cores >= perCore ||
-        measured.memory_percent >= memory,
+        (isMemoryShort ?? measured.memory_percent >= memory),
       ...(this.#options.isDrained() ? { draining: true } : {}),
       ...(memoryRoom === null ? {} : { memory_room_bytes: memoryRoom }),
     };

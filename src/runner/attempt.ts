@@ -16,7 +16,8 @@ import {
 } from '../adapters/process/tree.ts';
 import { spawnTerminal } from '../adapters/process/terminal.ts';
 import { pause } from '../host/pause.ts';
-import { pipeReaderAt, type ProcessRow } from '../host/process-table.ts';
+import { pipeReaderAt } from '../host/system/linux.ts';
+import type { ProcessRow } from '../host/system/port.ts';
 import { tellIfBlocked, throughShell } from '../host/user-files.ts';
 import type { LogStream } from '../wire/job-query.ts';
 import type { TerminalSize } from '../wire/job-spec.ts';
@@ -173,7 +174,7 @@ export class Attempt {
       await Promise.race([exited, pause(graceMs)]);
       graceMs = Math.max(LEFTOVER_GRACE_MS, graceMs - (performance.now() - startMs));
     }
-    await hunt.end(hunt.look(), graceMs);
+    await hunt.end(await hunt.look(), graceMs);
   }
 
   /** Ends whatever there is of a command that maybe never started. */
@@ -182,7 +183,7 @@ export class Attempt {
     const { log, stopGraceMs } = this.#host;
     const hunt = this.#command?.hunt ?? new TreeHunt({ job, attempt, leaderPid: null }, this.#group, log);
     try {
-      await hunt.end(hunt.look(), stopGraceMs);
+      await hunt.end(await hunt.look(), stopGraceMs);
     } catch (error) {
       log.error('cannot look for the processes of an attempt', { job, error: messageOf(error) });
       hunt.signalGroup('SIGKILL');
@@ -256,7 +257,7 @@ export class Attempt {
     const mayWait = (): boolean =>
       this.#cause === null && performance.now() - startMs < (timeoutMs ?? Number.POSITIVE_INFINITY);
     const leftRunning =
-      this.#cause === null ? await this.#endLeftovers(hunt, leftBehind(hunt, pid, durationMs), mayWait) : 0;
+      this.#cause === null ? await this.#endLeftovers(hunt, await leftBehind(hunt, pid, durationMs), mayWait) : 0;
     const cause = (this.#cause ??= 'exited');
     await this.#ending;
     return this.#finish(outcomeOf(cause, exit), leftRunning, durationMs);

@@ -8,6 +8,7 @@ import { PipePool } from '../adapters/process/pipe-pool.ts';
 import { Starter } from '../adapters/process/starter.ts';
 import { messageOf, systemCodeOf } from '../base/errors.ts';
 import type { LogFields, Logger } from '../base/log.ts';
+import { system } from '../host/system/system.ts';
 import { DEFAULT_PATIENCE } from '../core/timings.ts';
 import { dieIfBlocked } from '../host/user-files.ts';
 import { Service } from './service.ts';
@@ -44,7 +45,7 @@ function stderrLogger(): Logger {
 
 /** Closes descriptors that the parent leaked: every command would inherit them. Those of Node.js are close-on-exec. */
 function closeInherited(log: Logger): void {
-  if (process.platform !== 'linux') return;
+  if (!system.hasProc) return;
   for (const name of readdirSync('/proc/self/fd')) {
     const fd = Number(name);
     if (fd <= 2) continue;

@@ -244,6 +244,15 @@ describe('the house rules', () => {
     expect(wrong).toEqual([]);
   });
 
+  it('asks for the platform only to choose the adapter of the system, and to name it to peers', () => {
+    const asking = sources.flatMap(({ path, code }) =>
+      [...code.matchAll(/process\.platform|\bplatform\b[^;]*from 'node:(os|process)'|system\/macos\.ts/g)].map(
+        () => path,
+      ),
+    );
+    expect(asking.toSorted()).toEqual(['adapters/os/system-probe.ts', 'host/system/system.ts']);
+  });
+
   it('never starts a front without the API: deleting front/mcp breaks nothing else', () => {
     const wrong = sources.flatMap((source) =>
       source.imports.flatMap(({ specifier }) => {

@@ -4,8 +4,8 @@ import { UNREADABLE, whenThere } from '../../host/if-there.ts';
 import type { Directories } from '../../ports/system.ts';
 import type { CwdEvidence } from '../../wire/job-spec.ts';
 import { createGitCheckouts, type GitCheckout, type GitCheckouts } from './git-checkout.ts';
-import { readBootId } from '../../host/process-table.ts';
 import { userFiles } from '../../host/user-files.ts';
+import { system } from '../../host/system/system.ts';
 
 export interface DirectoriesOptions {
   readonly home: string;
@@ -34,7 +34,7 @@ class MachineDirectories implements LocalDirectories {
 
   constructor(options: DirectoriesOptions) {
     this.#home = options.home;
-    this.#bootId = options.bootId === undefined ? readBootId() : options.bootId;
+    this.#bootId = options.bootId === undefined ? system.bootId() : options.bootId;
     this.#checkouts = createGitCheckouts(options);
   }
 

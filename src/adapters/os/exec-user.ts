@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { userInfo } from 'node:os';
 import { MeshError, systemCodeOf } from '../../base/errors.ts';
 import { outputOf } from '../../host/run-program.ts';
+import { system } from '../../host/system/system.ts';
 import { findExecutable } from './tool-scan.ts';
 
 export interface ExecUser {
@@ -44,7 +45,7 @@ export async function resolveExecUser(
   if (name === '' || name === own.name) return own;
   if (!USER_NAME.test(name)) throw badUser(name, 'is not a user name');
   if (own.uid !== 0) throw badUser(name, `needs a daemon that runs as root; this one runs as ${own.name}`);
-  const entry = process.platform === 'darwin' ? await darwinEntry(name) : await passwdEntry(name);
+  const entry = system.hasAccountFiles ? await passwdEntry(name) : await darwinEntry(name);
   if (entry === null) throw badUser(name, 'names no account of this machine');
   const groups = ((await runId('/usr/bin/id', ['-G', name])) ?? '').split(/\s+/).filter(Boolean).map(Number);
   const hasMore = groups.some((group) => group !== entry.gid);
@@ -57,10 +58,7 @@ export async function resolveExecUser(
   return { ...entry, groups, own: false };
 }
 
-const NO_SETPRIV =
-  process.platform === 'darwin'
-    ? 'macOS has none, so start the daemon as that user (UserName in its launchd plist)'
-    : 'install it, or start the daemon as that user';
+const NO_SETPRIV = 'install it, or start the daemon as that user. macOS has none: set UserName in the launchd plist';
 
 type AccountEntry = Omit<ExecUser, 'groups' | 'own'>;
 

@@ -83,6 +83,7 @@ export function overrideLoad(measured: MeasuredLoad, overrides: FactsOverrides, 
       memoryPercent === undefined
         ? measured.memory_available_bytes
         : Math.floor(memoryBytes * (1 - memoryPercent / 100)),
+    ...(memoryPercent === undefined ? {} : { isMemoryShort: undefined }),
     load_1m: overrides.load_1m ?? measured.load_1m,
   };
 }

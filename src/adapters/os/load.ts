@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { cpus, freemem, loadavg, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { ifThere, UNREADABLE } from '../../host/if-there.ts';
+import type { MemoryReading } from '../../host/system/port.ts';
 import type { MeasuredLoad } from '../../ports/system.ts';
 import { type CgroupLimits, findCgroupLimits } from './cgroup.ts';
 
@@ -14,11 +15,11 @@ export interface LoadSampler {
 }
 
 export interface LoadSamplerOptions {
-  readonly platform: NodeJS.Platform;
+  readonly hasProc: boolean;
   readonly root: string;
   readonly nowMs: () => number;
-  /** macOS: available memory, measured in the background. `os.freemem` leaves out memory that can be reclaimed. */
-  readonly availableBytes: () => number | null;
+  /** macOS: the memory, measured in the background. `os.freemem` leaves out memory that can be reclaimed. */
+  readonly memory: () => MemoryReading | null;
 }
 
 /** In a shorter interval there are too few clock ticks (10 ms each), so the last CPU value is given again. */
@@ -34,7 +35,7 @@ interface CpuTimes {
 
 /** `sample` measures CPU use since the last call, memory, and CPU pressure. Cgroup limits count for the first two. */
 export function createLoadSampler(options: LoadSamplerOptions): LoadSampler {
-  const linux = options.platform === 'linux';
+  const linux = options.hasProc;
   const proc = join(options.root, 'proc');
   let limits: CgroupLimits = { cpu: null, memory: null };
   let allowed: ReadonlySet<number> | null = null;
@@ -81,7 +82,8 @@ export function createLoadSampler(options: LoadSamplerOptions): LoadSampler {
     memoryBytes: () => Math.min(machineBytes, limits.memory?.limitBytes ?? Infinity),
     sample(): MeasuredLoad {
       const load = load1m();
-      const memory = measureMemory(machineMemory(linux, proc), limits.memory, options.availableBytes());
+      const { availableBytes = null, isShort = null } = options.memory() ?? {};
+      const memory = measureMemory(machineMemory(linux, proc), limits.memory, availableBytes);
       const pressure = pressureKnown ? readPressure(join(proc, 'pressure/cpu')) : null;
       pressureKnown = pressure !== null;
       return {
@@ -90,6 +92,7 @@ export function createLoadSampler(options: LoadSamplerOptions): LoadSampler {
         memory_available_bytes: memory.availableBytes,
         load_1m: load,
         psi_cpu_some_avg10: pressure,
+        ...(isShort === null ? {} : { isMemoryShort: isShort }),
       };
     },
   };

@@ -4,6 +4,7 @@ import { access, stat } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { UNSEEN, whenThere } from '../../host/if-there.ts';
 import { type ProgramEnd, runProgram } from '../../host/run-program.ts';
+import { system } from '../../host/system/system.ts';
 import type { LoginEnvironment } from '../../ports/system.ts';
 import type { ExecUser } from './exec-user.ts';
 import { pathDirectories } from './tool-scan.ts';
@@ -105,10 +106,9 @@ function whyNoEnvironment(end: ProgramEnd, options: LoginOptions): string {
 /** A command that prints the environment. It does so between two marks, since profiles may print, too. */
 function printCommand(mark: string): string {
   // A program with words in single quotes works in every shell. `sh` itself would leave out entries of bash functions.
-  const print =
-    process.platform === 'linux'
-      ? 'PATH=$PATH:/usr/bin:/bin cat /proc/$$/environ'
-      : `"${process.execPath}" -e "${PRINT_ENVIRONMENT}"`;
+  const print = system.hasProc
+    ? 'PATH=$PATH:/usr/bin:/bin cat /proc/$$/environ'
+    : `"${process.execPath}" -e "${PRINT_ENVIRONMENT}"`;
   return `/bin/sh -c 'echo ${mark}; ${print}; echo; echo ${mark}'`;
 }
 

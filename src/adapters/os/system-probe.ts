@@ -2,14 +2,15 @@ import { existsSync } from 'node:fs';
 import { MeshError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { UNREADABLE, whenThere } from '../../host/if-there.ts';
-import { outputOf } from '../../host/run-program.ts';
+import type { MemoryReading } from '../../host/system/port.ts';
 import { userFiles } from '../../host/user-files.ts';
+import { system } from '../../host/system/system.ts';
 import type { DetectedFacts, MeasuredLoad, SystemProbe } from '../../ports/system.ts';
 import { ARCH_NAMES, OS_NAMES, type ArchName, type OsName } from '../../wire/facts.ts';
 import { type FactsFile, openFactsFile, overrideFacts, overrideLoad } from './facts-file.ts';
-import { detectGpus, readAvailableMemory, readOnBattery } from './hardware.ts';
+import { detectGpus } from './hardware.ts';
 import { createLoadSampler } from './load.ts';
-import { KNOWN_TOOLS, XCODE_STUBS } from './tool-list.ts';
+import { KNOWN_TOOLS } from './tool-list.ts';
 import { findExecutable, pathStamp, scanTools } from './tool-scan.ts';
 import { createToolVersions, isShim, type ToolCaller } from './tool-versions.ts';
 
@@ -19,7 +20,6 @@ const LOOK_INTERVAL_MS = 60_000;
 const FULL_LOOKS_EVERY = 60;
 const RETRIES_MAX = 3;
 const MEMORY_INTERVAL_MS = 5000;
-const STUB_CHECK_TIMEOUT_MS = 2000;
 
 export interface SystemProbeOptions {
   /** Environment of jobs. Tools are searched in its PATH. */
@@ -59,7 +59,7 @@ class MachineProbe implements NodeProbe {
   readonly #sampler;
   readonly #platform: { readonly os: OsName; readonly arch: ArchName };
   readonly #timers: NodeJS.Timeout[] = [];
-  #availableBytes: number | null = null;
+  #memory: MemoryReading | null = null;
   #tools: Record<string, string> = {};
   #gpus: readonly string[] = [];
   #onBattery = false;
@@ -80,16 +80,16 @@ class MachineProbe implements NodeProbe {
     const cwd = existsSync(options.home) ? options.home : '/';
     this.#versions = createToolVersions({ env: options.env, cwd, user: options.user, log: options.log });
     this.#sampler = createLoadSampler({
-      platform: process.platform,
+      hasProc: system.hasProc,
       root: '/',
       nowMs: () => performance.now(),
-      availableBytes: () => this.#availableBytes,
+      memory: () => this.#memory,
     });
   }
 
   /** Resolves with the facts that are known after at most START_WAIT_MS. `onFacts` gets all later ones. */
   async start(onFacts: (facts: DetectedFacts) => void): Promise<DetectedFacts> {
-    if (process.platform === 'darwin') this.#every(MEMORY_INTERVAL_MS, () => this.#readMemory());
+    if (system.askMemory !== null) this.#every(MEMORY_INTERVAL_MS, () => this.#readMemory());
     this.#firstLook = this.#detect();
     await Promise.race([this.#firstLook, new Promise((resolve) => setTimeout(resolve, START_WAIT_MS).unref())]);
     this.#onFacts = onFacts;
@@ -174,7 +174,7 @@ class MachineProbe implements NodeProbe {
   }
 
   async #readMemory(): Promise<void> {
-    this.#availableBytes = await readAvailableMemory();
+    this.#memory = (await system.askMemory?.()) ?? null;
   }
 
   /** Checks some things every minute, all every hour, and reports changes. Does nothing while the last call runs. */
@@ -189,7 +189,7 @@ class MachineProbe implements NodeProbe {
       await Promise.all([
         this.#logFailure(() => this.#detectTools(full)),
         this.#logFailure(() => this.#detectBatteryAndGpus(full)),
-        ...(process.platform === 'darwin' ? [this.#logFailure(() => this.#readMemory())] : []),
+        this.#logFailure(() => this.#readMemory()),
       ]);
       this.#reportChangedFacts();
     } finally {
@@ -203,7 +203,8 @@ class MachineProbe implements NodeProbe {
     // Tools from a facts file replace the real ones. Nodes in tests start faster without running 20 programs.
     if (this.#factsFile?.current().tools !== undefined) return;
     if (!full && stamp === this.#pathStamp) return;
-    const found = await withoutStubs(await scanTools(this.#path));
+    const stubs = await system.stubs();
+    const found = new Map([...(await scanTools(this.#path))].filter(([, path]) => !stubs.has(path)));
     const tools: Record<string, string> = {};
     for (const name of [...found.keys()].sort()) tools[name] = this.#tools[name] ?? '';
     // Tools are usable at once, even before their versions are known.
@@ -218,10 +219,10 @@ class MachineProbe implements NodeProbe {
   }
 
   async #detectBatteryAndGpus(withGpus: boolean): Promise<void> {
-    this.#onBattery = await readOnBattery(process.platform, '/');
+    this.#onBattery = await system.isOnBattery();
     if (!withGpus) return;
     const nvidiaSmi = await findExecutable('nvidia-smi', this.#path);
-    this.#gpus = await detectGpus({ platform: process.platform, root: '/', nvidiaSmi, env: this.#options.env });
+    this.#gpus = await detectGpus({ root: '/', nvidiaSmi, env: this.#options.env });
   }
 
   /** The facts that were detected last. Those in the facts file replace them. */
@@ -268,17 +269,4 @@ function detectPlatform(platform: string, arch: string): { readonly os: OsName; 
     );
   }
   return { os: osName, arch: archName };
-}
-
-/** macOS: leaves out stubs in /usr/bin of developer tools and Java that aren't installed: they open a window. */
-async function withoutStubs(found: ReadonlyMap<string, string>): Promise<ReadonlyMap<string, string>> {
-  if (process.platform !== 'darwin') return found;
-  const works = async (file: string, args: readonly string[]): Promise<boolean> =>
-    (await outputOf({ file, args, env: { PATH: '/usr/bin:/bin' }, timeoutMs: STUB_CHECK_TIMEOUT_MS })) !== null;
-  const xcode = await works('/usr/bin/xcode-select', ['-p']);
-  const java = await works('/usr/libexec/java_home', []);
-  const isStub = (name: string, path: string): boolean =>
-    path === `/usr/bin/${name}` &&
-    ((!xcode && XCODE_STUBS.has(name)) || (!java && (name === 'java' || name === 'javac')));
-  return new Map([...found].filter(([name, path]) => !isStub(name, path)));
 }

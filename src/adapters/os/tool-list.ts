@@ -70,8 +70,3 @@ export const QUIET_ENVIRONMENT: Readonly<Record<string, string>> = {
   GOTOOLCHAIN: 'local',
   DOCKER_CLI_HINTS: 'false',
 };
-
-export const XCODE_STUBS: ReadonlySet<string> = new Set(
-  `ar as c++ c++filt cc clang clang++ g++ gcc git gnumake gmake ld lldb make nm objdump pip3 python3 strip swift swiftc
-  xcodebuild m4`.split(/\s+/),
-);

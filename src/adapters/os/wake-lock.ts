@@ -2,19 +2,16 @@ import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
 import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import type { System } from '../../host/system/port.ts';
+import { system } from '../../host/system/system.ts';
 
-/** Each keeps the machine awake while `cat` runs. That ends with its stdin, so also when this process dies. */
-const PROGRAMS: Readonly<Partial<Record<NodeJS.Platform, readonly [string, ...string[]]>>> = {
-  linux: ['systemd-inhibit', '--what=sleep:idle', '--who=meshwork', '--why=runs jobs of other nodes', 'cat'],
-  darwin: ['caffeinate', '-i', '-s', 'cat'],
-};
 /** systemd refuses it for as long as nobody is logged in, for example. */
 const RETRY_MS = 600_000;
 const REASON_CHARS_MAX = 500;
 
 export interface WakeLockOptions {
   readonly log: Logger;
-  readonly platform?: NodeJS.Platform;
+  readonly words?: System['keepsAwake'];
   readonly path?: string | undefined;
   readonly nowMs?: () => number;
 }
@@ -46,9 +43,9 @@ export class WakeLock {
   }
 
   #start(): void {
-    const { platform = process.platform, path = process.env['PATH'] } = this.#options;
-    const [program, ...args] = PROGRAMS[platform] ?? [];
-    if (program === undefined) return;
+    const { words = system.keepsAwake, path = process.env['PATH'] } = this.#options;
+    // `cat` ends with its stdin, so also when this process dies.
+    const [program, ...args] = [...words, 'cat'];
     const env = path === undefined ? {} : { PATH: path };
     const child = spawn(program, args, { cwd: '/', env, stdio: ['pipe', 'ignore', 'pipe'] });
     this.#child = child;

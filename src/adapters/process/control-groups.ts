@@ -5,6 +5,7 @@ import { messageOf, systemCodeOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { ifThere, UNSEEN } from '../../host/if-there.ts';
 import { pause } from '../../host/pause.ts';
+import { system } from '../../host/system/system.ts';
 
 /** File in MESHWORK_HOME that says where the groups are. After a crash, the next runner may run in another group. */
 const PLACE_FILE = 'runner-groups';
@@ -315,7 +316,7 @@ export function groupFolder(mountinfo: string, groups: string): string | null {
 
 /** Why this process can make no groups for commands, for people; null if it can. */
 export function groupsTrouble(): string | null {
-  if (process.platform !== 'linux') return 'only Linux has them';
+  if (!system.hasNamespaces) return 'only Linux has them';
   const own = ownGroup();
   if (own === null) return 'cgroup v2 is not mounted';
   try {

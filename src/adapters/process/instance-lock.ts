@@ -1,7 +1,7 @@
 import { linkSync, readFileSync, renameSync, unlinkSync, writeFileSync } from 'node:fs';
 import { messageOf, systemCodeOf } from '../../base/errors.ts';
 import { ifThere } from '../../host/if-there.ts';
-import { readProcess } from '../../host/process-table.ts';
+import { system } from '../../host/system/system.ts';
 
 const ATTEMPTS_MAX = 10;
 
@@ -11,7 +11,7 @@ export type LockResult =
 
 /** Takes the lock, unless a living process has it. The file has its pid and start time: Node.js has no flock. */
 export function takeLock(file: string): LockResult {
-  const self = readProcess(process.pid);
+  const self = system.process(process.pid);
   const content = `${process.pid} ${self?.startTag ?? ''}\n`;
   const mine = `${file}.${process.pid}`;
   writeFileSync(mine, content, { mode: 0o600 });
@@ -53,7 +53,7 @@ function livingHolder(content: string): number | null {
   const [pidText = '', ...tag] = content.trim().split(' ');
   const pid = Number(pidText);
   if (!Number.isSafeInteger(pid) || pid < 1) return null;
-  return readProcess(pid)?.startTag === tag.join(' ') ? pid : null;
+  return system.runsSince(pid, tag.join(' ')) ? pid : null;
 }
 
 /** Removes the lock file of a dead process. If another process has just taken the lock, puts its file back. */

@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline';
 import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { isAtOrBelow } from '../../base/path-below.ts';
+import { system } from '../../host/system/system.ts';
 import type { ShownFolder } from '../../ports/workspace.ts';
 import type { Command } from '../../wire/job-spec.ts';
 import { MadePaths } from './made-paths.ts';
@@ -171,7 +172,7 @@ export class PathViews {
 
   /** Finds out whether views can be made; until then `open` makes none. `trouble` says why not. Never rejects. */
   async look(): Promise<void> {
-    if (process.platform !== 'linux') {
+    if (!system.hasNamespaces) {
       this.#trouble = 'only Linux has them';
       return;
     }

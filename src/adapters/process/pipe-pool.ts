@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import { system } from '../../host/system/system.ts';
 import type { Starter } from './starter.ts';
 
 /**
@@ -90,7 +91,7 @@ export class PipePool {
 
   /** Call this once at the start, so that the first command need not wait. */
   fill(): void {
-    if (process.platform !== 'linux') this.#recipe = RECIPES.length;
+    if (!system.hasProc) this.#recipe = RECIPES.length;
     this.#refill();
   }
 

@@ -1,18 +1,19 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { constants as system } from 'node:os';
+import { constants as osConstants } from 'node:os';
 import { createInterface } from 'node:readline';
 import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import { system } from '../../host/system/system.ts';
 import { STARTER, SYSTEM_CALLS } from './starter-script.ts';
 
 /** After so many starters that ended by themselves, the runner forks all commands itself. */
 const LOST_MAX = 3;
 const SIGNAL_BITS = 0x7f;
 /** Errors of clone3 that pass. All others mean that this system can't do what is asked for. */
-const PASSING_ERRORS: readonly number[] = [0, system.errno.EAGAIN, system.errno.ENOMEM];
+const PASSING_ERRORS: readonly number[] = [0, osConstants.errno.EAGAIN, osConstants.errno.ENOMEM];
 /** Names of signals by number. Where one has two, as SIGABRT and SIGIOT, the first is the usual one. */
 export const SIGNALS = new Map(
-  Object.entries(system.signals)
+  Object.entries(osConstants.signals)
     .toReversed()
     .map(([name, number]) => [number, name]),
 );
@@ -78,7 +79,7 @@ export class Starter {
 
   /** Call this when a command may come. It does not wait: until the starter is ready, the runner forks commands itself. */
   wake(): void {
-    const calls = process.platform === 'linux' ? SYSTEM_CALLS[process.arch] : undefined;
+    const calls = system.hasProc ? SYSTEM_CALLS[process.arch] : undefined;
     if (this.#perl !== null || this.#lost >= LOST_MAX || calls === undefined) return;
     // Process lists show whose it is, and `killall perl` spares it.
     const name = `meshwork-start ${process.argv[1] ?? ''}`;

@@ -6,7 +6,7 @@ import type { TerminalSize } from '../../wire/job-spec.ts';
 import type { RunnerRun } from '../../wire/runner.ts';
 import { closeQuietly } from './pipe-pool.ts';
 import { type Exit, SIGNALS } from './starter.ts';
-import { readProcess } from '../../host/process-table.ts';
+import { isIdInUse } from '../../host/signals.ts';
 import { failed, type Program } from './program-search.ts';
 import { type ForkPlace, prepareProgram, type Spawned, startFailure, withUmask } from './spawn.ts';
 
@@ -140,7 +140,8 @@ function watchExit(terminal: Terminal, chunksRead: () => number): ExitWatch {
     if (hasExited) {
       looksLeft -= 1;
       if (isSilent || looksLeft === 0) return settle();
-    } else if (readProcess(terminal.pid) === null) {
+    } else if (!isIdInUse(terminal.pid)) {
+      // A thread of the library reaps the command at once, so its pid is free.
       hasExited = true;
       // Little output can be left, but it would be lost if nobody read it now.
       terminal.resume();

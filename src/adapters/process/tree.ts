@@ -4,15 +4,10 @@ import type { Logger } from '../../base/log.ts';
 import { pause } from '../../host/pause.ts';
 import { DEFAULT_PATIENCE } from '../../core/timings.ts';
 import type { ControlGroup } from './control-groups.ts';
-import {
-  environmentOf,
-  lastPid,
-  pidCount,
-  PIDS_MIN,
-  type ProcessRow,
-  readProcess,
-  readProcessTable,
-} from '../../host/process-table.ts';
+import { isIdInUse } from '../../host/signals.ts';
+import { environmentOf, lastPid, pidCount, PIDS_MIN } from '../../host/system/linux.ts';
+import type { ProcessRow } from '../../host/system/port.ts';
+import { system } from '../../host/system/system.ts';
 
 export const COOKIE_NAME = 'MESHWORK_JOB_ID';
 /** Second and later attempts of a job also have this variable, since two attempts may run on nodes of one machine. */
@@ -97,9 +92,9 @@ export class TreeHunt {
   }
 
   /** Finds the job's living processes. Reads every process of the machine, or only those from `fromPid` to `toPid`. */
-  look(fromPid?: number, toPid?: number): ProcessRow[] {
+  async look(fromPid?: number, toPid?: number): Promise<ProcessRow[]> {
     const grouped = new Set(this.#group?.pids());
-    this.#lastTable = withRowsOf(readProcessTable(fromPid, toPid), grouped);
+    this.#lastTable = withRowsOf((await system.processes(fromPid, toPid)).rows, grouped);
     const isOurs = (row: ProcessRow): boolean =>
       grouped.has(row.pid) || carriesCookie(environmentOf(row.pid), this.#tree);
     const members = membersOf(this.#lastTable, this.#tree.leaderPid, this.#known, isOurs);
@@ -134,9 +129,9 @@ export class TreeHunt {
     for (;;) {
       const startMs = performance.now();
       // Checks known processes first, which is cheap. The whole table is read only when they are gone.
-      const left = members.filter((row) => readProcess(row.pid)?.startTag === row.startTag);
+      const left = members.filter((row) => system.mayLive(row));
       if (left.length === 0) {
-        members = this.look();
+        members = await this.look();
         if (members.length === 0) return [];
         for (const signal of signals) this.signal(members, signal);
       } else members = left;
@@ -158,7 +153,7 @@ export class TreeHunt {
       this.signal(members, 'SIGKILL');
       this.#group?.kill();
       await pause(KILL_ROUND_MS);
-      members = this.look();
+      members = await this.look();
     }
     if (members.length > 0) {
       const pids = members.slice(0, 20).map((row) => row.pid);
@@ -184,16 +179,21 @@ export class TreeHunt {
 }
 
 /** Finds processes that outlive their leader. Mostly there are none, which a look at the newest pids shows quickly. */
-export function leftBehind(hunt: Pick<TreeHunt, 'look'>, leaderPid: number, ageMs: number): ProcessRow[] {
-  const first = groupLives(leaderPid) ? hunt.look() : [];
-  if (first.length > 0) return first;
+export async function leftBehind(
+  hunt: Pick<TreeHunt, 'look'>,
+  leaderPid: number,
+  ageMs: number,
+): Promise<ProcessRow[]> {
+  const first = isIdInUse(-leaderPid) ? await hunt.look() : [];
+  // Without /proc, neither a session nor a cookie leads to processes that have left the group.
+  if (first.length > 0 || !system.hasProc) return first;
   let seen = leaderPid;
   for (let round = 0; round < NEW_PIDS_ROUNDS_MAX; round++) {
     const last = lastPid();
     if (last === null || last < seen || (ageMs >= PIDS_MIN_MS && ageMs >= wrapMs())) break;
     if (last === seen) return [];
-    if (hunt.look(seen + 1, last).length > 0) {
-      const members = hunt.look();
+    if ((await hunt.look(seen + 1, last)).length > 0) {
+      const members = await hunt.look();
       if (members.length > 0) return members;
     }
     // A process may have ended before it was looked at, and have started another one just before.
@@ -209,17 +209,8 @@ const wrapMs = (): number => (PIDS_MIN_MS * pidCount()) / PIDS_MIN;
 function withRowsOf(table: readonly ProcessRow[], pids: ReadonlySet<number>): readonly ProcessRow[] {
   if (pids.size === 0) return table;
   const there = new Set(table.map((row) => row.pid));
-  const more = [...pids].filter((pid) => !there.has(pid)).map(readProcess);
+  const more = [...pids].filter((pid) => !there.has(pid)).map((pid) => system.process(pid));
   return [...table, ...more.filter((row) => row !== null)];
-}
-
-function groupLives(pgid: number): boolean {
-  try {
-    process.kill(-pgid, 0);
-    return true;
-  } catch (error) {
-    return systemCodeOf(error) !== 'ESRCH';
-  }
 }
 
 /** Ends what a dead runner left, found by cookies and control groups. @returns how many processes survived KILL */
@@ -233,7 +224,7 @@ export async function killTrees(
     attempts.map(async ({ job, attempt }) => {
       const group = groups.get(attemptName({ job, attempt })) ?? null;
       const hunt = new TreeHunt({ job, attempt, leaderPid: null }, group, log);
-      const members = hunt.look();
+      const members = await hunt.look();
       const count = members.length === 0 ? 0 : await hunt.end(members, stopGraceMs);
       await group?.remove();
       return count;

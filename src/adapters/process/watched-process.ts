@@ -2,7 +2,7 @@ import type { ChildProcess } from 'node:child_process';
 import { messageOf } from '../../base/errors.ts';
 import { ifThere } from '../../host/if-there.ts';
 import { pause } from '../../host/pause.ts';
-import { readProcess } from '../../host/process-table.ts';
+import { system } from '../../host/system/system.ts';
 
 const POLL_MS = 20;
 
@@ -35,9 +35,9 @@ export function watchChild(child: ChildProcess): WatchedProcess {
 
 /** Null if there is no such process. */
 export function watchFound(pid: number): WatchedProcess | null {
-  const startTag = readProcess(pid)?.startTag;
-  if (startTag === undefined) return null;
-  const lives = (): boolean => readProcess(pid)?.startTag === startTag;
+  const row = system.process(pid);
+  if (row === null) return null;
+  const lives = (): boolean => system.mayLive(row);
   return {
     pid,
     exitMessage: () => (lives() ? null : 'it has ended'),
@@ -46,7 +46,7 @@ export function watchFound(pid: number): WatchedProcess | null {
     },
     kill: (signal) => {
       // The process may end between the two calls.
-      if (lives()) ifThere(() => process.kill(pid, signal), ['ESRCH']);
+      if (system.runsSince(pid, row.startTag)) ifThere(() => process.kill(pid, signal), ['ESRCH']);
     },
   };
 }

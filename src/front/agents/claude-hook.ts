@@ -1,7 +1,7 @@
 import { join, resolve } from 'node:path';
 import { isAtOrBelow } from '../../base/path-below.ts';
 import { MS_PER_SECOND } from '../../base/units.ts';
-import { commandLineOf } from '../../host/process-table.ts';
+import { system } from '../../host/system/system.ts';
 import { runsUnasked } from './claude-rules.ts';
 import { placesOf, readClaudeRules, readSessionShell, realFolder } from './claude-settings.ts';
 import { allowChanged } from './hook-answer.ts';
@@ -47,7 +47,7 @@ export function answerClaude(
   const rules = readClaudeRules(places);
   const texts = [input.command, line.command];
   if (rules === null || !runsUnasked(line.call, { texts, cwd: folder, mode, rules })) return '';
-  if (RULES_OF_ITS_OWN.test(commandLineOf(claudePid))) return '';
+  if (RULES_OF_ITS_OWN.test(system.commandLineOf(claudePid))) return '';
   return allowChanged({ ...input, command: line.command, timeout: timeoutWithWait(input.timeout, env) });
 }
 

@@ -1,10 +1,11 @@
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { environmentOf, ownCommandLines, readProcess } from '../../host/process-table.ts';
+import { environmentOf } from '../../host/system/linux.ts';
 import { MeshError, messageOf, type ErrorCode } from '../../base/errors.ts';
 import { ownCommand } from '../../base/own-command.ts';
 import { pause } from '../../host/pause.ts';
+import { system } from '../../host/system/system.ts';
 import { connectDaemon, type ApiClient } from './client.ts';
 import type { ConfigFlags } from '../runtime/config.ts';
 import { daemonArguments, MALLOC_ARENAS, mergedFlags, settingsOfEnv } from '../runtime/daemon-command.ts';
@@ -16,7 +17,7 @@ import { VERSION } from '../runtime/version.ts';
 export { isUsualHome, keepName, mergedFlags, removeHome, resolveHome, settingsOfEnv, VERSION, type Home };
 
 /** Whether a process runs. A zombie, which has ended but was not reaped by its parent, does not count. */
-export const isRunning = (pid: number): boolean => readProcess(pid) !== null;
+export const isRunning = (pid: number): boolean => system.process(pid) !== null;
 
 /** A first start reads tool versions and the login environment, which takes seconds, and machines may be slow. */
 const START_TIMEOUT_MS = 30_000;
@@ -47,7 +48,7 @@ const DAEMON_LINE = / --home (.+) up --foreground(?: |$)/;
 /** Finds another home where this user's node runs, lest a program without MESHWORK_HOME start a second. Null: go on. */
 export function nodeElsewhere(home: Home): string | null {
   if (!isUsualHome(home) || existsSync(home.identity)) return null;
-  for (const { pid, line } of ownCommandLines()) {
+  for (const { pid, line } of system.ownCommandLines()) {
     const path = DAEMON_LINE.exec(line)?.[1];
     if (path === undefined) continue;
     const environment = environmentOf(pid);

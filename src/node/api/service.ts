@@ -11,8 +11,8 @@ import { KIB } from '../../base/units.ts';
 import { fileFault } from '../../host/file-fault.ts';
 import { ifThere, UNSEEN } from '../../host/if-there.ts';
 import { pause } from '../../host/pause.ts';
-import { readProcess } from '../../host/process-table.ts';
 import { replaceFile, temporaryOf, writeTemporary } from '../../host/replace-file.ts';
+import { system } from '../../host/system/system.ts';
 import { daemonArguments, MALLOC_ARENAS } from '../runtime/daemon-command.ts';
 import { type Home, isUsualHome } from '../runtime/home.ts';
 
@@ -80,7 +80,7 @@ export class NodeService {
   #record: ServiceRecord | null;
 
   private constructor(home: Home, scope: ServiceScope, record: ServiceRecord | null) {
-    const Host = process.platform === 'darwin' ? Launchd : Systemd;
+    const Host = system.serviceManager === 'launchd' ? Launchd : Systemd;
     this.#home = home;
     this.#scope = record?.scope ?? scope;
     this.#record = record;
@@ -190,7 +190,7 @@ export class NodeService {
     const deadlineMs = performance.now() + SEEN_MS_MAX;
     for (;;) {
       const { pid } = await this.#host.state();
-      if (pid === null || readProcess(pid) !== null || performance.now() > deadlineMs) break;
+      if (pid === null || system.process(pid) !== null || performance.now() > deadlineMs) break;
       await pause(LOOK_AGAIN_MS);
     }
     await this.renew(start);

@@ -10,6 +10,7 @@ import { ownCommand } from '../../base/own-command.ts';
 import { formatDuration } from '../../base/units.ts';
 import { ifThere, UNSEEN } from '../../host/if-there.ts';
 import { outputOf } from '../../host/run-program.ts';
+import { system } from '../../host/system/system.ts';
 import type { LoginEnvironment } from '../../ports/system.ts';
 import type { DoctorReport } from '../../wire/doctor.ts';
 import type { Home } from '../runtime/home.ts';
@@ -30,8 +31,7 @@ const FORBIDDING: readonly (readonly [key: string, value: string, allowed: strin
 /** Whether commands that other nodes send here see their project at the path that it has on those nodes. */
 export async function ownPathFinding(home: Home, report: DoctorReport | null): Promise<Finding> {
   const name = 'own paths';
-  if (process.platform !== 'linux')
-    return well(name, 'only Linux shows projects at their own paths: they are translated');
+  if (!system.hasNamespaces) return well(name, 'only Linux shows projects at their own paths: they are translated');
   const trouble = report === null ? await whyNoOwnPaths(home) : report.own_paths;
   if (trouble === null) return well(name, 'projects of other nodes are shown at their own paths');
   const found = `projects of other nodes cannot be shown at their own paths (${trouble}): commands that need that go elsewhere`;

@@ -5,6 +5,7 @@ import type { Check, DoctorReport } from '../../wire/doctor.ts';
 import { sameNames } from '../mesh/same-names.ts';
 import { configSchema } from '../runtime/config-schema.ts';
 import { nodeName } from '../runtime/config.ts';
+import { firstHostName } from '../runtime/kept-name.ts';
 import type { Home } from '../runtime/home.ts';
 import { meansNoRoute } from '../runtime/local-network.ts';
 import { claudeFinding } from './agents.ts';
@@ -32,7 +33,7 @@ export async function examine(
   try {
     const settings = settingsFindings(home);
     const config = settings.config ?? configSchema.parse({});
-    const node = report?.name ?? nodeName(config);
+    const node = report?.name ?? nodeName(config, firstHostName(home));
     const looks: readonly [name: string, look: () => Findings][] = [
       ['disk', () => diskFindings(home)],
       ['limits', () => limitsFinding(api?.daemon.pid ?? process.pid)],

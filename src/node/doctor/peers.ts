@@ -1,6 +1,7 @@
 import { messageOf } from '../../base/errors.ts';
 import { ownCommand } from '../../base/own-command.ts';
 import { formatDuration } from '../../base/units.ts';
+import { system } from '../../host/system/system.ts';
 import type { Check, DoctorReport, PeerFindings } from '../../wire/doctor.ts';
 import type { JobSpec } from '../../wire/job-spec.ts';
 import { PROTOCOLS } from '../../wire/version.ts';
@@ -71,11 +72,7 @@ function clockFinding({ clock_ahead_ms: aheadMs }: PeerFindings): Finding {
   if (aheadMs === null) return well('clock', 'is not told by its release');
   if (Math.abs(aheadMs) <= CLOCK_MS_MAX) return well('clock', 'agrees with this machine');
   const found = `is ${formatDuration(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} this machine's: builds take old files for new ones. Set the clock of the one that is wrong`;
-  return fault(
-    'clock',
-    found,
-    process.platform === 'darwin' ? 'sudo sntp -sS time.apple.com' : 'sudo timedatectl set-ntp true',
-  );
+  return fault('clock', found, system.setsClock);
 }
 
 /** Being overloaded is no fault. */

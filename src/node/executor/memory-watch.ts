@@ -2,17 +2,15 @@ import { carriesCookie, membersOf } from '../../adapters/process/tree.ts';
 import { attemptKey, type AttemptKey, attemptName } from '../../base/ids.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import { KIB, MIB } from '../../base/units.ts';
-import { environmentOf, privateMemoryOf, type ProcessRow, readProcessTable } from '../../host/process-table.ts';
-import { runProgram } from '../../host/run-program.ts';
+import { environmentOf } from '../../host/system/linux.ts';
+import type { ProcessTable } from '../../host/system/port.ts';
+import { system } from '../../host/system/system.ts';
 
 const LOOK_MS_MIN = 1000;
 /** Shorter commands are not worth a look at all processes. */
 const AGE_MS_MIN = 250;
 /** Reading a large process table is slow, so at most a fiftieth of the time is spent on it. */
 const LOOK_COST_FACTOR = 50;
-const PS_MS_MAX = 5000;
-const PS_BYTES_MAX = 8 * MIB;
 
 interface Watched extends AttemptKey {
   /** Null for an attempt that an earlier daemon started, until its processes are found. */
@@ -58,7 +56,7 @@ export class MemoryWatch {
     const startMs = performance.now();
     try {
       const isWorthIt = [...this.#watched.values()].some(({ startedMs: atMs }) => startMs - atMs >= AGE_MS_MIN);
-      if (isWorthIt) this.#updateMemory(await processesNow());
+      if (isWorthIt) this.#updateMemory(await system.processes());
     } catch (error) {
       // Commands then wait for less memory than they need, until a look succeeds.
       this.#log.warn('how much memory commands take cannot be found out', { error: messageOf(error) });
@@ -73,7 +71,7 @@ export class MemoryWatch {
     setTimeout(() => void this.#look(), pauseMs).unref();
   }
 
-  #updateMemory({ table, bytesOf }: Processes): void {
+  #updateMemory({ rows: table, bytesOf }: ProcessTable): void {
     for (const watched of this.#watched.values()) {
       // The runner starts each command as the leader of a session.
       watched.leaderPid ??= table.find(({ pid }) => carriesCookie(environmentOf(pid), watched))?.sid ?? null;
@@ -83,28 +81,4 @@ export class MemoryWatch {
       if (watched.isWhole) watched.peakBytes = Math.max(watched.peakBytes ?? 0, watched.nowBytes);
     }
   }
-}
-
-interface Processes {
-  readonly table: readonly ProcessRow[];
-  readonly bytesOf: (pid: number) => number;
-}
-
-async function processesNow(): Promise<Processes> {
-  if (process.platform === 'linux') return { table: readProcessTable(), bytesOf: privateMemoryOf };
-  const args = ['-ax', '-o', 'pid=,ppid=,pgid=,rss='];
-  const limits = { timeoutMs: PS_MS_MAX, outputBytesMax: PS_BYTES_MAX };
-  const end = await runProgram({ file: '/bin/ps', args, env: { LC_ALL: 'C' }, ...limits });
-  return processesOfPs(end.kind === 'exited' ? end.stdout.toString() : '');
-}
-
-/** @param text lines with pid, parent, process group and resident memory in KiB */
-export function processesOfPs(text: string): Processes {
-  const rows = text
-    .split('\n')
-    .map((line) => line.trim().split(/\s+/).map(Number))
-    .filter((row) => row.length === 4);
-  const bytes = new Map(rows.map(([pid = 0, , , kib = 0]) => [pid, kib * KIB]));
-  const table = rows.map(([pid = 0, ppid = 0, pgid = 0]) => ({ pid, ppid, pgid, sid: pgid, startTag: '' }));
-  return { table, bytesOf: (pid) => bytes.get(pid) ?? 0 };
 }

@@ -1,11 +1,11 @@
 import { dirname, resolve } from 'node:path';
-import { listeningPorts } from '../../adapters/os/listening-ports.ts';
 import type { NodeProbe } from '../../adapters/os/system-probe.ts';
 import type { ToolCaller } from '../../adapters/os/tool-versions.ts';
 import { localPortsNamedBy } from '../../core/environment/local-ports.ts';
 import type { PlacementRequest, StaysHere } from '../../core/scheduling/placement-request.ts';
 import { UNSEEN, whenThere } from '../../host/if-there.ts';
 import { userFiles } from '../../host/user-files.ts';
+import { system } from '../../host/system/system.ts';
 import type { ClientEnvironment } from '../../wire/job-spec.ts';
 
 /** What variables name: the jobs of a batch share theirs, which take a while to look through. */
@@ -16,7 +16,7 @@ export async function whatServesHere(variables: ClientEnvironment): Promise<Stay
   const named = PORTS.get(variables) ?? localPortsNamedBy(variables);
   PORTS.set(variables, named);
   if (named.length === 0) return null;
-  const listening = await listeningPorts();
+  const listening = await system.listeningPorts();
   const found = named.find(({ port }) => listening.has(port));
   if (found === undefined) return null;
   return { code: 'files', text: `${found.variable} names port ${found.port} of localhost, where something listens` };

@@ -1,4 +1,3 @@
-import { hostname } from 'node:os';
 import { MeshError } from '../../base/errors.ts';
 import { isNodeName, NODE_NAME_CHARS_MAX } from '../../base/ids.ts';
 import { type Config, configSchema, SECTION_NAMES, type Setting, SETTINGS } from './config-schema.ts';
@@ -51,7 +50,7 @@ export function loadConfig(
 }
 
 /** The node's name: the setting, else the host name without its domain, with other characters replaced. */
-export function nodeName(config: Config, host: string = hostname()): string {
+export function nodeName(config: Config, host: string): string {
   if (config.name !== '') return config.name;
   const fit = (host.split('.')[0] ?? '').replace(/[^A-Za-z0-9._-]+/g, '-').slice(0, NODE_NAME_CHARS_MAX);
   return isNodeName(fit) && /[A-Za-z0-9]/.test(fit) ? fit : 'node';

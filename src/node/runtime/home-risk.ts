@@ -3,6 +3,7 @@ import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { ifThere, UNSEEN } from '../../host/if-there.ts';
 import { withParents } from '../../host/with-parents.ts';
+import { system } from '../../host/system/system.ts';
 
 const ROOT_UID = 0;
 /** Linux shows this owner where a container knows no name for the real one, as for folders of its host. */
@@ -67,7 +68,7 @@ function realPath(path: string): string {
 /** Whether the group has other members than this account and root. Outside Linux, that is assumed. */
 function isShared(gid: number, uid: number): boolean {
   // macOS keeps its accounts elsewhere, and has them all in one group.
-  if (process.platform !== 'linux') return true;
+  if (!system.hasAccountFiles) return true;
   const lines = (file: string): string[][] =>
     (ifThere(() => readFileSync(file, 'utf8'), UNSEEN) ?? '').split('\n').map((line) => line.split(':'));
   const accounts = lines('/etc/passwd');

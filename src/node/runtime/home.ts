@@ -20,6 +20,7 @@ import { currentFolder } from '../../host/current-folder.ts';
 import { fileFault } from '../../host/file-fault.ts';
 import { ifThere } from '../../host/if-there.ts';
 import { removePlainPath } from '../../host/plain-path.ts';
+import { system } from '../../host/system/system.ts';
 import { homeRisk } from './home-risk.ts';
 
 /** Everything that a node owns, by its path within MESHWORK_HOME. */
@@ -27,6 +28,8 @@ const PLACES = {
   config: 'config.toml',
   /** The key and the certificate; mode 0700. */
   identity: 'identity',
+  /** The host name that the node is named after, unless a setting names it. */
+  hostName: 'host-name',
   /** A key for links through ssh, made by `meshwork add --link-key`. */
   sshKey: 'identity.ssh',
   controlSocket: 'control.sock',
@@ -194,7 +197,7 @@ function notWritable(home: Home, what: string, cause?: unknown): MeshError {
 }
 
 /** Size of `sun_path` (unix(7)) without its closing NUL. Some systems silently cut off a longer path. */
-export const SOCKET_PATH_BYTES_MAX = process.platform === 'linux' ? 107 : 103;
+export const SOCKET_PATH_BYTES_MAX = system.socketPathBytesMax;
 
 /** Open descriptors of folders with long socket paths. They stay open while their sockets may be used. */
 const openFolders = new Map<string, number>();
@@ -204,7 +207,7 @@ const OPEN_FOLDERS_MAX = 16;
 export function socketAddress(path: string): string {
   if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return path;
   const remedy = 'Give a shorter folder with --home or MESHWORK_HOME.';
-  if (process.platform !== 'linux') {
+  if (!system.hasProc) {
     throw new MeshError('limit', `The socket path ${path} is longer than ${SOCKET_PATH_BYTES_MAX} bytes. ${remedy}`);
   }
   const address = `/proc/self/fd/${folderDescriptor(dirname(path))}/${basename(path)}`;

@@ -1,8 +1,21 @@
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
+import { hostname } from 'node:os';
 import { ifThere } from '../../host/if-there.ts';
 import { replaceFile } from '../../host/replace-file.ts';
+import type { Home } from './home.ts';
 
 const NAME_LINE = /^[ \t]*name[ \t]*=.*$/m;
+
+/** The host name at the node's first start. A Mac changes its own with the network, and the node must not follow. */
+export const firstHostName = (home: Home): string =>
+  ifThere(() => readFileSync(home.hostName, 'utf8'))?.trim() || hostname();
+
+/** Like `firstHostName`, and notes the name at the first start. */
+export function keepHostName(home: Home): string {
+  const name = firstHostName(home);
+  if (!existsSync(home.hostName)) replaceFile(home.hostName, `${name}\n`);
+  return name;
+}
 
 /** Writes a node's name into its settings, so that each later start has it, and leaves everything else as it is. */
 export function keepName(file: string, name: string): void {

@@ -1,12 +1,14 @@
 import { randomBytes } from 'node:crypto';
-import { linkSync, readFileSync, rmSync, unlinkSync, writeFileSync } from 'node:fs';
+import { linkSync, readFileSync, rmSync, statfsSync, unlinkSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { dirname } from 'node:path';
 import { z } from 'zod';
-import { readBootId, readPidNamespace, readProcess } from '../../host/process-table.ts';
+import { readPidNamespace } from '../../host/system/linux.ts';
 import { MeshError, messageOf, systemCodeOf } from '../../base/errors.ts';
 import { ownCommand } from '../../base/own-command.ts';
 import { fileFault } from '../../host/file-fault.ts';
-import { ifThere } from '../../host/if-there.ts';
+import { ifThere, UNREADABLE } from '../../host/if-there.ts';
+import { system } from '../../host/system/system.ts';
 
 /**
  * Makes sure that only one daemon runs on a MESHWORK_HOME. The lock file names its holder by pid, start time, boot and
@@ -23,7 +25,7 @@ export interface Lock {
 export interface LockOptions {
   /**
    * Whether the holder answers on its socket. This is asked only if its pid belongs to another pid namespace, as after
-   * a container was replaced, and can't be looked up. Without this option such a lock counts as held.
+   * a container was replaced, or to another boot under another host name. Without this option the former counts as held.
    */
   readonly holderAnswers?: () => Promise<boolean>;
 }
@@ -34,6 +36,8 @@ const holderSchema = z.object({
   boot: z.string(),
   host: z.string(),
   pid_namespace: z.string(),
+  /** The holder saw the folder on a disk that other machines may share. Earlier releases do not say. */
+  is_shared: z.boolean().optional(),
   nonce: z.string().regex(/^[0-9a-f]{16}$/),
 });
 type Holder = z.infer<typeof holderSchema>;
@@ -51,18 +55,18 @@ export async function acquireLock(path: string, options: LockOptions = {}): Prom
 /** The pid of the process of this machine that holds the lock; null if there is none. @throws MeshError `io` */
 export function holderOf(path: string): number | null {
   const holder = readHolder(path);
-  const isHere = holder !== null && holder.boot === readBootId() && holder.pid_namespace === readPidNamespace();
-  return isHere && readProcess(holder.pid)?.startTag === holder.start ? holder.pid : null;
+  const isHere = holder !== null && holder.boot === system.bootId() && holder.pid_namespace === readPidNamespace();
+  return isHere && system.runsSince(holder.pid, holder.start) ? holder.pid : null;
 }
 
 /** See `acquireLock`. @param depth 0 for the lock itself, more for locks that protect the removal of locks */
 async function acquire(path: string, options: LockOptions, depth: number): Promise<Lock> {
-  const own = describeSelf();
+  const own = describeSelf(path);
   for (let tries = 0; tries < TRIES_MAX; tries++) {
     if (createLockFile(path, own)) return { release: () => release(path, own) };
     const holder = readHolder(path);
     if (holder === null) continue;
-    if (await isHeld(holder, options)) throw alreadyRunning(path, holder);
+    if (await isHeld(holder, own, options)) throw alreadyRunning(path, holder, own);
     if (depth >= DEPTH_MAX) break;
     await takeOver(path, holder, options, depth);
   }
@@ -87,13 +91,14 @@ async function takeOver(path: string, dead: Holder, options: LockOptions, depth:
   }
 }
 
-function describeSelf(): Holder {
+function describeSelf(path: string): Holder {
   return {
     pid: process.pid,
-    start: readProcess(process.pid)?.startTag ?? '',
-    boot: readBootId() ?? '',
+    start: system.process(process.pid)?.startTag ?? '',
+    boot: system.bootId() ?? '',
     host: hostname(),
     pid_namespace: readPidNamespace(),
+    is_shared: mayBeShared(path),
     nonce: randomBytes(8).toString('hex'),
   };
 }
@@ -135,22 +140,30 @@ function jsonOrNull(text: string): unknown {
   }
 }
 
+function mayBeShared(path: string): boolean {
+  const type = ifThere(() => statfsSync(dirname(path)).type, [...UNREADABLE, 'ENOSYS']);
+  return type === null || !system.isOwnDisk(type);
+}
+
 /** A holder that can't be looked up from here counts as alive, unless `holderAnswers` denies it. */
-async function isHeld(holder: Holder, options: LockOptions): Promise<boolean> {
-  const boot = readBootId();
-  // After a reboot the holder is dead. One on another machine (a network file system) counts as alive.
-  if (boot !== null && holder.boot !== '' && holder.boot !== boot) return holder.host !== hostname();
-  if (holder.pid_namespace !== readPidNamespace()) return (await options.holderAnswers?.()) ?? true;
-  const start = readProcess(holder.pid)?.startTag ?? null;
-  return start !== null && (holder.start === '' || start === holder.start);
+async function isHeld(holder: Holder, own: Holder, options: LockOptions): Promise<boolean> {
+  if (own.boot !== '' && holder.boot !== '' && holder.boot !== own.boot) {
+    // After a reboot the holder is dead. A Mac changes its host name with the network, so another name means another
+    // machine only where the disk may be shared.
+    if (holder.host === own.host) return false;
+    return holder.is_shared === true || own.is_shared === true || ((await options.holderAnswers?.()) ?? false);
+  }
+  if (holder.pid_namespace !== own.pid_namespace) return (await options.holderAnswers?.()) ?? true;
+  return holder.start === '' ? system.process(holder.pid) !== null : system.runsSince(holder.pid, holder.start);
 }
 
 function release(path: string, own: Holder): void {
   if (readHolder(path)?.nonce === own.nonce) unlinkSync(path);
 }
 
-function alreadyRunning(path: string, holder: Holder): MeshError {
-  const elsewhere = holder.host === hostname() ? '' : ` on ${holder.host}, as far as can be told from here`;
+function alreadyRunning(path: string, holder: Holder, own: Holder): MeshError {
+  const isHere = holder.host === own.host || (holder.boot === own.boot && holder.pid_namespace === own.pid_namespace);
+  const elsewhere = isHere ? '' : ` on ${holder.host}, as far as can be told from here`;
   const remedy =
     elsewhere === '' ? `Use it, or end it with \`${ownCommand('down')}\`.` : `If none does, remove ${path}.`;
   return new MeshError(

@@ -3,7 +3,7 @@ import { getPriority } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { runProgram } from '../../../src/host/run-program.ts';
-import { readProcess } from '../../../src/host/process-table.ts';
+import { system } from '../../../src/host/system/system.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -121,5 +121,5 @@ async function turnsUntil(condition: () => boolean): Promise<void> {
 async function expectGone(pidFile: string): Promise<void> {
   expect(existsSync(pidFile)).toBe(true);
   const pid = Number(readFileSync(pidFile, 'utf8'));
-  await expect.poll(() => readProcess(pid), { timeout: 60_000 }).toBeNull();
+  await expect.poll(() => system.process(pid), { timeout: 60_000 }).toBeNull();
 }

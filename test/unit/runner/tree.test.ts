@@ -2,8 +2,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { silentLogger } from '../../../src/base/log.ts';
-import type { ProcessRow } from '../../../src/host/process-table.ts';
-import { readProcess, readProcessTable } from '../../../src/host/process-table.ts';
+import type { ProcessRow } from '../../../src/host/system/port.ts';
+import { system } from '../../../src/host/system/system.ts';
 import { membersOf, TreeHunt } from '../../../src/adapters/process/tree.ts';
 import { startFailure } from '../../../src/adapters/process/spawn.ts';
 import { newJob } from './rig.ts';
@@ -60,7 +60,7 @@ it('who may still end by itself has the time for it, also where this process was
   const child = spawn('sleep', ['98765'], { stdio: 'ignore', detached: true });
   const pid = child.pid ?? 0;
   const hunt = new TreeHunt({ job: newJob(), attempt: 1, leaderPid: pid }, null, silentLogger);
-  const waiting = hunt.waitUntilGone(hunt.look(), 200, []);
+  const waiting = hunt.waitUntilGone(await hunt.look(), 200, []);
   // The clock goes on, and nobody gets to run.
   const heldUp = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000);
   await vi.advanceTimersByTimeAsync(5);
@@ -72,11 +72,11 @@ it('who may still end by itself has the time for it, also where this process was
 });
 
 describe('the table', () => {
-  it('holds this process as the system knows it', () => {
-    const own = readProcess(process.pid);
+  it('holds this process as the system knows it', async () => {
+    const own = system.process(process.pid);
     expect(own).toMatchObject({ pid: process.pid, ppid: process.ppid });
-    expect(readProcessTable()).toContainEqual(own);
-    expect(readProcess(2 ** 30)).toBeNull();
+    expect((await system.processes()).rows).toContainEqual(own);
+    expect(system.process(2 ** 30)).toBeNull();
   });
 });
 

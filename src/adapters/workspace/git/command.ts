@@ -2,7 +2,7 @@ import { spawn, type SpawnOptions } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import { messageOf, systemCodeOf } from '../../../base/errors.ts';
 import { err, ok, type Result } from '../../../base/result.ts';
-import { signalGroup } from '../../../host/process-table.ts';
+import { signalGroup } from '../../../host/signals.ts';
 
 const GIT_TIMEOUT_MS = 60_000;
 /** This is enough for about five million paths. */

@@ -1,13 +1,10 @@
 import { lstatSync, rmSync, statfsSync, type Stats, writeFileSync } from 'node:fs';
 import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
+import { system } from '../../../host/system/system.ts';
 import { listNames, lookAt, nativePath, temporaryName } from '../files/byte-files.ts';
 
 /** The bits of a double after its first one. */
 const MANTISSA_BITS = 52;
-/** On these, a folder's times always change with its names: ext2 to ext4, XFS, Btrfs, tmpfs, F2FS, ZFS, overlayfs. */
-const TELLING_FILE_SYSTEMS: ReadonlySet<number> = new Set([
-  0xef53, 0x58465342, 0x9123683e, 0x01021994, 0xf2f52010, 0x2fc12fc1, 0x794c7630,
-]);
 
 /** What tells one state of a file or folder from the next. */
 export type Stamp = Pick<Stats, 'ino' | 'size' | 'mtimeMs' | 'ctimeMs'>;
@@ -39,7 +36,7 @@ export const inodeOf = (path: string, stat: Stats): string =>
 /** Tells a folder from another that takes its place. The device's number is left out: it may change at a restart. */
 export function identityOf(stat: Stats): string {
   // Where Linux refuses statx(2), Node.js gives the time of the last change for that of birth, even for /proc.
-  const proc = process.platform === 'linux' ? lookAt('/proc') : null;
+  const proc = system.hasProc ? lookAt('/proc') : null;
   const hasBirth = stat.birthtimeMs > 0 && (proc === null || proc.birthtimeMs !== proc.ctimeMs);
   return hasBirth ? `${stat.ino}:${stat.birthtimeMs}` : `${stat.ino}`;
 }
@@ -47,8 +44,7 @@ export function identityOf(stat: Stats): string {
 /** Whether the times of folders on this folder's disk show that their names have changed. */
 export function doTimesTell(folder: string): boolean {
   const type = ifThere(() => statfsSync(nativePath(folder)).type, [...UNREADABLE, 'ENOSYS']);
-  // macOS numbers file systems as it loads them. The one of its system disk tells.
-  return (process.platform === 'darwin' && type === statfsSync('/').type) || TELLING_FILE_SYSTEMS.has(type ?? 0);
+  return type !== null && system.isOwnDisk(type);
 }
 
 const otherSpelling = (name: string): string =>
@@ -67,7 +63,7 @@ export function foldsNamesIn(folder: string): boolean {
   const probe = temporaryName('spelling', folder);
   const file = nativePath(`${folder}/${probe}`);
   const made = ifThere(() => writeFileSync(file, '', { flag: 'wx' }), [...UNREADABLE, 'EROFS', 'ENOSPC', 'EDQUOT']);
-  if (made === null) return process.platform === 'darwin';
+  if (made === null) return system.foldsNames;
   const isFound = has(otherSpelling(probe));
   rmSync(file, { force: true });
   return isFound;

@@ -2,6 +2,7 @@ import { type FSWatcher, watch } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { systemCodeOf } from '../../../base/errors.ts';
 import { UNSEEN } from '../../../host/if-there.ts';
+import { system } from '../../../host/system/system.ts';
 import { below, nameOf } from '../../../wire/tree-path.ts';
 import { isTemporary, nativePath } from '../files/byte-files.ts';
 
@@ -31,7 +32,7 @@ export class FolderWatch {
    * @param isNew another folder may have taken its place @returns true if a new watch began
    */
   add(folder: string, isNew: boolean): boolean {
-    const recursive = process.platform === 'darwin';
+    const recursive = system.watchesTrees;
     const before = this.#watchers.get(folder);
     if (this.#isEnded || (recursive && folder !== '') || (before !== undefined && !isNew)) return false;
     try {

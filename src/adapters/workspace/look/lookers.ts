@@ -2,6 +2,7 @@ import type { Stats } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { bytesOfText, textOfBytes } from '../../../base/byte-text.ts';
 import { err, ok, type Result } from '../../../base/result.ts';
+import { system } from '../../../host/system/system.ts';
 import { DecidedSecrets } from '../../../core/workspace/secret-files.ts';
 import type { ScanRefusal, ScanRequest } from '../../../ports/workspace.ts';
 import type { Entry } from '../../../wire/entry.ts';
@@ -107,8 +108,7 @@ class FolderLooker<Rules, Seen extends Look> implements Looker<Rules, Seen> {
   async #lookNow(rules: Rules, depth: LookDepth): Promise<Result<Seen, ScanRefusal>> {
     const side = this.#sideOf(rules);
     // The reports of Linux are complete at once. Those of macOS come late.
-    const hasReports =
-      process.platform === 'linux' ? depth !== 'thorough' : process.platform === 'darwin' && depth === 'hinted';
+    const hasReports = system.watchesTrees ? depth === 'hinted' : depth !== 'thorough';
     if (hasReports) this.#watch ??= new FolderWatch(this.#root);
     const watch = this.#watch;
     const taken = (await watch?.take()) ?? new Set<string>();

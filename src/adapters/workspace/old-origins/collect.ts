@@ -1,6 +1,7 @@
 import { readlinkSync } from 'node:fs';
 import { bytesOfText, textOfBytes } from '../../../base/byte-text.ts';
 import { systemCodeOf } from '../../../base/errors.ts';
+import { system } from '../../../host/system/system.ts';
 import type { OldJob } from '../../../ports/workspace.ts';
 import type { ChangeList } from '../../../wire/change-pack.ts';
 import {
@@ -16,7 +17,6 @@ import { MANIFEST_ENTRIES_MAX, type ManifestEntry, type TreePath } from '../../.
 import { parseChangedPath, shownPath, wrongWithKind } from '../../../wire/tree-path.ts';
 import { isSettled } from '../files/disk-clock.ts';
 import { isDiskFull } from '../files/file-content.ts';
-import { openForWriting } from '../side/open-files.ts';
 import { TreeChanges } from './changes.ts';
 import { fitsStamp, GONE, type Ledger, type Row } from './ledger.ts';
 import { FILE_BYTES_MAX, PackWriter } from './pack-writer.ts';
@@ -110,7 +110,7 @@ class Collector {
     const files = changed.flatMap((found) =>
       found.stat.isFile() ? [{ found, path: `${root}/${found.path}`, stat: found.stat }] : [],
     );
-    const open = new Set(openForWriting(files).map(({ found }) => found));
+    const open = new Set(system.openForWriting(files).map(({ found }) => found));
     return changed.filter((found) => !open.has(found));
   }
 

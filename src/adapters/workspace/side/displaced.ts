@@ -13,12 +13,12 @@ import { bytesOfText } from '../../../base/byte-text.ts';
 import { systemCodeOf } from '../../../base/errors.ts';
 import { MIB } from '../../../base/units.ts';
 import { ifThere, UNSEEN } from '../../../host/if-there.ts';
+import { system } from '../../../host/system/system.ts';
 import { below, folderOf } from '../../../wire/tree-path.ts';
 import { lookAt, pathOf, readBytes, temporaryName } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { TreeFolders } from '../files/tree-folders.ts';
-import { openForWriting } from './open-files.ts';
 
 /** A displaced file that is larger than this and has grown is put back beside the new one, not appended to it. */
 const APPENDED_TO_BYTES_MAX = 64 * MIB;
@@ -93,7 +93,7 @@ export class Displaced {
       if (stat === null) this.#notes.set(path, null);
       return stat === null ? [] : [{ path, note, stat }];
     });
-    const open = new Set(openForWriting(files.filter(({ note, stat }) => note.path !== null && stat.isFile())));
+    const open = new Set(system.openForWriting(files.filter(({ note, stat }) => note.path !== null && stat.isFile())));
     for (const file of files) {
       if (open.has(file) && !file.note.isUnreplaced) continue;
       const { path, size, mtimeMs, isUnreplaced } = file.note;

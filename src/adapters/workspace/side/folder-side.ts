@@ -18,6 +18,7 @@ import { MeshError } from '../../../base/errors.ts';
 import { MIB } from '../../../base/units.ts';
 import { ifThere, UNSEEN } from '../../../host/if-there.ts';
 import type { SpareBuffers } from '../../../host/spare-buffers.ts';
+import { system } from '../../../host/system/system.ts';
 import type { Entry } from '../../../wire/entry.ts';
 import type { Chunk } from '../../../wire/manifest.ts';
 import {
@@ -37,7 +38,6 @@ import { at, Remover, TreeFolders, type TreeOwner } from '../files/tree-folders.
 import { Turn } from '../files/turn.ts';
 import { timeUsOf } from '../look/lookers.ts';
 import { Displaced } from './displaced.ts';
-import { openForWriting } from './open-files.ts';
 import { type Memory, Placer } from './placer.ts';
 
 const READ_BYTES = MIB;
@@ -191,7 +191,7 @@ export class FolderSide implements Side {
         const stat = ifThere(() => folders.look(name), UNSEEN);
         return stat?.isFile() === true ? [{ name, path: `${root}/${name}`, stat }] : [];
       });
-      return openForWriting(files).map(({ name }) => name);
+      return system.openForWriting(files).map(({ name }) => name);
     });
   }
 

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { MeshError } from '../../../base/errors.ts';
-import { isInForeground } from '../../../host/process-table.ts';
+import { system } from '../../../host/system/system.ts';
 import type { JobHandle } from '../../../node/api/client.ts';
 import type { JobEvent, TerminalSize } from '../../../node/api/types.ts';
 import type { JobOptions } from '../job-options.ts';
@@ -15,7 +15,7 @@ const ENDING_MS = 1000;
 export function getsTerminal({ tty, n: isWithoutStdin }: JobOptions, json: boolean): boolean {
   if (tty !== undefined) return tty;
   if (isWithoutStdin === true || json) return false;
-  return process.stdin.isTTY && process.stdout.isTTY && process.stderr.isTTY && isInForeground();
+  return process.stdin.isTTY && process.stdout.isTTY && process.stderr.isTTY && system.isInForeground();
 }
 
 export const terminalSize = (): TerminalSize => ({

@@ -1,7 +1,9 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { availableIn, detectGpus, readOnBattery } from '../../../../src/adapters/os/hardware.ts';
+import { detectGpus } from '../../../../src/adapters/os/hardware.ts';
+import { Linux } from '../../../../src/host/system/linux.ts';
+import { availableIn } from '../../../../src/host/system/macos.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -11,7 +13,7 @@ describe('GPUs', () => {
   it('names those of NVIDIA whose device is here', async () => {
     const root = folder();
     writeTree(root, { 'proc/driver/nvidia/gpus/0000:01:00.0/information': 'Model: \t\t NVIDIA L4\nIRQ: 1\n' });
-    const look = () => detectGpus({ platform: 'linux', root, nvidiaSmi: null, env, timeoutMs: 60_000 });
+    const look = () => detectGpus({ root, nvidiaSmi: null, env, timeoutMs: 60_000 });
     expect(await look()).toEqual([]);
     writeTree(root, { 'dev/nvidia0': '', 'dev/nvidiactl': '' });
     expect(await look()).toEqual(['NVIDIA L4']);
@@ -21,11 +23,8 @@ describe('GPUs', () => {
     const root = folder();
     const good = writeScript(join(root, 'nvidia-smi'), 'echo "NVIDIA A100"; echo "NVIDIA A100"');
     const bad = writeScript(join(root, 'broken'), 'echo "has failed because"; exit 9');
-    expect(await detectGpus({ platform: 'linux', root, nvidiaSmi: good, env, timeoutMs: 60_000 })).toEqual([
-      'NVIDIA A100',
-      'NVIDIA A100',
-    ]);
-    expect(await detectGpus({ platform: 'linux', root, nvidiaSmi: bad, env, timeoutMs: 60_000 })).toEqual([]);
+    expect(await detectGpus({ root, nvidiaSmi: good, env, timeoutMs: 60_000 })).toEqual(['NVIDIA A100', 'NVIDIA A100']);
+    expect(await detectGpus({ root, nvidiaSmi: bad, env, timeoutMs: 60_000 })).toEqual([]);
   });
 
   it.runIf(process.platform === 'linux')('names others, and waits for no program in this thread', async () => {
@@ -35,7 +34,7 @@ describe('GPUs', () => {
     writeScript(join(root, 'dmidecode'), `touch ${asked}; until [ -e ${go} ]; do sleep 0.05; done`);
     writeScript(join(root, 'lspci'), 'echo "03:00.0 VGA compatible controller: Intel Corporation Arc A770 (rev 08)"');
     const path = { PATH: `${root}:${env.PATH}` };
-    const looking = detectGpus({ platform: 'linux', root, nvidiaSmi: null, env: path, timeoutMs: 60_000 });
+    const looking = detectGpus({ root, nvidiaSmi: null, env: path, timeoutMs: 60_000 });
     await vi.waitFor(() => expect(existsSync(asked)).toBe(true), { timeout: 60_000 });
     writeFileSync(go, '');
     expect(await looking).toEqual(['Arc A770']);
@@ -64,7 +63,7 @@ describe('battery', () => {
       root,
       Object.fromEntries(Object.entries(files).map(([name, text]) => [`sys/class/power_supply/${name}`, text])),
     );
-    return readOnBattery('linux', root);
+    return new Linux().isOnBattery(`${root}/sys/class/power_supply`);
   };
 
   it.each([

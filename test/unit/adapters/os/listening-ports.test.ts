@@ -1,16 +1,6 @@
-import { createServer } from 'node:net';
 import { expect, test } from 'vitest';
-import { listeningPorts, openPortsInNetstat, openPortsInProc } from '../../../../src/adapters/os/listening-ports.ts';
-
-test('ports are those that something listens on now', async () => {
-  const server = createServer();
-  const port = await new Promise<number>((settle) => {
-    server.listen(0, '127.0.0.1', () => settle((server.address() as { port: number }).port));
-  });
-  expect(await listeningPorts()).toContain(port);
-  await new Promise((settle) => server.close(settle));
-  expect(await listeningPorts()).not.toContain(port);
-});
+import { openPortsInProc } from '../../../../src/host/system/linux.ts';
+import { openPortsInNetstat } from '../../../../src/host/system/macos.ts';
 
 test('tables of the system are read without connections that are under way', () => {
   const rows = [

@@ -26,10 +26,10 @@ function machine(files: Readonly<Record<string, string>> = {}) {
   writeTree(root, { ...MACHINE, ...files });
   const clock = { nowMs: 0 };
   const sampler: LoadSampler = createLoadSampler({
-    platform: 'linux',
+    hasProc: true,
     root,
     nowMs: () => clock.nowMs,
-    availableBytes: () => null,
+    memory: () => null,
   });
   return { sampler, clock, write: (more: Readonly<Record<string, string>>) => writeTree(root, more) };
 }
@@ -174,10 +174,10 @@ describe('load in a container', () => {
 describe('load elsewhere', () => {
   it('uses what Node.js offers, and the measured available memory', () => {
     const sampler = createLoadSampler({
-      platform: 'darwin',
+      hasProc: false,
       root: folder(),
       nowMs: () => 0,
-      availableBytes: () => 0,
+      memory: () => ({ availableBytes: 0, isShort: true }),
     });
     const load = sampler.sample();
     expect(load.memory_percent).toBe(100);

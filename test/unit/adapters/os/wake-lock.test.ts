@@ -3,7 +3,9 @@ import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { WakeLock } from '../../../../src/adapters/os/wake-lock.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { readProcess } from '../../../../src/host/process-table.ts';
+import { Linux } from '../../../../src/host/system/linux.ts';
+import { Macos } from '../../../../src/host/system/macos.ts';
+import { system } from '../../../../src/host/system/system.ts';
 import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -18,7 +20,8 @@ function machine(platform: NodeJS.Platform, program: string, ...lines: readonly 
   const warnings: object[] = [];
   const log = { ...silentLogger, warn: (_message: string, fields?: object) => void warnings.push(fields ?? {}) };
   const clock = { nowMs: 0 };
-  const lock = new WakeLock({ log, platform, path: `${bin}:/usr/bin:/bin`, nowMs: () => clock.nowMs });
+  const words = (platform === 'linux' ? new Linux() : new Macos()).keepsAwake;
+  const lock = new WakeLock({ log, words, path: `${bin}:/usr/bin:/bin`, nowMs: () => clock.nowMs });
   const seen = (): { pid: number; args: string }[] =>
     readFileSync(started, 'utf8')
       .split('\n')
@@ -38,9 +41,9 @@ describe('a machine', () => {
     await vi.waitFor(() => expect(seen()).toHaveLength(1), WAIT);
     const [{ pid, args } = { pid: 0, args: '' }] = seen();
     expect(args).toContain(words);
-    expect(readProcess(pid)).not.toBeNull();
+    expect(system.process(pid)).not.toBeNull();
     lock.keepAwake(false);
-    await vi.waitFor(() => expect(readProcess(pid)).toBeNull(), WAIT);
+    await vi.waitFor(() => expect(system.process(pid)).toBeNull(), WAIT);
     expect(seen()).toHaveLength(1);
     lock.keepAwake(true);
     await vi.waitFor(() => expect(seen()).toHaveLength(2), WAIT);

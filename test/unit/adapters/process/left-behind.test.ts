@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { afterEach, expect, it } from 'vitest';
+import { system } from '../../../../src/host/system/system.ts';
 import { leftBehind, type TreeHunt } from '../../../../src/adapters/process/tree.ts';
-import { readProcess } from '../../../../src/host/process-table.ts';
 
 const started: ChildProcess[] = [];
 afterEach(() => {
@@ -11,15 +11,15 @@ afterEach(() => {
 // Other systems don't tell the newest pid, so all processes are read there.
 it.skipIf(process.platform !== 'linux')(
   'finds what a process started that had ended before it was looked at (Linux)',
-  () => {
+  async () => {
     const { pid: leader } = spawnSync('true');
     spawnSync('true');
-    const look = (from = 1, to = Number.POSITIVE_INFINITY) => {
-      const found = started.flatMap(({ pid = 0 }) => (pid >= from && pid <= to ? [readProcess(pid)] : []));
+    const look = async (from = 1, to = Number.POSITIVE_INFINITY) => {
+      const found = started.flatMap(({ pid = 0 }) => (pid >= from && pid <= to ? [system.process(pid)] : []));
       if (started.length === 0) started.push(spawn('sleep', ['1000'], { stdio: 'ignore' }));
       return found.filter((row) => row !== null);
     };
     const hunt: Pick<TreeHunt, 'look'> = { look };
-    expect(leftBehind(hunt, leader, 0).map(({ pid }) => pid)).toEqual([started[0]?.pid]);
+    expect((await leftBehind(hunt, leader, 0)).map(({ pid }) => pid)).toEqual([started[0]?.pid]);
   },
 );

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { afterEach, expect, test } from 'vitest';
 import type { JobId } from '../../../../src/base/ids.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
-import { MemoryWatch, processesOfPs } from '../../../../src/node/executor/memory-watch.ts';
+import { MemoryWatch } from '../../../../src/node/executor/memory-watch.ts';
 import { until } from '../../../fixtures/nodes.ts';
 
 const MIB = 2 ** 20;
@@ -49,12 +49,3 @@ test.runIf(process.platform === 'linux')(
     expect(watch.ended(attempt)).toBeNull();
   },
 );
-
-test('the output of ps on other systems is understood', () => {
-  const { table, bytesOf } = processesOfPs('  1     0     1   100\n 20     1    20  2048\n\n');
-  expect(table.map(({ pid, ppid, pgid }) => [pid, ppid, pgid])).toEqual([
-    [1, 0, 1],
-    [20, 1, 20],
-  ]);
-  expect([bytesOf(20), bytesOf(3)]).toEqual([2 * MIB, 0]);
-});

@@ -4,8 +4,9 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { build } from 'esbuild';
-import { describe, expect, it } from 'vitest';
-import { readBootId, readPidNamespace, readProcess } from '../../../../src/host/process-table.ts';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { readPidNamespace } from '../../../../src/host/system/linux.ts';
+import { system } from '../../../../src/host/system/system.ts';
 import { acquireLock } from '../../../../src/node/runtime/lock.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { sized } from '../../../fixtures/soak.ts';
@@ -17,8 +18,8 @@ function lockFile(changes: Readonly<Record<string, unknown>> = {}): string {
   const path = join(folder(), 'daemon.lock');
   const holder = {
     pid: process.pid,
-    start: readProcess(process.pid)?.startTag,
-    boot: readBootId(),
+    start: system.process(process.pid)?.startTag,
+    boot: system.bootId(),
     host: hostname(),
     pid_namespace: readPidNamespace(),
     nonce: '0123456789abcdef',
@@ -66,10 +67,20 @@ describe('the daemon lock', () => {
   });
 
   it('is not taken from another machine that shares the folder', async () => {
-    await expect(acquireLock(lockFile({ boot: 'other', host: 'other-host' }))).rejects.toMatchObject({
+    await expect(acquireLock(lockFile({ boot: 'other', host: 'other-host', is_shared: true }))).rejects.toMatchObject({
       code: 'already_running',
       message: expect.stringContaining('on other-host'),
     });
+  });
+
+  it('is taken after a reboot under another host name, unless the disk is a shared one or the holder answers', async () => {
+    const path = lockFile({ boot: 'other', host: 'name-in-another-network' });
+    await expect(acquireLock(path, { holderAnswers: async () => true })).rejects.toThrow('already runs');
+    const isOwnDisk = vi.spyOn(system, 'isOwnDisk').mockReturnValue(false);
+    onTestFinished(() => isOwnDisk.mockRestore());
+    await expect(acquireLock(path)).rejects.toThrow('on name-in-another-network');
+    isOwnDisk.mockReturnValue(true);
+    (await acquireLock(path)).release();
   });
 
   it('of another container is taken only if its holder does not answer', async () => {
@@ -149,7 +160,7 @@ describe('the daemon lock between processes', () => {
 
 describe('the identity of a process', () => {
   it('names a living one and no other', async () => {
-    expect(readProcess(process.pid)?.startTag).toBe(readProcess(process.pid)?.startTag);
-    expect(readProcess(await pidOfTheDead())).toBeNull();
+    expect(system.process(process.pid)?.startTag).toBe(system.process(process.pid)?.startTag);
+    expect(system.process(await pidOfTheDead())).toBeNull();
   });
 });

@@ -1,0 +1,197 @@
+import { promises, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { KIB } from '../../base/units.ts';
+import { ifThere, UNREADABLE, UNSEEN, whenThere } from '../if-there.ts';
+import type { FileToAsk, ProcessRow, ProcessTable, System } from './port.ts';
+
+const DIGITS = /^[0-9]+$/;
+/** No Linux has fewer, unless somebody lowered pid_max. */
+export const PIDS_MIN = 32_768;
+/** So many pids are tried one by one. Listing a large machine's processes takes longer. */
+const PIDS_TRIED_MAX = 32;
+/** O_WRONLY or O_RDWR. The kernel shows the flags as an octal number. */
+const WRITING = 0o3;
+/** TCP_LISTEN in /proc/net/tcp: see proc(5) and the kernel's tcp_states.h. */
+const LISTENS = '0A';
+/** The types of ext2 to ext4, XFS, Btrfs, tmpfs, F2FS, ZFS and overlayfs. */
+const OWN_DISKS = [0xef53, 0x58465342, 0x9123683e, 0x01021994, 0xf2f52010, 0x2fc12fc1, 0x794c7630];
+
+/** A file of /proc, or '' if it can't be read. What is not UTF-8 becomes U+FFFD: other encodings are slow. */
+const readProc = (file: string): string => ifThere(() => readFileSync(file, 'utf8'), UNSEEN) ?? '';
+const allPids = (): number[] => readdirSync('/proc').flatMap((name) => (DIGITS.test(name) ? [Number(name)] : []));
+
+/** The fields of `/proc/PID/stat` from the state on, see proc(5). The name before it may hold any byte. */
+function statOf(pid: number | 'self'): string[] {
+  const stat = readProc(`/proc/${pid}/stat`);
+  return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+}
+
+/** Reads /proc and /sys. `System` explains the members. */
+export class Linux implements System {
+  readonly hasProc = true;
+  readonly hasNamespaces = true;
+  readonly hasAccountFiles = true;
+  readonly foldsNames = false;
+  readonly watchesTrees = false;
+  readonly guardsLocalNetwork = false;
+  readonly socketPathBytesMax = 107;
+  readonly serviceManager = 'systemd';
+  readonly setsClock = 'sudo timedatectl set-ntp true';
+  readonly keepsAwake = [
+    'systemd-inhibit',
+    '--what=sleep:idle',
+    '--who=meshwork',
+    '--why=runs jobs of other nodes',
+  ] as const;
+  readonly askMemory = null;
+
+  /** The start tag is in clock ticks since the boot. */
+  process(pid: number): ProcessRow | null {
+    const { 0: state, 1: ppid, 2: pgid, 3: sid, 19: startTag } = statOf(pid);
+    if (startTag === undefined || state === 'Z' || state === 'X') return null;
+    return { pid, ppid: Number(ppid), pgid: Number(pgid), sid: Number(sid), startTag };
+  }
+
+  runsSince(pid: number, startTag: string): boolean {
+    return this.process(pid)?.startTag === startTag;
+  }
+
+  mayLive({ pid, startTag }: ProcessRow): boolean {
+    return this.runsSince(pid, startTag);
+  }
+
+  /** If `toPid` is near, the list ends there and has threads, too. */
+  async processes(fromPid = 1, toPid = Number.POSITIVE_INFINITY): Promise<ProcessTable> {
+    const count = toPid - fromPid + 1;
+    const pids =
+      count > 0 && count <= PIDS_TRIED_MAX
+        ? Array.from({ length: count }, (_, index) => fromPid + index)
+        : allPids().filter((pid) => pid >= fromPid);
+    return {
+      rows: pids.flatMap((pid) => this.process(pid) ?? []),
+      bytesOf: (pid) => Number(/^RssAnon:\s*(\d+) kB$/m.exec(readProc(`/proc/${pid}/status`))?.[1] ?? 0) * KIB,
+    };
+  }
+
+  commandLineOf(pid: number): string {
+    return readProc(`/proc/${pid}/cmdline`).replaceAll('\0', ' ');
+  }
+
+  ownCommandLines(): { readonly pid: number; readonly line: string }[] {
+    const own = allPids().filter((pid) => ifThere(() => statSync(`/proc/${pid}`).uid, UNSEEN) === process.getuid?.());
+    return own.map((pid) => ({ pid, line: this.commandLineOf(pid) }));
+  }
+
+  isInForeground(): boolean {
+    const { 2: group, 5: foreground } = statOf('self');
+    // 0 or less: no controlling terminal, or one of another pid namespace. Nothing stops the process then.
+    return foreground === group || Number(foreground) <= 0;
+  }
+
+  bootId(): string | null {
+    return readProc('/proc/sys/kernel/random/boot_id').trim() || null;
+  }
+
+  openForWriting<T extends FileToAsk>(files: readonly T[]): T[] {
+    const inodes = files.length === 0 ? null : writtenInodes(files);
+    return files.filter(({ stat }) => inodes?.has(stat.ino));
+  }
+
+  isOwnDisk(type: number): boolean {
+    return OWN_DISKS.includes(type);
+  }
+
+  async listeningPorts(): Promise<ReadonlySet<number>> {
+    return new Set(openPortsInProc(`${await textOf('/proc/net/tcp')}\n${await textOf('/proc/net/tcp6')}`));
+  }
+
+  async isOnBattery(folder = '/sys/class/power_supply'): Promise<boolean> {
+    let isDischarging = false;
+    for (const supply of (await whenThere(promises.readdir(folder), UNREADABLE)) ?? []) {
+      const told = (name: string): Promise<string> => textOf(join(folder, supply, name));
+      const type = await told('type');
+      if (type === 'Mains' && (await told('online')) === '1') return false;
+      // Batteries of mice and the like have the scope `Device`.
+      if (type === 'Battery' && (await told('scope')) !== 'Device')
+        isDischarging ||= (await told('status')) === 'Discharging';
+    }
+    return isDischarging;
+  }
+
+  async stubs(): Promise<ReadonlySet<string>> {
+    return new Set();
+  }
+}
+
+const textOf = async (path: string): Promise<string> =>
+  (await whenThere(promises.readFile(path, 'utf8'), UNREADABLE))?.trim() ?? '';
+
+export function openPortsInProc(table: string): number[] {
+  return table.split('\n').flatMap((line) => {
+    const [, local = '', , state] = line.trim().split(/\s+/);
+    return state === LISTENS ? [Number.parseInt(local.slice(local.lastIndexOf(':') + 1), 16)] : [];
+  });
+}
+
+/** Compares inodes, since processes may see a tree at other paths. Names come first: they never wait for a mount. */
+function writtenInodes(files: readonly FileToAsk[]): ReadonlySet<number> {
+  const names = new Set(files.map(({ path }) => basename(path)));
+  const hasOtherNames = files.some(({ stat }) => stat.nlink > 1);
+  const wanted = new Set(files.map(({ stat }) => `${stat.dev} ${stat.ino}`));
+  const open = new Set<number>();
+  for (const pid of allPids()) {
+    if (pid === process.pid) continue;
+    for (const fd of ifThere(() => readdirSync(`/proc/${pid}/fd`), UNREADABLE) ?? []) {
+      const target = ifThere(() => readlinkSync(`/proc/${pid}/fd/${fd}`, 'latin1'), UNREADABLE) ?? '';
+      // A file that was linked aside and replaced still shows its old name, as deleted.
+      const mayBe = hasOtherNames || names.has(basename(target)) || target.endsWith(' (deleted)');
+      if (!target.startsWith('/') || !mayBe) continue;
+      const info = ifThere(() => readFileSync(`/proc/${pid}/fdinfo/${fd}`, 'utf8'), UNREADABLE) ?? '';
+      if ((Number.parseInt(/^flags:\s*(\d+)/m.exec(info)?.[1] ?? '0', 8) & WRITING) === 0) continue;
+      const stat = ifThere(() => statSync(`/proc/${pid}/fd/${fd}`), UNREADABLE);
+      if (stat !== null && wanted.has(`${stat.dev} ${stat.ino}`)) open.add(stat.ino);
+    }
+  }
+  return open;
+}
+
+// Only Linux tells what follows. On macOS these functions find no /proc, and answer that they do not know.
+
+/** For a process whose stdin is a pipe: its processor time in clock ticks. A shell gives others /dev/null. */
+export function pipeReaderAt(pid: number): { readonly ticks: number; readonly isBusy: boolean } | null {
+  const stdin = ifThere(() => readlinkSync(`/proc/${pid}/fd/0`), UNSEEN);
+  if (stdin?.startsWith('pipe:') !== true) return null;
+  const fields = statOf(pid);
+  // `R` runs or waits for a core, `D` waits for a disk.
+  return { ticks: Number(fields[11]) + Number(fields[12]), isBusy: fields[0] === 'R' || fields[0] === 'D' };
+}
+
+/** Pseudo-terminals have these major numbers (devices.txt of the kernel), each for 256 of them. */
+const PTS_MAJOR_MIN = 136;
+const PTS_MAJOR_MAX = 143;
+
+/** The pseudo-terminal of this process, such as `pts/3`; null if there is none. */
+export function terminalOf(): string | null {
+  const device = Number(statOf('self')[4] ?? 0);
+  const major = (device >> 8) & 0xfff;
+  if (major < PTS_MAJOR_MIN || major > PTS_MAJOR_MAX) return null;
+  return `pts/${(major - PTS_MAJOR_MIN) * 256 + (device & 0xff) + ((device >> 20) << 8)}`;
+}
+
+/** The environment with which a process was started, with a NUL before and after each entry. '' if it is unknown. */
+export function environmentOf(pid: number): string {
+  const entries = readProc(`/proc/${pid}/environ`);
+  return entries === '' ? '' : `\0${entries}`;
+}
+
+/** The pid that the system gave out last, in this pid namespace; null if the system doesn't tell. */
+export function lastPid(): number | null {
+  const last = Number(readProc('/proc/loadavg').trim().split(' ')[4]);
+  return Number.isInteger(last) && last > 0 ? last : null;
+}
+
+/** How many pids the system gives out before it begins anew: 4 million on most machines. */
+export const pidCount = (): number => Number(readProc('/proc/sys/kernel/pid_max')) || PIDS_MIN;
+
+/** The pid namespace of this process, or ''. Pids from another namespace mean nothing here. */
+export const readPidNamespace = (): string => ifThere(() => readlinkSync('/proc/self/ns/pid'), UNSEEN) ?? '';

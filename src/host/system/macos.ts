@@ -1,0 +1,187 @@
+import { execFile, spawnSync } from 'node:child_process';
+import { statfsSync } from 'node:fs';
+import { totalmem } from 'node:os';
+import { KIB, MIB } from '../../base/units.ts';
+import { pause } from '../pause.ts';
+import { isIdInUse } from '../signals.ts';
+import type { FileToAsk, MemoryReading, ProcessRow, ProcessTable, System } from './port.ts';
+
+const PS = '/bin/ps';
+const SYSCTL = '/usr/sbin/sysctl';
+const PS_COLUMNS = ['-o', 'pid=,ppid=,pgid=,rss=,stat=,lstart='];
+/** Without TZ, `ps` gives start times in the zone of the system's settings, which changes when a laptop travels. */
+const PROGRAM_OPTIONS = {
+  env: { LC_ALL: 'C', TZ: 'UTC0' },
+  encoding: 'utf8',
+  timeout: 10_000,
+  maxBuffer: 256 * MIB,
+} as const;
+/** Lists of all processes are at least so far apart. All who ask meanwhile share the next one. */
+const LIST_EVERY_MS_MIN = 250;
+/** Time zones differ from UTC by quarters of an hour, and by at most 14 hours. */
+const ZONE_STEP_MS = 900_000;
+const ZONE_MS_MAX = 56 * ZONE_STEP_MS;
+/** `kern.memorystatus_vm_pressure_level` is 1 while all is well, 2 as a warning, and 4 when memory is critical. */
+const PRESSURE_NORMAL = 1;
+/** So many paths fit on a command line of lsof. */
+const PATHS_PER_LSOF_MAX = 256;
+const XCODE_STUBS =
+  'ar as c++ c++filt cc clang clang++ g++ gcc git gnumake gmake ld lldb make nm objdump pip3 python3 strip swift swiftc xcodebuild m4';
+
+/** Asks Apple's programs. `System` explains the members. */
+export class Macos implements System {
+  readonly hasProc = false;
+  readonly hasNamespaces = false;
+  readonly hasAccountFiles = false;
+  readonly foldsNames = true;
+  readonly watchesTrees = true;
+  readonly guardsLocalNetwork = true;
+  readonly socketPathBytesMax = 103;
+  readonly serviceManager = 'launchd';
+  readonly setsClock = 'sudo sntp -sS time.apple.com';
+  readonly keepsAwake = ['caffeinate', '-i', '-s'] as const;
+  readonly #pathOf: (program: string) => string;
+  #nextTable: Promise<ProcessTable> | null = null;
+  #rested: Promise<void> = Promise.resolve();
+
+  /** @param pathOf says where a program is, given its usual path */
+  constructor(pathOf = (program: string): string => program) {
+    this.#pathOf = pathOf;
+  }
+
+  process(pid: number): ProcessRow | null {
+    if (!isIdInUse(pid)) return null;
+    const said = this.#askNow(PS, '-p', String(pid), ...PS_COLUMNS);
+    // A process must not pass for dead because `ps` has failed: its lock would be taken.
+    if (said === '' && isIdInUse(pid)) throw new Error(`${PS} says nothing about the process ${pid}`);
+    return tableIn(said).rows[0] ?? null;
+  }
+
+  runsSince(pid: number, startTag: string): boolean {
+    const found = this.process(pid)?.startTag;
+    if (found === undefined || startTag.endsWith(' UTC')) return found === startTag;
+    // Earlier releases wrote the local time, and did not name its zone.
+    const apartMs = Math.abs(Date.parse(`${startTag} UTC`) - Date.parse(found));
+    return apartMs <= ZONE_MS_MAX && apartMs % ZONE_STEP_MS === 0;
+  }
+
+  mayLive({ pid }: ProcessRow): boolean {
+    return isIdInUse(pid);
+  }
+
+  processes(): Promise<ProcessTable> {
+    this.#nextTable ??= this.#rested.then(async () => {
+      this.#nextTable = null;
+      this.#rested = pause(LIST_EVERY_MS_MIN);
+      const said = await this.#ask(PS, '-ax', ...PS_COLUMNS);
+      if (said === null) throw new Error(`${PS} has failed`);
+      return tableIn(said);
+    });
+    return this.#nextTable;
+  }
+
+  commandLineOf(pid: number): string {
+    return this.#askNow(PS, '-ww', '-p', String(pid), '-o', 'command=');
+  }
+
+  ownCommandLines(): { readonly pid: number; readonly line: string }[] {
+    const said = this.#askNow(PS, '-ww', '-U', String(process.getuid?.()), '-o', 'pid=,command=');
+    return [...said.matchAll(/^ *(\d+) +(.*)$/gm)].map(([, pid, line = '']) => ({ pid: Number(pid), line }));
+  }
+
+  isInForeground(): boolean {
+    // `+` marks the foreground. Without a controlling terminal (`??`), nothing stops the process.
+    return /\+|\?\?|^$/.test(this.#askNow(PS, '-p', String(process.pid), '-o', 'stat=,tty='));
+  }
+
+  bootId(): string | null {
+    return this.#askNow(SYSCTL, '-n', 'kern.bootsessionuuid').trim() || null;
+  }
+
+  openForWriting<T extends FileToAsk>(files: readonly T[]): T[] {
+    if (files.length === 0) return [];
+    const paths = files.map(({ path }) => Buffer.from(path, 'latin1').toString());
+    // For more paths, one list of all open files is quicker than lsof's search for each of them.
+    const named = paths.length > PATHS_PER_LSOF_MAX ? [] : ['--', ...paths];
+    const inodes = new Set<number>();
+    // lsof(8), "Output for other programs": `f` begins a file, `a` is its access and `i` its inode.
+    let isWritten = false;
+    for (const line of this.#askNow('/usr/sbin/lsof', '-w', '-n', '-P', '-F', 'fai', ...named).split('\n')) {
+      if (line.startsWith('f')) isWritten = false;
+      else if (line.startsWith('a')) isWritten = line === 'aw' || line === 'au';
+      else if (line.startsWith('i') && isWritten) inodes.add(Number(line.slice(1)));
+    }
+    return files.filter(({ stat }) => inodes.has(stat.ino));
+  }
+
+  /** macOS numbers file systems as it loads them, so the type is compared with that of its system disk. */
+  isOwnDisk(type: number): boolean {
+    return type === statfsSync('/').type;
+  }
+
+  async listeningPorts(): Promise<ReadonlySet<number>> {
+    return new Set(openPortsInNetstat((await this.#ask('/usr/sbin/netstat', '-anp', 'tcp')) ?? ''));
+  }
+
+  /** A healthy Mac keeps its memory full and compresses what rests, so only the pressure says whether it is short. */
+  readonly askMemory = async (): Promise<MemoryReading> => {
+    const level = await this.#ask(SYSCTL, '-n', 'kern.memorystatus_vm_pressure_level');
+    const availableBytes = availableIn((await this.#ask('/usr/bin/vm_stat')) ?? '', totalmem());
+    return { availableBytes, isShort: level === null ? null : Number(level) > PRESSURE_NORMAL };
+  };
+
+  async isOnBattery(): Promise<boolean> {
+    return (await this.#ask('/usr/bin/pmset', '-g', 'batt'))?.includes("'Battery Power'") === true;
+  }
+
+  /** The stubs of developer tools and of Java open a window. */
+  async stubs(): Promise<ReadonlySet<string>> {
+    const xcode = (await this.#ask('/usr/bin/xcode-select', '-p')) === null ? XCODE_STUBS.split(' ') : [];
+    const java = (await this.#ask('/usr/libexec/java_home')) === null ? ['java', 'javac'] : [];
+    return new Set([...xcode, ...java].map((name) => `/usr/bin/${name}`));
+  }
+
+  /** What a program prints; null if it fails. */
+  #ask(program: string, ...args: readonly string[]): Promise<string | null> {
+    return new Promise((resolve) => {
+      execFile(this.#pathOf(program), args, PROGRAM_OPTIONS, (error, stdout) =>
+        resolve(error === null ? stdout : null),
+      );
+    });
+  }
+
+  /** Blocks this thread. The exit code does not count, since `ps` and `lsof` fail whenever they miss something. */
+  #askNow(program: string, ...args: readonly string[]): string {
+    const said: string | null = spawnSync(this.#pathOf(program), args, PROGRAM_OPTIONS).stdout;
+    return said ?? '';
+  }
+}
+
+/** @param text output of `ps` with PS_COLUMNS */
+function tableIn(text: string): ProcessTable {
+  const rows: ProcessRow[] = [];
+  const bytes = new Map<number, number>();
+  for (const line of text.split('\n')) {
+    const [pid, ppid, pgid, kib, state, ...start] = line.trim().split(/\s+/);
+    if (state === undefined || state.startsWith('Z')) continue;
+    const startTag = `${start.join(' ')} UTC`;
+    rows.push({ pid: Number(pid), ppid: Number(ppid), pgid: Number(pgid), sid: Number(pgid), startTag });
+    bytes.set(Number(pid), Number(kib) * KIB);
+  }
+  return { rows, bytesOf: (pid) => bytes.get(pid) ?? 0 };
+}
+
+/** @param vmStat output of vm_stat(1) @returns null if numbers are missing in it */
+export function availableIn(vmStat: string, totalBytes: number): number | null {
+  const figure = (pattern: RegExp): number => Number(pattern.exec(vmStat)?.[1] ?? Number.NaN);
+  const used =
+    figure(/Anonymous pages: +(\d+)/) -
+    figure(/Pages purgeable: +(\d+)/) +
+    figure(/Pages wired down: +(\d+)/) +
+    figure(/Pages occupied by compressor: +(\d+)/);
+  const available = totalBytes - used * figure(/page size of (\d+) bytes/);
+  return Number.isNaN(available) ? null : Math.max(0, available);
+}
+
+export const openPortsInNetstat = (table: string): number[] =>
+  [...table.matchAll(/^tcp\S*\s+\d+\s+\d+\s+\S+\.(\d+)\s+\S+\s+LISTEN/gm)].map(([, port]) => Number(port));

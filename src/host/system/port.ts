@@ -1,0 +1,82 @@
+import type { Stats } from 'node:fs';
+
+/** A living process. Zombies are left out, because they hold nothing and can't be killed. */
+export interface ProcessRow {
+  readonly pid: number;
+  readonly ppid: number;
+  readonly pgid: number;
+  /** Session id. macOS does not tell it, so it equals `pgid` there. */
+  readonly sid: number;
+  /** Tells a process from a later one with the same pid. It does not depend on the time zone. */
+  readonly startTag: string;
+}
+
+export interface ProcessTable {
+  readonly rows: readonly ProcessRow[];
+  /** The memory of a process in bytes; 0 if it is gone. Pages that are shared since a fork count for both. */
+  readonly bytesOf: (pid: number) => number;
+}
+
+export interface MemoryReading {
+  /** What is available without swapping. Null if it is unknown. */
+  readonly availableBytes: number | null;
+  /** Whether the system itself finds its memory short. Null if it does not say. */
+  readonly isShort: boolean | null;
+}
+
+export interface FileToAsk {
+  /** Absolute, as bytes. */
+  readonly path: string;
+  readonly stat: Pick<Stats, 'dev' | 'ino' | 'nlink'>;
+}
+
+/** What differs between Linux and macOS. `system.ts` chooses the adapter, and no other code asks for the platform. */
+export interface System {
+  /** /proc and /sys show processes, their descriptors and environments, and the hardware. */
+  readonly hasProc: boolean;
+  /** There are mount namespaces and control groups. */
+  readonly hasNamespaces: boolean;
+  /** Accounts and groups are in /etc/passwd and /etc/group. Else a directory service has them. */
+  readonly hasAccountFiles: boolean;
+  /** The usual disk takes names that differ in case for one. */
+  readonly foldsNames: boolean;
+  /** One watch reports the changes of a whole tree, but late. Else each folder has one, which reports at once. */
+  readonly watchesTrees: boolean;
+  /** A program may need the user's leave to reach the local network. */
+  readonly guardsLocalNetwork: boolean;
+  /** Size of `sun_path` (unix(7)) without its closing NUL. */
+  readonly socketPathBytesMax: number;
+  readonly serviceManager: 'systemd' | 'launchd';
+  /** The command by which a person has the clock set. */
+  readonly setsClock: string;
+  /** A program that keeps the machine awake while the command after these words runs. */
+  readonly keepsAwake: readonly [string, ...string[]];
+
+  /** On macOS this blocks while `ps` runs: it is for locks and for the CLI. */
+  process(pid: number): ProcessRow | null;
+  /** Whether the process runs that a lock names. The lock may be that of an earlier release. Blocks as `process` does. */
+  runsSince(pid: number, startTag: string): boolean;
+  /** Is cheap enough to poll. On macOS it is also true of a zombie, and of a later process with that pid. */
+  mayLive(row: ProcessRow): boolean;
+  /** Lists the living processes, at least those from `fromPid` to `toPid`. It never blocks for a program. */
+  processes(fromPid?: number, toPid?: number): Promise<ProcessTable>;
+  /** The words of a process, with blanks between them. '' if it is gone. */
+  commandLineOf(pid: number): string;
+  ownCommandLines(): { readonly pid: number; readonly line: string }[];
+  /** False only for a background process (`command &`) of a terminal: the system stops it if it uses that terminal. */
+  isInForeground(): boolean;
+  /** The id of this boot of the kernel, which containers on one host share; null if the system doesn't tell. */
+  bootId(): string | null;
+  /** Those of the files that a process has open for writing, as far as this account may see other processes. */
+  openForWriting<T extends FileToAsk>(files: readonly T[]): T[];
+  /** Whether a type of statfs(2) is that of a usual disk in this machine, and not one of a network or of FUSE. */
+  isOwnDisk(type: number): boolean;
+  /** The TCP ports on which programs listen here, found without connecting to them. */
+  listeningPorts(): Promise<ReadonlySet<number>>;
+  /** Null where /proc tells it at each sample of the load. */
+  readonly askMemory: (() => Promise<MemoryReading>) | null;
+  /** False if that is unknown. */
+  isOnBattery(): Promise<boolean>;
+  /** Paths of programs that only offer to install the real ones. */
+  stubs(): Promise<ReadonlySet<string>>;
+}

@@ -1,0 +1,92 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, openSync, statSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { basename, join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { Macos } from '../../../src/host/system/macos.ts';
+import { system as own } from '../../../src/host/system/system.ts';
+import { ImitatedMac } from '../../fixtures/imitated-mac.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
+
+const folder = temporaryFolders();
+const IS_LINUX = process.platform === 'linux';
+const adapterOn = (mac: ImitatedMac): Macos => new Macos((program) => join(mac.folder, 'bin', basename(program)));
+
+function sleeper(...fds: readonly number[]) {
+  const child = spawn('sleep', ['98764'], { stdio: ['ignore', 'ignore', 'ignore', ...fds], detached: true });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  return { child, pid: child.pid ?? 0 };
+}
+
+describe.each([
+  ['this system', own] as const,
+  ...(IS_LINUX ? [['macOS, with stand-ins', adapterOn(new ImitatedMac())] as const] : []),
+])('the adapter for %s', (_name, system) => {
+  it('knows a process while it lives', async () => {
+    const { child, pid } = sleeper();
+    const row = system.process(pid) ?? expect.unreachable();
+    expect(row).toMatchObject({ pid, ppid: process.pid, pgid: pid, sid: pid });
+    expect([system.runsSince(pid, row.startTag), system.runsSince(pid, '1'), system.mayLive(row)]).toEqual([
+      true,
+      false,
+      true,
+    ]);
+    const { rows, bytesOf } = await system.processes();
+    expect(rows).toContainEqual(row);
+    expect([bytesOf(process.pid) > 2 ** 20, bytesOf(2 ** 30)]).toEqual([true, 0]);
+    expect(system.commandLineOf(pid).trim()).toBe('sleep 98764');
+    expect(system.ownCommandLines()).toContainEqual({ pid, line: expect.stringMatching(/^sleep 98764/) });
+    child.kill('SIGKILL');
+    await once(child, 'exit');
+    expect([system.process(pid), system.mayLive(row), system.commandLineOf(pid)]).toEqual([null, false, '']);
+    expect((await system.processes()).rows).not.toContainEqual(row);
+  });
+
+  it('names the boot', () => expect(system.bootId()).toMatch(/^[\da-f-]{36}$/i));
+
+  it('finds the files that another process writes', () => {
+    const root = folder();
+    writeTree(root, { written: '', read: '', closed: '' });
+    const fds = [openSync(join(root, 'written'), 'a'), openSync(join(root, 'read'), 'r')];
+    sleeper(...fds);
+    for (const fd of fds) closeSync(fd);
+    const files = ['written', 'read', 'closed'].map((name) => ({
+      path: join(root, name),
+      stat: statSync(join(root, name)),
+    }));
+    expect(system.openForWriting(files)).toEqual(files.slice(0, 1));
+  });
+
+  it('finds the ports that something listens on now', async () => {
+    const server = createServer().listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const { port } = server.address() as AddressInfo;
+    expect(await system.listeningPorts()).toContain(port);
+    await once(server.close(), 'close');
+    expect(await system.listeningPorts()).not.toContain(port);
+  });
+});
+
+describe.runIf(IS_LINUX)('macOS (the stand-ins need Linux)', () => {
+  it('knows a holder in another time zone, also by the local time that earlier releases wrote', async () => {
+    const mac = new ImitatedMac({ timezone: 'NPT-5:45' });
+    const system = adapterOn(mac);
+    const tag = system.process(process.pid)?.startTag ?? '';
+    const ps = spawn(join(mac.folder, 'bin/ps'), ['-p', String(process.pid), '-o', 'lstart='], { env: {} });
+    const local = String(await once(ps.stdout, 'data')).trim();
+    mac.set({ timezone: 'PST8' });
+    const otherSecond = local.replace(/\d(?= \d{4}$)/, (digit) => String((Number(digit) + 1) % 10));
+    const tags = [tag, local, otherSecond, `${local} UTC`];
+    expect(tags.map((written) => system.runsSince(process.pid, written))).toEqual([true, true, false, false]);
+  });
+
+  it('takes no process for dead because ps fails', () => {
+    expect(() => new Macos(() => '/no/such/program').process(process.pid)).toThrow('says nothing');
+  });
+
+  it('tells when it runs on battery', async () => {
+    expect(await adapterOn(new ImitatedMac()).isOnBattery()).toBe(false);
+    expect(await adapterOn(new ImitatedMac({ power: 'Battery Power' })).isOnBattery()).toBe(true);
+  });
+});
