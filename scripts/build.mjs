@@ -3,7 +3,8 @@
 // node_modules, and holds 4 MiB less. Bundled packages are devDependencies; a dependency stays outside.
 import { build } from 'esbuild';
 import { execFileSync } from 'node:child_process';
-import { chmod, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { chmod, cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -134,6 +135,14 @@ const builds = await Promise.all(ENTRIES.map((entryPoints) => build({ ...OPTIONS
 await writeFile('dist/cli.js', (await readFile('dist/cli.js', 'utf8')).replace(/^import"[^"]+";/m, ''));
 await chmod('dist/cli.js', 0o755);
 await writeFile('dist/meshwork.1', execFileSync(process.execPath, ['dist/cli.js', 'manual']));
+
+// npm installs @lydell/node-pty for this platform alone, so `add` takes that of other machines from here. The package
+// node-pty has the same files, for all platforms.
+const TERMINALS = /^node_modules\/node-pty(\/(LICENSE|lib(\/\w+\.js)?|prebuilds(\/(darwin|linux)-.*)?))?$/;
+if (existsSync('node_modules/node-pty')) {
+  await cp('node_modules/node-pty', 'dist/terminals', { recursive: true, filter: (path) => TERMINALS.test(path) });
+  await writeFile('dist/terminals/package.json', JSON.stringify({ type: 'commonjs', main: 'lib/index.js' }));
+} else console.warn('node-pty is not installed, so `add` gives other platforms no terminals: run `npm ci`');
 
 // Collects the licences of all bundled packages.
 const inputs = builds.flatMap(({ metafile }) => Object.keys(metafile.inputs)).join('\n');

@@ -273,7 +273,7 @@ describe('the package', () => {
 
   it('pins every dependency exactly', () => {
     const all = Object.entries({ ...manifest['dependencies'], ...manifest['devDependencies'] });
-    expect(all.filter(([, version]) => !/^\d+\.\d+\.\d+$/.test(version))).toEqual([]);
+    expect(all.filter(([, version]) => !/^\d+\.\d+\.\d+(-beta\.\d+)?$/.test(version))).toEqual([]);
   });
 
   it('justifies every dependency by a line in ARCHITECTURE.md', () => {

@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto';
-import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { MeshError } from '../../../base/errors.ts';
+import { ifThere } from '../../../host/if-there.ts';
 
 interface PackageJson {
   readonly version?: string;
@@ -37,6 +38,16 @@ export function copyPackage(root: string, to: string): void {
   for (const [place, folder] of dependenciesByPlace(root)) {
     const filter = (path: string): boolean => basename(path) !== 'node_modules' && !UNUSED.test(path);
     cpSync(folder, join(to, place), { recursive: true, filter });
+  }
+}
+
+/** Gives a copy of the package the terminals of every platform: Node.js there may be of another one than `uname` says. */
+export function addTerminals(copy: string): void {
+  const all = join(copy, 'dist/terminals');
+  for (const platform of ifThere(() => readdirSync(join(all, 'prebuilds'))) ?? []) {
+    const to = join(copy, `node_modules/@lydell/node-pty-${platform}`);
+    const filter = (path: string): boolean => dirname(path) !== join(all, 'prebuilds') || basename(path) === platform;
+    if (!existsSync(to)) cpSync(all, to, { recursive: true, filter });
   }
 }
 

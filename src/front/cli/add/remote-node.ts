@@ -4,7 +4,7 @@ import { MeshError, type ErrorCode } from '../../../base/errors.ts';
 import type { StatusReport } from '../../../node/api/types.ts';
 import { quote } from '../argument-bytes.ts';
 import type { MachineLook } from './machine-look.ts';
-import { copyPackage } from './own-package.ts';
+import { addTerminals, copyPackage } from './own-package.ts';
 import type { SshSession } from './ssh-session.ts';
 
 /** The meshwork of another machine: files in ~/.local, and its commands. */
@@ -27,6 +27,7 @@ export class RemoteNode {
   async unpack(cliPath: string): Promise<void> {
     const folder = join(this.#ssh.folder, 'package');
     copyPackage(dirname(dirname(cliPath)), folder);
+    addTerminals(folder);
     const next = quote(`${this.#lib}.new`);
     const tar = execa('tar', ['-czf', '-', '-C', folder, '.'], { buffer: false, reject: false });
     try {

@@ -1,6 +1,8 @@
+import { spawnSync } from 'node:child_process';
+import { readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { copyPackage } from '../../../../../src/front/cli/add/own-package.ts';
+import { addTerminals, copyPackage } from '../../../../../src/front/cli/add/own-package.ts';
 import { filesBelow, temporaryFolders, writeTree } from '../../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -47,6 +49,22 @@ it('takes the files of the package, and what it needs, from wherever npm has put
     'node_modules/c/package.json',
     'package.json',
   ]);
+});
+
+it('brings terminals for Macs and Linux of both architectures, which the library finds', () => {
+  const to = folder();
+  copyPackage('.', to);
+  const packageOf = (platform: string): string => join(to, `node_modules/@lydell/node-pty-${platform}`);
+  rmSync(packageOf(`${process.platform}-${process.arch}`), { recursive: true });
+  addTerminals(to);
+  for (const platform of ['darwin-arm64', 'darwin-x64', 'linux-arm64', 'linux-x64']) {
+    const built = join(packageOf(platform), 'prebuilds', platform);
+    const isMac = platform.startsWith('darwin');
+    expect(readFileSync(join(built, 'pty.node')).toString('hex', 0, 4)).toBe(isMac ? 'cffaedfe' : '7f454c46');
+    if (isMac) expect(statSync(join(built, 'spawn-helper')).mode & 0o100).not.toBe(0);
+  }
+  const script = "require('@lydell/node-pty').spawn('tty').onData((text) => process.stdout.write(text))";
+  expect(spawnSync(process.execPath, ['-e', script], { cwd: to }).stdout.toString()).toMatch(/^\/dev\//);
 });
 
 it('says what an installation lacks', () => {
