@@ -35,18 +35,12 @@ const LINK_MODE = 0o120_000;
 export async function shelve(
   parts: RoundParts,
   situation: Situation,
-  {
-    plan,
-    waits,
-    losers,
-    fetcher,
-    units,
-    left,
-  }: Pick<Decided, 'plan' | 'waits' | 'losers' | 'fetcher' | 'units' | 'left'>,
+  decided: Pick<Decided, 'plan' | 'waits' | 'losers' | 'fetcher' | 'units' | 'left'>,
   shelving: Shelving,
 ): Promise<void> {
   const { store, request } = parts;
   const { states, jobs, git } = situation;
+  const { plan, waits, losers, fetcher, units, left } = decided;
   const fileAt = (path: string, before: At, after: At, isApplied = false): ShelfFile => {
     const [top, unit] = [states.topOf(path) ?? undefined, units.get(path)];
     const marked = { before: before && { ...before, top }, after: after && { ...after, top } };
@@ -55,19 +49,15 @@ export async function shelve(
   const lostOn = (side: SideName): string[] =>
     losers.flatMap((one) => (one.side === side && !left.has(one.path) ? [one.path] : []));
   const replaced = pathsWhere(plan, (planned, path) => isRecorded(parts, situation, planned, path));
-  const recorded = new Set(
-    replaced.flatMap((path) => (units.get(path)?.kind === 'database' ? [...withUnits([path], units)] : path)),
-  );
+  const inDatabases = replaced.filter((path) => units.get(path)?.kind === 'database');
+  const recorded = new Set([...replaced, ...withUnits(inDatabases, units)]);
   for (const file of filesOf(states.there, [...waits.keys(), ...lostOn('there')])) fetcher.keep(file);
   const unkept = await keepHere(store, filesOf(states.here, new Set([...recorded, ...lostOn('here')])));
   for (const path of unkept) states.unsteady.add(path);
   for (const path of withUnits(unkept, units)) if (plan.delete(path)) left.add(path);
 
-  const committed = await committedOf(
-    parts,
-    git,
-    pathsWhere(waits, (why) => why === 'another branch'),
-  );
+  const onOtherBranch = pathsWhere(waits, (why) => why === 'another branch');
+  const committed = await committedOf(parts, git, onOtherBranch);
   for (const why of new Set(waits.values())) {
     const files = pathsWhere(waits, (reason) => reason === why).flatMap((path) => {
       const before = (committed.has(path) ? committed : states.isStateless ? states.here : states.agreed).get(path);
@@ -89,16 +79,10 @@ export async function shelve(
       return fileAt(path, final(path), entry);
     });
   shelving.add('conflict', lost);
+  const real = (path: string, entry: At): At => withRealMode(situation, path, entry);
   const record = [...recorded]
     .filter((path) => !left.has(path))
-    .map((path) =>
-      fileAt(
-        path,
-        withRealMode(situation, path, states.here.get(path)),
-        withRealMode(situation, path, final(path)),
-        true,
-      ),
-    );
+    .map((path) => fileAt(path, real(path, states.here.get(path)), real(path, final(path)), true));
   shelving.add('came home', record);
 }
 

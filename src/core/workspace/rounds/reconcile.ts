@@ -25,7 +25,7 @@ import {
  * |---------------------|---------------------|---------------------------------------------|-------------------|
  * | anything            | a change that waits | what is here                                | the change        |
  * | its unit is touched | its unit is touched | the whole unit of the side that wins        | the other, whole  |
- * | the same content    | the same content    | that, with the time that moved or the later |                   |
+ * | the same content    | the same content    | that, with the time that was changed (5)    |                   |
  * | changed or deleted  | not changed         | what is here                                |                   |
  * | not changed         | changed or deleted  | what is there                               |                   |
  * | deleted, or changed | changed, or deleted | what was changed                            |                   |
@@ -41,6 +41,7 @@ import {
  *    they come with the content.
  * 4. Last, the folders above all that stays are made or kept. If a file took the place of such a folder, here decides:
  *    changes here keep their folder and the file there loses, while changes there lose against a file here.
+ * 5. If both sides changed the time of one content, the later time holds.
  */
 
 export interface ReconcileRules {

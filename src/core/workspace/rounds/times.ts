@@ -115,7 +115,10 @@ function raiseAlone(plan: Map<string, At>, path: string, topUs: number): void {
   if (entry !== undefined && topUs > 0 && entry.timeUs <= topUs) plan.set(path, { ...entry, timeUs: topUs + 1 });
 }
 
-/** An ignored file that was written here may be a source all the same, if others beside it have its ending: `config.h`. */
+/**
+ * An ignored file that was written here may be a source all the same, if sources beside it have its ending: `config.h`.
+ * Unless it is raised, what a running job built from its old content would pass for up to date.
+ */
 function ignoredSources({ here, topOf }: States, late: readonly Late[]): string[] {
   const written = pathsOf(
     late.filter(({ path, isPersons, isWritten }) => isPersons && isWritten && topOf(path) === path),
