@@ -11,9 +11,9 @@ import { Turns } from '../../base/turns.ts';
 import { formatSize } from '../../base/units.ts';
 import { userFiles, whenAnswering } from '../../host/user-files.ts';
 import type { Classification } from '../../core/policy/classify.ts';
-import type { Purpose } from '../../core/policy/purpose.ts';
+import { type Purpose, wordsWithoutTask } from '../../core/policy/purpose.ts';
 import { isLive } from '../../core/policy/live.ts';
-import { walkCommand, wordsOf } from '../../core/policy/command-walk.ts';
+import { walkCommand } from '../../core/policy/command-walk.ts';
 import { lookupNode } from '../../core/scheduling/node-lookup.ts';
 import {
   isChosen,
@@ -350,7 +350,7 @@ async function folderBelow(project: Project, cwd: string): Promise<string> {
 
 /** The paths, relative to the root, that a command may mean: its directory, and each word, or what follows `=` in it. */
 export const namedPaths = (command: Command, root: string, cwd: string): string[] =>
-  ['', ...wordsOf(command)]
+  ['', ...walkCommand(command, { scripts: () => null }).invocations.flatMap(wordsWithoutTask)]
     .flatMap((word) => [word, word.slice(word.indexOf('=') + 1)])
     .map((word) => relative(root, resolve(cwd, word)));
 

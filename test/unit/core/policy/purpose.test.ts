@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
 import { classify, defaultClassLists } from '../../../../src/core/policy/classify.ts';
+import { walkCommand } from '../../../../src/core/policy/command-walk.ts';
+import { wordsWithoutTask } from '../../../../src/core/policy/purpose.ts';
 
 const SCRIPTS: Record<string, string> = {
   test: 'npm run native && node run.js',
@@ -45,6 +47,15 @@ test.each([
   ['sudo docker ps', ['docker'], false, false],
 ])('%s uses containers', (line, tools, makesImages, areAllThatBinds) => {
   expect(classified(line).containers).toEqual({ tools, makesImages, areAllThatBinds });
+});
+
+test.each([
+  ['cargo build --target-dir build', 'cargo --target-dir build'],
+  ['npm run build', 'npm run'],
+  ['cmake --build build', 'cmake --build build'],
+])('of %s, the task is no path', (line, words) => {
+  const { invocations } = walkCommand({ kind: 'line', line }, { scripts: () => null });
+  expect(invocations.flatMap(wordsWithoutTask).join(' ')).toBe(words);
 });
 
 test('other commands use no containers', () => {
