@@ -33,7 +33,8 @@ it('replaces a locale that the node lacks, but not one that --env gives', async 
 
 it.runIf(process.platform === 'linux')("leaves git's settings about the disk on each side", async () => {
   const ran = await onBuilder('git config core.ignorecase; git config core.filemode; git config core.trustctime no');
-  expect(ran.stdout.toString()).toBe('true\n');
+  // Modes arrive as the disk here shows them, so git there has to ignore them, too.
+  expect(ran.stdout.toString()).toBe('false\n');
   const here = execFileSync('git', ['config', '--local', '--get-regexp', 'ignorecase|filemode|trustctime'], { cwd });
   expect(here.toString()).toBe('core.filemode false\ncore.ignorecase true\n');
 });

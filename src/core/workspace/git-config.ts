@@ -26,9 +26,12 @@ const LIST_KEY = /\.(?:fetch|suffix)$/;
 /** These sections are written first, because git needs them first. */
 const FIRST = ['core', 'extensions'];
 
-/** Tells the settings that describe a disk. `git init` finds them out on each side, and rounds leave them there. */
+/**
+ * Tells the settings that describe a disk. `git init` finds them out on each side, and rounds leave them there. Those for
+ * modes and links are not among them: files arrive as this disk shows them, and a commit there would record that.
+ */
 export const describesDisk = (key: string): boolean =>
-  /^core\.(?:filemode|symlinks|ignorecase|precomposeunicode|trustctime|checkstat)$/.test(key);
+  /^core\.(?:ignorecase|precomposeunicode|trustctime|checkstat)$/.test(key);
 
 /** Keeps the settings that may travel, with their values as they travel. */
 export function allowedValues(settings: readonly GitSetting[]): Map<string, string[]> {

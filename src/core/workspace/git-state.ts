@@ -43,9 +43,9 @@ const REF_THAT_COMES_HOME = /^refs\/(?:heads|tags|remotes|notes)\//;
 /** See git-check-ref-format(1). */
 // oxlint-disable-next-line no-control-regex -- that is what must not be there
 const WRONG_IN_REF = /[\0-\x20\x7f~^:?*[\\]|\.\.|@\{|\/[./]|\.lock(?:\/|$)|[./]$/;
-/** These describe the repository's form, or let git go without objects. */
+/** These describe the repository's form or its files, or let git go without objects. */
 const SETTING_OF_HERE =
-  /^config:(?:core\.(?:bare|repositoryformatversion)|extensions\..*|remote\..*\.(?:promisor|partialclonefilter))$/s;
+  /^config:(?:core\.(?:filemode|symlinks|bare|repositoryformatversion)|extensions\..*|remote\..*\.(?:promisor|partialclonefilter))$/s;
 
 export const isRef = (key: string): boolean => key.startsWith('refs/');
 export const isIndex = (key: string): boolean => key.startsWith(INDEX);
