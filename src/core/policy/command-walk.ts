@@ -68,10 +68,6 @@ export interface WalkContext {
   readonly settled?: (name: string, args: readonly CommandArg[]) => boolean;
 }
 
-/** All words of all commands that a command runs, without quotes. Package scripts are not followed. */
-export const wordsOf = (command: Command): readonly string[] =>
-  walkCommand(command, { scripts: () => null }).invocations.flatMap(({ argv }) => argv.map(({ text }) => text));
-
 /** The surroundings of a command. Subshells get a copy. */
 interface Scope {
   /** The text that positions in the syntax tree refer to: a line, or the `source` of a script within backquotes. */
