@@ -93,14 +93,17 @@ function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
 function imagesReasons(node: Candidate, request: PlacementRequest, context: PlacementContext): Reason[] {
   const imagesAt = request.mustLeave !== undefined && request.usesContainers ? request.workspace?.imagesAt : null;
   const keeper = context.nodes.find(({ id, state }) => id === imagesAt && state !== 'left');
-  if (keeper === undefined || keeper.id === node.id || node.isSelf) return [];
-  const hasTool = toolCheck(keeper, request, context);
-  const against = [
-    ...requirementReasons(request.requires, keeper.facts, null, hasTool),
-    ...missingToolReasons(request, hasTool),
-  ];
-  const text = `lacks the project's images, which are on ${keeper.name}: name it to build them there, too`;
-  return against.length > 0 ? [] : [reasonOf('products', text)];
+  const name = (keeper ?? context.unheard?.find(({ id }) => id === imagesAt))?.name;
+  if (name === undefined || imagesAt === node.id || node.isSelf) return [];
+  if (keeper !== undefined) {
+    const hasTool = toolCheck(keeper, request, context);
+    const against = [
+      ...requirementReasons(request.requires, keeper.facts, null, hasTool),
+      ...missingToolReasons(request, hasTool),
+    ];
+    if (against.length > 0) return [];
+  }
+  return [reasonOf('products', `lacks the project's images, which are on ${name}: name it to build them there, too`)];
 }
 
 /** Any other node counts as having an uncommon tool that no node lists: it looks for itself when asked for a slot. */

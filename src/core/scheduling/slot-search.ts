@@ -7,6 +7,7 @@ import { type OriginJob, signed, termsOf, withRefusal } from './job-table.ts';
 import type { AttemptPlace, OriginJobState, Submission } from './origin-job.ts';
 import type { NodeBook } from './node-book.ts';
 import type { OriginLedger } from './origin-ledger.ts';
+import { isChosen } from './placement-request.ts';
 import { place, type Placement, type RankedCandidate } from './placement.ts';
 import { textOf } from './reason.ts';
 import { type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../wire/jobs.ts';
@@ -373,7 +374,7 @@ export function reserveMessage(
     tools: toolsWanted(submission),
     ...(submission.variables === undefined ? {} : { variables: [...submission.variables] }),
     cwd: submission.cwd,
-    explicit: submission.placement.target.kind === 'node' || submission.placement.mustLeave !== undefined,
+    explicit: isChosen(submission.placement),
     workspace: sendsProject(submission, isSelf),
     parent: submission.terms?.parent ?? null,
     ...(memoryPeakBytes === undefined ? {} : { memory_peak_bytes: memoryPeakBytes }),

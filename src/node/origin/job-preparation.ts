@@ -124,9 +124,7 @@ export async function prepareJob(
     ...(staysHere === null ? {} : { staysHere }),
   };
   // Evidence that two directories hold the same checkout costs milliseconds, so it is gathered only if it can matter.
-  const cwd = await context.directories.evidence(spec.cwd, {
-    git: mayLeave && mustLeave === undefined && workspace === null,
-  });
+  const cwd = await context.directories.evidence(spec.cwd, { git: isGuarded });
   const tied = workspace?.staysHere?.code === 'files' ? workspace.staysHere.text : null;
   const missed = { ...classified, mustLeave, ...(tied === null ? {} : { class: 'bound' as const }) };
   const notice =

@@ -63,6 +63,17 @@ describe('a container command whose tool this machine lacks', () => {
     expect(withBuilder({ node: { state: 'left' } }).nodes).toEqual(['tower']);
     expect(withBuilder({ facts: { tools: {} } }).nodes).toEqual(['tower']);
   });
+
+  test('does not go elsewhere if nothing was heard of the node with the images since the start', () => {
+    const workspace = { ...SENT_ANYWHERE, imagesAt: idOf('away') };
+    const context = {
+      nodes: MESH,
+      unheard: [{ id: idOf('away'), name: 'away' }],
+      rules: RULES,
+      random: seededRandom(1),
+    };
+    expect(place(request({ ...asked, workspace }), context)).toMatchObject({ ordered: [{ name: 'here' }] });
+  });
 });
 
 describe('what can not bring its products home', () => {

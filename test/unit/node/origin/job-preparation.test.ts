@@ -5,6 +5,7 @@ import { FACTS } from '../../core/scheduling/nodes.ts';
 import type { NodeProbe } from '../../../../src/adapters/os/system-probe.ts';
 import type { JobId, NodeId } from '../../../../src/base/ids.ts';
 import { classListsWith } from '../../../../src/core/policy/classify.ts';
+import { reserveMessage } from '../../../../src/core/scheduling/slot-search.ts';
 import type { TrustSet } from '../../../../src/core/trust/trust-set.ts';
 import type { Config } from '../../../../src/node/runtime/config-schema.ts';
 import { checkJob, requiredTools, toolsHere } from '../../../../src/node/executor/job-check.ts';
@@ -107,6 +108,25 @@ test('the class of a package script is that of its words, also where the line ch
   ).rejects.toMatchObject({
     code: 'bad_command',
   });
+});
+
+test('without a project, only a stated requirement lets a container command run among other files', async () => {
+  if (LISTS === null) throw new Error('the default lists are good');
+  const asked: unknown[] = [];
+  const directories = {
+    evidence: (cwd: string, options?: unknown) => {
+      asked.push(options);
+      return Promise.resolve(evidence(cwd));
+    },
+  } as unknown as LocalDirectories;
+  const withoutTools = { ...probe, hasTool: () => Promise.resolve(false) };
+  const isExplicit = async (capabilities: string[]): Promise<boolean> => {
+    const spec = { ...specOf(line('docker compose down -v'), folder()), requires: { ...requires, capabilities } };
+    const job = await prepareJob(JOB, spec, { directories, lists: LISTS, probe: withoutTools, projects: null });
+    return reserveMessage(job, { attempt: 1, dryRun: false, isSelf: false }).explicit;
+  };
+  expect([await isExplicit([]), await isExplicit(['tool:docker'])]).toEqual([false, true]);
+  expect(asked).toEqual([{ git: true }, { git: false }]);
 });
 
 describe('the executor', () => {
