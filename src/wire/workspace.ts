@@ -137,6 +137,8 @@ export const workspaceMessageSchema = z.discriminatedUnion('t', [
     is_private: z.boolean(),
     /** The project is compiled to machine code, so a tree at another place keeps a build of its own. */
     compiles: z.boolean().optional(),
+    /** The command runs a container tool, whose daemon must find the paths that it is given. */
+    containers: z.boolean().optional(),
   }),
   /** Executor → origin: the tree that the job will run in, and whether commands see it at the project's own real path. */
   z.object({ t: z.literal('ws.taken'), ...attemptShape, tree: treeNameSchema, is_own_path: z.boolean() }),

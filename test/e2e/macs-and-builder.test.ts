@@ -131,6 +131,14 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       expect(ranOn('builder', await machines.bash(root, `${tool} run app`))).toBe(text);
     });
 
+    it("gives docker paths that its daemon finds, which sees the builder's own disk", async () => {
+      const root = project(C);
+      ranOn('desk', await machines.on('desk', root, 'make'));
+      const path = ranOn('builder', await machines.bash(root, 'docker build -t x . 2>&-; docker mount "$PWD"')).trim();
+      expect(path.startsWith(`${machines.mesh.node('builder').home}/`)).toBe(true);
+      expect(readFileSync(join(path, 'main.c'), 'utf8')).toBe(C.text(1));
+    });
+
     it('keeps a line here that does more to this machine than run a container', async () => {
       const root = machines.project({ Dockerfile: 'FROM x\n' });
       expect(await machines.bash(root, 'git tag v1 && podman run app')).toMatchObject({ executed_on: 'desk' });
@@ -142,6 +150,12 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       for (const machine of ['builder', 'laptop'] as const) {
         expect(ranOn(machine, await machines.on(machine, root, 'ls'))).toBe('Makefile\nmain.c\n');
       }
+    });
+
+    it('sends large ignored data along if a requirement leads away', async () => {
+      const root = machines.project({ '.gitignore': 'data/\n', 'data/set.bin': '' });
+      truncateSync(join(root, 'data/set.bin'), 300 * MIB);
+      expect(ranOn('builder', await machines.on('builder', root, 'wc -c < data/set.bin'))).toBe(`${300 * MIB}\n`);
     });
 
     it('is told what a build left on the builder, and fetches it that way', async () => {

@@ -61,11 +61,15 @@ const TASK_TAKERS = words(`node python ruby perl php deno bun tsx mvn gradle ant
   hatch rye rails turbo nx rush composer manage.py`);
 const takesTasks = (tool: string): boolean => TASK_TAKERS.has(tool) || TOOLCHAINS.has(tool) || BUILDERS.has(tool);
 
-/** The words of a command that may be paths. In `cargo build` and `npm run build`, `build` is none. */
+/** The words of a command that may be paths. In `cargo build`, `docker buildx build` and `npm run build`, `build` is none. */
 export function wordsWithoutTask({ name, args, argv }: Invocation): string[] {
   const tool = canonicalName(name);
-  const task =
-    TOOLCHAINS.has(tool) || BUILDERS.has(tool) ? operandsOf(tool, args).operands[0] : scriptCallOf(tool, args)?.name;
+  const { operands } = operandsOf(tool, args);
+  const task = CONTAINER_TOOLS.has(tool)
+    ? operands.slice(0, 2).find((word) => MAKES_IMAGES.has(word) && word !== 'buildx')
+    : TOOLCHAINS.has(tool) || BUILDERS.has(tool)
+      ? operands[0]
+      : scriptCallOf(tool, args)?.name;
   const at = argv.findIndex(({ text }) => text === task);
   return argv.flatMap(({ text }, index) => (index === at ? [] : [text]));
 }

@@ -32,7 +32,11 @@ export function choose(
   const label = request.classReason;
   const here = judged.find((item) => item.node.isSelf);
   const hereMeets = here !== undefined && here.hard.length === 0;
-  if (request.jobClass === 'bound' && request.mustLeave === undefined) {
+  const hasToolElsewhere = judged.some(
+    ({ node, tools }) => !node.isSelf && node.state !== 'left' && tools.length === 0,
+  );
+  const leaves = request.mustLeave === 'containers' ? hasToolElsewhere : request.mustLeave !== undefined;
+  if (request.jobClass === 'bound' && !leaves) {
     const why = `${label}, so it stays here`;
     const only = reasonOf('other', 'bound commands stay here unless a node is named');
     return { nodes: hereMeets ? [self] : [], why, othersStayOut: only };
@@ -94,9 +98,9 @@ function chooseCapable(
     return { nodes: capable, why: `${label}; ${among}${known}${note}` };
   }
   const here = judged.find((item) => item.node.isSelf);
-  if (here === undefined || here.hard.length > 0) return { nodes: [], why: label };
-  if (staysHere !== null && request.mustLeave !== undefined)
-    return { nodes: [self], why: label + STAYS_HERE + staysHere.text };
+  // Here "command not found" would hide why a container command can't go to the node that has its tool.
+  if (here === undefined || here.hard.length > 0 || request.mustLeave === 'containers')
+    return { nodes: [], why: label };
   const missing = textOf(here.tools);
   return { nodes: [self], why: `${label}; no other node can take it, though this one ${missing}${note}` };
 }

@@ -111,7 +111,7 @@ function placeAutomatically(self: Candidate, request: PlacementRequest, context:
   const strict = context.nodes.map((node) => judge(node, self, request, context));
   // A job that has to leave takes a node of another platform, unless one of this platform can run it.
   const isAnyPlatform = request.mustLeave !== undefined && strict.every((item) => reasonsOf(item).length > 0);
-  const judged = isAnyPlatform ? strict.map((item) => ({ ...item, platform: [] })) : strict;
+  const judged = isAnyPlatform ? strict.map((item) => (isEquipped(item) ? { ...item, platform: [] } : item)) : strict;
   const expected = expectedOf(self, request, context);
   const choice = choose(judged, self, request, expected);
   const chosen = new Set(choice.nodes.map((node) => node.id));
@@ -140,6 +140,9 @@ function placeAutomatically(self: Candidate, request: PlacementRequest, context:
     passedOver: slow,
   };
 }
+
+const isEquipped = ({ hard, tools }: Judged): boolean =>
+  tools.length === 0 && hard.every(({ code }) => code !== 'capability');
 
 const UNHEARD_REASONS: readonly Reason[] = [
   reasonOf('state', 'is known, but nothing was heard of it since this node started, or for a day'),

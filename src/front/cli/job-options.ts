@@ -192,6 +192,9 @@ function requirementsOf(options: JobOptions): Requirements {
     throw badArgument(`--cpus ${options.cpus} is not a number above 0`);
   const capabilities = options.need ?? [];
   if (capabilities.includes('')) throw badArgument('--need is empty: give tool:NAME, gpu or label:KEY=VALUE');
+  const odd = capabilities.find((need) => /^tool:(?:$|.*[,:])/.test(capabilityOf(need)));
+  if (odd !== undefined)
+    throw badArgument(`--need ${odd}: give tool:NAME, gpu or label:KEY=VALUE, and one --need for each`);
   let memoryBytes: number | null = null;
   if (options.mem !== undefined) {
     const size = parseSize(options.mem);

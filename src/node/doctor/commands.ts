@@ -31,7 +31,10 @@ const FORBIDDING: readonly (readonly [key: string, value: string, allowed: strin
 /** Whether commands that other nodes send here see their project at the path that it has on those nodes. */
 export async function ownPathFinding(home: Home, report: DoctorReport | null): Promise<Finding> {
   const name = 'own paths';
-  if (!system.hasNamespaces) return well(name, 'only Linux shows projects at their own paths: they are translated');
+  // Only a node whose facts say that it is a Mac has advice about the local network.
+  const isMac = typeof report?.local_network === 'string';
+  if (!system.hasNamespaces || isMac)
+    return well(name, 'only Linux shows projects at their own paths: they are translated');
   const trouble = report === null ? await whyNoOwnPaths(home) : report.own_paths;
   if (trouble === null) return well(name, 'projects of other nodes are shown at their own paths');
   const found = `projects of other nodes cannot be shown at their own paths (${trouble}): commands that need that go elsewhere`;

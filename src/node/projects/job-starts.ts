@@ -162,9 +162,9 @@ export class JobStarts {
     const { old } = this.#options;
     if (old?.isOld(link) === true) return this.#sendToOld(start, looked.value, old);
     start.stage = 'taken';
-    const { compiles } = looked.value.survey;
+    const [{ compiles }, containers] = [looked.value.survey, looked.value.containers !== null];
     const wish = this.#wishOf(start, looked.value);
-    link.send({ t: 'ws.tree', ...wish, is_private: isPrivate(spec, looked.value), compiles });
+    link.send({ t: 'ws.tree', ...wish, is_private: isPrivate(spec, looked.value), compiles, containers });
   }
 
   async #sendToOld(start: Start, looked: JobProject, old: OldStarter): Promise<void> {

@@ -137,13 +137,15 @@ export class ProjectService {
       sync,
       settings,
       item,
-      budget: this.#budgetOf(sync, isNamed),
+      budget: this.#budgetOf(sync, spec.target.kind === 'node'),
       isLive: isLive(spec, classified),
       containers: classified.containers,
     };
     const looked = await this.#scanProject(asked, spec, submittedMs);
     if (!looked.ok) return cannotBeSent(looked.error);
-    this.#jobs.set(job, looked.value);
+    // A job that a requirement sends away gets large folders from here. Else its large products stay there, as ever.
+    const needsLarge = isNamed && looked.value.survey.cold.alike.missed.length > 0;
+    this.#jobs.set(job, needsLarge ? { ...looked.value, budget: this.#budgetOf(sync, true) } : looked.value);
     const terms = this.#termsOf(looked.value, spec, classified.purpose);
     return tied === null ? terms : { ...terms, staysHere: tied };
   }

@@ -35,6 +35,8 @@ export interface AskedPlace extends Pick<TreeWish, 'root' | 'folder' | 'typed' |
    * somebody's clone may lie there, in which the build would then work.
    */
   readonly keepsBuilds?: boolean;
+  /** The command hands paths to the daemon of a container tool, which sees no view. So it gets the tree's real ones. */
+  readonly usesContainers?: boolean;
 }
 
 /** Without a view, the command sees the same files as every process of this machine, and paths stay as they are. */
@@ -51,7 +53,7 @@ const WITHOUT_VIEW: Omit<ProjectPlace, 'root' | 'cwd'> = {
  * else by other paths in the command's words. `visible` names the folders of this machine that must not be covered.
  */
 export async function placeOf(
-  { root, folder, typed, parts, keepsBuilds = false }: AskedPlace,
+  { root, folder, typed, parts, keepsBuilds = false, usesContainers = false }: AskedPlace,
   tree: string,
   { views, visible }: { readonly views: PathViews; readonly visible: readonly string[] },
 ): Promise<ProjectPlace> {
@@ -60,7 +62,8 @@ export async function placeOf(
   const shown = shownFolders(root, below, cwd, parts?.map(textOfBytes));
   const isAllowed = shown.every(({ path }) => whyNotShown(path, visible) === null);
   const view = isAllowed ? await views.open(tree, shown) : null;
-  if (view !== null) {
+  if (view !== null && usesContainers) views.release(view);
+  else if (view !== null) {
     return {
       root,
       cwd,
@@ -75,14 +78,15 @@ export async function placeOf(
     };
   }
   // Scripts that name the project's path need the link in any case.
-  const isLinked = isAllowed && (await views.link(tree, shown));
+  const isLinked = isAllowed && !usesContainers && (await views.link(tree, shown));
   if (isLinked && !keepsBuilds) return { ...WITHOUT_VIEW, root, cwd };
   const real = ifThere(() => realpathSync(tree)) ?? tree;
   const here = (text: string): string =>
     shown.reduce((known, one) => translated(known, one.path, join(real, one.folder)), text);
   const enter = (command: Command): Command =>
     command.kind === 'line' ? { ...command, line: here(command.line) } : { ...command, argv: command.argv.map(here) };
-  return { ...WITHOUT_VIEW, root: real, cwd: join(real, below), enter };
+  // Containers don't change which builds fit this tree: other commands see it through the view.
+  return { ...WITHOUT_VIEW, isOwnPath: view !== null, root: real, cwd: join(real, below), enter };
 }
 
 /**

@@ -163,7 +163,8 @@ export class WorkspaceSession {
     const cwd = folderWithin(workspace.tree, folder, user);
     if (!cwd.ok) return { code: 'refused', message: cwd.error };
     const keepsBuilds = wish.t === 'ws.tree' && wish.compiles === true && wish.build_tree === undefined;
-    const asked = { root, folder, typed, parts, keepsBuilds };
+    const usesContainers = wish.t === 'ws.tree' && wish.containers === true;
+    const asked = { root, folder, typed, parts, keepsBuilds, usesContainers };
     // An old origin runs no round that would take changes out of a private tree, so that tree need not wait for one.
     const awaitsRound = wish.returns && !(isPrivate && old !== undefined);
     await files.begin(workspace.id, JSON.stringify({ asked, old } satisfies SessionNote), awaitsRound);

@@ -55,7 +55,7 @@ it('finds a project, surveys it, and fills a tree that the same thread serves me
     const ship = { include: [], exclude: [], ignored: [], git: true };
     const scan = { project, ship, secrets: {}, filesMax: 1000, bytesMax: 1e9 };
     expect(await thread.files.survey({ scan, isBusy: false, budget: null, warm: [] })).toMatchObject({
-      value: { files: 4 },
+      value: { cold: { alike: { bytes: 5_000_008 } } },
     });
     const opened = await thread.files.open({
       job,

@@ -52,6 +52,8 @@ test.each([
 test.each([
   ['cargo build --target-dir build', 'cargo --target-dir build'],
   ['npm run build', 'npm run'],
+  ['docker build build', 'docker build'],
+  ['docker compose build', 'docker compose'],
   ['cmake --build build', 'cmake --build build'],
 ])('of %s, the task is no path', (line, words) => {
   const { invocations } = walkCommand({ kind: 'line', line }, { scripts: () => null });

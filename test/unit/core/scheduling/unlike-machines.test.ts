@@ -44,7 +44,10 @@ describe('a container command whose tool this machine lacks', () => {
 
   test('goes to the node that has it, unless it would miss something there', () => {
     expect(decide(asked).nodes).toEqual(['builder']);
-    expect(decide(asked, SECRET)).toEqual({ nodes: ['here'], text: expect.stringContaining('.env is undecided') });
+    expect(decide(asked, SECRET)).toEqual({ nodes: [], text: expect.stringMatching(/builder: .env is undecided/) });
+    const down = [self({ facts: MAC }), linux('builder', { node: { state: 'dead' } })];
+    expect(decide(asked, {}, down)).toEqual({ nodes: [], text: expect.stringContaining('builder: is dead') });
+    expect(decide(asked, {}, MESH.slice(0, 2)).nodes).toEqual(['here']);
   });
 
   test('has one node only, from the first command on', () => {
@@ -72,7 +75,9 @@ describe('a container command whose tool this machine lacks', () => {
       rules: RULES,
       random: seededRandom(1),
     };
-    expect(place(request({ ...asked, workspace }), context)).toMatchObject({ ordered: [{ name: 'here' }] });
+    expect(place(request({ ...asked, workspace }), context)).toMatchObject({
+      message: expect.stringContaining('are on away'),
+    });
   });
 });
 
