@@ -55,9 +55,12 @@ const matcherOf = (names: string, flags = ''): ((name: string) => boolean) => {
 export const describesMachine = matcherOf(MACHINE_OR_SESSION);
 export const keepsTools = matcherOf(TOOL_PLACES);
 
+/** Rust's targets for WebAssembly and bare hardware. Without one, a node would build for itself, and say nothing. */
+const NO_PLATFORM = /^(?:wasm\d+[\w-]*|[\w.-]+-none(?:-\w+)?)$/;
+
 const isOfToolchain = matcherOf(TOOLCHAIN);
 export const fitsOnePlatform = (name: string, value: string): boolean =>
-  isOfToolchain(name) || OF_ONE_PLATFORM.test(value);
+  (isOfToolchain(name) && !NO_PLATFORM.test(value)) || OF_ONE_PLATFORM.test(value);
 
 const isNamedLikeSecret = matcherOf(SECRET, 'i');
 /** An empty value, a digit or a word such as `true` is a switch, not a secret. */
