@@ -29,7 +29,8 @@ IFS=\\
 for part in ${call#*'"tool_input":{"command":"'}; do
   case $next:$part in
     plain:) next=quoted ;;
-    plain:*) text=$text$part next=escaped ;;
+    plain:* | literal:*) text=$text$part next=escaped ;;
+    quoted:) next=literal ;;
     *:) next=plain ;;
     quoted:*) text=$text${part#?} next=escaped ;;
     escaped:\"*) text=$text\'${part#?} ;;

@@ -15,6 +15,7 @@ import { ProjectService } from '../../../../src/node/projects/service.ts';
 import { Ticker } from '../../../../src/node/projects/ticker.ts';
 import { TreeJobs } from '../../../../src/node/projects/tree-jobs.ts';
 import type { WorkspaceLink } from '../../../../src/node/workspaces/tree-channel.ts';
+import { userFiles } from '../../../../src/host/user-files.ts';
 import { pause } from '../../../../src/host/pause.ts';
 import type { Ask, RoundOutcome, RoundRequest } from '../../../../src/ports/rounds.ts';
 import { NO_CHANGES } from '../../../../src/wire/changes.ts';
@@ -27,16 +28,6 @@ import { idOf } from '../../core/scheduling/nodes.ts';
 import { jobId } from '../../core/scheduling/origin-world.ts';
 import { JoinedMuxes } from '../../wire/joined-muxes.ts';
 import { SURVEY } from './plain-survey.ts';
-
-// The clock here is virtual, and would race ahead of calls on other threads. The rig's projects are empty anyway.
-vi.mock(import('../../../../src/host/user-files.ts'), async (original) => {
-  const actual = await original();
-  const atOnce = {
-    realpath: async (path: unknown) => realpathSync(String(path)) as never,
-    readStart: () => Promise.reject(Object.assign(new Error('no such file'), { code: 'ENOENT' })),
-  };
-  return { ...actual, whenAnswering: async () => undefined, userFiles: { ...actual.userFiles, ...atOnce } };
-});
 
 export const LEASE = 'a'.repeat(26) as LeaseId;
 export const EXITED: Outcome = { kind: 'exited', code: 0 };
@@ -52,9 +43,12 @@ export const bringing = (...returned: string[]): Partial<RoundOutcome> => ({ cha
 export function roundsRigs(): (earlier?: RoundsRig) => RoundsRig {
   const folder = temporaryFolders();
   beforeEach(() => {
+    // The clock here is virtual, and would race ahead of calls on other threads. The rig's projects are empty anyway.
+    vi.spyOn(userFiles, 'realpath').mockImplementation(async (path) => realpathSync(path) as never);
+    vi.spyOn(userFiles, 'readStart').mockRejectedValue(Object.assign(new Error('no such file'), { code: 'ENOENT' }));
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'Date', 'performance'] });
   });
-  afterEach(() => void vi.useRealTimers());
+  afterEach(() => void vi.useRealTimers().restoreAllMocks());
   return (earlier) => {
     earlier?.ticker.stop();
     return new RoundsRig(earlier?.home ?? realpathSync(folder()));
