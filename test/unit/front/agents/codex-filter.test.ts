@@ -71,7 +71,7 @@ it('nor any that is quoted, wrapped or joined in another way', () => {
   ];
   const part = constantFrom(...words.split(/\s+/).flatMap((word) => [word, `${word} `]), ...signs);
   const lines = sample(array(part, { minLength: 1, maxLength: 9 }), 2_000).map((parts) => parts.join(''));
-  expect(missed([...new Set(lines), 'x\\\\\nmake test'])).toEqual([]);
+  expect(missed([...new Set(lines), 'build |-m\\\\\nmake test'])).toEqual([]);
 });
 
 it('light commands start no other program', () => {
