@@ -26,7 +26,7 @@ function statOf(pid: number | 'self'): string[] {
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }
 
-/** Reads /proc and /sys. `System` explains the members. */
+/** This adapter for Linux reads /proc and /sys. The interface `System` explains its members. */
 export class Linux implements System {
   readonly hasProc = true;
   readonly hasNamespaces = true;
@@ -60,7 +60,7 @@ export class Linux implements System {
     return this.runsSince(pid, startTag);
   }
 
-  /** If `toPid` is near, the list ends there and has threads, too. */
+  /** If few pids lie before `toPid`, the list ends at that pid, and also holds the ids of threads. */
   async processes(fromPid = 1, toPid = Number.POSITIVE_INFINITY): Promise<ProcessTable> {
     const count = toPid - fromPid + 1;
     const pids =

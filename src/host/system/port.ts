@@ -56,7 +56,7 @@ export interface System {
   process(pid: number): ProcessRow | null;
   /** Whether the process runs that a lock names. The lock may be that of an earlier release. Blocks as `process` does. */
   runsSince(pid: number, startTag: string): boolean;
-  /** Is cheap enough to poll. On macOS it is also true of a zombie, and of a later process with that pid. */
+  /** This check is cheap enough to poll. On macOS it also holds for a zombie, or a later process with that pid. */
   mayLive(row: ProcessRow): boolean;
   /** Lists the living processes, at least those from `fromPid` to `toPid`. It never blocks for a program. */
   processes(fromPid?: number, toPid?: number): Promise<ProcessTable>;

@@ -75,7 +75,7 @@ async function packageManagersOf(
   return used;
 }
 
-/** Null if the file can't be read. If it was there during the scan, sending it will fail and say why. */
+/** Returns null if the file can't be read. If the scan saw it, sending it will fail and say why. */
 const startOf = (root: string, path: string, bytesMax: number) =>
   whenThere(userFiles.readStart(placeIn(root, path), bytesMax), UNREADABLE);
 

@@ -160,7 +160,7 @@ export class FileEntries {
     if (files.size === 0) this.#tops.delete(top);
     if (built === undefined || !files.has(built) || !(isBuildState(built.path) || this.#isCode(built))) {
       if (built?.entry?.top === top) this.#mark(built, 'isBuilt', undefined);
-      // First comes what is known without opening a file.
+      // The checks that need no open file come first.
       group.built = [...files].find((one) => this.#remembered(one.path, one)?.isCode || isBuildState(one.path));
       for (const file of files) {
         if (group.built !== undefined) break;

@@ -23,7 +23,7 @@ const REPEAT_MS = 60 * 60_000;
 export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mode' | 'tell' | 'shelve'> {
   readonly here: GitSide;
   readonly there: GitCall;
-  /** The node may send packs of this size in all in this round. */
+  /** All packs that the node sends in this round may have this size together. */
   readonly bytesMax: number;
   /** Both sides must have been asked about the same folders. */
   readonly marks: { readonly here: GitMarks; readonly there: GitMarks };
