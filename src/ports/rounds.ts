@@ -137,6 +137,8 @@ export const otherPlaceText = ({ isOtherPlatform }: TreeTerms): string =>
 export interface RoundRequest extends TreeTerms {
   /** The tree is the mirror of a node that speaks protocol 1 or 2. */
   readonly isMirror?: true;
+  /** The version that the link to the tree's node speaks. It is absent for a mirror, which this program serves. */
+  readonly protocol?: number;
   /** The node is another machine, so that compressing pays. */
   readonly isFar: boolean;
   /** `overwrite` makes a private tree like here, and brings nothing home. */

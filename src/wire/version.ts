@@ -13,8 +13,9 @@ export interface ProtocolRange {
  * - 1: the first release. It sends no such header, and closes a link over a field that it does not know.
  * - 2: the header; unknown fields are ignored.
  * - 3: project files are exchanged in rounds, and ports of jobs are led through the link.
+ * - 4: a tree counts its rounds and records what it places; renames and writes in place arrive as such.
  */
-export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 3 };
+export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 4 };
 const FIRST_RELEASE: ProtocolRange = { oldest: 1, newest: 1 };
 
 export const PROTOCOLS_HEADER = 'x-meshwork-protocols';
@@ -88,6 +89,7 @@ export const LATER_FIELDS: LaterFields = {
     'ws.failed': ['differs'],
     'ws.gone': ['for_good'],
   },
+  4: {},
 };
 
 /** The message without fields that a node of that version does not know. */

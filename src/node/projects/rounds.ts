@@ -250,6 +250,7 @@ export class Rounds {
       ...terms,
       scan: { ...joinedScan(scan, all), secrets: decisionsOf(scan.project, secrets) },
       isFar: !link.isHere,
+      protocol: link.protocol,
       kind: isOverwritten ? 'overwrite' : isOutward ? 'outward' : 'full',
       isTick,
       isThorough:

@@ -51,6 +51,11 @@ export class TreeClient implements Side {
     this.#request = request;
   }
 
+  /** Whether the tree's node knows the calls and fields that came with this version of the protocol. */
+  speaks(protocol: number): boolean {
+    return (this.#request.protocol ?? protocol) >= protocol;
+  }
+
   async look(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>): Promise<LookThere> {
     const known = this.#known.list;
     const { value } = await this.#call({ op: 'look', ...call, version: known?.version ?? null });
