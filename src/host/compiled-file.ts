@@ -1,5 +1,3 @@
-import { useUsualOptions } from './v8-options.ts';
-
 /**
  * Loads a CommonJS file that lies beside the running file, with the code that V8 compiled for it at build time. Another
  * version of V8 refuses that code and compiles the file itself. The build ensures that the file is ASCII.
@@ -7,7 +5,6 @@ import { useUsualOptions } from './v8-options.ts';
 export function loadCompiled<T>(name: string): T {
   const { existsSync, readFileSync } = process.getBuiltinModule('node:fs');
   const { Script } = process.getBuiltinModule('node:vm');
-  if (process.execArgv.length > 0) useUsualOptions();
   const filename = `${__dirname}/${name}`;
   const cachedData = existsSync(`${filename}.compiled`) ? readFileSync(`${filename}.compiled`) : undefined;
   // This text must be the same as in scripts/compile.mjs.

@@ -14,7 +14,6 @@ import { classListsWith } from '../core/policy/classify.ts';
 import { fileFault } from '../host/file-fault.ts';
 import { replaceFile } from '../host/replace-file.ts';
 import { dieIfBlocked } from '../host/user-files.ts';
-import { useDaemonOptions } from '../host/v8-options.ts';
 import { connectDaemon } from './api/client.ts';
 import { openLauncher } from './cluster/open.ts';
 import { serveControl } from './control/server.ts';
@@ -170,7 +169,6 @@ function noteRestart(home: Home, log: Logger): void {
 async function serveUntilAsked(node: LocalNode, home: Home, log: Logger): Promise<number> {
   try {
     const stopAsked = firstStopSignal();
-    useDaemonOptions();
     await node.start();
     const control = await serveControl(home.controlSocket, VERSION, node.handlers, log);
     rmSync(home.restarting, { force: true });

@@ -1,7 +1,6 @@
 import type { Readable, Writable } from 'node:stream';
 import { messageOf, systemCodeOf } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import { readGarbage } from '../host/young-garbage.ts';
 import type { AttemptOutput } from './attempt-output.ts';
 import type { OutputStream } from './output-log.ts';
 import type { IncomingStream, StreamMux } from '../wire/stream-mux.ts';
@@ -104,7 +103,6 @@ export class OutputPump {
   /** Logs output up to the limit, and holds the command back if it is too far ahead of its readers. */
   #onData(chunk: Uint8Array): void {
     if (this.#sourceEnded) return;
-    readGarbage.passed(chunk.byteLength);
     if (this.#onDropped !== null) return this.#onDropped();
     const room = Math.max(0, this.#bytesMax - this.#bytes);
     this.#bytes += chunk.byteLength;

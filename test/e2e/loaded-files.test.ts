@@ -1,10 +1,8 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
-import { daemonArguments } from '../../src/node/runtime/daemon-command.ts';
-import { resolveHome } from '../../src/node/runtime/home.ts';
-import { CLI, cleanEnv, run } from '../fixtures/nodes.ts';
+import { CLI, run } from '../fixtures/nodes.ts';
 import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
@@ -39,21 +37,6 @@ it('the build for the quick commands lacks only what other commands import late'
   const leftOut = Array.from(text.matchAll(/require\(\s*"(\.[^"]*\.ts)"/g), ([, path = '']) => path);
   const ofMain = readFileSync(new URL('../../src/main.ts', import.meta.url), 'utf8');
   expect(leftOut.filter((path) => !ofMain.includes(`import('${path}')`))).toEqual(['./other-commands.ts']);
-});
-
-/** Prints whether V8 took the compiled code of each file that the program loads. */
-const TELLS = `const vm = require('node:vm');
-vm.Script = class extends vm.Script {
-  constructor(...args) { super(...args); console.log('refused:', this.cachedDataRejected); }
-};`;
-
-it('V8 takes the compiled code, also under the options of a daemon', () => {
-  const tells = join(temporary(), 'tells.cjs');
-  writeFileSync(tells, TELLS);
-  for (const words of [[CLI, '--version'], daemonArguments(CLI, resolveHome(homeBelowFile(), {}), [])]) {
-    const { stdout } = spawnSync(process.execPath, ['-r', tells, ...words], { env: cleanEnv(), encoding: 'utf8' });
-    expect(stdout).toMatch(/^refused: false\n/);
-  }
 });
 
 it.each([

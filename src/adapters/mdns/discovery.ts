@@ -4,7 +4,6 @@ import { assert, unreachable } from '../../base/assert.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { MS_PER_SECOND } from '../../base/units.ts';
-import { useUsualOptions } from '../../host/v8-options.ts';
 import type { Announcement, Discovery, DiscoveryHandlers, DiscoveryState } from '../../ports/discovery.ts';
 import { fromThreadSchema, MESSAGE_CHARS_MAX, type ThreadSettings, type ToThread } from './protocol.ts';
 
@@ -101,7 +100,6 @@ class MdnsDiscovery implements Discovery {
   #startThread(): void {
     if (this.#isStopped || this.#started === null) return;
     let thread: Worker;
-    useUsualOptions();
     try {
       thread = new Worker(this.#workerUrl, {
         name: 'mdns',

@@ -2,7 +2,6 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert, unreachable } from '../../base/assert.ts';
 import { MS_PER_SECOND } from '../../base/units.ts';
-import { useDaemonOptions } from '../../host/v8-options.ts';
 import { DatagramGate } from './datagram-gate.ts';
 import { HintFilter, type Sighting } from './hint-filter.ts';
 import { InterfacePresence } from './interface-presence.ts';
@@ -171,5 +170,4 @@ port.on('message', (message: ToThread) => {
       unreachable(message.t);
   }
 });
-useDaemonOptions();
 presence.start();

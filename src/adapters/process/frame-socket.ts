@@ -1,7 +1,6 @@
 import type { Socket } from 'node:net';
 import { messageOf } from '../../base/errors.ts';
 import { onChunks } from '../../host/lent-reads.ts';
-import { readGarbage } from '../../host/young-garbage.ts';
 import {
   CHANNEL_CONTROL,
   CHANNEL_DATA,
@@ -143,7 +142,6 @@ export class FrameSocket {
 
   #receive(chunk: Uint8Array, isLent: boolean): void {
     this.#isLent = isLent;
-    readGarbage.passed(chunk.byteLength);
     const frames = this.#decoder.push(chunk);
     if (typeof frames === 'string') return this.close(`it sent ${frames}`);
     for (const frame of frames) {

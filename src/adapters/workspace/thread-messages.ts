@@ -1,5 +1,4 @@
 import { MeshError, messageOf, systemCodeOf, type ErrorCode } from '../../base/errors.ts';
-import { YoungGarbage } from '../../host/young-garbage.ts';
 
 /** Both ends are of one build, so shapes are not checked. */
 export type ThreadMessage =
@@ -29,7 +28,6 @@ export class ThreadCalls {
   readonly #post: Post;
   readonly #run: Run | undefined;
   readonly #open = new Map<number, OpenCall>();
-  readonly #garbage = new YoungGarbage();
   #lastId = 0;
 
   /** @param run carries out the operations that the other end calls by name */
@@ -50,7 +48,7 @@ export class ThreadCalls {
     const transfer: ArrayBuffer[] = [];
     const args = given.map((arg, at) => (at === callback ? null : detachable(arg, transfer)));
     return new Promise((resolve, reject) => {
-      this.#send({ t: 'call', id, op, args, callback }, transfer);
+      this.#post({ t: 'call', id, op, args, callback }, transfer);
       this.#open.set(id, { resolve, reject, callback: given[callback] });
     });
   }
@@ -61,7 +59,6 @@ export class ThreadCalls {
     this.#open.delete(message.id);
     if (message.t === 'failed') return call?.reject(new MeshError(message.code, message.message));
     call?.resolve(message.value);
-    this.#garbage.passed(bytesIn([message.value]));
   }
 
   rejectAll(error: MeshError): void {
@@ -73,20 +70,13 @@ export class ThreadCalls {
     const args = plain.map((arg, at) => (at === callback ? (...given: unknown[]) => this.call(id, given) : arg));
     const called = typeof op === 'string' ? this.#run : this.#open.get(op)?.callback;
     if (typeof called !== 'function') return;
-    const bytes = bytesIn(args);
     try {
       const value: unknown = await Reflect.apply(called, null, typeof op === 'string' ? [op, args] : args);
       const transfer: ArrayBuffer[] = [];
-      this.#send({ t: 'done', id, value: detachable(value, transfer) }, transfer, bytes);
+      this.#post({ t: 'done', id, value: detachable(value, transfer) }, transfer);
     } catch (error) {
       this.#post({ t: 'failed', id, code: codeOf(error), message: messageOf(error) }, []);
     }
-  }
-
-  #send(message: ThreadMessage, transfer: ArrayBuffer[], usedBytes = 0): void {
-    const bytes = usedBytes + bytesIn(transfer);
-    this.#post(message, transfer);
-    this.#garbage.passed(bytes);
   }
 }
 
@@ -107,12 +97,6 @@ export function detachable(value: unknown, transfer: ArrayBuffer[], depth = 0): 
   if (typeof value !== 'object' || value === null || Array.isArray(value) || depth >= DEPTH_MAX) return value;
   return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, detachable(field, transfer, depth + 1)]));
 }
-
-/** The bytes that these values leave to the garbage collector. Shared buffers are used again. */
-const bytesIn = (values: readonly unknown[]): number =>
-  values
-    .map((one) => (one instanceof Uint8Array ? one.buffer : one))
-    .reduce<number>((sum, one) => sum + (one instanceof ArrayBuffer ? one.byteLength : 0), 0);
 
 /** Errors of the system get the code `io`, and unexpected ones `internal`. */
 export const codeOf = (error: unknown): ErrorCode =>

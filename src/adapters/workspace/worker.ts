@@ -4,7 +4,6 @@ import { assert } from '../../base/assert.ts';
 import { nameOwnHome } from '../../base/own-command.ts';
 import { fullDiskFault } from '../../host/file-fault.ts';
 import { workspaceTrail } from '../../host/thread-trail.ts';
-import { useDaemonOptions } from '../../host/v8-options.ts';
 import { ExecutorOperations } from './executor-operations.ts';
 import { MirrorOperations } from './old-executors/mirror-operations.ts';
 import { OriginOperations } from './origin-operations.ts';
@@ -15,7 +14,6 @@ import { codeOf, ThreadCalls, type ThreadMessage, type ThreadSettings } from './
 assert(parentPort !== null, 'this file runs as a thread of the daemon');
 const port = parentPort;
 const settings = workerData as ThreadSettings;
-useDaemonOptions();
 nameOwnHome(settings.namedHome ?? null);
 workspaceTrail.renew(settings.trail);
 const origin = new OriginOperations(settings);

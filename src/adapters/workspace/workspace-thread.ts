@@ -6,7 +6,6 @@ import { MS_PER_SECOND } from '../../base/units.ts';
 import { pause, within } from '../../host/pause.ts';
 import { workspaceTrail } from '../../host/thread-trail.ts';
 import { holdingThread } from '../../host/user-files.ts';
-import { useUsualOptions } from '../../host/v8-options.ts';
 import type { MirrorFiles, ProjectFiles } from '../../ports/rounds.ts';
 import type { WorkspaceFiles } from '../../ports/workspace.ts';
 import { ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-messages.ts';
@@ -84,7 +83,6 @@ export class WorkspaceThread {
   #launch(): Running {
     const { workerUrl, log, folder, home, env, user, quotaBytes, heapMb = HEAP_MB_MAX } = this.#options;
     const trail = workspaceTrail.renew();
-    useUsualOptions();
     const worker = new Worker(workerUrl, {
       name: 'workspace',
       workerData: { folder, home, env, user, quotaBytes, namedHome: namedOwnHome(), trail } satisfies ThreadSettings,

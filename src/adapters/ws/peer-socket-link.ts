@@ -3,7 +3,6 @@ import { assert } from '../../base/assert.ts';
 import { MIB } from '../../base/units.ts';
 import { every } from '../../host/every.ts';
 import { copyInto, SpareBuffers } from '../../host/spare-buffers.ts';
-import { readGarbage } from '../../host/young-garbage.ts';
 import type { PeerLink, PeerLinkHandlers } from '../../ports/links.ts';
 import type { Hello } from '../../wire/hello.ts';
 import { STREAM_LARGE_CHUNK_BYTES_MAX, STREAM_HEADER_BYTES } from '../../wire/stream-frame.ts';
@@ -187,7 +186,6 @@ export class PeerSocketLink implements PeerLink {
     if (!isBinary) return this.#end(CLOSE_VIOLATION, 'text on the bulk socket');
     const frame = bytesOf(data);
     if (frame.byteLength === 0) return this.#end(CLOSE_VIOLATION, 'an empty bulk message');
-    readGarbage.passed(frame.byteLength);
     this.#receive({ kind: 'bulk', frame }, frame.byteLength);
   }
 
