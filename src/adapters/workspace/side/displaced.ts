@@ -138,7 +138,7 @@ export class Displaced {
 
   /** @returns the absolute path at which the file lies now */
   #putAside(path: string, where: Buffer, note: Note, put: (to: Buffer) => void): string {
-    if (this.isEmpty) mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
+    mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     const name = this.#nextName();
     const own = `${bytesOfText(this.#folder)}/${name}`;
     try {

@@ -181,13 +181,14 @@ export class Placer {
     const made = this.#finish(fd, spot, entry, bytes);
     if (made.size !== entry.size) return false;
     const written = this.#moveIn(ready, spot, entry, made);
+    if (written === null) return false;
     const stat = lstatSync(spot.where);
     const isUntouched = stat.size === written.size && stat.mtimeMs === written.mtimeMs;
     return isUntouched ? this.#note(spot.path, entry, stat) : true;
   }
 
-  /** Moves a finished file to the spot. @returns how it was before anybody could write to it */
-  #moveIn(ready: string, spot: Spot, entry: FileEntry, made: Stats): Stats {
+  /** Moves a finished file to the spot. @returns how it was before anybody could write to it; null after a race */
+  #moveIn(ready: string, spot: Spot, entry: FileEntry, made: Stats): Stats | null {
     // Where another disk shows beforehand, the file's place is not left empty while the new one is copied.
     const isSameDisk = spot.stat === undefined || spot.stat.dev === made.dev;
     if (isSameDisk && ifThere(() => this.#swapIn(ready, spot, entry), [OTHER_DISK]) !== null) return made;
@@ -195,7 +196,10 @@ export class Placer {
     copyWithHoles(ready, near, constants.COPYFILE_EXCL);
     rmSync(ready);
     const copied = this.#finish(openSync(near, constants.O_RDONLY | constants.O_NOFOLLOW), spot, entry, null);
-    this.#swapIn(near, { ...spot, stat: lstatSync(spot.where, { throwIfNoEntry: false }) }, entry);
+    // Somebody may have saved the file while the copy was made.
+    const now = { ...spot, stat: lstatSync(spot.where, { throwIfNoEntry: false }) };
+    if (now.stat !== undefined && !this.#isAsSeen(now, entry)) return null;
+    this.#swapIn(near, now, entry);
     return copied;
   }
 
