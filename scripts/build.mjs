@@ -1,12 +1,11 @@
-// Bundles our code and the packages that it uses into dist/: one CommonJS file for each kind of process or thread, with
-// V8's compiled code beside it. The bundled packages are devDependencies; `dependencies` stay outside.
+// Bundles our code and the packages that it uses into dist/: one CommonJS file for each kind of process or thread.
+// The bundled packages are devDependencies; `dependencies` stay outside.
 import { build } from 'esbuild';
-import { execFile, execFileSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { chmod, cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { basename, resolve } from 'node:path';
+import { basename } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 
 const { dependencies, optionalDependencies } = JSON.parse(await readFile('package.json', 'utf8'));
 
@@ -55,7 +54,7 @@ await rm('dist', { recursive: true, force: true });
 const OPTIONS = {
   outdir: 'dist',
   bundle: true,
-  // ES modules can't be loaded with compiled code, and Node.js takes 10 ms to start their loader.
+  // ES modules can't be loaded with a cache of their code, and Node.js takes 10 ms to start their loader.
   format: 'cjs',
   supported: { 'dynamic-import': false },
   platform: 'node',
@@ -90,16 +89,9 @@ const hasLists = {
     });
   },
 };
-const escaped = (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
-/** The hook answers this sample call of Codex during the build, so that V8 compiles the functions that it needs. */
-const CALL = JSON.stringify({ cwd: '/', tool_input: { command: 'cd x && npm test 2>&1 | tail -5' } });
 const builds = [];
-/**
- * Builds a file and its compiled code. The file's name has a hash of its content, since V8 would accept the compiled
- * code of any other file of the same length.
- * @returns that name
- */
-async function compiled(name, entryPoint, plugins = [], more = {}) {
+/** Builds one file. @returns its name, which has a hash of its content: the cache of its code goes by that name */
+async function bundled(name, entryPoint, plugins = [], more = {}) {
   const built = await build({
     ...OPTIONS,
     entryPoints: { [name]: entryPoint },
@@ -110,17 +102,12 @@ async function compiled(name, entryPoint, plugins = [], more = {}) {
   });
   builds.push(built);
   const [path = ''] = Object.keys(built.metafile.outputs);
-  // ASCII is read faster, and V8 keeps it in half the memory. esbuild escapes all but regular expressions.
-  await writeFile(path, (await readFile(path, 'utf8')).replace(/[\u0080-\uffff]/g, escaped));
-  const compiling = promisify(execFile)(process.execPath, ['scripts/compile.mjs', resolve(path)]);
-  compiling.child.stdin.end(name === 'hook' ? CALL : undefined);
-  await compiling;
   return basename(path);
 }
-/** Does what `compiled` does, and adds dist/NAME.js, which Node.js can start and which only loads the compiled file. */
+/** Does what `bundled` does, and adds dist/NAME.js, which Node.js can start and which only loads that file. */
 async function started(name, entryPoint) {
-  const file = await compiled(name, entryPoint);
-  const contents = `import { loadCompiled } from './src/host/compiled-file.ts'; loadCompiled('${file}');`;
+  const file = await bundled(name, entryPoint);
+  const contents = `import { loadBundle } from './src/host/code-cache.ts'; loadBundle('${file}');`;
   await build({ ...OPTIONS, stdin: { contents, resolveDir: '.' }, outdir: undefined, outfile: `dist/${name}.js` });
   return file;
 }
@@ -132,14 +119,14 @@ const HOOKS = /\/(hooks|api\/home|other-commands)\.ts$/;
  * are left out. Those of all other files are kept, since any command may reach them.
  */
 const partWith = (part) => (path, importer) => part.test(path) || !/\/src\/(main\.ts|front\/cli\/.*)$/.test(importer);
-const main = (name, isKept, ...plugins) => compiled(name, 'src/main.ts', [keeps(isKept), ...plugins]);
+const main = (name, isKept, ...plugins) => bundled(name, 'src/main.ts', [keeps(isKept), ...plugins]);
 const making = {
   front: main('front', () => false, loadsLate),
   daemon: main('daemon', partWith(DAEMON)),
   mcp: main('mcp', partWith(MCP)),
   hooks: main('hooks', (path) => HOOKS.test(path), loadsLate),
   rest: main('rest', (path) => !/\/(node\/daemon|mcp\/server)\.ts$/.test(path)),
-  codex: compiled('hook', 'src/front/agents/codex-command.ts', [loadsLate, hasLists], { minifyIdentifiers: true }),
+  codex: bundled('hook', 'src/front/agents/codex-command.ts', [loadsLate, hasLists], { minifyIdentifiers: true }),
   runner: started('runner', 'src/runner/main.ts'),
   mdns: started('mdns-worker', 'src/adapters/mdns/worker.ts'),
   workspace: started('workspace-worker', 'src/adapters/workspace/worker.ts'),

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 import { firstWord, QUICK, runsDaemon } from './front/cli/first-word.ts';
-import { loadCompiled } from './host/compiled-file.ts';
+import { loadBundle } from './host/code-cache.ts';
 import type { main } from './main.ts';
 
 // This becomes dist/cli.js. Node.js compiles it at each start, so it only chooses which build of src/main.ts to load.
@@ -21,6 +21,6 @@ const words = process.argv.slice(2);
 process.exitCode = 13;
 // An explicit exit is faster than the teardown that Node.js does after its event loop has ended.
 process.once('beforeExit', () => process.exit());
-void loadCompiled<{ readonly main: typeof main }>(fileFor(words))
+void loadBundle<{ readonly main: typeof main }>(fileFor(words), firstWord(words))
   .main(words, __filename)
   .then((code) => (process.exitCode = code));

@@ -1,7 +1,8 @@
+import { isUtf8 } from 'node:buffer';
 import { execFileSync } from 'node:child_process';
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, chownSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { CLI, run } from '../fixtures/nodes.ts';
 import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 
@@ -9,7 +10,7 @@ const temporary = temporaryFolders();
 const MARKS = ['CommanderError', 'ZodError', 'CoreLoop', 'registerTool', 'ExecaError'];
 
 function builtText(start: string): string {
-  const name = readdirSync(dirname(CLI)).find((each) => each.startsWith(start) && !each.endsWith('.compiled'));
+  const name = readdirSync(dirname(CLI)).find((each) => each.startsWith(start));
   return readFileSync(join(dirname(CLI), name ?? start), 'utf8');
 }
 
@@ -39,18 +40,60 @@ it('the build for the quick commands lacks only what other commands import late'
   expect(leftOut.filter((path) => !ofMain.includes(`import('${path}')`))).toEqual(['./other-commands.ts']);
 });
 
-it.each([
-  ['missing', (path: string) => rmSync(path)],
-  ['of another V8', (path: string) => writeFileSync(path, readFileSync(path).fill(1, 4, 8))],
-])('commands run all the same if the compiled code is %s', (_, spoil) => {
-  const copy = temporary();
-  cpSync(dirname(CLI), copy, {
-    recursive: true,
-    filter: (path) => path === dirname(CLI) || /\/(cli|front-)[^/]+$/.test(path),
+it('the build has no compiled code', () => {
+  const files = readdirSync(dirname(CLI), { withFileTypes: true }).filter((each) => each.isFile());
+  expect(files.filter(({ name }) => !isUtf8(readFileSync(join(dirname(CLI), name))))).toEqual([]);
+});
+
+describe('the cache of compiled code', () => {
+  /** Moves the cache into the test's folder, and prints what V8 was given. */
+  const preload = (folder: string): string => `const fs = require('node:fs'), vm = require('node:vm');
+for (const [name, call] of Object.entries(fs)) if (name.endsWith('Sync'))
+  fs[name] = (...args) => call(...args.map((arg) => arg?.replace?.(/^\\/tmp\\/meshwork-code-\\d+/, '${folder}') ?? arg));
+vm.Script = class extends vm.Script {
+  constructor(...args) { super(...args); console.log({ false: 'taken', true: 'refused' }[this.cachedDataRejected] ?? 'none'); }
+};`;
+
+  /** Makes a cache by a first start. `start` tells what became of the cache at a further one. */
+  function filled(): { folder: string; file: string; start: () => string | undefined } {
+    const [folder, script] = [join(temporary(), 'cache'), join(temporary(), 'preload.cjs')];
+    writeFileSync(script, preload(folder));
+    const start = (): string | undefined =>
+      /^(\w+)\n.*\d\.\d/.exec(String(execFileSync(process.execPath, ['-r', script, CLI, '--version'])))?.[1];
+    expect(start()).toBe('none');
+    return { folder, file: join(folder, readdirSync(folder).join()), start };
+  }
+
+  it('is made at the first start, for this version of Node.js, system and processor', () => {
+    const { file, start } = filled();
+    expect(file).toContain(`${process.version}-${process.platform}-${process.arch}`);
+    expect(start()).toBe('taken');
   });
-  for (const name of readdirSync(copy)) if (name.endsWith('.compiled')) spoil(join(copy, name));
-  const help = execFileSync(process.execPath, [join(copy, 'cli.js'), 'run', '--help'], { encoding: 'utf8' });
-  expect(help).toContain('meshwork run');
+
+  it.each([
+    ['damaged', (bytes: Buffer) => bytes.fill(1, 5000, 6000)],
+    ['empty', () => ''],
+  ])('is made anew if it is %s', (_, spoil) => {
+    const { file, start } = filled();
+    writeFileSync(file, spoil(readFileSync(file)));
+    expect([start(), start()]).toEqual(['none', 'taken']);
+  });
+
+  it('is not used if other accounts may write to its folder, or if that is a link', () => {
+    const { folder, start } = filled();
+    chmodSync(folder, 0o770);
+    expect(start()).toBe('none');
+    chmodSync(folder, 0o700);
+    renameSync(folder, `${folder}-real`);
+    symlinkSync(`${folder}-real`, folder);
+    expect(start()).toBe('none');
+  });
+
+  it.runIf(process.geteuid?.() === 0)('is not used if its folder belongs to another account', () => {
+    const { folder, start } = filled();
+    chownSync(folder, 1, 1);
+    expect(start()).toBe('none');
+  });
 });
 
 it('a command says so if MESHWORK_HOME lies below a file', async () => {

@@ -1,0 +1,76 @@
+import { lstatSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { Script } from 'node:vm';
+import { crc32 } from 'node:zlib';
+
+// Keeps what V8 compiles of a bundle for the next start, which saves an eighth of a short command's processor time.
+// `module.enableCompileCache` does the same, but Node.js 20 lacks it.
+
+/** Older files are removed. A build of meshwork needs about twenty. */
+const FILES_MAX = 64;
+/** By then a process that runs on has compiled what its start needs. */
+const SAVE_AFTER_MS = 2000;
+/** A file begins with a checksum, since V8 does not check the code and may crash on it if it is damaged. */
+const CHECKSUM_BYTES = 4;
+
+/** A program runs all the same without its cache, so a full or read-only disk is no error here. */
+function orNull<T>(useCache: () => T): T | null {
+  try {
+    return useCache();
+  } catch {
+    return null;
+  }
+}
+
+/** The cache's folder; null if another account could write there. TMPDIR is not asked, since it may lie in a project. */
+function ownFolder(): string | null {
+  const uid = process.geteuid?.();
+  const folder = `/tmp/meshwork-code-${uid}`;
+  if (lstatSync(folder, { throwIfNoEntry: false }) === undefined) mkdirSync(folder, 0o700);
+  const found = lstatSync(folder);
+  return found.isDirectory() && found.uid === uid && (found.mode & 0o077) === 0 ? folder : null;
+}
+
+function read(file: string): Buffer | null {
+  const bytes = readFileSync(file);
+  const code = bytes.subarray(CHECKSUM_BYTES);
+  return bytes.readUInt32BE() === crc32(code) ? code : null;
+}
+
+function write(folder: string, name: string, code: Buffer): void {
+  const checksum = Buffer.alloc(CHECKSUM_BYTES);
+  checksum.writeUInt32BE(crc32(code));
+  const files = readdirSync(folder).map((each) => `${folder}/${each}`);
+  const newestFirst = files.map((file) => ({ file, ms: lstatSync(file).mtimeMs })).sort((a, b) => b.ms - a.ms);
+  for (const { file } of newestFirst.slice(FILES_MAX - 1)) rmSync(file, { force: true });
+  const part = `${folder}/${name}.${process.pid}`;
+  writeFileSync(part, Buffer.concat([checksum, code]), { mode: 0o600 });
+  renameSync(part, `${folder}/${name}`);
+}
+
+/**
+ * Loads a CommonJS file that lies beside the running file.
+ * @param bundle its name, which has a hash of its content @param use each use has a cache, since it calls other functions
+ */
+export function loadBundle<T>(bundle: string, use = ''): T {
+  const { version, platform, arch, execPath, execArgv } = process;
+  const name = `${bundle}-${version}-${platform}-${arch}-${crc32([use, execPath, ...execArgv].join(' '))}`;
+  const folder = orNull(ownFolder);
+  const cachedData = orNull(() => (folder === null ? null : read(`${folder}/${name}`))) ?? undefined;
+  const filename = `${__dirname}/${bundle}`;
+  const text = `(function (require, module, __filename) {${readFileSync(filename, 'utf8')}\n})`;
+  const script = new Script(text, { filename, cachedData });
+  if (folder !== null && script.cachedDataRejected !== false) {
+    const save = (): void => {
+      process.off('exit', save);
+      // A cleaner of /tmp may have removed the folder meanwhile, and somebody else may have made it anew.
+      orNull(() => ownFolder() === folder && write(folder, name, script.createCachedData()));
+    };
+    process.on('exit', save);
+    setTimeout(save, SAVE_AFTER_MS).unref();
+  }
+  const file = { exports: {} as T };
+  // `require` is slow to find the built-in modules of Node.js, and a bundle asks for them a hundred times.
+  const load = (id: string): unknown => process.getBuiltinModule(id) ?? require(id);
+  script.runInThisContext()(load, file, filename);
+  return file.exports;
+}
