@@ -1,5 +1,4 @@
 import { bytesOfText } from '../../../base/byte-text.ts';
-import { MIB } from '../../../base/units.ts';
 import { mergeKindOf } from '../../../core/workspace/rounds/merging.ts';
 import { notOutward, postponedPaths, stuckWhileOpen } from '../../../core/workspace/rounds/postponed.ts';
 import { type Loser, reconcile, type Reconciled } from '../../../core/workspace/rounds/reconcile.ts';
@@ -15,7 +14,6 @@ import {
   pathsWhere,
   roleOf,
   type SideName,
-  sizeOf,
   timeOf,
   type Units,
   unitsOf,
@@ -43,9 +41,6 @@ import { mergeFile } from './texts.ts';
 
 /** The second step of a round: it asks the rules, and gets them what they need: merged texts, open files, contents. */
 
-/** A build folder that lost goes on the shelf only up to this size. It can be built again. */
-const LOST_BUILD_BYTES_MAX = 64 * MIB;
-
 export interface Situation extends Pick<WaitRules, 'verdict' | 'isSplit'> {
   readonly looks: Looks;
   readonly states: Compared;
@@ -60,8 +55,6 @@ export interface Decided extends Waiting {
   readonly left: Set<string>;
   readonly open: Readonly<Record<SideName, readonly string[]>>;
   readonly losers: readonly Loser[];
-  /** These build folders lost, and are too large for the shelf. */
-  readonly dropped: readonly string[];
   readonly units: Units;
   readonly renewed: readonly string[];
   readonly fetcher: Fetcher;
@@ -85,7 +78,7 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
     ...stuckWhileOpen(states, reconciled, units, open, hasGrown),
   ];
   const postponed = (): Set<string> => postponedPaths(states, reconciled, units, [...stuck, ...states.unsteady]);
-  const { losers, dropped } = shelvedLosers(reconciled, units);
+  const losers = shelvedLosers(reconciled, units);
   const shelved = [...waiting.waits.keys(), ...losers.flatMap(({ path, side }) => (side === 'there' ? [path] : []))];
   const wanted = wantedOf(parts, states, plan, shelved, postponed(), new Set(open.there));
   for (const path of await fetcher.fetch(wanted)) states.unsteady.add(path);
@@ -95,7 +88,7 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
   const leftProducts = [...left].filter((path) => roleOf(states, path) === 'product');
   staying.there = Math.max(staying.there, largestOf(leftProducts.map((path) => timeOf(states.there.get(path)))));
   const renewed = raise(parts, situation, plan, { staying, limitUs, withdrawn: new Set(waits.keys()) });
-  return { ...waiting, waits, plan, left, open, losers, dropped, units, renewed, fetcher };
+  return { ...waiting, waits, plan, left, open, losers, units, renewed, fetcher };
 }
 
 async function waitingOf(parts: RoundParts, situation: Situation, units: Units, fetcher: Fetcher): Promise<Waiting> {
@@ -234,20 +227,12 @@ async function openFiles(
   return { here, there };
 }
 
-/** Of a build folder that lost, only what differs from the winner is kept, the smallest files first. */
-function shelvedLosers({ plan, losers }: Reconciled, units: Units) {
-  const dropped = new Set<string>();
-  let bytes = 0;
-  const isKept = ({ path, entry }: Loser): boolean => {
-    const unit = units.get(path);
-    if (unit?.kind !== 'build') return true;
-    if (!plan.has(path) || hasSameContent(entry, plan.get(path))) return false;
-    bytes += sizeOf(entry);
-    if (bytes > LOST_BUILD_BYTES_MAX) dropped.add(unit.name);
-    return bytes <= LOST_BUILD_BYTES_MAX;
-  };
-  const kept = losers.toSorted((one, other) => sizeOf(one.entry) - sizeOf(other.entry)).filter(isKept);
-  return { losers: kept, dropped: [...dropped] };
+/** Of a build folder that lost, only what differs from the winner is kept. */
+function shelvedLosers({ plan, losers }: Reconciled, units: Units): Loser[] {
+  return losers.filter(
+    ({ path, entry }) =>
+      units.get(path)?.kind !== 'build' || (plan.has(path) && !hasSameContent(entry, plan.get(path))),
+  );
 }
 
 /** These contents must be here before anything is placed: what comes home, and what goes on the shelf from there. */

@@ -17,13 +17,10 @@ const BUILDS_NAMED_MAX = 3;
 export async function tellOfLeft(
   { request, report, pair, tree }: RoundParts,
   { states, looks, jobs }: Situation,
-  { dropped, left, open, units }: Decided,
+  { left, open, units }: Decided,
   isTaken: (path: string) => boolean,
 ): Promise<void> {
   const node = request.nodeName;
-  for (const name of dropped) report.conflicts.add(name);
-  const lost = `was built both here and on ${node}: one build stayed, and of the other the largest files were not kept`;
-  report.tellOf(dropped, (names) => `${names} ${lost}`);
   const ended = jobs.filter(({ stage }) => stage !== 'running');
   if (ended.length === 0) return;
 

@@ -1,5 +1,6 @@
 import type { FileEntry } from '../../../wire/entry.ts';
 import { folderOf } from '../../../wire/tree-path.ts';
+import { isBuildState } from '../machine-code.ts';
 import {
   type At,
   FOLDER,
@@ -13,6 +14,7 @@ import {
   type SideName,
   type States,
   timeOf,
+  type Unit,
   type Units,
 } from './states.ts';
 
@@ -25,7 +27,7 @@ import {
  * | here                | there               | both sides get                              | goes on the shelf |
  * |---------------------|---------------------|---------------------------------------------|-------------------|
  * | anything            | a change that waits | what is here                                | the change        |
- * | its unit is touched | its unit is touched | the whole unit of the side that wins        | the other, whole  |
+ * | its unit is touched | and they clash (2)  | the whole unit of the side that wins        | the other, whole  |
  * | the same content    | the same content    | that, with the time that was changed (5)    |                   |
  * | changed or deleted  | not changed         | what is here                                |                   |
  * | not changed         | changed or deleted  | what is there                               |                   |
@@ -36,8 +38,9 @@ import {
  *
  * 1. Here wins if a person or a command here made the change. If another node made it, the later change wins, except
  *    that the second copy of a job beats the first. A link counts as a file that is older than all others.
- * 2. Any difference in a member touches a unit, even a new time. A side that wrote to it beats one that only deleted in
- *    it, and if both only deleted, the other rows hold.
+ * 2. Any difference in a member touches a unit, even a new time. In a database, any two changes clash. In a build
+ *    folder they do only as `buildsClash` says, since one program makes a build folder of a folder of results. A side
+ *    that wrote beats one that only deleted, and if both only deleted, the other rows hold.
  * 3. If both sides have a file, its permission bits and hard links come from the side that changed them. If both did,
  *    they come with the content. A folder takes its mode from there only if the mode has not changed here.
  * 4. Last, the folders above all that stays are made or kept. If a file took the place of such a folder, here decides:
@@ -74,7 +77,7 @@ export function reconcile(states: States, rules: ReconcileRules): Reconciled {
   const losers: Loser[] = [];
   for (const unit of new Set(rules.units.values())) {
     const members = unit.members.filter((path) => !rules.waits.has(path));
-    const winner = winnerOfUnit(states, members, rules);
+    const winner = winnerOfUnit(states, { ...unit, members }, rules);
     if (winner === null) continue;
     for (const path of members) if (changed.has(path)) plan.set(path, states[winner].get(path));
     const side = winner === 'here' ? 'there' : 'here';
@@ -131,12 +134,24 @@ function decideContent(path: string, agreed: At, here: At, there: At, rules: Rec
   return winner === 'here' ? { entry: here, lost: 'there' } : { entry: there, lost: 'here' };
 }
 
-/** No side wins if only one touched the unit, or both only deleted in it. Its paths are then decided one by one. */
-function winnerOfUnit(states: States, members: readonly string[], rules: ReconcileRules): SideName | null {
+/** Whether both sides changed one file, or a build tool's state of one build tree, and came to different results. */
+function buildsClash({ here, there }: States, mine: readonly string[], theirs: readonly string[]): boolean {
+  const differs = (path: string): boolean => !hasSameContent(here.get(path), there.get(path));
+  const changedThere = new Set(theirs);
+  if (mine.some((path) => changedThere.has(path) && differs(path))) return true;
+  const treesOf = (paths: readonly string[]): string[] =>
+    paths.filter((path) => isBuildState(path) && differs(path)).map((path) => `${folderOf(path)}/`);
+  const others = treesOf(theirs);
+  return treesOf(mine).some((one) => others.some((other) => one.startsWith(other) || other.startsWith(one)));
+}
+
+/** No side wins unless the changes of both clash. The unit's paths are then decided one by one. */
+function winnerOfUnit(states: States, { kind, members }: Unit, rules: ReconcileRules): SideName | null {
   const changedOn = (side: SideName): string[] =>
     members.filter((path) => states.changed.has(path) && !isSame(states[side].get(path), states.agreed.get(path)));
   const [mine, theirs] = [changedOn('here'), changedOn('there')];
   if (mine.length === 0 || theirs.length === 0) return null;
+  if (kind === 'build' && !buildsClash(states, mine, theirs)) return null;
   const written = mine.filter((path) => isFileOrLink(states.here.get(path)));
   const writtenThere = theirs.filter((path) => isFileOrLink(states.there.get(path)));
   if (writtenThere.length === 0) return written.length === 0 ? null : 'here';

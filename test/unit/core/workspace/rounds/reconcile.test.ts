@@ -69,17 +69,31 @@ describe('the table', () => {
     const agreed = { build: FOLDER, 'build/a': old, 'build/b': old };
     const [here, there] = [
       { ...agreed, 'build/a': mine },
-      { ...agreed, 'build/b': theirs },
+      { ...agreed, 'build/a': theirs, 'build/b': theirs },
     ];
     expect(decide(agreed, here, there).result).toEqual(here);
     expect(decide(agreed, here, there, ofNodes).result).toEqual(there);
   });
 
+  it.each<[string, Tree, Tree, 'joined' | 'whole']>([
+    ['different files', { 'build/a': mine }, { 'build/b': theirs }, 'joined'],
+    ['one file alike', { 'build/a': both, 'build/c': mine }, { 'build/a': both, 'build/d': theirs }, 'joined'],
+    ['a deletion and another file', { 'build/a': undefined }, { 'build/c': theirs }, 'joined'],
+    ['a state on one side', { 'build/c': mine }, { 'build/.ninja_log': theirs }, 'joined'],
+    ['states of two trees', { 'build/x/.ninja_log': mine }, { 'build/y/.ninja_log': theirs }, 'joined'],
+    ['states of one tree', { 'build/CMakeCache.txt': mine }, { 'build/x/.ninja_log': theirs }, 'whole'],
+    ['a file and its deletion', { 'build/a': mine }, { 'build/a': undefined, 'build/b': undefined }, 'whole'],
+  ])('in a build folder: %s', (_, ofHere, ofThere, outcome) => {
+    const agreed = { build: FOLDER, 'build/x': FOLDER, 'build/y': FOLDER, 'build/a': old, 'build/b': old };
+    const { result } = decide(agreed, { ...agreed, ...ofHere }, { ...agreed, ...ofThere });
+    expect(result).toEqual({ ...agreed, ...ofHere, ...(outcome === 'joined' ? ofThere : {}) });
+  });
+
   it('keeps a change that waits out of a unit that wins', () => {
     const agreed = { build: FOLDER, 'build/a': old };
-    const there = { ...agreed, 'build/b': theirs, 'build/waits': theirs };
+    const there = { ...agreed, 'build/a': theirs, 'build/waits': theirs };
     const { result } = decide(agreed, { build: FOLDER }, there, { waits: new Set(['build/waits']) });
-    expect(result).toEqual({ ...agreed, 'build/b': theirs });
+    expect(result).toEqual({ ...agreed, 'build/a': theirs });
   });
 
   it('never mixes a database with the journal of another version', () => {
