@@ -28,7 +28,7 @@ export interface Segment {
   readonly base: Offsets;
   /** Size of the file up to its last whole record. */
   bytes: number;
-  /** The contents of the file if they are not written yet, or the disk refused them; null if they are on the disk. */
+  /** The contents of the file if the disk refused them; null if they are on the disk. */
   memory: Buffer | null;
 }
 

@@ -6,8 +6,6 @@ import type { Logger } from '../base/log.ts';
 import { roomOnDisk } from '../host/disk-room.ts';
 import { ifThere } from '../host/if-there.ts';
 import type { LogStream } from '../wire/job-query.ts';
-import { BLOCK_BYTES, takeBlock } from './direct-writes.ts';
-import { GATHER_MS_MAX, GatheredSegment, type GatherHandlers } from './gathered-segment.ts';
 import {
   encodeRecordHeader,
   encodeSegmentHeader,
@@ -26,7 +24,7 @@ import {
 
 const SEGMENT_BYTES_MIN = 64 * 1024;
 /** Size of the segments of a log with the default bound. To find an offset, one segment is searched. */
-const SEGMENT_BYTES_USUAL = BLOCK_BYTES;
+const SEGMENT_BYTES_USUAL = 4 * 1024 * 1024;
 /** A full log drops its middle segment by segment. So it loses at most this fraction of its bound at once. */
 const SEGMENTS_MIN = 16;
 const SEGMENTS_MAX = 1024;
@@ -60,8 +58,7 @@ export const offsetIn = (offsets: Offsets, stream: LogStream): number =>
 /**
  * The output of an attempt: an append-only log on the disk, in segments, with the result as its last record. If the log
  * is full, it drops segments from its middle, unless `mayDrop` forbids that. Offsets still count the dropped bytes. If
- * the disk refuses output, the log keeps it in memory for readers that must not miss it. After a segment that filled
- * fast, the next one is gathered in memory and written at once.
+ * the disk refuses output, the log keeps it in memory for readers that must not miss it.
  */
 export class OutputLog {
   readonly folder: string;
@@ -70,10 +67,6 @@ export class OutputLog {
   readonly #log: Logger;
   readonly #followers = new Set<LogFollower>();
   readonly #mayDrop: MayDrop;
-  /** Gathered segments that are not on the disk yet. */
-  readonly #unwritten = new Map<Segment, GatheredSegment>();
-  #mayGather: boolean;
-  #segmentBegunAtMs = 0;
   #segments: Segment[] = [];
   #ends: Offsets = { stdout: 0, stderr: 0 };
   #bytes = 0;
@@ -89,7 +82,6 @@ export class OutputLog {
     this.#bytesMax = bytesMax;
     const usual = Math.min(SEGMENT_BYTES_USUAL, Math.floor(bytesMax / SEGMENTS_MIN));
     this.#segmentBytes = Math.max(SEGMENT_BYTES_MIN, usual, Math.floor(bytesMax / SEGMENTS_MAX));
-    this.#mayGather = this.#segmentBytes === BLOCK_BYTES;
     this.#mayDrop = mayDrop;
     this.#log = log;
   }
@@ -135,23 +127,14 @@ export class OutputLog {
   append(stream: OutputStream, chunk: Uint8Array): void {
     assert(!this.#isEnded, 'output after the result');
     const kind = stream === 'stdout' ? RECORD_STDOUT : RECORD_STDERR;
-    const gathered = this.#gathering();
-    const part = gathered !== null && chunk.byteLength > gathered.room ? chunk.subarray(0, gathered.room) : chunk;
-    const place = gathered === null ? this.#write(kind, part) : this.#gather(gathered, kind, part);
-    this.#ends = { ...this.#ends, [stream]: this.#ends[stream] + part.byteLength };
-    for (const follower of this.#followers) follower.appended(stream, part, place);
-    if (part !== chunk) this.append(stream, chunk.subarray(part.byteLength));
-  }
-
-  /** Writes now what was gathered in memory. */
-  settle(): void {
-    for (const gathered of this.#unwritten.values()) gathered.settle();
+    const place = (this.#isInMemory ? null : this.#writeToDisk(kind, chunk)) ?? this.#writeToMemory(kind, chunk);
+    this.#ends = { ...this.#ends, [stream]: this.#ends[stream] + chunk.byteLength };
+    for (const follower of this.#followers) follower.appended(stream, chunk, place);
   }
 
   /** Writes the result, the last record, for which even a full disk often has room. Else it stays in memory. */
   end(result: string): void {
     if (this.#isEnded) return;
-    this.settle();
     const payload = Buffer.from(result, 'utf8');
     if (this.#writeToDisk(RECORD_RESULT, payload) === null) this.#writeToMemory(RECORD_RESULT, payload);
     this.#isEnded = true;
@@ -190,60 +173,6 @@ export class OutputLog {
     return count;
   }
 
-  /** The segment that gathers the next output; null if the output is to be written at once. */
-  #gathering(): GatheredSegment | null {
-    const last = this.#segments.at(-1);
-    if (last === undefined) return null;
-    const open = this.#unwritten.get(last);
-    if (open !== undefined && open.room > 0) return open;
-    const isFull = last.bytes + RECORD_HEADER_BYTES >= this.#segmentBytes;
-    if (!isFull || !this.#mayGather || this.#isInMemory) return null;
-    if (performance.now() - this.#segmentBegunAtMs > GATHER_MS_MAX) return null;
-    // A full log uses the system's cache: most segments are then dropped before they ever reach the disk.
-    if (this.#bytes + BLOCK_BYTES > this.#bytesMax || !this.#hasRoomToGather()) return null;
-    const block = takeBlock();
-    return block === null ? null : this.#startGathering(last.number + 1, block);
-  }
-
-  #hasRoomToGather(): boolean {
-    try {
-      return roomOnDisk(this.folder).bytes >= (this.#unwritten.size + 1) * BLOCK_BYTES;
-    } catch (error) {
-      this.#log.warn('cannot tell the room on the disk', { folder: this.folder, error: messageOf(error) });
-      this.#mayGather = false;
-      return false;
-    }
-  }
-
-  #startGathering(number: number, block: Buffer): GatheredSegment {
-    this.#closeFile();
-    const start = { number, path: path.join(this.folder, segmentName(number)), base: this.#ends };
-    const handlers: GatherHandlers = {
-      onNotDirect: () => (this.#mayGather = false),
-      onSettled: (refusal) => {
-        this.#unwritten.delete(gathered.segment);
-        if (refusal === null) return;
-        this.#bytes -= gathered.segment.bytes;
-        this.#leaveDisk(refusal.error, null);
-      },
-    };
-    const gathered = new GatheredSegment(start, block, handlers, this.#log);
-    this.#unwritten.set(gathered.segment, gathered);
-    this.#addSegment(gathered.segment);
-    return gathered;
-  }
-
-  #gather(gathered: GatheredSegment, kind: number, payload: Uint8Array): Place {
-    const place = { segment: gathered.segment, at: gathered.segment.bytes };
-    this.#bytes += RECORD_HEADER_BYTES + payload.byteLength;
-    gathered.add(kind, payload);
-    return place;
-  }
-
-  #write(kind: number, payload: Uint8Array): Place {
-    return (this.#isInMemory ? null : this.#writeToDisk(kind, payload)) ?? this.#writeToMemory(kind, payload);
-  }
-
   #writeToMemory(kind: number, payload: Uint8Array): Place {
     const size = RECORD_HEADER_BYTES + payload.byteLength;
     let segment = this.#segments.at(-1);
@@ -264,7 +193,7 @@ export class OutputLog {
   /** Drops segments that the disk refused and no reader needs. The newest one stays. */
   #trimMemory(): void {
     for (;;) {
-      const first = this.#segments.findIndex((each) => each.memory !== null && !this.#unwritten.has(each));
+      const first = this.#segments.findIndex((each) => each.memory !== null);
       const after = this.#segments[first + 1];
       if (first < 0 || after === undefined || !this.#mayDrop(after.base)) return;
       this.#segments.splice(first, 1);
@@ -323,15 +252,10 @@ export class OutputLog {
     }
     this.#fd = fd;
     const segment = { number, path: file, base: this.#ends, bytes: SEGMENT_HEADER_BYTES, memory: null };
-    this.#addSegment(segment);
-    this.trim();
-    return segment;
-  }
-
-  #addSegment(segment: Segment): void {
     this.#segments.push(segment);
     this.#bytes += SEGMENT_HEADER_BYTES;
-    this.#segmentBegunAtMs = performance.now();
+    this.trim();
+    return segment;
   }
 
   /** Called when the disk refused a record: cuts it off, and keeps later output in memory. */

@@ -87,7 +87,6 @@ export class OutputPump {
     if (this.#idle !== null) clearTimeout(this.#idle);
     this.#idle = null;
     this.#source?.destroy();
-    this.#output.log.settle();
     this.#resolveDone();
   }
 

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { KIB, MIB } from '../base/units.ts';
+import { MIB } from '../base/units.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from './changes.ts';
 import { contentHashSchema, entrySchema, filePathSchema, OUT_REASONS } from './entry.ts';
 import { gitMarksSchema } from './git-calls.ts';
@@ -19,8 +19,6 @@ export const CALL_BYTES_MAX = 128 * MIB;
 export const BODY_BYTES_MAX = 8 * MIB;
 /** A large file is carried in pieces of up to this size. */
 export const PIECE_BYTES = 4 * MIB;
-/** Calls that carry contents have up to this size, so that the same few buffers serve all of them. */
-export const USUAL_CALL_BYTES_MAX = PIECE_BYTES + 64 * KIB;
 export const PATHS_PER_CALL_MAX = 4096;
 const REPOSITORIES_MAX = 4096;
 export const FAULT_CHARS_MAX = 2000;

@@ -86,7 +86,6 @@ const DEPTH_MAX = 2;
 /** Prepares `value` for sending, and adds the buffers to transfer. The caller loses byte arrays that have one to themselves. */
 export function detachable(value: unknown, transfer: ArrayBuffer[], depth = 0): unknown {
   if (value instanceof Uint8Array) {
-    if (value.buffer instanceof SharedArrayBuffer) return value;
     const isOwn = value.byteLength === value.buffer.byteLength;
     const whole = isOwn && value.buffer instanceof ArrayBuffer;
     const own = whole ? value : Uint8Array.prototype.slice.call(value);

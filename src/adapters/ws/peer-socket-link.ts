@@ -2,10 +2,8 @@ import type { RawData, WebSocket } from 'ws';
 import { assert } from '../../base/assert.ts';
 import { MIB } from '../../base/units.ts';
 import { every } from '../../host/every.ts';
-import { copyInto, SpareBuffers } from '../../host/spare-buffers.ts';
 import type { PeerLink, PeerLinkHandlers } from '../../ports/links.ts';
 import type { Hello } from '../../wire/hello.ts';
-import { STREAM_LARGE_CHUNK_BYTES_MAX, STREAM_HEADER_BYTES } from '../../wire/stream-frame.ts';
 import type { PeerKey } from './tls-peer.ts';
 import {
   bytesOf,
@@ -44,10 +42,6 @@ export interface LinkFacts {
   /** Called before the attached handlers. */
   readonly onClosed?: () => void;
 }
-
-/** Number of spare buffers for all links together: the frames that the largest credit of one stream allows. */
-const SPARES_MAX = 16;
-const FRAMES = new SpareBuffers(STREAM_HEADER_BYTES + STREAM_LARGE_CHUNK_BYTES_MAX, SPARES_MAX);
 
 type LinkMessage =
   | { readonly kind: 'control'; readonly json: string }
@@ -129,11 +123,7 @@ export class PeerSocketLink implements PeerLink {
   sendBulk(header: Uint8Array, payload: Uint8Array | null): void {
     const bulk = this.#bulk;
     if (this.#endReason !== null || bulk === null) return;
-    const memory = FRAMES.take(header.byteLength + (payload?.byteLength ?? 0));
-    copyInto(memory, header, 0);
-    if (payload !== null) copyInto(memory, payload, header.byteLength);
-    // Also called if the frame could not be sent. The socket's own events report its end.
-    bulk.send(memory, () => FRAMES.giveBack(memory));
+    bulk.send(Buffer.concat(payload === null ? [header] : [header, payload]));
     if (bulk.bufferedAmount > BULK_QUEUED_BYTES_MAX) {
       this.#end(CLOSE_OVERFLOW, 'the peer grants credit but does not read');
     }

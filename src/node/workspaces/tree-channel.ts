@@ -1,7 +1,6 @@
 import { MeshError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { formatDuration, MIB } from '../../base/units.ts';
-import { copyInto, SpareBuffers } from '../../host/spare-buffers.ts';
 import { STREAM_LARGE_CHUNK_BYTES_MAX } from '../../wire/stream-frame.ts';
 import {
   type IncomingStream,
@@ -9,7 +8,7 @@ import {
   STREAM_CREDIT_BYTES_MAX,
   type StreamMux,
 } from '../../wire/stream-mux.ts';
-import { CALL_BYTES_MAX, USUAL_CALL_BYTES_MAX } from '../../wire/tree-calls.ts';
+import { CALL_BYTES_MAX } from '../../wire/tree-calls.ts';
 import type { WorkspaceMessage, WorkspaceMessageOf } from '../../wire/workspace.ts';
 import { nowMs } from '../runtime/core-loop.ts';
 
@@ -35,8 +34,6 @@ const CALL_MS_MAX = 10 * 60_000;
 /** An executor reads no further calls while so many are open, or while they and unsent answers have so many bytes. */
 const OPEN_CALLS_MAX = 64;
 const OPEN_BYTES_MAX = 32 * MIB;
-const SPARE_CALLS_MAX = 8;
-const CALL_MEMORY = new SpareBuffers(USUAL_CALL_BYTES_MAX, SPARE_CALLS_MAX);
 
 function writeFrame(stream: OutgoingStream, number: number, bytes: Uint8Array): void {
   const head = Buffer.allocUnsafe(HEAD_BYTES);
@@ -52,18 +49,13 @@ class FrameReader {
   readonly #head = Buffer.alloc(HEAD_BYTES);
   #frame: Buffer | null = null;
   #filled = 0;
-  readonly #memory: SpareBuffers | undefined;
-
-  constructor(memory?: SpareBuffers) {
-    this.#memory = memory;
-  }
 
   /** @returns false if a frame is too large; nothing can be read after that */
   push(chunk: Uint8Array, onFrame: (number: number, bytes: Uint8Array) => void): boolean {
     for (let at = 0; at < chunk.length;) {
       const into = this.#frame ?? this.#head;
       const part = chunk.subarray(at, at + into.length - this.#filled);
-      copyInto(into, part, this.#filled);
+      into.set(part, this.#filled);
       at += part.length;
       this.#filled += part.length;
       if (this.#filled < into.length) break;
@@ -71,7 +63,7 @@ class FrameReader {
       const length = this.#head.readUInt32BE(4);
       if (length > CALL_BYTES_MAX) return false;
       const isWhole = this.#frame !== null || length === 0;
-      const frame = this.#frame ?? this.#memory?.take(length) ?? Buffer.allocUnsafeSlow(length);
+      const frame = this.#frame ?? Buffer.allocUnsafeSlow(length);
       this.#frame = isWhole ? null : frame;
       if (isWhole) onFrame(this.#head.readUInt32BE(0), frame);
     }
@@ -180,7 +172,7 @@ export function serveChannel(
   serve: (call: Uint8Array) => Promise<Uint8Array>,
   log: Logger,
 ): () => void {
-  const reader = new FrameReader(CALL_MEMORY);
+  const reader = new FrameReader();
   const open = { calls: 0, bytes: 0, unconsumed: 0 };
   let sign: NodeJS.Timeout | undefined;
   const close = (): void => {
@@ -199,7 +191,6 @@ export function serveChannel(
     if (open.calls === 1) sign = setInterval(() => writeFrame(outgoing, 0, new Uint8Array(0)), SIGN_MS);
     try {
       writeFrame(outgoing, number, await serve(call));
-      CALL_MEMORY.giveBack(call);
     } catch (error) {
       log.warn('a call about a tree was not answered', { error: messageOf(error) });
       close();

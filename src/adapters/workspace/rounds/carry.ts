@@ -1,8 +1,7 @@
 import { createHash } from 'node:crypto';
 import { MIB } from '../../../base/units.ts';
-import { SpareBuffers } from '../../../host/spare-buffers.ts';
 import { CHUNK_BYTES_MAX } from '../../../wire/manifest.ts';
-import { PATHS_PER_CALL_MAX, type Piece, PIECE_BYTES, USUAL_CALL_BYTES_MAX } from '../../../wire/tree-calls.ts';
+import { PATHS_PER_CALL_MAX, type Piece, PIECE_BYTES } from '../../../wire/tree-calls.ts';
 import { NO_BYTES } from '../side/call-frame.ts';
 import type { Side } from '../side/folder-side.ts';
 
@@ -17,8 +16,6 @@ export const PIECES_AHEAD_MAX = 2;
 const PIECE_SHARE = 1 / 8;
 /** So many bytes of its own files a side copies in one call. */
 const REUSED_BYTES_MAX = 64 * MIB;
-/** Serves the pieces that are read ahead, and the calls that carry them. */
-export const CALL_MEMORY = new SpareBuffers(USUAL_CALL_BYTES_MAX, 2 * CALLS_AHEAD_MAX);
 
 /** Keeps a few calls under way, and hands their answers on in their order. */
 export class Pipeline {
@@ -65,20 +62,16 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
   const [reads, writes] = [new Pipeline(PIECES_AHEAD_MAX), new Pipeline(PIECES_AHEAD_MAX)];
   let isWhole = true;
   for (const { piece, isReused, at } of stepsOf(runs, had)) {
-    await reads.add(
-      isReused ? Promise.resolve([NO_BYTES]) : from.read([piece], CALL_MEMORY),
-      async ([bytes = null]) => {
-        isWhole &&= bytes !== null;
-        if (bytes === null || !isWhole) return;
-        const call = to.stage(name, at, isReused ? piecesOf(piece, BATCH_BYTES) : [bytes.length], bytes);
-        sum?.update(bytes);
-        await writes.add(call, (isStaged) => {
-          isWhole &&= isStaged;
-          CALL_MEMORY.giveBack(bytes);
-          onBytes(bytes.length);
-        });
-      },
-    );
+    await reads.add(isReused ? Promise.resolve([NO_BYTES]) : from.read([piece]), async ([bytes = null]) => {
+      isWhole &&= bytes !== null;
+      if (bytes === null || !isWhole) return;
+      const call = to.stage(name, at, isReused ? piecesOf(piece, BATCH_BYTES) : [bytes.length], bytes);
+      sum?.update(bytes);
+      await writes.add(call, (isStaged) => {
+        isWhole &&= isStaged;
+        onBytes(bytes.length);
+      });
+    });
     if (!isWhole) break;
   }
   await reads.end();

@@ -19,7 +19,6 @@ import {
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../side/call-frame.ts';
 import type { Side } from '../side/folder-side.ts';
 import { TreeList } from '../side/tree-list.ts';
-import { CALL_MEMORY } from './carry.ts';
 
 /** Ends a round before its end. */
 export class RoundError extends Error {
@@ -144,12 +143,10 @@ export class TreeClient implements Side {
     body: Uint8Array = NO_BYTES,
   ): Promise<{ value: TreeAnswer<C['op']>; body: Uint8Array }> {
     const { scan, tree, isFar } = this.#request;
-    const frame = encodeCallFrame({ value: { project: scan.project.key, tree, call }, body, isFar }, CALL_MEMORY);
+    const frame = encodeCallFrame({ value: { project: scan.project.key, tree, call }, body, isFar });
     const bytes = await this.#ask(frame, this.progress).catch((error: unknown) => {
       throw new RoundError('away', messageOf(error));
     });
-    // A call that has failed may still wait to be sent, so only one that was answered frees its buffer.
-    CALL_MEMORY.giveBack(frame);
     const answer = decodeCallFrame(bytes);
     const { data } = answerSchema.safeParse(answer.value);
     if (data !== undefined && 'fault' in data) throw new RoundError(data.fault.code, data.fault.message);

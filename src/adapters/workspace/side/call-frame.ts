@@ -1,7 +1,6 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { MeshError, messageOf } from '../../../base/errors.ts';
 import { KIB } from '../../../base/units.ts';
-import { copyInto, type SpareBuffers } from '../../../host/spare-buffers.ts';
 import { CALL_BYTES_MAX } from '../../../wire/tree-calls.ts';
 import { zeroBytesIn } from '../files/holes.ts';
 
@@ -26,19 +25,18 @@ export interface CallFrame {
   readonly isFar: boolean;
 }
 
-/** @param memory lends the buffer; the caller gives the result back to it */
-export function encodeCallFrame({ value, body, isFar }: CallFrame, memory?: SpareBuffers): Uint8Array {
+export function encodeCallFrame({ value, body, isFar }: CallFrame): Uint8Array {
   const json = JSON.stringify(value);
   const jsonBytes = Buffer.byteLength(json);
   const bytes = HEAD_BYTES + jsonBytes + body.length;
-  let frame = memory?.take(bytes) ?? Buffer.allocUnsafeSlow(bytes);
+  let frame = Buffer.allocUnsafeSlow(bytes);
   frame.write(json, HEAD_BYTES);
-  copyInto(frame, body, HEAD_BYTES + jsonBytes);
+  frame.set(body, HEAD_BYTES + jsonBytes);
   const isWorthTrying = isFar && bytes >= COMPRESSED_BYTES_MIN && shrinks(frame);
   const packed = isWorthTrying ? deflateRawSync(frame.subarray(HEAD_BYTES), { level: 1 }) : null;
   const isCompressed = packed !== null && HEAD_BYTES + packed.length < bytes;
   if (isCompressed) {
-    copyInto(frame, packed, HEAD_BYTES);
+    frame.set(packed, HEAD_BYTES);
     frame = frame.subarray(0, HEAD_BYTES + packed.length);
   }
   frame[0] = (isCompressed ? IS_COMPRESSED : 0) | (isFar ? IS_FAR : 0);

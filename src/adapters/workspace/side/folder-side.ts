@@ -17,7 +17,6 @@ import { bytesOfText } from '../../../base/byte-text.ts';
 import { MeshError } from '../../../base/errors.ts';
 import { MIB } from '../../../base/units.ts';
 import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import type { SpareBuffers } from '../../../host/spare-buffers.ts';
 import { system } from '../../../host/system/system.ts';
 import { type Entry, FOLDER_MODE_BITS } from '../../../wire/entry.ts';
 import type { Chunk } from '../../../wire/manifest.ts';
@@ -58,7 +57,7 @@ export interface Side {
   /** Those of the files that a process has open for writing. */
   writing(paths: readonly string[]): Promise<readonly string[]>;
   /** Null for a piece that the file does not have any more. Together at most BODY_BYTES_MAX. */
-  read(pieces: readonly Piece[], memory?: SpareBuffers): Promise<readonly (Uint8Array | null)[]>;
+  read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]>;
   /** The parts into which its content cuts a large file; none if it can't be read. */
   chunks(path: string): Promise<readonly Chunk[]>;
   /** Writes into a staged file from `offset` on: bytes of `body`, or pieces of own files. False if such a piece is gone. */
@@ -196,10 +195,10 @@ export class FolderSide implements Side {
     });
   }
 
-  async read(pieces: readonly Piece[], memory?: SpareBuffers): Promise<readonly (Uint8Array | null)[]> {
+  async read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]> {
     const bytes = pieces.reduce((sum, { size }) => sum + size, 0);
     if (bytes > BODY_BYTES_MAX) throw new MeshError('limit', `${bytes} bytes were asked for at once`);
-    return this.withFiles((open) => pieces.map((piece) => readPiece(open, piece, memory?.take(piece.size))));
+    return this.withFiles((open) => pieces.map((piece) => readPiece(open, piece)));
   }
 
   async chunks(path: string): Promise<readonly Chunk[]> {
@@ -379,15 +378,11 @@ function unlocked(where: Buffer): ReturnType<typeof openRegular> {
   return file === null ? null : { fd: file.fd, stat: fstatSync(file.fd) };
 }
 
-function readPiece(
-  open: (path: string) => OpenFile | null,
-  { path, offset, size }: Piece,
-  into?: Buffer,
-): Uint8Array | null {
+function readPiece(open: (path: string) => OpenFile | null, { path, offset, size }: Piece): Uint8Array | null {
   const file = ifThere(() => open(path), UNSEEN);
   if (file === null) return null;
   try {
-    const bytes = readAt(file.fd, offset, size, into);
+    const bytes = readAt(file.fd, offset, size);
     return bytes.length === size ? bytes : null;
   } finally {
     closeSync(file.fd);
