@@ -1,5 +1,4 @@
 import { type Chunk, CHUNK_BYTES_MAX, WHOLE_FILE_BYTES_MAX } from '../../../wire/manifest.ts';
-import { type CutFinder, FastCutFinder, PlainCutFinder } from './cut-finder.ts';
 import { hashOf } from './file-content.ts';
 
 /** Only the last chunk of a file may be smaller. */
@@ -10,7 +9,8 @@ export const CHUNK_BYTES_AVERAGE = 256 * 1024;
 const AVERAGE_BITS = Math.log2(CHUNK_BYTES_AVERAGE);
 const MASK_BEFORE = highBits(AVERAGE_BITS + 2);
 const MASK_BEHIND = highBits(AVERAGE_BITS - 2);
-let finder: CutFinder | null = null;
+/** Stored and sent chunks depend on this table, so it must not change. */
+const GEAR = gearTable(0x6d_77_63_31);
 
 /**
  * Finds the end of a file's next chunk by its content, so that an insertion changes only the chunks around it. The
@@ -21,10 +21,12 @@ export function chunkEnd(bytes: Uint8Array, from: number, to: number): number {
   const end = Math.min(to, from + CHUNK_BYTES_MAX);
   if (end - from <= CHUNK_BYTES_MIN) return end;
   const middle = Math.min(end, from + CHUNK_BYTES_AVERAGE);
-  finder ??= FastCutFinder.create() ?? new PlainCutFinder();
-  finder.begin();
-  const cut = finder.find(bytes, from + CHUNK_BYTES_MIN, middle, MASK_BEFORE);
-  return cut ?? finder.find(bytes, middle, end, MASK_BEHIND) ?? end;
+  let gear = 0;
+  for (let at = from + CHUNK_BYTES_MIN; at < end; at++) {
+    gear = ((gear << 1) + (GEAR[bytes[at] as number] as number)) | 0;
+    if ((gear & (at < middle ? MASK_BEFORE : MASK_BEHIND)) === 0) return at + 1;
+  }
+  return end;
 }
 
 /** Cuts a file into chunks while it is read piece by piece. */
@@ -75,4 +77,15 @@ export function chunksOf(content: Uint8Array): readonly Chunk[] | null {
 
 function highBits(count: number): number {
   return ((2 ** count - 1) * 2 ** (32 - count)) | 0;
+}
+
+/** 256 pseudo-random numbers, the same on every node: xorshift32 (Marsaglia, 2003). */
+function gearTable(seed: number): Int32Array {
+  let state = seed;
+  return Int32Array.from({ length: 256 }, () => {
+    state ^= state << 13;
+    state ^= state >>> 17;
+    state ^= state << 5;
+    return state;
+  });
 }

@@ -39,6 +39,12 @@ function chunksOf(bytes: Buffer): string[] {
 }
 
 describe('chunkEnd', () => {
+  it('cuts where earlier releases do, so that their chunks stay valid', () => {
+    expect(sizesOf(noise(4 * MIB, 7)).join(' ')).toBe(
+      '323600 147821 324892 127105 282454 455863 266457 282382 364811 265956 472343 258887 326931 271668 23134',
+    );
+  });
+
   it('keeps sizes within their bounds, near the average, and loses nothing', () => {
     const sizes = sizesOf(noise(64 * MIB, 7));
     expect(sizes.reduce((sum, size) => sum + size, 0)).toBe(64 * MIB);
