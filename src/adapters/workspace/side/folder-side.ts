@@ -378,11 +378,15 @@ function unlocked(where: Buffer): ReturnType<typeof openRegular> {
   return file === null ? null : { fd: file.fd, stat: fstatSync(file.fd) };
 }
 
-function readPiece(open: (path: string) => OpenFile | null, { path, offset, size }: Piece): Uint8Array | null {
+function readPiece(
+  open: (path: string) => OpenFile | null,
+  { path, offset, size }: Piece,
+  into?: Buffer,
+): Uint8Array | null {
   const file = ifThere(() => open(path), UNSEEN);
   if (file === null) return null;
   try {
-    const bytes = readAt(file.fd, offset, size);
+    const bytes = readAt(file.fd, offset, size, into);
     return bytes.length === size ? bytes : null;
   } finally {
     closeSync(file.fd);

@@ -25,7 +25,7 @@ function opened() {
 }
 
 describe('the channel for calls about a tree', () => {
-  it('keeps the bytes of calls apart while their buffers are used again', async () => {
+  it('keeps the bytes of calls apart', async () => {
     const { wire, channel, asked } = opened();
     const close = serveChannel(wire.second, asked, async (call) => Uint8Array.from(call), silentLogger);
     const calls = [MIB, 3, MIB + 7, 0, MIB - 1].map((bytes, at) => numbered(at * 1000, bytes));
