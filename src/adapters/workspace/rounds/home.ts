@@ -1,4 +1,3 @@
-import { bytesOfText } from '../../../base/byte-text.ts';
 import { TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
 import {
   type At,
@@ -16,15 +15,14 @@ import {
   sizeOf,
   withUnits,
 } from '../../../core/workspace/rounds/states.ts';
-import { isWithin } from '../../../wire/tree-path.ts';
-import { lookAt } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import type { GitRound } from '../repository/git-round.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
 import { NO_BYTES } from '../side/call-frame.ts';
 import { bringHere } from './bring.ts';
 import { type RoundParts, SECRET_MODE } from './compare.ts';
-import { type Decided, madeOf, type Situation, startOf } from './decide.ts';
+import { type Decided, madeOf, type Situation } from './decide.ts';
+import { clearRemovedHere } from './removed-folders.ts';
 import type { Shelving } from './shelving.ts';
 import { keepHere } from './texts.ts';
 
@@ -132,7 +130,7 @@ function withRealMode({ looks: { here } }: Situation, path: string, entry: At): 
 export async function placeHere(parts: RoundParts, situation: Situation, { plan, fetcher }: Decided, atMs: number) {
   const { store, pair, report, request } = parts;
   const { states, looks } = situation;
-  await clearRemovedFolders(parts, situation, plan);
+  await clearRemovedHere(parts, situation, plan);
   const real = (entries: ReadonlyMap<string, At>): ReadonlyMap<string, At> =>
     looks.here.secrets.size === 0
       ? entries
@@ -165,28 +163,6 @@ export async function placeHere(parts: RoundParts, situation: Situation, { plan,
   return unplaced;
 }
 
-/** Caches go with their folder, and so do dependencies if a command names it. What else no round sees stays, and is named. */
-async function clearRemovedFolders(
-  { store, report, request }: RoundParts,
-  { looks, jobs }: Situation,
-  plan: ReadonlyMap<string, At>,
-): Promise<void> {
-  const cleared = new Set(jobs.flatMap((job) => job.cleared));
-  const isOld = (path: string): boolean =>
-    (lookAt(`${bytesOfText(store.project.root)}/${path}`)?.ctimeMs ?? 0) <= startOf(jobs);
-  const [going, staying]: [string[], string[]] = [[], []];
-  for (const [path, why] of looks.here.out) {
-    if (!liesInRemovedFolder(path, plan)) continue;
-    const goes = why === 'cache' || (why === 'dependency' && isWithin(path, cleared) && isOld(path));
-    (goes ? going : staying).push(path);
-  }
-  await store.side.clear(going);
-  report.tellOf(
-    staying,
-    (names) => `a folder was deleted on ${request.nodeName}, but what had not gone there is still here: ${names}`,
-  );
-}
-
 /** The folder of a repository that was deleted can go only after its `.git`. */
 export async function removeEmptied(
   { store }: RoundParts,
@@ -198,6 +174,3 @@ export async function removeEmptied(
   const placings = gone.toReversed().map((path) => ({ path, seen: FOLDER }));
   if (placings.length > 0) await store.side.place(placings, NO_BYTES, false);
 }
-
-export const liesInRemovedFolder = (path: string, plan: ReadonlyMap<string, At>): boolean =>
-  foldersAbove(path).some((folder) => plan.has(folder) && plan.get(folder)?.kind !== 'folder');

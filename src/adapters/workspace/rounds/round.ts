@@ -12,10 +12,11 @@ import { folderOf, isWithin, shownPath } from '../../../wire/tree-path.ts';
 import { GitRound } from '../repository/git-round.ts';
 import { compare, lookAtBoth, type Looks, type RoundParts } from './compare.ts';
 import { decide, type Decided, type Situation } from './decide.ts';
-import { liesInRemovedFolder, placeHere, removeEmptied, shelve } from './home.ts';
+import { placeHere, removeEmptied, shelve } from './home.ts';
 import { clearOtherInstalls, sendUvRecords } from './installed.ts';
 import { bringOutputs } from './outputs.ts';
 import { type ProjectStore, replaceKeys } from './project-store.ts';
+import { clearRemovedThere } from './removed-folders.ts';
 import { namesOfPaths, Report } from './report.ts';
 import { Sender } from './send.ts';
 import { Shelving } from './shelving.ts';
@@ -179,22 +180,14 @@ class Round {
   /** Places the plan on both sides. What can't be placed is left. @returns that, and the paths changed there */
   async #place(situation: Situation, decided: Decided) {
     const parts = this.#parts;
-    const { request, tree, pair } = parts;
+    const { request, pair } = parts;
     const { states, looks } = situation;
     const { plan, left } = decided;
     const unplaced = await placeHere(parts, situation, decided, this.result.atMs);
     this.#shelving.strike(new Set(unplaced.keys()));
     for (const path of unplaced.keys()) plan.delete(path);
     const isQuiet = looks.there.running.length === 0 && this.result.running.length === 0;
-    // What no round sees of a folder that goes on the shelf has no copy here.
-    const onlyShelved = new Set([...decided.waits.keys(), ...decided.losers.map(({ path }) => path)]);
-    const isRemoved = ([path, why]: readonly [string, string]): boolean =>
-      why !== 'unreadable' &&
-      why !== 'special' &&
-      why !== 'too_many' &&
-      liesInRemovedFolder(path, plan) &&
-      (why === 'cache' || !isWithin(path, onlyShelved));
-    await tree.clear([...looks.there.out].filter(isRemoved).map(([path]) => path));
+    await clearRemovedThere(parts, situation, plan);
     const withdrawn = request.starting.length === 0 ? new Map<string, Entry>() : withdrawnOf(parts, situation, isQuiet);
     const there = withdrawn.size === 0 ? states.there : new Map([...states.there, ...withdrawn]);
     const all =

@@ -1,0 +1,73 @@
+import { bytesOfText } from '../../../base/byte-text.ts';
+import { type At, foldersAbove, isFileOrLink, pathsWhere } from '../../../core/workspace/rounds/states.ts';
+import { folderOf, isWithin, shownPath } from '../../../wire/tree-path.ts';
+import { lookAt } from '../files/byte-files.ts';
+import type { Look } from '../look/look.ts';
+import type { RoundParts } from './compare.ts';
+import { type Situation, startOf } from './decide.ts';
+import { namesOfPaths, quoted } from './report.ts';
+import { RoundError } from './tree-client.ts';
+
+/**
+ * A folder that a round removes may hold what no round has carried, so that the other side has no copy of it. That stays
+ * and is named. Only what is known to be replaceable goes with the folder.
+ */
+
+/** These say nothing but what the files beside them said. Other caches, such as `.cache`, may hold anything. */
+const DERIVED = /(?:^|\/)(?:__pycache__|\.(?:mypy|ruff|pytest)_cache|\.eslintcache|\.DS_Store|\._[^/]*|[^/]*\.pyc)$/;
+
+type Plan = ReadonlyMap<string, At>;
+type Lists = Pick<Look, 'entries' | 'out'>;
+
+/** Finds what the plan leaves in the folders that it removes on one side. @param goes picks what goes all the same */
+function leftovers({ entries, out }: Lists, plan: Plan, goes: (path: string, why: string) => boolean) {
+  const removed = new Set(
+    pathsWhere(plan, (entry, path) => entry?.kind !== 'folder' && entries.get(path)?.kind === 'folder'),
+  );
+  const [going, staying]: [string[], string[]] = [[], []];
+  if (removed.size === 0) return { going, staying };
+  for (const [path, why] of out) {
+    if (!isWithin(folderOf(path), removed)) continue;
+    ((why === 'cache' && DERIVED.test(path)) || goes(path, why) ? going : staying).push(path);
+  }
+  const uncarried = pathsWhere(entries, (_, path) => !plan.has(path) && removed.has(folderOf(path)));
+  return { going, staying: [...staying, ...uncarried] };
+}
+
+/** Caches and dependencies go if an `rm -r` in the command names their folder, as they would have gone here. */
+export async function clearRemovedHere({ store, report, request }: RoundParts, { looks, jobs }: Situation, plan: Plan) {
+  const cleared = new Set(jobs.flatMap((job) => job.cleared));
+  const isOld = (path: string): boolean =>
+    (lookAt(`${bytesOfText(store.project.root)}/${path}`)?.ctimeMs ?? 0) <= startOf(jobs);
+  const goes = (path: string, why: string): boolean =>
+    (why === 'cache' || why === 'dependency') && isWithin(path, cleared) && isOld(path);
+  const { going, staying } = leftovers(looks.here, plan, goes);
+  await store.side.clear(going);
+  report.tellOf(
+    staying,
+    (names) => `a folder was deleted on ${request.nodeName}, but what had not gone there is still here: ${names}`,
+  );
+}
+
+/**
+ * What a preparation has installed goes, and so does all in a private tree that is made like here.
+ * @throws RoundError if a job would start with such a folder in the place of a file
+ */
+export async function clearRemovedThere({ tree, report, request }: RoundParts, { looks }: Situation, plan: Plan) {
+  const node = request.nodeName;
+  const goes = (_: string, why: string): boolean =>
+    request.kind === 'overwrite' ? why !== 'special' : why === 'dependency';
+  const { going, staying } = leftovers(looks.there, plan, goes);
+  await tree.clear(going);
+  const blocking = staying.filter((path) => foldersAbove(path).some((folder) => isFileOrLink(plan.get(folder))));
+  const blocked = blocking.flatMap(foldersAbove).find((folder) => isFileOrLink(plan.get(folder)));
+  if (blocked !== undefined && request.starting.length > 0) {
+    const what = `${shownPath(blocked)} is no folder here any more, but holds ${namesOfPaths(blocking)} on ${node}`;
+    const remedy = `move or remove it there by ${quoted(`run --on ${node} --exclude /${shownPath(blocked)} -- COMMAND`)}`;
+    throw new RoundError('refused', `${what}, of which there is no copy here; nothing was run. First ${remedy}.`);
+  }
+  report.tellOf(
+    staying,
+    (names) => `a folder is gone here, but what had not come from ${node} is still there: ${names}`,
+  );
+}
