@@ -5,7 +5,7 @@ import { messageOf } from '../base/errors.ts';
 import type { JobId, NodeId } from '../base/ids.ts';
 import type { LeaseInput, LeaseKey } from '../core/jobs/executor-state.ts';
 import type { Receiver } from '../core/workspace/sent-dependencies.ts';
-import type { MirrorFiles, ProjectFiles } from '../ports/rounds.ts';
+import type { MirrorFiles, ProjectFiles, ShelfTerms } from '../ports/rounds.ts';
 import type { WorkspaceFiles } from '../ports/workspace.ts';
 import { type Facts, haveOnePlatform } from '../wire/facts.ts';
 import type { WorkspaceMessage, WorkspaceMessageOf } from '../wire/workspace.ts';
@@ -233,6 +233,11 @@ export class LocalProjects implements ProjectCarrier {
     } catch (error) {
       log.warn('trees of projects that are gone at their origin could not be removed', { error: messageOf(error) });
     }
+  }
+
+  get shelfTerms(): ShelfTerms {
+    const { config, home } = this.#options;
+    return { shelfBytesMax: config.workspaces.shelf_bytes_max, conflicts: home.conflicts };
   }
 
   async #tidyIfIdle(): Promise<void> {

@@ -104,7 +104,7 @@ export class ProjectRequests {
     if (shelved === undefined) return null;
     const paths = named === undefined ? null : await Promise.all(named.map((path) => pathInProject(shelved, path)));
     const scan = projects.service.scanRequest(shelved.project, await settingsOf(shelved.project));
-    const taken = await files.take({ ...request, scan, paths });
+    const taken = await files.take({ ...request, scan, paths, shelf: projects.shelfTerms });
     if (!taken.ok) throw new MeshError('no_project', `${taken.error.message} Nothing was changed`);
     projects.service.noteApplied(shelved.project);
     return taken.value;
@@ -141,22 +141,26 @@ export class ProjectRequests {
     return found.value;
   }
 
-  /** Lists the trees of other nodes' projects that are kept here. */
+  /** Lists the trees of other nodes' projects that are kept here, and what is stored for this node's own. */
   async workspaces(): Promise<ApiResults['workspaces']> {
     const { workspaces: kept } = await this.#options.files.list();
     const workspaces = kept.map(({ origin, inUse, usedMs, ...same }) => {
       return { ...same, origin: this.#options.nameOf(origin), origin_id: origin, in_use: inUse, used_ms: usedMs };
     });
-    // Earlier releases kept a store of contents beside the trees, and scripts may still read its size.
-    return { notices: [], workspaces, store_bytes: 0 };
+    const projects = await this.#options.files.listStores();
+    return { notices: [], workspaces, projects, store_bytes: projects.reduce((sum, { bytes }) => sum + bytes, 0) };
   }
 
-  /** Removes trees of other nodes' projects that no job uses: those with these names, or all if none is given. */
+  /** Removes trees that no job uses, and empties shelves: those with these names, or all if none is given. */
   async remove({ names }: ApiParams<'workspaces_rm'>): Promise<ApiResults['workspaces_rm']> {
-    const { removed, bytes } = await this.#options.files.remove(names.length === 0 ? null : names);
+    const { files, projects } = this.#options;
+    const meant = names.length === 0 ? null : names;
+    const trees = await files.remove(meant);
+    const stores = await files.freeStores(meant, projects.shelfTerms.conflicts);
+    const removed = [...trees.removed, ...stores.removed];
     const kept = names.filter((name) => !removed.includes(name));
     const notices = kept.length === 0 ? [] : [`not removed, since a job uses it or it is unknown: ${kept.join(', ')}`];
-    return { removed: [...removed], bytes, notices };
+    return { removed, bytes: trees.bytes + stores.bytes, notices: [...notices, ...stores.notices] };
   }
 
   /** Shows or changes what was decided about a project's secrets. @param environment the submitter's variables */

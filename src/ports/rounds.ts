@@ -3,7 +3,7 @@ import type { Result } from '../base/result.ts';
 import type { Budget } from '../core/workspace/rounds/scope.ts';
 import type { JobInTree } from '../core/workspace/rounds/waiting.ts';
 import type { Installed } from '../core/workspace/sent-dependencies.ts';
-import type { DiffReport } from '../wire/api.ts';
+import type { ApiResults, DiffReport, OwnProjectReport } from '../wire/api.ts';
 import type { Changes, LeftThere } from '../wire/changes.ts';
 import type { ManifestHash } from '../wire/manifest.ts';
 import type { WsFailure, WsOpen } from '../wire/workspace.ts';
@@ -25,6 +25,10 @@ export interface ProjectFiles {
   take(request: TakeRequest): Promise<Result<Taken, ScanRefusal>>;
   /** @param offset the index of the first file */
   diff(shelved: ShelvedJob, offset: number): Promise<DiffReport>;
+  /** What is stored for each of this node's own projects. */
+  listStores(): Promise<readonly OwnProjectReport[]>;
+  /** Frees the room of the projects with these names. With null it frees that of all, but keeps what waits and what merges need. */
+  freeStores(names: readonly string[] | null, conflicts: string): Promise<ApiResults['workspaces_rm']>;
   /** Removes all that is stored about a project, its shelf and its mirrors included. */
   forgetProject(project: Project): Promise<void>;
   /** Lets go of what is too old. @returns lines for the log about what was let go of the shelf */
@@ -134,7 +138,14 @@ export interface TreeTerms {
 export const otherPlaceText = ({ isOtherPlatform }: TreeTerms): string =>
   isOtherPlatform === true ? 'has another platform' : 'has the project at another path';
 
-export interface RoundRequest extends TreeTerms {
+export interface ShelfTerms {
+  /** The limit for all contents that are stored for one project. */
+  readonly shelfBytesMax: number;
+  /** The folder for copies of files that lose a conflict. */
+  readonly conflicts: string;
+}
+
+export interface RoundRequest extends TreeTerms, ShelfTerms {
   /** The tree is the mirror of a node that speaks protocol 1 or 2. */
   readonly isMirror?: true;
   /** The version that the link to the tree's node speaks. It is absent for a mirror, which this program serves. */
@@ -154,11 +165,8 @@ export interface RoundRequest extends TreeTerms {
   readonly starting: readonly JobId[];
   /** The ignored folders, as bytes, of which the node is known to have the newest version. */
   readonly newerThere: readonly string[];
-  /** Limits for what one round takes from a node, and for the project's shelf. */
+  /** The limit for what one round takes from a node. */
   readonly bytesMax: number;
-  readonly shelfBytesMax: number;
-  /** The folder for copies of files that lose a conflict. */
-  readonly conflicts: string;
 }
 
 export interface RoundFault {
@@ -199,6 +207,7 @@ export interface ShelvedJob {
 }
 
 export interface TakeRequest {
+  readonly shelf?: ShelfTerms;
   readonly scan: ScanRequest;
   readonly job: string;
   readonly direction: 'apply' | 'undo';

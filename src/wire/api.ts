@@ -420,10 +420,21 @@ export interface WorkspaceReport {
   readonly used_ms: number;
 }
 
+/** What a node stores for one of its own projects: the shelf, and what rounds remember. */
+export interface OwnProjectReport {
+  readonly name: string;
+  readonly root: string;
+  readonly bytes: number;
+  /** The jobs of which changes wait on the shelf. */
+  readonly waiting: readonly string[];
+}
+
 export interface WorkspacesReport {
   readonly notices: readonly string[];
   readonly workspaces: readonly WorkspaceReport[];
-  /** Size of the object store, which the trees of all origins share. */
+  /** Absent if the daemon is of an earlier release. */
+  readonly projects?: readonly OwnProjectReport[];
+  /** The size of all that is stored beside the trees. */
   readonly store_bytes: number;
 }
 

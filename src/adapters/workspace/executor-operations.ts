@@ -26,7 +26,7 @@ import { type Served, ServedTree } from './trees/served-tree.ts';
 import type { Tree } from './trees/tree.ts';
 import { Trees, TREES_PER_PROJECT_MAX } from './trees/trees.ts';
 
-const KEY_CHARS_SHOWN = 8;
+export const KEY_CHARS_SHOWN = 8;
 /** So many trees keep their lists in memory and their folders watched although no command uses them. */
 const IDLE_SERVED_MAX = 8;
 const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as const;

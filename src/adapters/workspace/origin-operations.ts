@@ -1,21 +1,25 @@
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
-import type { Result } from '../../base/result.ts';
+import { basename, join } from 'node:path';
+import { ok, type Result } from '../../base/result.ts';
 import { Turns } from '../../base/turns.ts';
 import { isFileOrLink, isNewFolderMode } from '../../core/workspace/rounds/states.ts';
 import { ifThere } from '../../host/if-there.ts';
 import type { Ask, ProjectFiles, RoundRequest, ShelvedJob, SurveyRequest, TakeRequest } from '../../ports/rounds.ts';
 import type { Project, ScanRefusal, ScanRequest } from '../../ports/workspace.ts';
+import { KEY_CHARS_SHOWN } from './executor-operations.ts';
 import { findProject, homeFolders } from './look/project-root.ts';
 import { mirrorsIn } from './old-executors/mirror.ts';
 import { diffOf } from './rounds/diff.ts';
 import { PROJECT_FILE, ProjectStore, SHELF_FILE } from './rounds/project-store.ts';
+import { quoted } from './rounds/report.ts';
 import { runRound } from './rounds/round.ts';
+import { keepWithinLimit } from './rounds/shelf-limit.ts';
 import { removeCopies } from './rounds/shelving.ts';
 import { survey } from './rounds/survey.ts';
 import { take } from './rounds/take.ts';
-import { Shelf, type ShelfSet } from './shelf/shelf.ts';
+import { isOnlyRecord, Shelf, type ShelfSet } from './shelf/shelf.ts';
 import type { ThreadSettings } from './thread-messages.ts';
+import { folderBytes } from './trees/room.ts';
 import { sentSecrets } from './trees/sent-secrets.ts';
 
 const DAY_MS = 86_400_000;
@@ -46,14 +50,19 @@ export class OriginOperations implements ProjectFiles {
   }
 
   round(request: RoundRequest, ask: Ask): ReturnType<ProjectFiles['round']> {
-    return this.inTurn(request.scan.project, (store) => {
+    return this.inTurn(request.scan.project, async (store) => {
       if (request.starting.length > 0) store.touch();
-      return runRound(store, { ...request, scan: this.#withSent(request.scan) }, ask);
+      const outcome = await runRound(store, { ...request, scan: this.#withSent(request.scan) }, ask);
+      return keepWithinLimit(store, request, outcome);
     });
   }
 
   take(request: TakeRequest): ReturnType<ProjectFiles['take']> {
-    return this.inTurn(request.scan.project, (store) => take(store, request));
+    return this.inTurn(request.scan.project, async (store) => {
+      const taken = await take(store, request);
+      if (!taken.ok || request.shelf === undefined) return taken;
+      return ok(await keepWithinLimit(store, request.shelf, taken.value));
+    });
   }
 
   diff({ job, project }: ShelvedJob, offset: number): ReturnType<ProjectFiles['diff']> {
@@ -80,13 +89,54 @@ export class OriginOperations implements ProjectFiles {
     return last?.batch ?? last?.jobs[0] ?? null;
   }
 
+  async listStores(): ReturnType<ProjectFiles['listStores']> {
+    const stores = [];
+    for (const project of this.#projects()) {
+      const waiting = [...new Set(this.#setsOf(project).flatMap((set) => (isWaiting(set) ? set.jobs : [])))];
+      stores.push({ name: nameOf(project), root: project.root, bytes: await this.#bytesOf(project), waiting });
+    }
+    return stores;
+  }
+
+  async freeStores(names: readonly string[] | null, conflicts: string): ReturnType<ProjectFiles['freeStores']> {
+    const [removed, notices]: [string[], string[]] = [[], []];
+    let bytes = 0;
+    for (const project of this.#projects().filter((one) => names?.includes(nameOf(one)) !== false)) {
+      const bytesBefore = await this.#bytesOf(project);
+      await this.inTurn(project, (store) => {
+        const { shelf, contents } = store;
+        const going = shelf.all.filter(([, set]) => set.isGone !== true && (names !== null || !isWaiting(set)));
+        for (const [id] of going) shelf.letGo(id);
+        for (const [, set] of going) removeCopies(shelf, set, conflicts);
+        const [shelved, agreed] = [shelf.hashes(), names === null ? store.agreedHashes() : null];
+        contents.keepOnly((hash) => shelved.has(hash) || (agreed?.has(hash) === true && contents.hasText(hash)), 0);
+        if (names !== null || going.length > 0) removed.push(nameOf(project));
+        if (!shelf.all.some(([, set]) => isWaiting(set))) return;
+        const remedy = `${quoted(`workspaces rm ${nameOf(project)}`)} removes them, too`;
+        notices.push(`changes that wait for \`apply\` in ${project.root} are kept: ${remedy}`);
+      });
+      bytes += Math.max(0, bytesBefore - (await this.#bytesOf(project)));
+    }
+    return { removed, bytes, notices };
+  }
+
+  async #bytesOf(project: Project): Promise<number> {
+    let bytes = 0;
+    for (const folder of this.#foldersOf(project)) bytes += await folderBytes(folder);
+    return bytes;
+  }
+
+  /** The project's store, and its mirrors. */
+  #foldersOf({ key }: Project): string[] {
+    const mirrors = mirrorsIn(this.#settings.folder);
+    const own = (ifThere(() => readdirSync(mirrors)) ?? []).filter((name) => name.startsWith(`${key}.`));
+    return [join(this.#folder, key), ...own.map((name) => join(mirrors, name))];
+  }
+
   forgetProject(project: Project): Promise<void> {
     return this.#turns.take(project.key, async () => {
       this.#drop(project.key);
-      const mirrors = mirrorsIn(this.#settings.folder);
-      const own = (ifThere(() => readdirSync(mirrors)) ?? []).filter((name) => name.startsWith(`${project.key}.`));
-      for (const folder of [join(this.#folder, project.key), ...own.map((name) => join(mirrors, name))])
-        rmSync(folder, { recursive: true, force: true });
+      for (const folder of this.#foldersOf(project)) rmSync(folder, { recursive: true, force: true });
     });
   }
 
@@ -155,6 +205,11 @@ export class OriginOperations implements ProjectFiles {
     });
   }
 }
+
+const nameOf = ({ root, key }: Project): string => `${basename(root)}-${key.slice(0, KEY_CHARS_SHOWN)}`;
+
+/** What was undone does not wait: the user has seen it, and did not want it. */
+const isWaiting = (set: ShelfSet): boolean => set.why !== 'came home' && !isOnlyRecord(set);
 
 const changesFiles = ({ why, jobs, files, git }: ShelfSet): boolean =>
   why !== 'no job' &&

@@ -125,7 +125,9 @@ function addMeshCommands(program: Command, { context, act }: Wiring, parts: CliP
 
 function addProjectCommands(program: Command, { context, act, open }: Wiring): void {
   const workspaces = example(
-    program.command('workspaces').description('list or remove files that this node keeps of projects of other nodes'),
+    program
+      .command('workspaces')
+      .description("list or remove what this node keeps of other nodes' projects, and for its own"),
     'meshwork workspaces rm',
   );
   example(
@@ -136,7 +138,9 @@ function addProjectCommands(program: Command, { context, act, open }: Wiring): v
     workspaces
       .command('rm')
       .argument('[name...]', 'projects, as `ls` shows them; default: all that no job uses')
-      .description('remove projects here; the next job of such a project sends its files again'),
+      .description(
+        "remove copies of other nodes' projects, and what `undo` needs of your own; with a name, held changes too",
+      ),
     'meshwork workspaces rm',
   ).action(act((names: string[]) => removeWorkspacesCommand(open, names, context().json)));
   const secrets = example(

@@ -13,7 +13,7 @@ const EXIT_KEPT = 1;
 
 const NAMES_MAX = 64;
 
-/** `workspaces [ls]`: what this node keeps of the projects of others. */
+/** `workspaces [ls]`: what this node keeps of the projects of others, and for its own. */
 export async function workspacesCommand(connect: Connect, json: boolean): Promise<number> {
   return withApi(connect, async (api) => {
     const report = await api.call('workspaces', {});
@@ -78,8 +78,10 @@ export function workspacesView(
 ): string {
   const paint = painter(colour);
   const lines: string[] = [];
-  if (report.workspaces.length === 0) lines.push('no workspaces: nothing is kept here of the projects of others');
-  else {
+  const { projects = [] } = report;
+  if (report.workspaces.length + projects.length === 0)
+    lines.push('no workspaces: nothing is kept here of the projects of others');
+  if (report.workspaces.length > 0) {
     const rows = report.workspaces.map((one): Cell[] => [
       { text: escapeControls(one.name), colour: 'bold' },
       { text: escapeControls(one.origin) },
@@ -95,7 +97,17 @@ export function workspacesView(
     );
     lines.push(textTable(fitted([header, ...rows], columns, { charsMin: PATH_CHARS_MIN, kept: 'end' }), paint));
   }
-  if (report.store_bytes > 0)
+  if (projects.length > 0) {
+    const rows = projects.map((one): Cell[] => [
+      { text: escapeControls(one.name), colour: 'bold' },
+      { text: formatSize(one.bytes), right: true },
+      { text: String(one.waiting.length), right: true },
+      { text: escapeControls(one.root) },
+    ]);
+    const header = headerOf(['OWN PROJECT', 'STORED', 'JOBS HELD', 'PATH'], ['STORED', 'JOBS HELD']);
+    if (lines.length > 0) lines.push('');
+    lines.push(textTable(fitted([header, ...rows], columns, { charsMin: PATH_CHARS_MIN, kept: 'end' }), paint));
+  } else if (report.store_bytes > 0)
     lines.push(paint('dim', `also ${formatSize(report.store_bytes)} of stored files, from which new copies are made`));
   for (const notice of report.notices) lines.push(paint('yellow', `! ${escapeControls(notice)}`));
   return lines.join('\n');

@@ -13,6 +13,7 @@ import {
 import { hash } from 'node:crypto';
 import { ifThere, UNSEEN } from '../../../host/if-there.ts';
 import { RULES_CHARS_MAX } from '../../../wire/workspace.ts';
+import { freshStat } from './fresh-stat.ts';
 
 // These functions take paths as strings with one character per byte, since file names need not be UTF-8.
 
@@ -25,19 +26,21 @@ export interface FolderEntry {
   readonly kind: 'folder' | 'file' | 'link' | 'other';
 }
 
-/** Null if the folder is missing or unreadable. */
+/** Null if the folder is missing or unreadable. Each entry is asked for its type: some file systems list none. */
 export function listFolder(folder: string): FolderEntry[] | null {
-  return orNull(() =>
-    readdirSync(pathOf(folder), { withFileTypes: true, encoding: 'latin1' }).map((entry) => ({
-      name: entry.name,
-      kind: entry.isDirectory() ? 'folder' : entry.isFile() ? 'file' : entry.isSymbolicLink() ? 'link' : 'other',
-    })),
-  );
+  const names = orNull(() => readdirSync(pathOf(folder), 'latin1'));
+  const entryOf = (name: string): FolderEntry[] => {
+    const stat = orNull(() => lstatSync(pathOf(`${folder}/${name}`)));
+    if (stat === null) return [];
+    return [
+      { name, kind: stat.isDirectory() ? 'folder' : stat.isFile() ? 'file' : stat.isSymbolicLink() ? 'link' : 'other' },
+    ];
+  };
+  return names?.flatMap(entryOf) ?? null;
 }
 
-/** Costs half as much as `listFolder`. */
 export function listNames(folder: string): string[] {
-  return orNull(() => readdirSync(pathOf(folder), { encoding: 'latin1' })) ?? [];
+  return orNull(() => readdirSync(pathOf(folder), 'latin1')) ?? [];
 }
 
 /** Follows links. Null if there is no readable regular file, or a larger one than `bytesMax`. */
@@ -64,11 +67,12 @@ export function readIgnoreFile(file: string): string {
 }
 
 export function lookAt(path: string): Stats | null {
-  return orNull(() => lstatSync(pathOf(path), { throwIfNoEntry: false }) ?? null);
+  return orNull(() => freshStat(pathOf(path)) ?? null);
 }
 
 export function lookThroughLinks(path: string): Stats | null {
-  return orNull(() => statSync(pathOf(path), { throwIfNoEntry: false }) ?? null);
+  const stat = lookAt(path);
+  return stat?.isSymbolicLink() === true ? orNull(() => statSync(pathOf(path))) : stat;
 }
 
 export function resolveLinks(path: string): string | null {

@@ -8,7 +8,7 @@ import { readAt, writeWhole } from './file-content.ts';
 const BLOCK_BYTES = 4 * KIB;
 const ZEROS = Buffer.alloc(BLOCK_BYTES);
 /** The unit of `Stats.blocks`. */
-const SECTOR_BYTES = 512;
+export const SECTOR_BYTES = 512;
 const COPIED_BYTES = MIB;
 
 /** The first and the last byte rule out nearly every block of an ordinary file. */

@@ -1,4 +1,4 @@
-import { lstatSync, rmSync, statfsSync, type Stats, writeFileSync } from 'node:fs';
+import { lstatSync, rmSync, type Stats, writeFileSync } from 'node:fs';
 import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
 import { system } from '../../../host/system/system.ts';
 import { listNames, lookAt, nativePath, temporaryName } from '../files/byte-files.ts';
@@ -39,12 +39,6 @@ export function identityOf(stat: Stats): string {
   const proc = system.hasProc ? lookAt('/proc') : null;
   const hasBirth = stat.birthtimeMs > 0 && (proc === null || proc.birthtimeMs !== proc.ctimeMs);
   return hasBirth ? `${stat.ino}:${stat.birthtimeMs}` : `${stat.ino}`;
-}
-
-/** Whether the times of folders on this folder's disk show that their names have changed. */
-export function doTimesTell(folder: string): boolean {
-  const type = ifThere(() => statfsSync(nativePath(folder)).type, [...UNREADABLE, 'ENOSYS']);
-  return type !== null && system.isOwnDisk(type);
 }
 
 const otherSpelling = (name: string): string =>

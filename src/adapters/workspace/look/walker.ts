@@ -10,9 +10,10 @@ import { below, folderOf, nameOf, shownPath, wrongWithFilePath } from '../../../
 import { isTemporary, nativePath, readIgnoreFile } from '../files/byte-files.ts';
 import { isSettled, mayBeSince } from '../files/disk-clock.ts';
 import { isLocked, isUnlockedForNow, OWNER_READS, unlock } from '../files/folder-modes.ts';
+import { freshStat, isOnOwnDisk } from '../files/fresh-stat.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import { Turn } from '../files/turn.ts';
-import { doTimesTell, isSameStamp } from './disk-facts.ts';
+import { isSameStamp } from './disk-facts.ts';
 import { FileEntries, type Seen } from './file-entries.ts';
 import type { FolderWatch } from './folder-watch.ts';
 import type { Gate, Outcome, Remark } from './gate.ts';
@@ -35,7 +36,6 @@ const GONE: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP']);
 /** Whether a folder of such a name holds dependencies depends on the files beside it. */
 const TOLD_BY_LOCK = new Set(RECIPES.flatMap(({ onlyBesideLock, makes }) => (onlyBesideLock ? makes.map(nameOf) : [])));
 const NO_NAMES: readonly string[] = [];
-const IF_THERE = { throwIfNoEntry: false } as const;
 
 /** What differs between the user's folder and a tree on an executor. */
 export interface Side {
@@ -119,8 +119,6 @@ export class Walker {
   readonly #scopes = new Ledger<Scope>();
   /** Paths that may change without a report, and until when. */
   readonly #restless = new Map<string, number>();
-  /** By device, whether the times of a folder show that its names have changed. */
-  readonly #timesTell = new Map<number, boolean>();
   /** The folders here that a round has locked. A folder that the user has locked is never entered. */
   readonly #lockedByRounds: StoredMap<true>;
   /** The last walk did not get through. */
@@ -212,8 +210,8 @@ export class Walker {
     item.folder ??= { names: NO_NAMES, matched: NO_NAMES, children: [], ignoredFiles: 0, inner: null, fault: null };
     const { folder } = item;
     const isReported = way.isReported || walk.reported.has(path);
-    const timesTell = this.#timesTell.get(stat.dev) ?? this.#touch(item, () => doTimesTell(`${this.#root}/${path}`));
-    this.#timesTell.set(stat.dev, timesTell);
+    // On other disks, neither reports nor the time of a folder show that its names have changed.
+    const timesTell = this.#touch(item, (native) => isOnOwnDisk(native, stat));
     if (!timesTell) walk.watch?.end();
     const isWatchNew = this.#touch(item, () => walk.watch?.add(path, isReported)) === true;
     if (isWatchNew || !timesTell || !isSameStamp(item, stat)) {
@@ -300,7 +298,7 @@ export class Walker {
   /** @returns the stat of a folder, which is left to the caller */
   #seeUnlessFolder(walk: Walk, item: Item, scope: Scope, way: Way): Stats | null {
     try {
-      const stat = this.#touch(item, (native) => lstatSync(native, IF_THERE));
+      const stat = this.#touch(item, freshStat);
       if (stat?.isDirectory() === true) return stat;
       if (stat === undefined) this.#clear(item, walk.watch);
       else if (item.scope !== scope || !isSameStamp(item, stat)) this.#seeFile(walk, item, stat, scope);

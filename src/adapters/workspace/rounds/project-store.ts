@@ -86,22 +86,29 @@ export class ProjectStore {
 
   /** Forgets agreed states that no round has used since that moment, and the contents that nothing names any more. */
   sweep(beforeMs: number): void {
-    const shelved = this.shelf.hashes();
-    const agreed = new Set<string>();
-    for (const name of ifThere(() => readdirSync(join(this.folder, 'agreed'))) ?? []) {
-      const folder = join(this.folder, 'agreed', name);
-      const pair = this.#pairs.get(name) ?? new Pair(folder);
-      if (pair.facts.atMs < beforeMs) {
-        this.#pairs.delete(name);
-        rmSync(folder, { recursive: true });
-        continue;
-      }
-      for (const entry of pair.agreed.all.values()) if (entry.kind === 'file') agreed.add(entry.hash ?? '');
+    for (const [name, pair] of this.#storedPairs()) {
+      if (pair.facts.atMs >= beforeMs) continue;
+      this.#pairs.delete(name);
+      rmSync(join(this.folder, 'agreed', name), { recursive: true });
     }
+    const [shelved, agreed] = [this.shelf.hashes(), this.agreedHashes()];
     for (const [path, { hash }] of this.made.all) if (!agreed.has(hash)) this.made.set(path, null);
     this.made.flush();
     this.contents.dropLarge((hash) => shelved.has(hash));
-    this.contents.compact((hash) => shelved.has(hash) || agreed.has(hash));
+    this.contents.keepOnly((hash) => shelved.has(hash) || agreed.has(hash));
+  }
+
+  /** The hashes of the files that are agreed with any tree. */
+  agreedHashes(): Set<string> {
+    const hashes = new Set<string>();
+    for (const [, { agreed }] of this.#storedPairs())
+      for (const entry of agreed.all.values()) if (entry.kind === 'file') hashes.add(entry.hash ?? '');
+    return hashes;
+  }
+
+  *#storedPairs(): Generator<readonly [string, Pair]> {
+    for (const name of ifThere(() => readdirSync(join(this.folder, 'agreed'))) ?? [])
+      yield [name, this.#pairs.get(name) ?? new Pair(join(this.folder, 'agreed', name))];
   }
 }
 

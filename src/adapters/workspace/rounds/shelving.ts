@@ -1,6 +1,5 @@
 import { chmodSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatSize } from '../../../base/units.ts';
 import {
   hasSameContent,
   isFileOrLink,
@@ -27,7 +26,6 @@ export class Shelving {
   readonly losses = new Map<string, SideName | 'first copy'>();
   readonly #parts: RoundParts;
   readonly #atMs: number;
-  #hasRecorded = false;
   readonly #sets = new Map<ShelfSet['why'], { readonly id: string; readonly set: ShelfSet }>();
 
   constructor(parts: RoundParts, atMs: number) {
@@ -56,7 +54,6 @@ export class Shelving {
   endRecord(): void {
     const id = this.#sets.get('came home')?.id;
     if (id !== undefined) this.#parts.store.shelf.joinWithEarlier(id);
-    this.#hasRecorded ||= id !== undefined;
     this.#sets.delete('came home');
   }
 
@@ -70,21 +67,13 @@ export class Shelving {
     this.#change('came home', (set) => ({ ...set, files: set.files.filter(({ path }) => !paths.has(path)) }));
   }
 
-  /** Tells of all that waits, and keeps the shelf within its size. */
+  /** Tells of all that waits. */
   close(): void {
-    const { store, report, request } = this.#parts;
     this.endRecord();
-    if (this.#sets.size === 0 && !this.#hasRecorded) return;
     for (const { set } of this.#sets.values()) {
       if (set.why === 'conflict') this.#tellOfConflicts(set);
       else if (set.why !== 'came home') this.#tellOfWaiting(set, set.why);
     }
-    const gone = [...new Set(store.shelf.fitInto(request.shelfBytesMax).flatMap(({ jobs }) => jobs))];
-    let needed: ReadonlySet<string> | undefined;
-    store.contents.dropLarge((hash) => (needed ??= store.shelf.hashes()).has(hash));
-    const limit = `${formatSize(request.shelfBytesMax)} (workspaces.shelf_bytes_max)`;
-    const what = `to stay within ${limit}, the shelf let go of what it kept for \`undo\` and \`apply\``;
-    report.tellOf(gone, (jobs) => `${what} of ${jobs}`, 3);
   }
 
   /** What no job made is named to the job that starts. What a later round brings belongs to the last jobs there. */

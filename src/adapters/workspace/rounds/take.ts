@@ -1,3 +1,4 @@
+import { closeSync } from 'node:fs';
 import { MeshError } from '../../../base/errors.ts';
 import { ok, type Result } from '../../../base/result.ts';
 import { isText } from '../../../core/workspace/rounds/merging.ts';
@@ -18,6 +19,7 @@ import {
   unitsOf,
 } from '../../../core/workspace/rounds/states.ts';
 import { AHEAD_US_MAX, newestProduct, OLDEST_US, SourceTimes } from '../../../core/workspace/rounds/times.ts';
+import { ifThere, UNSEEN } from '../../../host/if-there.ts';
 import type { Taken, TakeRequest } from '../../../ports/rounds.ts';
 import type { ScanRefusal } from '../../../ports/workspace.ts';
 import type { Entries, FileEntry } from '../../../wire/entry.ts';
@@ -194,9 +196,9 @@ async function takeFiles(
   const failed = new Map<string, string>();
   for (const { path, entry } of filesOf(plan, differing)) {
     const name = store.side.newStagedName();
-    const isKept = store.contents.copyTo(entry.hash ?? '', store.side.staged(name));
+    const isKept = await copyKept(store, path, entry.hash ?? '', store.side.staged(name));
     if (isKept && (await store.side.hashOfStaged(name)) === entry.hash) staged.set(path, name);
-    else failed.set(path, 'its copy on the shelf is damaged');
+    else failed.set(path, 'its copy on the shelf is damaged, or is the difference to a file that has changed');
   }
   const replaced = filesOf(here, differing);
   const unkept = await keepHere(store, replaced);
@@ -226,6 +228,15 @@ async function takeFiles(
   const untaken = [...left, ...unplaced.keys()].filter((path) => byPath.has(path));
   tellOfLeft(taking, states, untaken, failed);
   return turned;
+}
+
+/** Writes a content from the shelf to a new file. It may be kept as its difference to the file at `path`. */
+async function copyKept({ contents, side }: ProjectStore, path: string, hash: string, to: string): Promise<boolean> {
+  if (contents.copyTo(hash, to)) return true;
+  return side.withFiles(async (open) => {
+    const base = ifThere(() => open(path), UNSEEN);
+    return base !== null && contents.copyFromDifference(hash, base.fd, to).finally(() => closeSync(base.fd));
+  });
 }
 
 /** Here wins every conflict. A path is `stuck` if it would not get what is wanted, not even by a merge. */

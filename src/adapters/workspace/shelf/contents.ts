@@ -12,17 +12,22 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { MIB } from '../../../base/units.ts';
-import { TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
+import { isText, TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
 import { ifThere } from '../../../host/if-there.ts';
+import type { Chunk } from '../../../wire/manifest.ts';
 import { hashOf, readAt, writeWhole } from '../files/file-content.ts';
-import { copyWithHoles, writeFileWithHoles } from '../files/holes.ts';
+import { copyWithHoles, SECTOR_BYTES, writeFileWithHoles } from '../files/holes.ts';
 import { StoredMap } from '../files/stored-map.ts';
+import { applyDifference, writeDifference } from './difference.ts';
 
 const PACK_BYTES_MAX = 32 * MIB;
 /** Beyond this size of all packs, texts that might only serve a merge are not kept any more. */
 const TEXTS_BYTES_MAX = 1024 * MIB;
 const PACK = /^pack-(\d+)$/;
-const LARGE = /^[0-9a-f]{64}$/;
+/** A large content has this name until it is whole. */
+const COPY = 'copy';
+const DIFFERENCE = '.difference';
+const LARGE = /^([0-9a-f]{64})(?:\.difference)?$/;
 
 type Place = readonly [pack: number, offset: number, size: number];
 
@@ -34,6 +39,8 @@ export class Contents {
   readonly #folder: string;
   readonly #index: StoredMap<Place>;
   readonly #packBytes = new Map<number, number>();
+  /** The room that each large content takes, by the name of its file. */
+  readonly #largeBytes = new Map<string, number>();
   #pack = 0;
   #unwritten: Uint8Array[] = [];
   #unwrittenPlaces = new Map<string, Place>();
@@ -48,8 +55,26 @@ export class Contents {
     for (const name of readdirSync(folder)) {
       const number = Number(PACK.exec(name)?.[1] ?? -1);
       if (number >= 0) this.#packBytes.set(number, statSync(join(folder, name)).size);
+      if (LARGE.test(name)) this.#noteLarge(name);
+      if (name === COPY) rmSync(join(folder, name));
       this.#pack = Math.max(this.#pack, number);
     }
+  }
+
+  /** The room that all contents take on the disk. */
+  get bytes(): number {
+    return [...this.#packBytes.values(), ...this.#largeBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
+  }
+
+  bytesOf(hash: string): number {
+    const large = (this.#largeBytes.get(hash) ?? 0) + (this.#largeBytes.get(hash + DIFFERENCE) ?? 0);
+    return large + (this.#index.get(hash)?.[2] ?? 0);
+  }
+
+  /** Whether this content is kept, and could be the base of a merge. */
+  hasText(hash: string): boolean {
+    const bytes = this.read(hash);
+    return bytes !== null && isText(bytes);
   }
 
   has(hash: string): boolean {
@@ -83,13 +108,42 @@ export class Contents {
   /** Keeps a copy of a large file. @param hasThatHash asked after the copy, and the result if it is false */
   keepFile(hash: string, from: string | Buffer, hasThatHash = (): boolean => true): boolean {
     if (this.has(hash)) return true;
-    const temporary = join(this.#folder, 'copy');
+    const temporary = join(this.#folder, COPY);
     copyWithHoles(from, temporary, constants.COPYFILE_FICLONE);
     const isSound = hasThatHash();
     if (isSound) syncFile(temporary);
-    if (isSound) renameSync(temporary, join(this.#folder, hash));
+    if (isSound) this.#nameCopy(hash);
     else rmSync(temporary);
     return isSound;
+  }
+
+  /** Replaces a large content by its difference to a file with these chunks, if that is much smaller. */
+  async keepAsDifference(hash: string, base: readonly Chunk[]): Promise<void> {
+    if (!(await writeDifference(join(this.#folder, hash), base, join(this.#folder, COPY)))) return;
+    this.#nameCopy(hash + DIFFERENCE);
+    this.#dropLargeFile(hash);
+  }
+
+  /** Writes a content that is kept as a difference to a new file. @returns false if it is not kept so */
+  async copyFromDifference(hash: string, baseFd: number, path: string): Promise<boolean> {
+    const isKept = this.#largeBytes.has(hash + DIFFERENCE);
+    if (isKept) await applyDifference(join(this.#folder, hash + DIFFERENCE), baseFd, path);
+    return isKept;
+  }
+
+  #nameCopy(name: string): void {
+    renameSync(join(this.#folder, COPY), join(this.#folder, name));
+    this.#noteLarge(name);
+  }
+
+  #noteLarge(name: string): void {
+    const { size, blocks } = statSync(join(this.#folder, name));
+    this.#largeBytes.set(name, Math.min(size, blocks * SECTOR_BYTES));
+  }
+
+  #dropLargeFile(name: string): void {
+    rmSync(join(this.#folder, name), { force: true });
+    this.#largeBytes.delete(name);
   }
 
   /** @param isNeeded the user's only copy of something is among the contents, so they must outlast a power cut */
@@ -146,18 +200,25 @@ export class Contents {
 
   /** Deletes large contents that are not needed. */
   dropLarge(isNeeded: (hash: string) => boolean): void {
-    for (const name of readdirSync(this.#folder))
-      if (LARGE.test(name) && !isNeeded(name)) rmSync(join(this.#folder, name));
+    for (const name of this.#largeBytes.keys()) if (!isNeeded(LARGE.exec(name)?.[1] ?? '')) this.#dropLargeFile(name);
   }
 
-  /** Rewrites the packs of which less than half is needed. */
-  compact(isNeeded: (hash: string) => boolean): void {
+  /** Deletes what is not needed. Packs that are mostly needed are rewritten only if all would exceed `bytesMax` else. */
+  keepOnly(isNeeded: (hash: string) => boolean, bytesMax = Number.POSITIVE_INFINITY): void {
+    this.flush();
+    this.dropLarge(isNeeded);
+    this.#compact(isNeeded, 1 / 2);
+    if (this.bytes > bytesMax) this.#compact(isNeeded, 1);
+  }
+
+  /** Rewrites the packs of which less than this share is needed. */
+  #compact(isNeeded: (hash: string) => boolean, share: number): void {
     const needed = new Map<number, number>();
     for (const [hash, [pack, , size]] of this.#index.all) {
       if (isNeeded(hash)) needed.set(pack, (needed.get(pack) ?? 0) + size);
       else this.#index.set(hash, null);
     }
-    const sparse = [...this.#packBytes].filter(([pack, bytes]) => (needed.get(pack) ?? 0) * 2 < bytes);
+    const sparse = [...this.#packBytes].filter(([pack, bytes]) => (needed.get(pack) ?? 0) < bytes * share);
     if (sparse.length > 0) this.#pack += 1;
     for (const [pack] of sparse) {
       for (const [hash, [of]] of Array.from(this.#index.all)) {

@@ -1,11 +1,12 @@
-import { hasSameContent, sizeOf } from '../../../core/workspace/rounds/states.ts';
+import { TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
+import { fileOf, hasSameContent, sizeOf } from '../../../core/workspace/rounds/states.ts';
 import type { WaitReason } from '../../../core/workspace/rounds/waiting.ts';
 import type { Entry } from '../../../wire/entry.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { GitChange } from '../repository/git-shelf.ts';
 
 /** More sets than this are let go, the oldest first. A live job may add one a second. */
-const SETS_MAX = 10_000;
+export const SETS_MAX = 10_000;
 /** A set grows by later rounds of its jobs up to this number of files. Each time, all of it is written again. */
 const JOINED_FILES_MAX = 256;
 
@@ -32,6 +33,8 @@ export interface ShelfSet {
   readonly git: readonly { readonly change: GitChange; readonly isApplied: boolean }[];
   /** The set was let go for its age or the shelf's size. This says so until its jobs are forgotten, too. */
   readonly isGone?: true;
+  /** When the user was told that the shelf may have to let go of it, and in which batch. */
+  readonly named?: { readonly atMs: number; readonly batch?: string | undefined } | undefined;
 }
 
 /** A project's sets of changes: what waits, what lost a conflict, and what rounds replaced or deleted here. */
@@ -39,6 +42,7 @@ export class Shelf {
   /** The key is a number that grows with each set. */
   readonly #sets: StoredMap<ShelfSet>;
   #lastId = 0;
+  #hasNews = true;
 
   constructor(path: string) {
     this.#sets = new StoredMap(path);
@@ -57,6 +61,7 @@ export class Shelf {
   /** Writes a set to the disk. An empty one is removed. @returns its id */
   put(set: ShelfSet | null, id = String(++this.#lastId)): string {
     const isEmpty = set === null || (set.files.length + set.git.length === 0 && set.isGone !== true);
+    this.#hasNews = true;
     this.#sets.set(id, isEmpty ? null : set);
     this.#sets.flush();
     return id;
@@ -78,32 +83,22 @@ export class Shelf {
     this.put({ ...earlier, atMs: later.atMs, files: [...files.values()] }, earlierId);
   }
 
-  /** The hashes of all contents that the sets name. */
-  hashes(): Set<string> {
-    const hashes = new Set<string>();
-    for (const { files } of this.#sets.all.values()) {
-      for (const entry of files.flatMap(({ before, after }) => [before, after])) {
-        if (entry?.kind === 'file' && entry.hash !== null) hashes.add(entry.hash);
-      }
-    }
-    return hashes;
+  /** Whether a set may have changed since the last call. */
+  takeNews(): boolean {
+    const hadNews = this.#hasNews;
+    this.#hasNews = false;
+    return hadNews;
   }
 
-  /** Lets go of the oldest sets until the others fit, first of those that only record. The newest job's sets stay. */
-  fitInto(bytesMax: number): ShelfSet[] {
-    const sets = this.all.filter(([, { isGone }]) => isGone !== true);
-    let [bytes, count] = [sets.reduce((sum, [, set]) => sum + bytesOf(set), 0), sets.length];
-    const newest = sets.at(-1)?.[1].atMs;
-    const isRecord = ({ files, git }: ShelfSet): boolean => [...files, ...git].every(({ isApplied }) => isApplied);
-    const gone: ShelfSet[] = [];
-    for (const [id, set] of sets.toSorted(([, a], [, b]) => Number(isRecord(b)) - Number(isRecord(a)))) {
-      if (bytes <= bytesMax && count <= SETS_MAX) break;
-      if (set.atMs === newest) continue;
-      this.put(this.#sets.all.size > 2 * SETS_MAX ? null : goneOf(set), id);
-      [bytes, count] = [bytes - bytesOf(set), count - 1];
-      gone.push(set);
-    }
-    return gone;
+  /** The hashes of all contents that the sets need. */
+  hashes(): Set<string> {
+    return new Set([...this.#sets.all.values()].flatMap((set) => [...hashesOf(set)]));
+  }
+
+  /** Empties a set. A note of it stays for `undo` and `apply`, unless there are too many of these. */
+  letGo(id: string): void {
+    const set = this.#sets.get(id);
+    if (set !== undefined) this.put(this.#sets.all.size > 2 * SETS_MAX ? null : goneOf(set), id);
   }
 
   /** Lets go of the sets from before that moment, and forgets those that are twice as old. @returns all of these */
@@ -119,6 +114,15 @@ export class Shelf {
 
 const goneOf = (set: ShelfSet): ShelfSet => ({ ...set, files: [], git: [], isGone: true });
 
-/** What a set costs: the version of each file that is not in the project. */
-const bytesOf = ({ files }: ShelfSet): number =>
-  files.reduce((sum, { before, after, isApplied }) => sum + sizeOf(isApplied ? before : after), 0);
+/** All of the set is in effect here, so only `undo` needs it. */
+export const isOnlyRecord = ({ files, git }: ShelfSet): boolean =>
+  [...files, ...git].every(({ isApplied }) => isApplied);
+
+/** The contents that a set needs: of each file the version that is not in the project, and for merges a small other one. */
+export function hashesOf({ files }: ShelfSet): Set<string> {
+  const needed = files.flatMap(({ before, after, isApplied }) => {
+    const [absent, present] = isApplied ? [before, after] : [after, before];
+    return sizeOf(present) > TEXT_BYTES_MAX ? [absent] : [absent, present];
+  });
+  return new Set(needed.flatMap((entry) => fileOf(entry)?.hash ?? []));
+}

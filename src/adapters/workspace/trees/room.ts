@@ -85,7 +85,10 @@ export class Room {
   /** Tells the size of a tree, and measures it if it may have changed since the last time. */
   async bytesOf(tree: Tree): Promise<number> {
     if (tree.record.measuredMs >= tree.record.usedMs && tree.leases.size === 0) return tree.record.bytes;
-    tree.update({ bytes: (await sizeOf(tree.root)) + (await sizeOf(keptFolderOf(tree.root))), measuredMs: Date.now() });
+    tree.update({
+      bytes: (await folderBytes(tree.root)) + (await folderBytes(keptFolderOf(tree.root))),
+      measuredMs: Date.now(),
+    });
     try {
       if (this.#trees.find(tree.id) === tree) tree.save();
     } catch (error) {
@@ -109,7 +112,8 @@ function hasFree({ meta }: Tree, bytes: number): boolean {
   return bavail * bsize - bytes >= Math.min(FREE_BYTES_MIN, blocks * bsize * FREE_SHARE_MIN);
 }
 
-async function sizeOf(root: string): Promise<number> {
+/** The size of all files below a folder. */
+export async function folderBytes(root: string): Promise<number> {
   // The tree is gone, or a job has replaced it by a link.
   if (lstatSync(root, { throwIfNoEntry: false })?.isDirectory() !== true) return 0;
   const folders = new TreeFolders(root, null);

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
-import { doTimesTell, foldsNamesIn } from '../../../../../src/adapters/workspace/look/disk-facts.ts';
+import { foldsNamesIn } from '../../../../../src/adapters/workspace/look/disk-facts.ts';
 import type { Look } from '../../../../../src/adapters/workspace/look/look.ts';
 import { timeUsOf } from '../../../../../src/adapters/workspace/look/lookers.ts';
 import { isBuildState, isMachineCode } from '../../../../../src/core/workspace/machine-code.ts';
@@ -171,10 +171,6 @@ test('whether a disk folds names is found in an empty folder too, and nothing is
   for (const name of ['a', 'A']) writeFileSync(join(filled, name), '');
   const folds = readdirSync(filled).length === 1;
   expect([foldsNamesIn(empty), foldsNamesIn(filled), readdirSync(empty)]).toEqual([folds, folds, []]);
-});
-
-test('times of folders are not relied on where they may stay as they are, such as in /proc, or nothing is', () => {
-  expect(['/proc', '/proc/missing'].map(doTimesTell)).toEqual([false, false]);
 });
 
 /** Root may read everything, so it acts as another account meanwhile. */

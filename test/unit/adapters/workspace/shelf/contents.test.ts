@@ -18,7 +18,7 @@ function withBoth(): { folder: string; contents: Contents } {
 
 it('loses nothing if a pack cannot be written anew', () => {
   const { folder, contents } = withBoth();
-  const compact = (): void => contents.compact((hash) => hash === hashOf(needed));
+  const compact = (): void => contents.keepOnly((hash) => hash === hashOf(needed));
   mkdirSync(join(folder, 'pack-1'));
   expect(compact).toThrow('EISDIR');
   rmdirSync(join(folder, 'pack-1'));

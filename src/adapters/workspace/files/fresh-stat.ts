@@ -1,0 +1,47 @@
+import { accessSync, closeSync, constants, lstatSync, readdirSync, statfsSync, type Stats } from 'node:fs';
+import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
+import { system } from '../../../host/system/system.ts';
+import { openRegular, readAt } from './file-content.ts';
+
+const IF_THERE = { throwIfNoEntry: false } as const;
+/** A new mount may get the device number of an old one, so what is known of devices is forgotten after this time. */
+const DEVICES_KNOWN_MS = 2000;
+const ownDisks = new Map<number, boolean>();
+let knownUntilMs = 0;
+
+/** Whether a file or folder lies on a usual disk of this machine, and not on one of a network or of FUSE. */
+export function isOnOwnDisk(where: string | Buffer, { dev }: Stats): boolean {
+  if (performance.now() > knownUntilMs) {
+    ownDisks.clear();
+    knownUntilMs = performance.now() + DEVICES_KNOWN_MS;
+  }
+  const known = ownDisks.get(dev);
+  if (known !== undefined) return known;
+  const type = ifThere(() => statfsSync(where).type, [...UNREADABLE, 'ENOSYS']);
+  if (type === null) return false;
+  ownDisks.set(dev, system.isOwnDisk(type));
+  return system.isOwnDisk(type);
+}
+
+/**
+ * Like `lstat`, but never from a cache. NFS and FUSE answer `lstat` from memory for up to a minute, although another
+ * machine has changed the file. @returns undefined if nothing is there @throws the system's error
+ */
+export function freshStat(where: string | Buffer): Stats | undefined {
+  const stat = lstatSync(where, IF_THERE);
+  if (stat === undefined || !(stat.isFile() || stat.isDirectory()) || isOnOwnDisk(where, stat)) return stat;
+  ifThere(() => (stat.isFile() ? askServer(Buffer.from(where), stat) : readdirSync(where)), UNREADABLE);
+  return lstatSync(where, IF_THERE);
+}
+
+/** NFS asks its server when a file is opened. FUSE does after a read, or before it denies a permission. */
+function askServer(where: Buffer, { size }: Stats): void {
+  const file = openRegular(where);
+  if (file === null) return;
+  try {
+    if (size > 0) readAt(file.fd, 0, 1);
+    else accessSync(where, constants.X_OK);
+  } finally {
+    closeSync(file.fd);
+  }
+}

@@ -1,0 +1,138 @@
+import { messageOf, systemCodeOf } from '../../../base/errors.ts';
+import { formatSize } from '../../../base/units.ts';
+import { TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
+import { fileOf } from '../../../core/workspace/rounds/states.ts';
+import type { RoundRequest, ShelfTerms } from '../../../ports/rounds.ts';
+import { hashesOf, isOnlyRecord, SETS_MAX, type ShelfSet } from '../shelf/shelf.ts';
+import type { ProjectStore } from './project-store.ts';
+import { quoted, Report } from './report.ts';
+import { removeCopies, shownPaths } from './shelving.ts';
+import { hashUnread } from './texts.ts';
+
+/**
+ * Keeps the contents that are stored for a project within `workspaces.shelf_bytes_max`. What is worth most stays: the
+ * newest round's sets, then the sets that wait, then texts for merges, then the records for `undo`, newer ones first.
+ * A set that waits holds the only copy of something. It is named once the shelf is half full of such sets, and goes
+ * only for a command that began after that.
+ */
+
+/** A full store is brought down to this share of the limit, so that not every round has to rewrite its packs. */
+const SHARE_AFTER_TIDYING = 7 / 8;
+const SHARE_OF_TEXTS_MAX = 1 / 2;
+const SHARE_BEFORE_NAMING = 1 / 2;
+
+type Terms = ShelfTerms & Partial<Pick<RoundRequest, 'jobs' | 'batch'>>;
+
+/** Follows each round, `undo` and `apply`. @returns their outcome, with notices of what went or may go */
+export async function keepWithinLimit<Outcome extends { readonly notices: readonly string[] }>(
+  store: ProjectStore,
+  terms: Terms,
+  outcome: Outcome,
+): Promise<Outcome> {
+  const notices = await makeRoom(store, terms).catch((error: unknown) => {
+    if (systemCodeOf(error) === '') throw error;
+    return [`the shelf could not be kept within its limit: ${messageOf(error)}`];
+  });
+  return { ...outcome, notices: [...outcome.notices, ...notices] };
+}
+
+async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
+  const { shelf, contents } = store;
+  const { shelfBytesMax: bytesMax, jobs = [] } = terms;
+  const hasNews = shelf.takeNews();
+  const hasEnded = jobs.some(({ stage }) => stage !== 'running');
+  if (!hasNews && !(hasEnded && contents.bytes > bytesMax)) return [];
+  let shelved: ReadonlySet<string> | undefined;
+  contents.dropLarge((hash) => (shelved ??= shelf.hashes()).has(hash));
+  if (contents.bytes > bytesMax) await keepDifferences(store);
+  const sets = shelf.all.filter(([, { isGone }]) => isGone !== true).toReversed();
+  if (contents.bytes <= bytesMax * SHARE_BEFORE_NAMING && sets.length <= SETS_MAX) return [];
+  const isFull = contents.bytes > bytesMax;
+  const [report, kept] = [new Report(), new KeptContents(store)];
+  const roomBytes = isFull ? bytesMax * SHARE_AFTER_TIDYING : bytesMax;
+  const isNewest = ({ atMs }: ShelfSet): boolean => atMs === sets[0]?.[1].atMs;
+  const wasNamedBefore = ({ named }: ShelfSet): boolean =>
+    named !== undefined &&
+    (named.batch === undefined || named.batch !== terms.batch) &&
+    jobs.some(({ sinceMs }) => sinceMs > named.atMs);
+  const mayGo = (set: ShelfSet): boolean => (isOnlyRecord(set) && !isNewest(set)) || wasNamedBefore(set);
+  const isValued = ([, set]: (typeof sets)[number]): boolean => isNewest(set) || !isOnlyRecord(set);
+  const [gone, named]: [ShelfSet[], ShelfSet[]] = [[], []];
+  let count = 0;
+  const decideOn = ([id, set]: (typeof sets)[number], bytesAllowed: number): void => {
+    const hashes = hashesOf(set);
+    const fits = kept.bytes + kept.costOf(hashes) <= bytesAllowed;
+    if (((isFull && !fits) || count >= SETS_MAX) && mayGo(set)) {
+      shelf.letGo(id);
+      removeCopies(shelf, set, terms.conflicts);
+      return void gone.push(set);
+    }
+    count += 1;
+    // A set that is too large by itself goes with the next command, and does not push the small ones out meanwhile.
+    kept.add(hashes, kept.costOf(hashes) <= bytesMax);
+    const isAtRisk = !fits || count > SETS_MAX || (!isOnlyRecord(set) && kept.bytes > bytesMax * SHARE_BEFORE_NAMING);
+    if (!isAtRisk || set.named !== undefined || (isOnlyRecord(set) && !isNewest(set))) return;
+    shelf.put({ ...set, named: { atMs: Date.now(), batch: terms.batch } }, id);
+    named.push(set);
+  };
+  for (const one of sets.filter(isValued)) decideOn(one, bytesMax);
+  const textBytesMax = Math.min(roomBytes, kept.bytes + bytesMax * SHARE_OF_TEXTS_MAX);
+  for (const hash of isFull ? store.agreedHashes() : [])
+    if (contents.hasText(hash) && kept.bytes + kept.costOf([hash]) <= textBytesMax) kept.add([hash]);
+  for (const one of sets.filter((each) => !isValued(each))) decideOn(one, roomBytes);
+  shelf.takeNews();
+  if (isFull) contents.keepOnly((hash) => kept.has(hash), roomBytes);
+  const limit = `${formatSize(bytesMax)} (workspaces.shelf_bytes_max)`;
+  const what = `to stay within ${limit}, the shelf let go of what it kept for \`undo\` and \`apply\``;
+  report.tellOf([...new Set(gone.flatMap((set) => set.jobs))], (names) => `${what} of ${names}`, 3);
+  for (const set of named) {
+    const command = quoted(`${isOnlyRecord(set) ? 'undo' : 'apply'} ${set.jobs[0] ?? ''}`);
+    const risk = `a later command may push them out: run ${command} before that if you need them, or raise the limit`;
+    const text = (names: string): string =>
+      `the shelf, with ${limit}, is short of room for versions of ${names}; ${risk}`;
+    report.tellOf(shownPaths(set.files), text, 3);
+  }
+  return [...report.notices];
+}
+
+/** The contents that stay, and how much room they take. */
+class KeptContents {
+  bytes = 0;
+  readonly #hashes = new Set<string>();
+  readonly #store: ProjectStore;
+
+  constructor(store: ProjectStore) {
+    this.#store = store;
+  }
+
+  has(hash: string): boolean {
+    return this.#hashes.has(hash);
+  }
+
+  costOf(hashes: Iterable<string>): number {
+    return [...hashes].reduce((sum, hash) => sum + (this.has(hash) ? 0 : this.#store.contents.bytesOf(hash)), 0);
+  }
+
+  add(hashes: Iterable<string>, counts = true): void {
+    if (counts) this.bytes += this.costOf(hashes);
+    for (const hash of hashes) this.#hashes.add(hash);
+  }
+}
+
+/** `undo` and `apply` replace a large file only while it is unchanged. So its other version can be stored as a difference. */
+async function keepDifferences({ shelf, contents, side }: ProjectStore): Promise<void> {
+  const users = new Map<string, number>();
+  for (const [, set] of shelf.all) for (const hash of hashesOf(set)) users.set(hash, (users.get(hash) ?? 0) + 1);
+  for (const [, { why, files, named }] of shelf.all) {
+    const hashes = files.map(({ before, after, isApplied }) => fileOf(isApplied ? before : after)?.hash);
+    for (const { path, before, after, isApplied } of why === 'came home' && named === undefined ? files : []) {
+      const [stored, base] = (isApplied ? [before, after] : [after, before]).map(fileOf);
+      const hash = stored?.hash ?? '';
+      if (stored === undefined || stored.size <= TEXT_BYTES_MAX || base === undefined || !contents.has(hash)) continue;
+      if (users.get(hash) !== 1 || hashes.indexOf(hash) !== hashes.lastIndexOf(hash)) continue;
+      const here = await side.entriesAt([path]);
+      await hashUnread(side, here, [path]);
+      if (fileOf(here.get(path))?.hash === base.hash) await contents.keepAsDifference(hash, await side.chunks(path));
+    }
+  }
+}

@@ -1,0 +1,69 @@
+import { closeSync, fstatSync, fsyncSync, openSync } from 'node:fs';
+import { CHUNK_BYTES_MAX, type Chunk } from '../../../wire/manifest.ts';
+import { ContentChunks } from '../files/chunker.ts';
+import { hashing, readAt, writeWhole } from '../files/file-content.ts';
+import { writeWithHoles } from '../files/holes.ts';
+import { Turn } from '../files/turn.ts';
+
+/**
+ * A large file can be stored as its difference to another version, the base. Such a file has a record for each chunk:
+ * the chunk's size, its offset in the base or else -1, and in that case its bytes.
+ */
+
+const HEADER_BYTES = 12;
+const NOT_IN_BASE = -1;
+
+/** @returns false, with nothing written, if more than half of the file is not in the base */
+export async function writeDifference(whole: string, base: readonly Chunk[], to: string): Promise<boolean> {
+  const offsets = new Map<string, number>();
+  base.reduce((at, { hash, size }) => (offsets.set(hash, at), at + size), 0);
+  const [from, cutter, turn] = [openSync(whole, 'r'), new ContentChunks(), new Turn()];
+  try {
+    await turn.runInTurns(hashing(from, cutter.add));
+    const chunks = cutter.finish();
+    const ownBytes = chunks.reduce((sum, { hash, size }) => sum + (offsets.has(hash) ? 0 : size), 0);
+    if (ownBytes * 2 > fstatSync(from).size) return false;
+    const fd = openSync(to, 'w', 0o600);
+    try {
+      let at = 0;
+      for (const { hash, size } of chunks) {
+        const header = Buffer.alloc(HEADER_BYTES);
+        header.writeDoubleLE(offsets.get(hash) ?? NOT_IN_BASE, header.writeUInt32LE(size));
+        writeWhole(fd, offsets.has(hash) ? header : Buffer.concat([header, readAt(from, at, size)]));
+        at += size;
+        if (turn.isOver()) await turn.pass();
+      }
+      fsyncSync(fd);
+    } finally {
+      closeSync(fd);
+    }
+    return true;
+  } finally {
+    closeSync(from);
+  }
+}
+
+/** Puts the file together again. The caller checks its hash, since the base may have changed. */
+export async function applyDifference(difference: string, baseFd: number, to: string): Promise<void> {
+  const [from, buffer, turn] = [openSync(difference, 'r'), Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX), new Turn()];
+  try {
+    const fd = openSync(to, 'w', 0o600);
+    try {
+      for (let [read, written] = [0, 0]; ;) {
+        const header = readAt(from, read, HEADER_BYTES);
+        if (header.length < HEADER_BYTES) return;
+        const [size, offset] = [Math.min(header.readUInt32LE(0), CHUNK_BYTES_MAX), header.readDoubleLE(4)];
+        read += HEADER_BYTES;
+        const bytes = offset === NOT_IN_BASE ? readAt(from, read, size, buffer) : readAt(baseFd, offset, size, buffer);
+        writeWithHoles(fd, bytes, written);
+        written += size;
+        if (offset === NOT_IN_BASE) read += size;
+        if (turn.isOver()) await turn.pass();
+      }
+    } finally {
+      closeSync(fd);
+    }
+  } finally {
+    closeSync(from);
+  }
+}

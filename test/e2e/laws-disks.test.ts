@@ -1,0 +1,129 @@
+/** Projects on unusual disks, and the room that a project's shelf takes. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { MIB } from '../../src/base/units.ts';
+import type { RunObject, WorkspacesReport } from '../../src/wire/api.ts';
+import { startProgram, TestMesh, until } from '../fixtures/nodes.ts';
+import { sh } from '../fixtures/round-trips.ts';
+
+const LIMIT_BYTES = 8 * MIB;
+let mesh: TestMesh;
+beforeAll(async () => {
+  const env = { a: { MESHWORK_WORKSPACES_SHELF_BYTES_MAX: String(LIMIT_BYTES) } };
+  mesh = await TestMesh.start(['a', 'b'], { env });
+});
+afterAll(() => mesh.stop());
+
+function canMount(needs: string, what: string): boolean {
+  const can = spawnSync('sh', ['-c', `test "$(id -u)" = 0 && ${needs}`], { stdio: 'ignore' }).status === 0;
+  if (!can) console.warn(`Tests with ${what} are skipped: they need root, and \`${needs}\` must succeed.`);
+  return can;
+}
+
+function project(root: string, setUp: string): string {
+  expect(sh('/', `mkdir -p ${root}; cd ${root}; git init -q; ${setUp}; git add -A; git commit -qm 1`).status).toBe(0);
+  return root;
+}
+
+async function run(cwd: string, line: string, ...flags: string[]): Promise<RunObject> {
+  const ran = await mesh.node('a').run(['run', '--json', '--on', 'b', ...flags, '--', line], { cwd });
+  return JSON.parse(ran.stdout.toString()) as RunObject;
+}
+
+describe('other disks', () => {
+  it.skipIf(!canMount('command -v bindfs && test -w /dev/fuse', 'a disk that caches attributes'))(
+    'see what another machine wrote, although lstat is stale',
+    async () => {
+      const [server, disk] = [mesh.folder('server'), mesh.folder('disk')];
+      const driver = startProgram('bindfs', ['-f', '-o', 'attr_timeout=600', server, disk]);
+      onTestFinished(async () => {
+        spawnSync('umount', ['--lazy', disk]);
+        driver.child.kill('SIGKILL');
+        await driver.done;
+      });
+      await until('the disk is mounted', () => statSync(disk).dev !== statSync(server).dev);
+      const root = project(join(disk, 'p'), 'echo old > result.csv; : > empty; echo old > replaced');
+      await run(root, 'true');
+      for (const name of ['result.csv', 'empty', 'replaced']) statSync(join(root, name));
+      sh(join(server, 'p'), 'echo new > result.csv; echo filled > empty; echo other > x; mv x replaced');
+      expect((await run(root, 'cat result.csv empty replaced')).stdout).toBe('new\nfilled\nother\n');
+    },
+  );
+
+  it.skipIf(!canMount('command -v mkfs.ext2 && losetup -f', 'a disk that lists no file types'))(
+    'serve a project whose listings have no file types',
+    async () => {
+      const [image, disk] = [join(mesh.folder('image'), 'ext2'), mesh.folder('untyped')];
+      writeFileSync(image, '');
+      truncateSync(image, 16 * MIB);
+      execFileSync('mkfs.ext2', ['-q', '-O', '^filetype', image]);
+      execFileSync('mount', ['-o', 'loop', image, disk]);
+      onTestFinished(() => void spawnSync('umount', ['--lazy', disk]));
+      const root = project(join(disk, 'p'), 'mkdir d; echo 1 | tee a c d/é');
+      const ran = await run(root, 'cat d/é; rm -r d; echo 2 > b; git -c user.name=u -c user.email=u@x commit -qam 2');
+      expect([ran.error, ran.stdout]).toEqual([undefined, '1\n']);
+      expect(sh(root, 'ls; git log --format=%s').stdout).toBe('a\nb\nc\n2\n1\n');
+    },
+  );
+});
+
+describe('the limit of the shelf', () => {
+  /** Beside the contents, a store has a few small records. */
+  const STORE_BYTES_MAX = LIMIT_BYTES + MIB / 4;
+  async function storeOf(root: string) {
+    const { projects = [] } = (await mesh.node('a').json(['workspaces', '--json'])) as WorkspacesReport;
+    return projects.find((one) => one.root === root) ?? expect.unreachable(`${root} is not listed`);
+  }
+
+  it('holds after each round with small files, and `workspaces` shows and frees the room', async () => {
+    const root = project(mesh.folder('small'), 'echo 1 > a');
+    const notices = [];
+    for (let round = 0; round < 5; round++) {
+      notices.push(...(await run(root, 'for n in 1 2 3 4; do head -c 900000 /dev/urandom > f$n; done')).notices);
+      expect((await storeOf(root)).bytes).toBeLessThan(STORE_BYTES_MAX);
+    }
+    expect(notices.join()).toContain('the shelf let go of');
+    const newest = readFileSync(join(root, 'f1'));
+    await mesh.node('a').must(['undo'], { cwd: root });
+    expect(readFileSync(join(root, 'f1')).equals(newest)).toBe(false);
+    expect(await mesh.node('a').must(['workspaces'])).toMatch(/OWN PROJECT.*\nsmall-/);
+    await mesh.node('a').must(['workspaces', 'rm']);
+    expect((await storeOf(root)).bytes).toBeLessThan(MIB / 4);
+  });
+
+  it('holds for one changed byte of a larger file, which can be undone and applied', async () => {
+    const root = project(mesh.folder('large'), 'echo 1 > a');
+    const old = randomBytes(2 * LIMIT_BYTES);
+    writeFileSync(join(root, 'data'), old, { flag: 'wx' });
+    const { job_id: job } = await run(root, 'printf xy | dd of=data bs=1 seek=5000000 conv=notrunc');
+    const changed = readFileSync(join(root, 'data'));
+    expect([changed.equals(old), (await storeOf(root)).bytes < STORE_BYTES_MAX]).toEqual([false, true]);
+    for (const [verb, wanted] of [
+      ['undo', old],
+      ['apply', changed],
+    ] as const) {
+      await mesh.node('a').must([verb, job], { cwd: root });
+      expect(readFileSync(join(root, 'data')).equals(wanted), verb).toBe(true);
+      expect((await storeOf(root)).bytes, verb).toBeLessThan(STORE_BYTES_MAX);
+    }
+  });
+
+  it('names an only copy before a later command pushes it out, and `workspaces rm` keeps it unless named', async () => {
+    const root = project(mesh.folder('held'), 'echo 1 > a');
+    const hold = (name: string): Promise<RunObject> =>
+      run(root, `mkdir -p .husky; head -c 5000000 /dev/urandom > .husky/${name}`);
+    const first = await hold('first');
+    expect(first.notices.join()).toContain('short of room for versions of .husky/first');
+    await mesh.node('a').must(['workspaces', 'rm']);
+    expect((await storeOf(root)).waiting).toEqual([first.job_id]);
+    const second = await hold('second');
+    expect(second.notices.join()).toMatch(new RegExp(`let go of .* of ${first.job_id}`));
+    const { name, bytes, waiting } = await storeOf(root);
+    expect([bytes < STORE_BYTES_MAX, waiting]).toEqual([true, [second.job_id]]);
+    await mesh.node('a').must(['workspaces', 'rm', name]);
+    expect((await storeOf(root)).waiting).toEqual([]);
+  });
+});
