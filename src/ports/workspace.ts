@@ -44,6 +44,8 @@ export interface ScanRequest {
   readonly typedInclude?: readonly string[];
   /** Those patterns of `ship.exclude` that the user typed as `--exclude`. */
   readonly typedExclude?: readonly string[];
+  /** The files are for a node of another platform, so what `ship.ignored` names stays here. */
+  readonly isForOtherPlatform?: boolean;
 }
 
 export type { ShownFolder } from '../core/workspace/own-path.ts';

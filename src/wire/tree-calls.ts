@@ -73,6 +73,8 @@ const uvRecordSchema = z.object({
   /** The folder or archive from which the package was built, and its times at the origin, as uv writes them. */
   source: z.union([z.literal(''), filePathSchema]),
   times: some(z.string()),
+  /** Only for pnpm's state, from protocol 4 on: the origin's root as JSON spells it, and when pnpm wrote the file. */
+  ofPnpm: z.object({ root: anyPath, timeUs: count }).optional(),
 });
 /** See `side/uv-records.ts`. */
 export type UvRecord = z.infer<typeof uvRecordSchema>;
@@ -108,7 +110,13 @@ export const treeCallSchema = z.discriminatedUnion('op', [
   z.object({ op: z.literal('place'), placings: some(placingSchema), areClocksApart: z.boolean() }),
   z.object({ op: z.literal('uv'), records: some(uvRecordSchema) }),
   /** Ends a round. `isSettled`: all that the jobs which have ended changed in the tree is at the origin. */
-  z.object({ op: z.literal('finish'), isSettled: z.boolean(), repositories }),
+  z.object({
+    op: z.literal('finish'),
+    isSettled: z.boolean(),
+    repositories,
+    /** With `isSettled`: products stay in the tree, for their size or by a rule, so no limit may remove it. */
+    holdsOnlyCopies: z.boolean().optional(),
+  }),
   z.object({ op: z.literal('git'), args: z.unknown() }),
 ]);
 export type TreeCall = z.infer<typeof treeCallSchema>;

@@ -25,6 +25,8 @@ export const treeRulesSchema = z.object({
   /** `--include`, `[ship] include` and `[ship] ignored`. */
   include: patterns,
   asIs: patterns,
+  /** `[ship] ignored`, if the node has another platform. Nothing ignored that it names travels. */
+  ofThisPlatform: patterns.optional(),
   exclude: patterns,
   typedExclude: patterns,
   /** Where the rules of git begin anew. `excludes` holds besides the .gitignore files; `foldsCase` is core.ignoreCase. */
@@ -36,5 +38,7 @@ export const treeRulesSchema = z.object({
   tracked: paths,
   /** What the user decided to send. A folder ends with a slash. */
   sent: paths,
+  /** Only caches that check themselves are left out. Absent before protocol 4, which left out all that had such a name. */
+  sendsCaches: z.literal(true).optional(),
 });
 export type TreeRules = z.infer<typeof treeRulesSchema>;

@@ -1,7 +1,8 @@
 /** Products are never lost to a unit or a bound, and a tool's record of them is never older than they are. */
 import { statSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import type { NodeName, ProjectFiles } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac', 'apart']);
@@ -48,5 +49,96 @@ describe('a folder that holds a program', () => {
     expect(await p.here.only('ls out')).toBe('program\n');
     await p.must('apply', job.id, 'out');
     expect(statSync(join(p.root, 'out/result.dat')).size).toBe(LARGE_BYTES);
+  });
+});
+
+describe("a tool's record", () => {
+  /** Like `tsc --incremental`, it builds only if its record is not of this source. */
+  const buildWith = (record: string): string =>
+    `mkdir -p dist ${dirname(record)}; cmp -s a.ts ${record} || { cp a.ts dist/a.js; cp a.ts ${record}; }; cat dist/a.js`;
+  const IGNORED = 'dist\nnative\nnode_modules\n.cache\n.gradle\n*.tsbuildinfo\n';
+  const SOURCES = { '.gitignore': IGNORED, 'a.ts': 'first\n' };
+  const INSTALLED = { '.meshwork.toml': '[prepare]\nrun = false\n', 'node_modules/a/index.js': '' };
+  const NATIVE = { 'native/addon': '\x7fELF' };
+
+  it.each<[string, NodeName, ProjectFiles]>([
+    ['.gradle/8.5/history', 'n1', {}],
+    ['.cache/any', 'n1', {}],
+    ['node_modules/.cache/any', 'n1', INSTALLED],
+    ['node_modules/.cache/any', 'mac', INSTALLED],
+    ['node_modules/.tmp/a.tsbuildinfo', 'mac', INSTALLED],
+    ['a.tsbuildinfo', 'mac', NATIVE],
+    ['a.tsbuildinfo', 'mac', { 'dist/addon': '\x7fELF' }],
+    ['a.tsbuildinfo', 'n1', { '.meshworkignore': 'dist\n' }],
+  ])('in %s keeps no reverted edit on %s (%#)', async (record, node, more) => {
+    const p = await mesh.project({ ...SOURCES, ...more });
+    const build = buildWith(record);
+    const there = async (): Promise<string> => (await p.run(node, build)).stdout;
+    expect(await there()).toBe('first\n');
+    expect(await p.here.only(`echo second > a.ts; ${build}`)).toBe('second\n');
+    await p.here.only('git checkout -q a.ts');
+    expect(await there()).toBe('first\n');
+    expect(await p.here.only(`echo second > a.ts; ${build}`)).toBe('second\n');
+    expect(await there()).toBe('second\n');
+  });
+
+  it('is dropped on both sides if both wrote it, and what else its folder holds stays', async () => {
+    const p = await mesh.project({ ...SOURCES, '.gradle/gradle.properties': 'mine\n', '.gradle/8.5/a': 'old' });
+    const job = await p.start('n1');
+    await job.only('echo there > .gradle/8.5/b');
+    await p.here.only('echo here > .gradle/8.5/c');
+    expect((await job.end()).changes.conflicts).toEqual([]);
+    expect(await p.here.only('find .gradle -type f')).toBe('.gradle/gradle.properties\n');
+    expect((await p.play('n1', 'find .gradle -type f')).stdout).toBe('.gradle/gradle.properties\n');
+  });
+
+  it('that is only suspected here goes by way of the shelf', async () => {
+    const p = await mesh.project({ ...SOURCES, ...INSTALLED, 'dist/a.js': 'old', 'node_modules/.cache/new': 'new' });
+    await p.here.only('echo old > node_modules/.cache/download; touch -d yesterday node_modules/.cache/download');
+    const { job_id: job } = await p.run('mac', 'cp a.ts dist/a.js');
+    expect(await p.here.only('ls node_modules/.cache')).toBe('download\n');
+    await p.must('undo', job);
+    expect(p.text('node_modules/.cache/new')).toBe('new');
+  });
+
+  it('of the tests that failed travels as pytest writes it, and is nothing for `undo`', async () => {
+    const p = await mesh.project({ ...NATIVE, ...SOURCES });
+    const mark =
+      'mkdir -p .pytest_cache/v/cache; echo "*" > .pytest_cache/.gitignore; touch .pytest_cache/CACHEDIR.TAG';
+    const failed = '.pytest_cache/v/cache/lastfailed';
+    await p.run('mac', `${mark}; echo a > ${failed}; echo edited > a.ts`);
+    await p.here.only(`echo b > ${failed}`);
+    expect((await p.play('mac', `cat ${failed}; echo c > ${failed}`)).stdout).toBe('b\n');
+    await p.must('undo');
+    expect([p.text(failed), p.text('a.ts')]).toEqual(['c\n', 'first\n']);
+  });
+});
+
+describe('dependencies', () => {
+  it("have pnpm's state with the real path of each side", async () => {
+    const p = await mesh.project({ '.gitignore': 'node_modules\n', 'node_modules/a/index.js': '' });
+    const state = 'node_modules/.pnpm-workspace-state-v1.json';
+    const ofFolder = 'printf \'{"%s": 1, "%s/lib": 2}\' "$(pwd -P)" "$(pwd -P)"';
+    await p.here.only(`${ofFolder} > ${state}`);
+    expect((await p.play('apart', `${ofFolder} | cmp - ${state}; echo >> ${state}`)).code).toBe(0);
+    await p.here.only(`${ofFolder} | cmp - ${state}`);
+  });
+
+  it('that `[ship] ignored` names pass only between nodes of one platform', async () => {
+    const p = await mesh.project({
+      '.gitignore': 'node_modules\nthird_party\n',
+      '.meshwork.toml': '[ship]\nignored = ["node_modules", "third_party"]\n',
+      'node_modules/a': 'mine',
+      'third_party/b': 'mine',
+    });
+    const list = 'find . -name "[ab]"  | sort';
+    const other = await p.play(
+      'mac',
+      `${list}; mkdir node_modules third_party; echo | tee node_modules/a > third_party/b`,
+    );
+    expect([other.code, other.stdout]).toEqual([0, '']);
+    expect(other.notices.join()).toContain('[ship] ignored');
+    expect([p.text('node_modules/a'), p.text('third_party/b')]).toEqual(['mine', 'mine']);
+    expect((await p.play('n1', 'cat node_modules/a third_party/b')).stdout).toBe('minemine');
   });
 });

@@ -1,7 +1,7 @@
 import { nameOf } from '../../wire/tree-path.ts';
 import type { PrepareStep } from '../../wire/workspace.ts';
 import { quoteWord } from '../policy/package-runner.ts';
-import { CACHE_PATTERNS } from './tool-caches.ts';
+import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 
 /** How a package manager's folders, which are not sent, are made at the executor. Paths are bytes as in TreePath. */
 export interface DependencyRecipe {
@@ -281,8 +281,12 @@ const OTHERS_LEFT_OUT = ['.terraform/', '.svn/', '.hg/'];
 const LEFT_OUT = [...new Set(RECIPES.flatMap(({ leftOut }) => leftOut ?? []))];
 
 /** What counts as ignored in a project without git, and what is left out. `!NAME/` in a `.meshworkignore` takes it back. */
-export const PLAIN_IGNORED = [...LEFT_OUT.filter((pattern) => !pattern.startsWith('/')), ''].join('\n');
-export const PLAIN_EXCLUDES = [...CACHE_PATTERNS, ...OTHERS_LEFT_OUT, ''].join('\n');
+export const PLAIN_IGNORED = [
+  ...LEFT_OUT.filter((pattern) => !pattern.startsWith('/')),
+  ...OTHER_CACHE_PATTERNS,
+  '',
+].join('\n');
+export const PLAIN_EXCLUDES = [...SELF_CHECKING_PATTERNS, ...OTHERS_LEFT_OUT, ''].join('\n');
 
 /** The pattern of files that are not sent if they lie beside a lockfile of this name. For projects without git. */
 export function excludesBeside(name: string): string | undefined {

@@ -1,14 +1,15 @@
 import type { LeftThere } from '../../wire/changes.ts';
 import { nameOf } from '../../wire/tree-path.ts';
+import { isCacheName } from './tool-caches.ts';
 
 /** Files that tools write for themselves, or that matter only for a moment. The next command needs none of them. */
 const PASSING_FILE = /^\.|~$|\.(?:log|tmp|temp|bak|swp|pid|cache|tsbuildinfo)(?:\.\d+)?$/i;
 const PASSING_FOLDERS: ReadonlySet<string> = new Set(['log', 'logs', 'tmp', 'temp', '.nyc_output', '.idea', '.vscode']);
 
-/** Whether automatic routing keeps a project where these files were left. Not for logs, temporary or hidden files. */
+/** Whether automatic routing keeps a project where these files were left. Not for logs, caches, temporary or hidden files. */
 export function bindsProject({ path, files }: LeftThere): boolean {
   const name = nameOf(path);
-  if (PASSING_FOLDERS.has(name.toLowerCase())) return false;
+  if (PASSING_FOLDERS.has(name.toLowerCase()) || isCacheName(name)) return false;
   // Only a folder has several files.
   return files > 1 || !PASSING_FILE.test(name);
 }

@@ -115,6 +115,9 @@ export function codeFolderOf(directUrl: string): string | undefined {
 export const editableFolderOf = (directUrl: string): string | undefined =>
   /"editable":\s*true/.test(directUrl) ? codeFolderOf(directUrl) : undefined;
 
+/** pnpm 11 and later install anew before each script, unless this file names the real path of the project. */
+export const PNPM_STATE = 'node_modules/.pnpm-workspace-state-v1.json';
+
 /** pnpm's record names its store. With that of another machine, pnpm would refuse to install; without one it goes on. */
 export const isOfOneMachine = (path: string): boolean =>
   isUvRecord(path) || path.endsWith('node_modules/.modules.yaml');

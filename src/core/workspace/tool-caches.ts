@@ -1,26 +1,54 @@
 import { nameOf } from '../../wire/tree-path.ts';
 
-/** Caches that tools make again when they are missing. Ignored ones are not sent unless an option names them. */
-const CACHES: ReadonlySet<string> = new Set([
+/**
+ * Tells apart what tools keep for themselves. A cache stays on its side only if it is known to be harmless there. All
+ * else travels like any product, whatever it is called.
+ */
+
+/** These check each entry against the files from which it was made, and say nothing of products outside of them. */
+const SELF_CHECKING: ReadonlySet<string> = new Set([
   '__pycache__',
-  '.cache',
   '.eslintcache',
-  '.gradle',
   '.mypy_cache',
   '.nox',
-  '.parcel-cache',
-  '.pytest_cache',
   '.ruff_cache',
   '.tox',
   '.turbo',
-  '.vite',
   'install-state.gz',
   '.DS_Store',
 ]);
+/** These may hold a tool's record of what it has built or tested, or the only copy of a download. */
+const OTHERS: ReadonlySet<string> = new Set(['.cache', '.gradle', '.parcel-cache', '.pytest_cache', '.vite']);
 
-export const isCacheName = (path: string): boolean => path.endsWith('.pyc') || CACHES.has(nameOf(path));
+/** An ignored cache of this kind is not sent unless an option names it. Vite has a product in `dist/.vite`. */
+export const isSelfChecking = (path: string): boolean =>
+  path.endsWith('.pyc') || SELF_CHECKING.has(nameOf(path)) || path.endsWith('node_modules/.vite');
 
-/** Whether the path, or a folder above it, is a tool's cache. */
+/** Releases before protocol 4 leave out all of these. Two installs do not differ by them. */
+export const isCacheName = (path: string): boolean => isSelfChecking(path) || OTHERS.has(nameOf(path));
+
+/** Whether the path, or a folder above it, has such a name. */
 export const isToolCache = (path: string): boolean => path.split('/').some(isCacheName);
 
-export const CACHE_PATTERNS: readonly string[] = [...CACHES, '*.pyc'];
+export const SELF_CHECKING_PATTERNS: readonly string[] = [...SELF_CHECKING, '*.pyc'];
+export const OTHER_CACHE_PATTERNS: readonly string[] = [...OTHERS];
+
+/** A person's `gradle.properties` may lie in `.gradle`, too, so only what Gradle writes there is named. */
+const RECORD =
+  /(?:^|\/)\.gradle(?=\/(?:\d[^/]*|buildOutputCleanup|configuration-cache|noVersion|vcs-1)\/|\/file-system\.probe$)|(?:^|\/)\.pytest_cache(?=\/v\/cache\/)|\.tsbuildinfo$/;
+
+/**
+ * Names the record to which a file belongs, or gives null. A record says what a tool has built or tested. Without it the
+ * tool does all its work again, while with an outdated one it skips work that is due.
+ */
+export function recordOf(path: string): string | null {
+  const found = RECORD.exec(path);
+  return found === null ? null : path.slice(0, found.index + found[0].length);
+}
+
+/** pytest's record is about sources, so it holds wherever the products are. */
+export const isAboutProducts = (record: string): boolean => nameOf(record) !== '.pytest_cache';
+
+/** The folders in which tools of any kind keep their records within a folder of dependencies. */
+export const recordFoldersIn = (dependencies: string): string[] =>
+  nameOf(dependencies) === 'node_modules' ? [`${dependencies}/.cache`, `${dependencies}/.tmp`] : [];

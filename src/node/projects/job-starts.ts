@@ -213,7 +213,7 @@ export class JobStarts {
     if (all === null) return;
     // The first release takes no ignored files. The second gives a job without them a tree of its own.
     const terms = link.protocol === 1 || all.isSecondCopy ? { ...all, budget: null } : all;
-    start.notices = await this.#roundsBeside(terms, looked.item);
+    start.notices = [...start.notices, ...(await this.#roundsBeside(terms, looked.item))];
     if (over.signal.aborted) return;
     await old.send({
       wish: this.#wishOf(start, looked),
@@ -246,13 +246,16 @@ export class JobStarts {
     const isLeftOut = spec.shell === true && start.prepare.length === 0;
     if (isLeftOut && projects.announcement(project, node, name, prepare.value).length > 0)
       announce(start.key.job, unpreparedNotice(name, prepare.value));
+    const [{ scan }, isOtherPlatform] = [project, !this.#options.hasThisPlatform(node)];
+    const isWithheld = isOtherPlatform && scan.ship.ignored.length > 0;
+    if (isWithheld) start.notices = [`${name} has another platform, so it does not get what \`[ship] ignored\` names`];
     return {
       node,
       tree,
-      scan: project.scan,
+      scan: isWithheld ? { ...scan, isForOtherPlatform: true } : scan,
       nodeName: name,
-      isSamePlace: isOwnPath && this.#options.hasThisPlatform(node),
-      isOtherPlatform: !this.#options.hasThisPlatform(node),
+      isSamePlace: isOwnPath && !isOtherPlatform,
+      isOtherPlatform,
       budget: project.budget,
       prepared: [...prepare.value.flatMap(({ makes }) => makes), ...(names.length === 0 ? [] : staying)],
       installed: names,
@@ -296,7 +299,7 @@ export class JobStarts {
     const known = this.#options.receiverOf(start.node);
     const terms = this.#termsOf(start, project, tree, isOwnPath, known && { ...known, isOwnPath, programs });
     if (terms === null) return;
-    start.notices = await this.#roundsBeside(terms, project.item);
+    start.notices = [...start.notices, ...(await this.#roundsBeside(terms, project.item))];
     if (start.prepare.length > 0)
       start.comparison = await projects.installs.compare(project, start.prepare, start.node, start.environment);
     start.notices = [...start.notices, ...(start.comparison?.notices ?? [])];

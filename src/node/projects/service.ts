@@ -358,7 +358,7 @@ export class ProjectService {
         lacksOf(node).rests ?? lackedOf(lackOf(node)) ?? unbuilt(node) ?? differences.get(node) ?? null,
       productsAt,
       imagesAt: book.imagesAt(project),
-      runsAnywhere: purpose === 'check' && settings.route.os === 'any',
+      runsAnywhere: purpose === 'check' && settings.route.os === 'any' && settings.ship.ignored.length === 0,
       checksRunAnywhere: settings.route.os === 'any',
       buildsInVain: (node) => isBuildWanted && !isAlike(node),
     };

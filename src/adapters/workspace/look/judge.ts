@@ -11,7 +11,7 @@ import {
   tellingLocks,
 } from '../../../core/workspace/dependency-recipes.ts';
 import { isOfOneMachine } from '../../../core/workspace/sent-dependencies.ts';
-import { isCacheName } from '../../../core/workspace/tool-caches.ts';
+import { isCacheName, isSelfChecking } from '../../../core/workspace/tool-caches.ts';
 import type { OutReason } from '../../../wire/entry.ts';
 import { below, folderOf, nameOf, shownPath } from '../../../wire/tree-path.ts';
 import type { TreeRules } from '../../../wire/tree-rules.ts';
@@ -112,6 +112,7 @@ export class Judge {
   readonly #root: string;
   readonly #exclude: Patterns | null;
   readonly #typedExclude: Patterns | null;
+  readonly #ofThisPlatform: Patterns | null;
   readonly #includes: readonly Patterns[];
   readonly #sent: PathSet;
   readonly #outputs: OutputGlobs;
@@ -125,6 +126,7 @@ export class Judge {
     this.#root = root;
     this.#exclude = patternsOf(rules.exclude);
     this.#typedExclude = patternsOf(rules.typedExclude);
+    this.#ofThisPlatform = patternsOf(rules.ofThisPlatform ?? []);
     this.#includes = [patternsOf(rules.include), patternsOf(rules.asIs)].filter((patterns) => patterns !== null);
     this.#sent = new PathSet(rules.sent);
     this.#outputs = new OutputGlobs(asked?.outputs ?? []);
@@ -167,7 +169,7 @@ export class Judge {
     if (!tracked && this.#sent.has(path, false)) return { ...SOURCE, ignored };
     if (isLitter) return verdict('cache');
     if (isIncluded || (scope.isSent && !isLeft)) return verdict(null, null);
-    const out = scope.out ?? this.#whyOut(scope, path, isDependency, ignored !== null, isLeft);
+    const out = scope.out ?? this.#whyOut(scope, path, false, isDependency, ignored !== null, isLeft);
     const isOutput = mayBeOutput(out) && !this.#outputs.isEmpty && this.#outputs.matches(path);
     return isOutput || isMadeAgain(out) ? verdict(isOutput ? null : out, ignored ?? path) : verdict(out);
   }
@@ -193,7 +195,7 @@ export class Judge {
     const isSource = isIncluded || isSent || (isSubmodule && !isLeft);
     const isMadeThere = isDependency && (isLeft || !isBuildFolder(path));
     const isListed = isDependency && !isSource && !isNamed && !isBuildFolder(path) && this.#lists(path);
-    const whyOut = (): OutReason | null => this.#whyOut(scope, path, isMadeThere, byGit !== null, isLeft);
+    const whyOut = (): OutReason | null => this.#whyOut(scope, path, true, isMadeThere, byGit !== null, isLeft);
     const out = excluded ?? (isSource || isListed ? null : (scope.out ?? marked ?? whyOut()));
     const ignored = byGit ?? (isListed || isMadeAgain(out) ? path : null);
     const isInstalled = isListed || scope.isInstalled;
@@ -276,12 +278,21 @@ export class Judge {
     return this.#typedExclude?.match(path, isFolder) === true ? 'option' : 'ignore_file';
   }
 
-  #whyOut(scope: Scope, path: string, isDependency: boolean, isIgnored: boolean, isLeft: boolean): OutReason | null {
+  #whyOut(
+    scope: Scope,
+    path: string,
+    isFolder: boolean,
+    isDependency: boolean,
+    isIgnored: boolean,
+    isLeft: boolean,
+  ): OutReason | null {
     if (isDependency || this.#prepared.has(path)) return 'dependency';
     if (nameOf(path) === PNPM_STORE || (scope.isInstalled && isOfOneMachine(path))) return 'cache';
     // Tools keep their caches at the top of dependencies. Further down, such a name is part of a package.
     const mayBeCache = !scope.isInstalled || folderOf(path) === scope.ignored || path.endsWith('/__pycache__');
-    if ((isIgnored || isLeft) && mayBeCache && isCacheName(path)) return 'cache';
+    const isCache = this.rules.sendsCaches === true ? isSelfChecking : isCacheName;
+    if ((isIgnored || isLeft) && mayBeCache && isCache(path)) return 'cache';
+    if (isIgnored && this.#ofThisPlatform?.match(path, isFolder) === true) return 'dependency';
     return isLeft ? 'ignore_file' : null;
   }
 

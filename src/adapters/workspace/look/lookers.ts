@@ -206,17 +206,20 @@ function sideHere(
   readers: Map<string, RepositoryReader>,
   env: Readonly<Record<string, string>>,
 ): Side {
-  const { project, ship, typedExclude = [], filesMax, bytesMax } = request;
+  const { project, ship, typedExclude = [], filesMax, bytesMax, isForOtherPlatform = false } = request;
+  const asIs = ship.ignored.map(bytesOfText);
   const decided = new DecidedSecrets(request.secrets);
   const parts = project.parts ?? [{ folder: '', kind: project.kind }];
   const judge = new Judge(root, {
     parts: parts.map(({ folder, kind }) => ({ folder: bytesOfText(folder), kind })),
     git: ship.git,
     include: ship.include.map(bytesOfText),
-    asIs: ship.ignored.map(bytesOfText),
+    asIs: isForOtherPlatform ? [] : asIs,
     exclude: ship.exclude.map(bytesOfText),
     typedExclude: typedExclude.map(bytesOfText),
     sent: [...decided.sent],
+    sendsCaches: true,
+    ...(isForOtherPlatform ? { ofThisPlatform: asIs } : {}),
   });
   const repositoryAt = (folder: string, hasDotGit: boolean): Promise<Repository | null> | null => {
     const isPart = judge.kindOfPart(folder) === 'git';

@@ -15,6 +15,7 @@ import {
   sizeOf,
   withUnits,
 } from '../../../core/workspace/rounds/states.ts';
+import { recordOf } from '../../../core/workspace/tool-caches.ts';
 import { hashOf } from '../files/file-content.ts';
 import type { GitRound } from '../repository/git-round.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
@@ -88,16 +89,18 @@ export async function shelve(
 
 /**
  * Whether a change is recorded for `undo`. All changes of sources and of folders' modes are. So is the change of an
- * ignored file that was made here, unless the file is built or is a log that grew.
+ * ignored file that was made here, unless the file is built, a tool's record or a log that grew.
  */
-function isRecorded({ store }: RoundParts, { states }: Situation, planned: At, path: string): boolean {
+function isRecorded({ store, pair }: RoundParts, { states }: Situation, planned: At, path: string): boolean {
   const mine = states.here.get(path);
   if (looksTheSame(planned, mine)) return false;
   const top = states.topOf(path);
   if (top === null || isNewFolderMode(mine, planned)) return true;
   if (!isFileOrLink(mine) || (isLog(path) && states.grewThere.has(path))) return false;
   // One program makes a build folder of any folder, so small files that vanish from it may be somebody's work.
-  if (states.builds.has(top) && !isLog(path) && (planned !== undefined || sizeOf(mine) > TEXT_BYTES_MAX)) return false;
+  const isBuilt = states.builds.has(top) && !isLog(path) && (planned !== undefined || sizeOf(mine) > TEXT_BYTES_MAX);
+  // What `--out` replaces has never been on the node, so no command there has meant to replace it.
+  if ((isBuilt || recordOf(path) !== null) && hasSameContent(mine, pair.agreed.get(path))) return false;
   return mine?.kind === 'link' || store.made.get(path)?.hash !== fileOf(mine)?.hash;
 }
 

@@ -1,11 +1,11 @@
 import { bytesOfText } from '../../../base/byte-text.ts';
-import { isNamedAsInstalled } from '../../../core/workspace/sent-dependencies.ts';
-import { pathsWhere } from '../../../core/workspace/rounds/states.ts';
+import { isNamedAsInstalled, PNPM_STATE } from '../../../core/workspace/sent-dependencies.ts';
+import { filesOf, pathsWhere } from '../../../core/workspace/rounds/states.ts';
 import type { RoundRequest } from '../../../ports/rounds.ts';
 import type { Entries, Entry } from '../../../wire/entry.ts';
-import { folderOf, isWithin, nameOf } from '../../../wire/tree-path.ts';
+import { below, folderOf, isWithin, nameOf } from '../../../wire/tree-path.ts';
 import type { LookHere } from '../look/look.ts';
-import { readUvRecords } from '../side/uv-records.ts';
+import { readPnpmStates, readUvRecords } from '../side/uv-records.ts';
 import type { Pair } from './project-store.ts';
 import type { LookThere, TreeClient } from './tree-client.ts';
 
@@ -78,8 +78,14 @@ export async function clearOtherInstalls(parts: Parts, here: LookHere, there: Lo
   return true;
 }
 
-/** Lets uv there take the packages that were sent for as new as it takes them here. */
+/** Lets uv and pnpm there take the packages that were sent for as new as they take them here. */
 export function sendUvRecords({ request, tree }: Parts, here: LookHere): Promise<void> {
   const caches = pathsWhere(here.out, (why) => why === 'cache');
-  return tree.writeUvRecords(readUvRecords(bytesOfText(request.scan.project.root), caches));
+  const root = bytesOfText(request.scan.project.root);
+  const tops = request.isSamePlace || !tree.speaks(4) ? [] : installedIn(here);
+  const states = filesOf(
+    here.entries,
+    tops.map((top) => below(folderOf(top), PNPM_STATE)),
+  );
+  return tree.writeUvRecords([...readUvRecords(root, caches), ...readPnpmStates(root, states)]);
 }

@@ -16,11 +16,12 @@ import { placeHere, removeEmptied, shelve } from './home.ts';
 import { clearOtherInstalls, sendUvRecords } from './installed.ts';
 import { bringOutputs } from './outputs.ts';
 import { type ProjectStore, replaceKeys } from './project-store.ts';
+import { dropRecords } from './records.ts';
 import { clearRemovedThere } from './removed-folders.ts';
 import { namesOfPaths, Report } from './report.ts';
 import { Sender } from './send.ts';
 import { Shelving } from './shelving.ts';
-import { lackedAtStart, tellOfLeft, tellOfOwedGit, unlistedProducts } from './telling.ts';
+import { holdsOnlyCopies, lackedAtStart, tellOfLeft, tellOfOwedGit, unlistedProducts } from './telling.ts';
 import { RoundError, TreeClient } from './tree-client.ts';
 
 /** If files change under a round that somebody waits for, it begins again, this often at most. */
@@ -106,6 +107,7 @@ class Round {
     const decided = await decide(parts, situation);
     await this.#hashRaised(situation, decided);
     await shelve(parts, situation, decided, this.#shelving);
+    await dropRecords(parts, situation, decided, this.#shelving);
     await git.before({ isHeld: verdict !== null && !pair.facts.owesGit, isSplit });
     const { unplaced, sent } = await this.#place(situation, decided);
     if (request.starting.length > 0) await sendUvRecords(parts, looks.here);
@@ -300,8 +302,9 @@ class Round {
     const repositories = isIdle && hasSources(sent) ? looks.here.repositories : [];
     const isRefreshed =
       !request.isTick && hasSources([...plan.keys()].filter((path) => !isSame(plan.get(path), states.here.get(path))));
+    const end = { isSettled, repositories, holdsOnlyCopies: isSettled && holdsOnlyCopies(request, states, looks) };
     await Promise.all([
-      sent.length > 0 || (isSettled && looks.there.isUnsettled) ? tree.finish({ isSettled, repositories }) : null,
+      sent.length > 0 || (isSettled && looks.there.isUnsettled) ? tree.finish(end) : null,
       store.side.finish(true),
       isRefreshed ? store.git.refresh(looks.here.repositories) : null,
     ]);

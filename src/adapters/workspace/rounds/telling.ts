@@ -1,11 +1,13 @@
 import { formatDuration } from '../../../base/units.ts';
+import { bindsProject } from '../../../core/workspace/newest-products.ts';
 import { leftThereOf, newestBound } from '../../../core/workspace/rounds/scope.ts';
 import { isSame, pathsWhere, withUnits } from '../../../core/workspace/rounds/states.ts';
 import { otherPlaceText, type RoundOutcome, type RoundRequest } from '../../../ports/rounds.ts';
 import type { LeftThere } from '../../../wire/changes.ts';
 import { PATHS_PER_CALL_MAX } from '../../../wire/tree-calls.ts';
 import { shownPath } from '../../../wire/tree-path.ts';
-import type { Looks, RoundParts } from './compare.ts';
+import { SHARED_TREE } from '../../../wire/workspace.ts';
+import type { Compared, Looks, RoundParts } from './compare.ts';
 import { type Decided, type Situation, startOf } from './decide.ts';
 import { quoted, Report, wordFor } from './report.ts';
 
@@ -31,7 +33,8 @@ export async function tellOfLeft(
   report.leftThere = [...leftThereOf(states, sinceMs * 1000, isTaken), ...written];
   const bound = report.leftThere.map(({ path }) => path).filter((path) => states.bound.has(path));
   const stay = `${wordFor(bound, 'stays', 'stay')} on ${node}, which ${otherPlaceText(request)}`;
-  const own = 'each machine keeps its own build, and --out fetches files from it';
+  const own =
+    'each machine keeps its own build, and --out fetches files from it until the node removes the unused project';
   report.tellOf(bound, (names) => `${names} ${stay}: ${own}`, BUILDS_NAMED_MAX);
   if (request.budget !== null) tellOfInstalls({ request, report, pair }, looks);
 
@@ -49,6 +52,8 @@ export async function tellOfLeft(
     (names) => `a program on ${node} is still writing to ${names}: the next command there brings it`,
   );
   const unreadable = pathsWhere(looks.there.out, (why, path) => why === 'unreadable' && !looks.here.out.has(path));
+  const countless = pathsWhere(looks.there.out, (why, path) => why === 'too_many' && !looks.here.out.has(path));
+  report.tellOf(countless, (names) => `${names} has too many files to travel, and stayed on ${node}`);
   report.tellOf(unreadable, (names) => `${names} can't be read on ${node}, and stayed there`);
   const folded = states.folded.filter((path) => states.there.has(path) && !states.here.has(path));
   report.tellOf(
@@ -82,6 +87,16 @@ export function unlistedProducts({ request, report }: RoundParts, looks: Looks):
   // Their size is not known any more. Several files stand for something that a command may need.
   const all = [...report.leftThere, ...earlier.map((path) => ({ path, files: 2, bytes: 0 }))];
   return all.filter(({ path }) => looks.there.out.get(path) === 'ignore_file');
+}
+
+/** Whether commands have made files in the tree that no round brings, other than builds. No limit may then remove it. */
+export function holdsOnlyCopies({ tree }: RoundRequest, states: Compared, { there }: Looks): boolean {
+  const isMadeThere = (why: string, path: string): boolean =>
+    (why === 'ignore_file' || why === 'too_many') &&
+    !states.agreed.has(path) &&
+    bindsProject({ path, files: 1, bytes: 0 });
+  const large = leftThereOf(states, Number.POSITIVE_INFINITY, () => false);
+  return tree === SHARED_TREE && large.length + pathsWhere(there.out, isMadeThere).length > 0;
 }
 
 /** Tells starting jobs what they do not get. */

@@ -1,10 +1,11 @@
-import { type BigIntStats, lstatSync } from 'node:fs';
+import { type BigIntStats, lstatSync, realpathSync } from 'node:fs';
 import { textOfBytes } from '../../../base/byte-text.ts';
+import { type FileAt, timeOf } from '../../../core/workspace/rounds/states.ts';
 import { codeFolderOf, isUvRecord } from '../../../core/workspace/sent-dependencies.ts';
 import { ifThere, UNSEEN } from '../../../host/if-there.ts';
 import type { UvRecord } from '../../../wire/tree-calls.ts';
 import { below, folderOf } from '../../../wire/tree-path.ts';
-import { readByteText } from '../files/byte-files.ts';
+import { nativePath, readByteText } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import type { FolderSide } from './folder-side.ts';
@@ -12,7 +13,8 @@ import type { FolderSide } from './folder-side.ts';
 /**
  * For a package that uv has built from the project, it records times that no copy can have: when `pyproject.toml` last
  * changed (its ctime), and when `src` was made. With others in that record, `uv run` builds the package again, which
- * needs a registry. So each side has its own record, and that of a tree is written from the one here.
+ * needs a registry. So each side has its own record, and that of a tree is written from the one here. So is
+ * pnpm's state where the real paths differ: with another path in it, pnpm installs anew before each script.
  */
 
 const NS_PER_SECOND = 1_000_000_000n;
@@ -52,15 +54,35 @@ export function readUvRecords(root: string, paths: readonly string[]): UvRecord[
   });
 }
 
+/** The beginning of the JSON strings that name the root or a path below it. */
+const spelled = (root: string): string => JSON.stringify(root).slice(0, -1);
+
+export function readPnpmStates(root: string, files: readonly FileAt[]): UvRecord[] {
+  return files.flatMap(({ path, entry: { timeUs } }) => {
+    const text = readByteText(`${root}/${path}`);
+    return text === null ? [] : [{ path, text, source: '', times: [], ofPnpm: { root: spelled(root), timeUs } }];
+  });
+}
+
+function ownTextOf(root: string, { text, source, times, ofPnpm }: UvRecord): string {
+  if (ofPnpm !== undefined) {
+    const real = spelled(realpathSync(nativePath(root), 'latin1'));
+    return text.replaceAll(`${ofPnpm.root}/`, '\0/').replaceAll(`${ofPnpm.root}"`, '\0"').split('\0').join(real);
+  }
+  const [changed = '', made = ''] = timesOf(root, source);
+  // The two times may be equal on one side only.
+  return text
+    .replace(`"timestamp":${times[0]}`, `"timestamp":${changed}`)
+    .replace(`"src":${times[1]}`, `"src":${made}`);
+}
+
 export async function writeUvRecords(root: string, side: FolderSide, records: readonly UvRecord[]): Promise<void> {
-  for (const { path, text, source, times } of records) {
-    const [changed = '', made = ''] = timesOf(root, source);
-    // The two times may be equal on one side only.
-    const own = text
-      .replace(`"timestamp":${times[0]}`, `"timestamp":${changed}`)
-      .replace(`"src":${times[1]}`, `"src":${made}`);
-    const bytes = Buffer.from(own, 'latin1');
+  for (const record of records) {
+    const { path, ofPnpm } = record;
+    const bytes = Buffer.from(ownTextOf(root, record), 'latin1');
     const old = (await side.entriesAt([path])).get(path);
+    // pnpm has written a newer state there.
+    if (ofPnpm !== undefined && timeOf(old) > ofPnpm.timeUs) continue;
     const isAsLong = old?.kind === 'file' && old.size === bytes.length;
     const [content] = isAsLong ? await side.read([{ path, offset: 0, size: old.size }]) : [];
     if (content && bytes.equals(content)) continue;
@@ -68,7 +90,7 @@ export async function writeUvRecords(root: string, side: FolderSide, records: re
       kind: 'file',
       size: bytes.length,
       mode: RECORD_MODE,
-      timeUs: Date.now() * 1000,
+      timeUs: ofPnpm?.timeUs ?? Date.now() * 1000,
       hash: hashOf(bytes),
     } as const;
     await side.clear([path]);

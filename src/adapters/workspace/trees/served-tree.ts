@@ -189,12 +189,14 @@ export class ServedTree {
     return [...entries].filter(isNewer).map(([path]) => path);
   }
 
-  async #finish({ isSettled, repositories }: TreeCallOf<'finish'>): Promise<void> {
+  async #finish({ isSettled, repositories, holdsOnlyCopies }: TreeCallOf<'finish'>): Promise<void> {
     const tree = this.#tree;
     await this.side.finish(true);
     await this.#git.refresh(repositories);
     this.looker.flush();
     if (isSettled && tree.running.length === 0) {
+      tree.update({ holdsOnlyCopies });
+      tree.save();
       tree.settle();
       this.#around.earlier.forget(tree);
     }

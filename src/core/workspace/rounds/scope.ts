@@ -1,8 +1,20 @@
 import type { LeftThere } from '../../../wire/changes.ts';
 import type { Entries, Entry, OutReason } from '../../../wire/entry.ts';
 import { foldedPath, isWithin } from '../../../wire/tree-path.ts';
+import { PNPM_STATE } from '../sent-dependencies.ts';
+import { type HeldRecords, heldRecords } from './records.ts';
 import { OLDEST_US } from './times.ts';
-import { foldersAbove, isLog, isSame, movedTo, seemsTheSame, type SideName, sizeOf, type States } from './states.ts';
+import {
+  foldersAbove,
+  isLog,
+  isSame,
+  movedTo,
+  pathsWhere,
+  seemsTheSame,
+  type SideName,
+  sizeOf,
+  type States,
+} from './states.ts';
 
 /** Decides which paths a round may exchange. What is out on one side is out on both, and its agreed state rests. */
 
@@ -50,6 +62,7 @@ export interface Scope extends States {
   readonly overBudget: readonly Group[];
   /** Paths that stay on their side since the other one would take them for another name. */
   readonly folded: readonly string[];
+  readonly records: HeldRecords;
 }
 
 export function scopeOf(agreed: Entries, here: SeenHere, there: Seen, rules: ScopeRules): Scope {
@@ -73,6 +86,7 @@ export function scopeOf(agreed: Entries, here: SeenHere, there: Seen, rules: Sco
   for (const path of differingPaths(agreed, here.entries, there.entries, bound)) {
     const theirs = here.entries.has(path) ? undefined : there.entries.get(path);
     if (isWithin(path, out) || (theirs !== undefined && here.leavesOut(path, theirs.kind === 'folder'))) continue;
+    if (!rules.isSamePlace && path.endsWith(PNPM_STATE)) continue;
     if (bound.size === 0 || !(bound.has(topOf(path) ?? '') || isProduct(path))) changed.add(path);
   }
   const states = { agreed, here: here.entries, there: there.entries, changed, topOf, builds };
@@ -85,9 +99,20 @@ export function scopeOf(agreed: Entries, here: SeenHere, there: Seen, rules: Sco
   const foldedSet = new Set(folded);
   if (folded.length > 0) for (const path of changed) if (isWithin(path, foldedSet)) changed.delete(path);
   const staying = [...bound, ...folded, ...overBudget.flatMap(({ name, paths }) => (name === '' ? paths : [name]))];
-  dropHollowFolders(states, changed, [...out, ...staying], new Set([...here.repositories, ...there.repositories]));
-  return { ...states, bound, boundTopOf, overBudget, folded };
+  const unlisted = [here, there].flatMap((side) => pathsWhere(side.out, (why) => HIDES_PRODUCTS.has(why)));
+  const records = heldRecords(states, [...staying, ...unlisted]);
+  const held = [...changed].filter(records.holds);
+  for (const path of held) changed.delete(path);
+  dropHollowFolders(
+    states,
+    changed,
+    [...out, ...staying, ...held],
+    new Set([...here.repositories, ...there.repositories]),
+  );
+  return { ...states, bound, boundTopOf, overBudget, folded, records };
 }
+
+const HIDES_PRODUCTS: ReadonlySet<OutReason> = new Set(['ignore_file', 'option', 'too_many']);
 
 const CMAKE_CACHE = '/CMakeCache.txt';
 

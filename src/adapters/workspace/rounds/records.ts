@@ -1,0 +1,66 @@
+import { readdirSync } from 'node:fs';
+import { bytesOfText } from '../../../base/byte-text.ts';
+import { outdatedRecords } from '../../../core/workspace/rounds/records.ts';
+import { fileOf, pathsWhere, type SideName, timeOf } from '../../../core/workspace/rounds/states.ts';
+import { recordOf } from '../../../core/workspace/tool-caches.ts';
+import { ifThere, UNSEEN } from '../../../host/if-there.ts';
+import type { Entry } from '../../../wire/entry.ts';
+import { nativePath } from '../files/byte-files.ts';
+import type { Side } from '../side/folder-side.ts';
+import { bringHere } from './bring.ts';
+import type { RoundParts } from './compare.ts';
+import type { Decided, Situation } from './decide.ts';
+import { shelve } from './home.ts';
+import type { Shelving } from './shelving.ts';
+import { hashUnread } from './texts.ts';
+
+/** A tool writes its record after its products, or at most so long before. */
+const RECORD_EARLIER_US_MAX = 60_000_000;
+
+/** Drops the records of tools that the plan would make wrong. That comes first, so that no cut leaves one behind. */
+export async function dropRecords(parts: RoundParts, situation: Situation, decided: Decided, shelving: Shelving) {
+  const { store, tree, report } = parts;
+  const { states, looks } = situation;
+  const outdatedOn = (side: SideName) => {
+    const dependencies = pathsWhere(looks[side].out, (why) => why === 'dependency');
+    return outdatedRecords(states, decided.plan, side, dependencies);
+  };
+  const [mine, theirs] = [outdatedOn('here'), outdatedOn('there')];
+  await tree.clear([...(await notInUse(tree, theirs.files)), ...theirs.folders]);
+  await store.side.clear(await notInUse(store.side, mine.files));
+
+  // Nobody knows what else such a folder holds here. So only what is as new as a build here goes, and by way of the shelf.
+  const built = mine.replaced.filter((path) => store.made.get(path)?.hash !== fileOf(states.here.get(path))?.hash);
+  if (built.length === 0 || mine.folders.length === 0) return;
+  const builtUs = built.reduce((oldest, path) => Math.min(oldest, timeOf(states.here.get(path))), Infinity);
+  const here = await entriesBelow(parts, mine.folders);
+  const files = pathsWhere(here, (entry) => timeOf(entry) > builtUs - RECORD_EARLIER_US_MAX);
+  await hashUnread(store.side, here, files);
+  const plan = new Map(files.map((path) => [path, undefined]));
+  const ofFolders = { ...states, here, agreed: new Map(), topOf: (path: string) => path };
+  const only = { ...decided, plan, waits: new Map(), losers: [], units: new Map(), left: new Set<string>() };
+  await shelve(parts, { ...situation, states: ofFolders }, only, shelving);
+  await bringHere(store, report, { plan, here, contentOf: () => ({}), areClocksApart: false });
+}
+
+/** Leaves out the records that a tool is writing right now. */
+async function notInUse(side: Side, files: readonly string[]): Promise<string[]> {
+  const used = new Set((files.length === 0 ? [] : await side.writing(files)).map(recordOf));
+  return files.filter((path) => !used.has(recordOf(path)));
+}
+
+/** Lists folders that no look enters. No link is followed. */
+async function entriesBelow({ store }: RoundParts, folders: readonly string[]): Promise<Map<string, Entry>> {
+  const root = bytesOfText(store.project.root);
+  const pathsIn = (folder: string): string[] =>
+    (ifThere(() => readdirSync(nativePath(`${root}/${folder}`), 'latin1'), UNSEEN) ?? []).map(
+      (name) => `${folder}/${name}`,
+    );
+  const entries = new Map<string, Entry>();
+  for (let paths = folders; paths.length > 0;) {
+    const found = await store.side.entriesAt(paths);
+    for (const [path, entry] of found) entries.set(path, entry);
+    paths = pathsWhere(found, ({ kind }) => kind === 'folder').flatMap(pathsIn);
+  }
+  return entries;
+}
