@@ -23,6 +23,8 @@ const recordSchema = z.looseObject({
   lease: z.object({ job: z.string().refine(isJobId), attempt: z.number() }).nullish(),
 });
 type TreeRecord = z.infer<typeof recordSchema>;
+/** The first two releases delete a tree whose record lacks these, also if it has changes that have not come home. */
+const NEEDED_BY_EARLIER_RELEASES = { manifest: null, lease: null, wanted: null, rules: [], isGit: false };
 
 /** Earlier releases noted `wanted` until the files were in place. */
 const leaseSchema = z.object({ wanted: z.unknown().optional(), note: z.string().optional() });
@@ -85,7 +87,9 @@ export class Tree {
 
   save(): void {
     mkdirSync(this.meta, { recursive: true, mode: PRIVATE_FOLDER_MODE });
-    replaceRecord(join(this.meta, 'slot.json'), JSON.stringify(this.#record));
+    const own = Object.entries(this.#record).filter(([, value]) => value !== undefined);
+    const record = { ...(this.isUnsettled ? NEEDED_BY_EARLIER_RELEASES : {}), ...Object.fromEntries(own) };
+    replaceRecord(join(this.meta, 'slot.json'), JSON.stringify(record));
   }
 
   get leases(): ReadonlyMap<string, Lease> {
@@ -105,7 +109,10 @@ export class Tree {
   /** Notes that a command may run from now on. If it `returns` its changes, the tree is kept until they are home. */
   begin(attempt: string, note: string, returns: boolean): void {
     if (!this.isUnsettled) this.#touchRested();
-    if (returns && !this.isUnsettled) writeFileSync(this.#unsettled, '');
+    if (returns && !this.isUnsettled) {
+      writeFileSync(this.#unsettled, '');
+      this.save();
+    }
     writeFileSync(join(this.meta, LEASE + attempt), JSON.stringify({ note }), { mode: 0o600 });
     this.#leases.set(attempt, { hasBegun: true, note });
   }
