@@ -12,7 +12,7 @@ import {
   SPARE_MIRROR,
 } from '../../../ports/rounds.ts';
 import type { Project } from '../../../ports/workspace.ts';
-import type { ManifestHash } from '../../../wire/manifest.ts';
+import type { Manifest, ManifestHash } from '../../../wire/manifest.ts';
 import type { ProjectStore } from '../rounds/project-store.ts';
 import { runRound } from '../rounds/round.ts';
 import { sentSecrets } from '../trees/sent-secrets.ts';
@@ -65,12 +65,19 @@ export class MirrorOperations implements MirrorFiles {
   bringPack(request: RoundRequest, pack: FetchedPack): Promise<RoundOutcome> {
     return this.#withMirror(request, async (parts) => {
       const { store, mirror } = parts;
-      // The job may have been sent by an earlier release, without a mirror.
-      if (store.pair(request.node, request.tree).facts.identities?.there !== mirror.identity) {
+      // Without a manifest every file counts as new on both sides, so that nothing here is replaced.
+      const base = pack.bases.flatMap((hash) => this.#manifests.manifest(hash) ?? [])[0] ?? { entries: [] };
+      // The job may have been sent by an earlier release, or from another mirror.
+      if (
+        store.pair(request.node, request.tree).facts.identities?.there !== mirror.identity ||
+        !mirror.hasObjectsOf(base)
+      ) {
         const first = await roundOf(parts, { jobs: [] });
         if (first.fault !== null) return first;
       }
-      const notices = await this.#unpack(parts, pack);
+      // The commits on which the job built may be in no branch here any more, and then no round sends them.
+      if (!mirror.hasObjectsOf(base)) await mirror.copyObjects(store.git, store.repositories ?? []);
+      const notices = await this.#unpack(parts, pack, base);
       const outcome = await roundOf(parts, {});
       return { ...outcome, notices: [...outcome.notices, ...notices] };
     });
@@ -84,12 +91,10 @@ export class MirrorOperations implements MirrorFiles {
     if (sentMs > 0) rmSync(join(folder, 'scan'), { recursive: true, force: true });
   }
 
-  async #unpack(parts: MirrorParts, pack: FetchedPack): Promise<readonly string[]> {
+  async #unpack(parts: MirrorParts, pack: FetchedPack, base: Manifest): Promise<readonly string[]> {
     const fd = openSync(pack.path, 'r');
     try {
       const file = await ChangePackFile.check(fd, pack.sha256, parts.request.bytesMax);
-      // Without a manifest every file counts as new on both sides, so that nothing here is replaced.
-      const base = pack.bases.flatMap((hash) => this.#manifests.manifest(hash) ?? [])[0] ?? { entries: [] };
       const unpacking = new Unpacking(parts, file, pack, base);
       await unpacking.run();
       return unpacking.notices;

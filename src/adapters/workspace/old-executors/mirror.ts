@@ -5,12 +5,16 @@ import { messageOf } from '../../../base/errors.ts';
 import { err } from '../../../base/result.ts';
 import { sanitiseGitConfig } from '../../../core/workspace/git-config.ts';
 import type { MirrorKey } from '../../../ports/rounds.ts';
+import type { Manifest } from '../../../wire/manifest.ts';
 import { FAULT_CHARS_MAX, type TreeCall, type TreeFault } from '../../../wire/tree-calls.ts';
 import { lookAt, readBytes } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../git/index-file.ts';
 import { splitAtGit } from '../git/places.ts';
 import { identityOf } from '../look/disk-facts.ts';
+import { wordsOfFailure } from '../repository/failure.ts';
 import { GitSide } from '../repository/git-side.ts';
+import { GitLink } from '../repository/link.ts';
+import { NodeRepository } from '../repository/node-repository.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../side/call-frame.ts';
 import { Room } from '../trees/room.ts';
 import { ServedTree } from '../trees/served-tree.ts';
@@ -59,6 +63,22 @@ export class Mirror {
   get identity(): string | null {
     const stat = lookAt(this.top);
     return stat === null ? null : identityOf(stat);
+  }
+
+  /** Tells whether it has all files with git's objects that a job was sent. */
+  hasObjectsOf({ entries }: Manifest): boolean {
+    const isObjects = (path: string): boolean => splitAtGit(path)?.inside.startsWith('objects/') === true;
+    return entries.every(({ kind, path }) => kind !== 'file' || !isObjects(path) || lookAt(`${this.top}/${path}`));
+  }
+
+  /** Takes all objects of these repositories. If git fails, the next round says so. */
+  async copyObjects({ repositories }: GitSide, folders: readonly string[]): Promise<void> {
+    const link = new GitLink((args, body = NO_BYTES) => this.git.serve(args, body), 'this machine', 0);
+    for (const folder of folders) {
+      const from = repositories.find(folder);
+      if (from !== null)
+        await new NodeRepository(link, folder, repositories).sendAllObjects(from).catch(wordsOfFailure);
+    }
   }
 
   /** Answers a call of a round, as an executor would. */
