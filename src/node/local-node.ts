@@ -185,6 +185,7 @@ export class LocalNode {
       probe.start((facts) => this.#passOnFacts(facts)),
       this.#runner.start(),
       this.#views.look(),
+      this.#thread.removeOwnLocks(),
     ]);
     this.#passOnFacts(detected);
     // A cluster may not see the account's home.

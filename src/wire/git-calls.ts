@@ -8,6 +8,8 @@ const REPOSITORIES_MAX = 4096;
 const WORDS_CHARS_MAX = 1000;
 /** Larger bodies go in pieces. */
 export const GIT_PIECE_BYTES = 2 * 1024 * 1024;
+/** In `MESHWORK_HOME/workspaces`, this folder notes the locks and temporary files that rounds have in repositories. */
+export const GIT_LEFTOVERS_FOLDER = 'git-locks';
 
 /** The folder of a repository below the project's root, in bytes; '' is the root. */
 export const isRepositoryFolder = (folder: string): boolean => folder === '' || wrongWithFilePath(folder) === null;

@@ -7,6 +7,7 @@ import { workspaceTrail } from '../../host/thread-trail.ts';
 import { ExecutorOperations } from './executor-operations.ts';
 import { MirrorOperations } from './old-executors/mirror-operations.ts';
 import { OriginOperations } from './origin-operations.ts';
+import { keepNotesOfLeftovers, removeLeftovers } from './repository/leftovers.ts';
 import { codeOf, ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-messages.ts';
 
 /** Entry point of the thread that works on projects' files: a bundle of its own, started by `workspace-thread.ts`. */
@@ -16,13 +17,18 @@ const port = parentPort;
 const settings = workerData as ThreadSettings;
 nameOwnHome(settings.namedHome ?? null);
 workspaceTrail.renew(settings.trail);
+keepNotesOfLeftovers(settings.folder);
+removeLeftovers();
+process.on('exit', removeLeftovers);
 const origin = new OriginOperations(settings);
 const mirrors = new MirrorOperations(settings, (project, work) => origin.inTurn(project, work));
 let executor: ExecutorOperations | undefined;
 
 async function run(op: string, args: readonly unknown[]): Promise<unknown> {
   try {
-    const target = [origin, mirrors].find((one) => op in one) ?? (executor ??= new ExecutorOperations(settings));
+    const target =
+      [origin, mirrors, { started: () => null }].find((one) => op in one) ??
+      (executor ??= new ExecutorOperations(settings));
     const operation: unknown = Reflect.get(target, op);
     assert(typeof operation === 'function', `the workspace thread has an operation "${op}"`);
     return await Reflect.apply(operation, target, args);

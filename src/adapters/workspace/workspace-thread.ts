@@ -1,13 +1,17 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { namedOwnHome } from '../../base/own-command.ts';
 import { MeshError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { MS_PER_SECOND } from '../../base/units.ts';
 import { pause, within } from '../../host/pause.ts';
+import { ifThere } from '../../host/if-there.ts';
 import { workspaceTrail } from '../../host/thread-trail.ts';
 import { holdingThread } from '../../host/user-files.ts';
 import type { MirrorFiles, ProjectFiles } from '../../ports/rounds.ts';
 import type { WorkspaceFiles } from '../../ports/workspace.ts';
+import { GIT_LEFTOVERS_FOLDER } from '../../wire/git-calls.ts';
 import { ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-messages.ts';
 
 /** Limit for calls that wait for the thread. A node's sessions and jobs need far fewer. */
@@ -19,6 +23,8 @@ const LOG_CHARS_MAX = 2000;
 const HEAP_MB_MAX = 1536;
 /** Three spaces of the size that the daemon's main thread has. */
 const YOUNG_HEAP_MB_MAX = 12;
+/** A disk that does not answer must not keep the daemon from starting. */
+const LOCKS_WAIT_MS_MAX = 5000;
 
 export interface WorkspaceThreadOptions extends ThreadSettings {
   readonly workerUrl: URL;
@@ -51,6 +57,15 @@ export class WorkspaceThread {
 
   constructor(options: WorkspaceThreadOptions) {
     this.#options = options;
+  }
+
+  /** Starts the thread if a daemon was killed while it held a lock of git. The thread removes such locks first. */
+  async removeOwnLocks(): Promise<void> {
+    const { folder, log } = this.#options;
+    const removing = async (): Promise<unknown> =>
+      ifThere(() => readdirSync(join(folder, GIT_LEFTOVERS_FOLDER)))?.length && this.#call('started', []);
+    const failed = (error: unknown): void => log.warn('locks of git were not removed', { error: messageOf(error) });
+    await within(removing().catch(failed), LOCKS_WAIT_MS_MAX);
   }
 
   /** Rejects all open calls with `internal` and ends the thread, within two seconds. */

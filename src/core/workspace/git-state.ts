@@ -178,12 +178,13 @@ export interface GitStates {
   readonly there: GitState;
 }
 
+export const isOfHistory = (key: string): boolean => key === 'HEAD' || key === 'stash' || key.startsWith(BRANCHES);
+
 /** Tells whether the sides work on different branches, so that the node's files don't belong into the folder here. */
 export function areSplit({ agreed, here, there }: GitStates, sourcesChangedThere: boolean): boolean {
   if (agreed.size === 0 || here.get('HEAD') === there.get('HEAD')) return false;
-  const isWork = (key: string): boolean =>
-    key === 'HEAD' || key === 'stash' || key.startsWith(BRANCHES) || isIndex(key);
-  const hasMoved = (state: GitState): boolean => deltaOf(agreed, state).some(([key]) => isWork(key));
+  const hasMoved = (state: GitState): boolean =>
+    deltaOf(agreed, state).some(([key]) => isOfHistory(key) || isIndex(key));
   return hasMoved(here) && (hasMoved(there) || (sourcesChangedThere && commitOf(here) !== commitOf(agreed)));
 }
 

@@ -16,7 +16,7 @@ const ENVIRONMENT = { GIT_OPTIONAL_LOCKS: '0', GIT_TERMINAL_PROMPT: '0', GIT_NO_
 /** Don't add a setting that travels with the project: `git config --list` would show the value from here. */
 const QUIET = ['-c', 'core.fsmonitor=false', '-c', 'core.hooksPath=/dev/null'];
 /** Of the commands that are used here, these write refs or an index, and so run hooks. */
-const RUN_HOOKS = /^(?:init|update-ref|symbolic-ref|update-index|read-tree|write-tree)$/;
+const RUN_HOOKS = /^(?:init|update-ref|symbolic-ref|reflog|update-index|read-tree|write-tree)$/;
 
 type Environment = Readonly<Record<string, string>>;
 export type GitResult = Result<{ readonly stdout: Buffer }, string>;

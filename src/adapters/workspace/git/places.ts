@@ -9,6 +9,9 @@ export interface GitPlaces {
   readonly shared: string;
 }
 
+/** In a git folder with reftables, this file changes whenever a ref does. */
+export const TABLES_LIST = 'reftable/tables.list';
+
 /** Returns null if `top` is not the top of a work tree, or its `.git` file names a missing folder. */
 export function gitPlacesOf(top: string): GitPlaces | null {
   const dotGit = below(top, '.git');

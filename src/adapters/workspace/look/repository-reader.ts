@@ -11,7 +11,7 @@ import { mayBeSince } from '../files/disk-clock.ts';
 import { createGit, type Git } from '../git/command.ts';
 import { filterNotice, filtersInUse } from '../git/filters.ts';
 import { pathsInIndex, readGitIndex } from '../git/index-file.ts';
-import { type GitPlaces, gitPlacesOf } from '../git/places.ts';
+import { type GitPlaces, gitPlacesOf, TABLES_LIST } from '../git/places.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 import { patternsBelow } from '../patterns/patterns-below.ts';
 import { GitFiles } from '../repository/git-files.ts';
@@ -123,14 +123,12 @@ export class RepositoryReader {
       const why = 'its folder is ignored by the repository around it';
       return this.#keep({ notices: [`${without(why)}, and .git stays here`] });
     }
-    const storage = valueOf(all, 'extensions.refstorage') ?? 'files';
     const isPartial = all.some(({ key }) => /^(?:extensions\.partialclone|remote\..*\.promisor)$/i.test(key));
     const isTop = tree.names.length === 0;
-    const isCarried = isTop && tracked.ok && storage === 'files';
+    const isCarried = isTop && tracked.ok;
     const notices = [
       failure !== null && without(failure),
       !tracked.ok && `${name}: ${tracked.error}; .git stays here`,
-      isTop && storage !== 'files' && `${name}: its refs are kept as ${shownPath(storage)}; .git stays here`,
       isCarried && isPartial && `${name} is a partial clone: objects that are missing here are missing there`,
     ].filter((notice) => notice !== false);
     const filters = isCarried ? filtersInUse(all, this.#absolute, paths) : [];
@@ -172,7 +170,8 @@ async function settingsOf(tree: WorkTree, env: Environment): Promise<Settings> {
   const sources = new Sources();
   const reader = new SettingsFiles(top, places, new GitFiles(null, true), env);
   const written = reader.all().files.flatMap((file) => reader.of(sources.add(file))?.value ?? []);
-  if (written.some(({ key }) => key.startsWith('includeif.onbranch:'))) sources.add(`${places.own}/HEAD`);
+  if (written.some(({ key }) => key.startsWith('includeif.onbranch:')))
+    for (const name of ['HEAD', TABLES_LIST]) sources.add(`${places.own}/${name}`);
   const listed = await git.run(['config', '--list', '-z', '--includes']);
   if (!listed.ok) sources.expire();
   const all = listed.ok ? parseGitConfigList(listed.value.stdout.toString('latin1')) : written;

@@ -11,6 +11,7 @@ import {
   INDEX,
   isEmpty,
   isIndex,
+  isOfHistory,
   linesOf,
   mergedStashes,
   NO_STATE,
@@ -112,6 +113,18 @@ export class Exchange {
     return states !== null && this.#context.mode !== 'overwrite' && areSplit(states, sourcesChangedThere);
   }
 
+  /** Tells whether the node has commits, stashes or a checkout that have not come home. */
+  get hasCommits(): boolean {
+    if (this.isSettled || this.#there === null) return false;
+    return deltaOf(this.#agreed, this.#there.state).some(([key]) => isOfHistory(key));
+  }
+
+  /** Tells whether HEAD is detached here, and on a branch there. */
+  get hasLeftBranch(): boolean {
+    if (this.#here === null || this.#there === null) return false;
+    return branchOf(this.#here.state) === null && branchOf(this.#there.state) !== null;
+  }
+
   async committed(paths: readonly string[]): Promise<Map<string, CommittedFile | null>> {
     const states = this.#states();
     if (states === null) return new Map();
@@ -146,6 +159,8 @@ export class Exchange {
     if (this.isSettled || this.#context.mode !== 'full') return;
     await this.#fetch();
     if (isHeld) await this.#hold(this.#here, this.#there);
+    // The files of these commits are about to leave the tree, so the commits must be in their branch first.
+    else if (this.#isSplit && this.#canComeHome) await this.#bringHome(this.#here, this.#there);
     else if (this.#marks.here?.busy === null) await this.#bringNewStashes(this.#here, this.#there);
   }
 
@@ -157,12 +172,15 @@ export class Exchange {
       await this.#makeThere(this.#here);
     if (this.#here === null || this.#there === null) return;
     if (!this.isSettled) {
-      // If git has moved there since the files were scanned, its state does not fit the files that came.
-      if (mode !== 'full' || (this.#marks.here?.busy ?? null) !== null || this.#there.mark !== this.#marks.there?.mark)
-        return;
+      if (mode !== 'full' || !this.#canComeHome) return;
       await this.#bringHome(this.#here, this.#there);
     }
     if (this.isSettled) await this.#send(this.#here, this.#there);
+  }
+
+  /** If git has moved there since the files were scanned, its state does not fit the files that come. */
+  get #canComeHome(): boolean {
+    return (this.#marks.here?.busy ?? null) === null && this.#there?.mark === this.#marks.there?.mark;
   }
 
   get #repository(): Repository {

@@ -3,6 +3,7 @@ import {
   closeSync,
   fchownSync,
   lchownSync,
+  linkSync,
   mkdirSync,
   openSync,
   readSync,
@@ -18,6 +19,9 @@ import { folderOf, shownPath } from '../../../wire/tree-path.ts';
 import { lookAt, lookThroughLinks, pathOf, readBytes, resolveLinks } from '../files/byte-files.ts';
 import { isSettled } from '../files/disk-clock.ts';
 import { GitFailure } from './failure.ts';
+import { noteLeftovers } from './leftovers.ts';
+
+const NO_HARD_LINKS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', 'EXDEV', 'EACCES'];
 
 type Owner = { readonly uid: number; readonly gid: number };
 
@@ -104,11 +108,37 @@ export class GitFiles {
     return true;
   }
 
+  /**
+   * Takes git's lock of a file. The lock appears with its content in one step, since that tells it from a lock of git.
+   * @returns what to call once the lock is gone, or null if git is at work
+   */
+  lock(path: string, content: string): (() => void) | null {
+    const [lock, draft] = [`${path}.lock`, `${path}.meshwork-${randomUUID()}.lock`];
+    const forget = noteLeftovers([{ path: lock, sha1: digestOf(Buffer.from(content, 'latin1')) }, { path: draft }]);
+    try {
+      this.create(draft, content);
+      const isLinked = ifThere(() => linkSync(pathOf(draft), pathOf(lock)), ['EEXIST', ...NO_HARD_LINKS]) !== null;
+      if (isLinked || this.create(lock, content)) return forget;
+    } finally {
+      this.remove(draft);
+    }
+    forget();
+    return null;
+  }
+
   /** Replaces a file by way of its lock, as git does. A content of null removes it. */
   write(path: string, content: string | null): void {
     if (content === null) return this.remove(path);
-    if (!this.create(`${path}.lock`, content)) throw new GitFailure(`${shownPath(path)}.lock exists`);
-    renameSync(pathOf(`${path}.lock`), pathOf(path));
+    const forget = this.lock(path, content);
+    if (forget === null) throw new GitFailure(`${shownPath(path)}.lock exists`);
+    try {
+      renameSync(pathOf(`${path}.lock`), pathOf(path));
+    } catch (error) {
+      this.remove(`${path}.lock`);
+      throw error;
+    } finally {
+      forget();
+    }
   }
 
   remove(path: string): void {
@@ -130,10 +160,12 @@ export class GitFiles {
   /** Lends a free name in a git folder, where git can reach it under any account. */
   async withTemporary<T>(folder: string, use: (path: string) => T | Promise<T>): Promise<T> {
     const path = `${folder}/meshwork-${randomUUID()}`;
+    const forget = noteLeftovers([{ path }, { path: `${path}.lock` }]);
     try {
       return await use(path);
     } finally {
       this.remove(path);
+      forget();
     }
   }
 }

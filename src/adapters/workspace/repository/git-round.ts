@@ -12,6 +12,7 @@ import type { GitSide } from './git-side.ts';
 import { type GitCall, GitLink, LinkLost } from './link.ts';
 import { NodeRepository } from './node-repository.ts';
 import { asInOwnCommits } from './own-commits.ts';
+import { removeShelfRef } from './packs.ts';
 
 export type { GitAgreed } from './agreed.ts';
 
@@ -45,6 +46,11 @@ export class GitRound {
 
   /** Makes no call and starts no process if all marks are as agreed. */
   static async open(options: GitRoundOptions): Promise<GitRound> {
+    const { repositories, tidied } = options.here;
+    for (const repository of Object.keys(options.marks.here).flatMap((folder) => repositories.find(folder) ?? [])) {
+      // If git is at work and this fails, the next round tries again.
+      if (!tidied.has(repository)) await removeShelfRef(repository).then(() => tidied.add(repository), wordsOfFailure);
+    }
     const round = new GitRound(options);
     await round.#each((exchange) => exchange.open());
     return round;
@@ -74,6 +80,22 @@ export class GitRound {
   /** Tells whether the sides are on different branches of the root's repository, so that the node's edits must wait. */
   isSplit(sourcesChangedThere: boolean): boolean {
     return this.#exchanges.find(({ folder }) => folder === '')?.isSplit(sourcesChangedThere) ?? false;
+  }
+
+  /**
+   * Tells whether a rebase or the like here keeps commits of the node from coming home, so that their files must wait,
+   * too. In an outward round it also keeps a job's tree from being taken off its branch, on which the job may commit.
+   */
+  get waitsForRebase(): boolean {
+    const { marks, mode } = this.#options;
+    const waits = ({ folder, hasCommits, hasLeftBranch }: Exchange): boolean =>
+      marks.here[folder]?.busy === 'rebase' && (hasCommits || (mode === 'outward' && hasLeftBranch));
+    return [...this.#running.keys()].some(waits);
+  }
+
+  /** Tells whether the root's repository has commits there that are neither here nor on the shelf. */
+  get hasCommitsThere(): boolean {
+    return [...this.#running.keys()].some(({ folder, hasCommits }) => folder === '' && hasCommits);
   }
 
   /** Returns those of the paths that the node's commits changed, as its last commit has them, or as null if deleted. */

@@ -15,6 +15,8 @@ export class GitSide {
   readonly repositories: Repositories;
   /** This holds when rounds told a notice or met a failure, so that they don't repeat it every second. */
   readonly lastMs = new RecentMap<string, number>(REMEMBERED_MAX);
+  /** These repositories have nothing left that an earlier release put there. */
+  readonly tidied = new WeakSet<Repository>();
   readonly #server: GitServer;
 
   constructor(options: GitSideOptions) {

@@ -35,7 +35,7 @@ export async function reconcile(
     ...states,
     nodeName,
     isSplit,
-    taken: new Set([...repository.branchesOfOthers(), ...(isSplit ? [branchOf(states.here) ?? ''] : [])]),
+    taken: new Set([...(await repository.branchesOfOthers()), ...(isSplit ? [branchOf(states.here) ?? ''] : [])]),
     replay: (agreed, here, there) => joiner.replay(agreed, here, there),
     merge: (agreed, here, there) => mergeEntries(repository, [agreed, here, there]),
     tell: (notice) => notices.push(notice),

@@ -1,8 +1,10 @@
+import { randomUUID } from 'node:crypto';
 import { renameSync, lutimesSync } from 'node:fs';
 import { isUtf8 } from '../../../base/byte-text.ts';
 import {
   BRANCHES,
   CONFIG,
+  deltaOf,
   EXCLUDE,
   FILE,
   firstWord,
@@ -23,7 +25,9 @@ import { STASH_LOG } from '../../../wire/tree-path.ts';
 import { listNames, lookAt, pathOf } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX } from '../git/index-file.ts';
 import { GitFailure } from './failure.ts';
-import { stampOf } from './git-files.ts';
+import { digestOf, stampOf } from './git-files.ts';
+import { noteLeftovers } from './leftovers.ts';
+import { ROOT_REFS, writeStashes } from './reftables.ts';
 import type { Repository, Snapshot } from './repository.ts';
 import { END_OF_EXCLUDES, UNDER_WAY } from './state-reader.ts';
 
@@ -58,11 +62,13 @@ export async function move(
     if (entries.length > 0) await changeIndex(repository, entries, zeroOf(from), copy);
     return underLock(repository, async () => {
       const { mark, busy } = repository.look();
-      if (mark !== from.mark || busy === 'rebase') return null;
+      // The mark of reftables also changes with refs that are no part of a state, such as the shelf's.
+      const hasMoved = mark !== from.mark && deltaOf(from.state, (await repository.read()).state).length > 0;
+      if (hasMoved || busy === 'rebase') return null;
       await moveRefs(repository, from, delta, who);
       await moveHead(repository, from.state.get('HEAD') ?? '', to.get('HEAD') ?? '');
       if (lookAt(copy) !== null) renameSync(pathOf(copy), pathOf(indexOf(repository)));
-      writeFiles(repository, to, delta);
+      await writeFiles(repository, to, delta);
       for (const [key, value] of settings)
         await writeSetting(repository, key.slice(CONFIG.length), from.state.get(key), value);
       return repository.read();
@@ -101,12 +107,13 @@ const indexOf = ({ places }: Repository): string => `${places.own}/index`;
 const zeroOf = ({ format }: Snapshot): string => '00'.repeat(OBJECT_BYTES[format]);
 
 async function underLock<T>({ files, places }: Repository, work: () => T | Promise<T>): Promise<T | null> {
-  const lock = `${places.own}/index.lock`;
-  if (!files.create(lock, '')) return null;
+  const forget = files.lock(`${places.own}/index`, `meshwork holds this lock (${randomUUID()})\n`);
+  if (forget === null) return null;
   try {
     return await work();
   } finally {
-    files.remove(lock);
+    files.remove(`${places.own}/index.lock`);
+    forget();
   }
 }
 
@@ -147,13 +154,14 @@ async function changeIndex(repository: Repository, entries: GitDelta, zero: stri
 }
 
 async function moveRefs(repository: Repository, from: Snapshot, delta: GitDelta, who: string): Promise<void> {
-  const { files, places } = repository;
+  const { files, places, hasReftables } = repository;
   const refs = delta.filter(([key]) => isRef(key));
   const oldOf = (ref: string): string => (isSymbolic(from.state.get(ref)) ? '' : (from.state.get(ref) ?? zeroOf(from)));
   const deleted = refs.filter(([, value]) => value === null).map(([ref]) => `delete ${ref}\0${oldOf(ref)}\0`);
   const direct = refs.filter(([, value]) => value !== null && !isSymbolic(value));
   const isPacked =
     !repository.isHere &&
+    !hasReftables &&
     direct.length > LOOSE_REFS_MAX &&
     ![...from.state.keys()].some(isRef) &&
     files.create(`${places.shared}/packed-refs`, direct.map(([ref, id]) => `${id} ${ref}\n`).join(''));
@@ -161,12 +169,20 @@ async function moveRefs(repository: Repository, from: Snapshot, delta: GitDelta,
   const stash = delta.find(([key]) => key === 'stash')?.[1];
   const stashes = linesOf(stash);
   if (stash !== undefined && stashes.length === 0) updated.push('delete refs/stash\0\0');
-  if (stashes.length > 0) updated.push(`update refs/stash\0${firstWord(stashes.at(-1) ?? '')}\0\0`);
+  if (stashes.length > 0 && !hasReftables) updated.push(`update refs/stash\0${firstWord(stashes.at(-1) ?? '')}\0\0`);
   const update = ['update-ref', '-m', `meshwork: ${who}`, '--no-deref', '-z', '--stdin'];
+  // Git writes a ref's new value into its lock, and locks HEAD along with its branch.
+  const locks = direct.map(([ref, id]) => {
+    const along = from.state.get('HEAD') === SYMBOLIC + ref ? { along: `${places.own}/HEAD.lock` } : {};
+    return { path: `${places.shared}/${ref}.lock`, sha1: digestOf(`${id}\n`), ...along };
+  });
+  const forget = noteLeftovers(locks);
   // The ref a/b can only come when a is gone.
   for (const input of [deleted.join(''), updated.join('')]) if (input !== '') await repository.run(update, { input });
+  forget();
   const log = stashes.map((line, at) => `${firstWord(stashes[at - 1] ?? zeroOf(from))} ${line}\n`);
-  if (log.length > 0) files.write(`${places.shared}/${STASH_LOG}`, log.join(''));
+  if (log.length > 0 && hasReftables) await writeStashes(repository, linesOf(from.state.get('stash')), stashes);
+  else if (log.length > 0) files.write(`${places.shared}/${STASH_LOG}`, log.join(''));
   for (const [ref, value] of refs)
     if (value !== null && isSymbolic(value)) await repository.run(['symbolic-ref', ref, value.slice(SYMBOLIC.length)]);
 }
@@ -180,14 +196,18 @@ async function moveHead(repository: Repository, left: string, head: string): Pro
   await repository.run([...command, '-m', why, 'HEAD', head.replace(SYMBOLIC, '')]);
 }
 
-function writeFiles({ files, places, isHere }: Repository, to: GitState, delta: GitDelta): void {
+async function writeFiles(repository: Repository, to: GitState, delta: GitDelta): Promise<void> {
+  const { files, places, isHere } = repository;
   const keys = new Set(delta.map(([key]) => (key === 'excludes' ? EXCLUDE : key)));
   for (const name of [...OWN_FILES, ...SHARED_FILES]) {
     const key = FILE + name;
     if (!keys.has(key)) continue;
     const excludes = key === EXCLUDE && !isHere ? to.get('excludes') : undefined;
     const content = excludes === undefined ? (to.get(key) ?? null) : excludes + END_OF_EXCLUDES + (to.get(key) ?? '');
-    files.write(`${OWN_FILES.includes(name) ? places.own : places.shared}/${name}`, content);
+    // Git refuses an ORIG_HEAD whose object is missing. It then stays as it is.
+    if (repository.hasReftables && ROOT_REFS.includes(name))
+      await repository.attempt(['update-ref', '--no-deref', ...(content ? [name, firstWord(content)] : ['-d', name])]);
+    else files.write(`${OWN_FILES.includes(name) ? places.own : places.shared}/${name}`, content);
   }
 }
 

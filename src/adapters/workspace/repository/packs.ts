@@ -192,19 +192,37 @@ function checkTypes({ delta, blobs, tips }: Needs, types: ReadonlyMap<string, st
 }
 
 /**
- * Keeps the objects of these values from `git gc`, in the log of a ref that itself names a tree: so `git log --all`
- * shows none of them. Git forgets such lines after 30 days.
+ * Keeps the objects of these values from `git gc`, in a log of refs: so `git log --all` shows none of them. Git forgets
+ * such lines after 30 days. Only reftables need a ref for a log, and there it names a tree.
  */
 export async function pin(repository: Repository, values: GitDelta): Promise<void> {
   const types = [...(await repository.typesOf(values.flatMap(([key, value]) => objectsOf(key, value))))];
   if (types.length === 0) return;
   const blobs = types.filter(([, type]) => type === 'blob').map(([id]) => `100644 blob ${id}\t${id}`);
   const tree = (await repository.run(['mktree'], { input: blobs })).trim();
-  const { files, places } = repository;
-  const [log, zero] = [`${places.shared}/logs/${SHELF_REF}`, '0'.repeat(tree.length)];
   const ids = [...types.filter(([, type]) => type !== 'blob').map(([id]) => id), tree];
-  const seconds = Math.floor(Date.now() / 1000);
+  if (repository.hasReftables) {
+    const input = ids.map((id) => `start\nupdate ${SHELF_REF} ${id}\ncommit`);
+    await repository.run(['update-ref', '--create-reflog', '-m', 'shelf', '--stdin'], { input });
+    return;
+  }
+  const [zero, seconds] = ['0'.repeat(tree.length), Math.floor(Date.now() / 1000)];
   const added = ids.map((id) => `${zero} ${id} meshwork <meshwork@localhost> ${seconds} +0000\tshelf`);
-  files.write(log, (files.read(log, SHELF_LOG_BYTES_MAX)?.toString('latin1') ?? '') + textOf(added));
-  files.write(`${places.shared}/${SHELF_REF}`, `${tree}\n`);
+  repository.files.write(shelfLogOf(repository), readShelfLog(repository) + textOf(added));
 }
+
+/** An earlier release made a ref for the shelf's log. It names a tree, of which `git gc` before 2.47 complains. */
+export async function removeShelfRef(repository: Repository): Promise<void> {
+  const { files, places } = repository;
+  if (repository.hasReftables) return;
+  files.remove(`${places.shared}/${SHELF_REF}`);
+  if (files.read(`${places.shared}/packed-refs`, SHELF_LOG_BYTES_MAX)?.includes(` ${SHELF_REF}\n`) !== true) return;
+  // Git deletes the log along with the ref.
+  const log = readShelfLog(repository);
+  await repository.run(['update-ref', '--no-deref', '-d', SHELF_REF]);
+  if (log !== '') files.write(shelfLogOf(repository), log);
+}
+
+const shelfLogOf = ({ places }: Repository): string => `${places.shared}/logs/${SHELF_REF}`;
+const readShelfLog = (repository: Repository): string =>
+  repository.files.read(shelfLogOf(repository), SHELF_LOG_BYTES_MAX)?.toString('latin1') ?? '';

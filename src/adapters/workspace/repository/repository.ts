@@ -24,8 +24,9 @@ import { addIndex, type GitIndex, readGitIndex } from '../git/index-file.ts';
 import type { GitPlaces } from '../git/places.ts';
 import { GitFailure } from './failure.ts';
 import { GitFiles, type Seen } from './git-files.ts';
+import { readReftables } from './reftables.ts';
 import { SettingsFiles } from './settings-files.ts';
-import { type Look, StateReader } from './state-reader.ts';
+import { isRefThatTravels, type Look, StateReader } from './state-reader.ts';
 
 /** These make the repository's form, which is fixed when it is made. */
 const FORM: ReadonlySet<string> = new Set(['core.bare', 'core.repositoryformatversion', 'extensions.objectformat']);
@@ -87,12 +88,14 @@ export class Repository {
     return this.#reader.look();
   }
 
-  /** Starts git only if the settings here have changed, or for an index of a rare form. */
+  /** Starts git only if the settings here or reftables have changed, or for an index of a rare form. */
   async read(): Promise<Snapshot> {
     const look = this.look();
     if (this.#last?.mark === look.mark) return this.#last;
     this.#checkForm();
     const state = look.rest();
+    if (this.hasReftables)
+      for (const [key, value] of await readReftables(this, isRefThatTravels)) state.set(key, value);
     const settings = this.isHere ? await this.#listSettings(look, state.get('HEAD') ?? '') : look.settings.value;
     for (const [key, values] of allowedValues(settings))
       if (!FORM.has(key) && !describesDisk(key)) state.set(CONFIG + key, values.join('\0'));
@@ -103,7 +106,8 @@ export class Repository {
     if (look.index !== null) addIndex(state, look.index.value ?? (await this.#convertIndex(look)));
     const snapshot = { mark: look.mark, state, format: look.format };
     // What git said may be newer than the mark. Then no mark may stand for this state.
-    if ((look.index?.value === null || this.isHere) && this.look().mark !== look.mark) return { ...snapshot, mark: '' };
+    const hasAsked = look.index?.value === null || this.isHere || this.hasReftables;
+    if (hasAsked && this.look().mark !== look.mark) return { ...snapshot, mark: '' };
     this.#last = snapshot;
     return snapshot;
   }
@@ -161,14 +165,23 @@ export class Repository {
     return this.settingsFiles.own().value.some(({ key }) => MAKES_PARTIAL.test(key));
   }
 
+  get hasReftables(): boolean {
+    return this.settingsFiles.ownValue('extensions.refstorage') === 'reftable';
+  }
+
   /** Lists the branches that the other work trees of this repository have checked out. */
-  branchesOfOthers(): string[] {
+  async branchesOfOthers(): Promise<string[]> {
     const { own, shared } = this.places;
     const isBare = this.settingsFiles.own().value.some(({ key, value }) => key === 'core.bare' && value === 'true');
     const linked = listNames(`${shared}/worktrees`).map((name) => `${shared}/worktrees/${name}`);
     const folders = (isBare ? linked : [shared, ...linked]).filter((folder) => folder !== own);
     const files = folders.flatMap((folder) => NAME_A_BRANCH.map((name) => `${folder}/${name}`));
-    return files.flatMap((file) => linesOf(readByteText(file)).map((line) => line.replace(SYMBOLIC, '')));
+    const named = files.flatMap((file) => linesOf(readByteText(file)).map((line) => line.replace(SYMBOLIC, '')));
+    for (const folder of this.hasReftables ? folders : []) {
+      const head = await this.attempt(['symbolic-ref', '-q', 'HEAD'], { env: { GIT_DIR: folder } });
+      if (head.ok) named.push(...linesOf(head.value.stdout.toString('latin1')));
+    }
+    return named;
   }
 
   /**
@@ -210,7 +223,7 @@ export class Repository {
     const storage = this.settingsFiles.ownValue('extensions.refstorage') ?? 'files';
     const workTree = this.settingsFiles.ownValue('core.worktree');
     if (!isUtf8(this.top + own + shared)) throw new GitFailure('the name of its folder is not UTF-8');
-    if (storage !== 'files') throw new GitFailure(`its refs are kept as ${shownPath(storage)}`);
+    if (storage !== 'files' && !this.hasReftables) throw new GitFailure(`its refs are kept as ${shownPath(storage)}`);
     // git-config(1): core.worktree is about the main work tree only.
     if (workTree !== undefined && own === shared && resolveLinks(posix.resolve(own, workTree)) !== this.top) {
       throw new GitFailure('its work tree is another folder (core.worktree)');

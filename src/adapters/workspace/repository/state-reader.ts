@@ -3,6 +3,7 @@ import {
   EXCLUDE,
   FILE,
   HOOK,
+  isRef,
   isRefName,
   linesOf,
   OWN_FILES,
@@ -13,7 +14,7 @@ import { type GitMarks, OBJECT_BYTES, type ObjectFormat } from '../../../wire/gi
 import { STASH_LOG } from '../../../wire/tree-path.ts';
 import { listFolder, listNames, lookAt, resolveLinks } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, type GitIndex, parseGitIndex } from '../git/index-file.ts';
-import type { GitPlaces } from '../git/places.ts';
+import { type GitPlaces, TABLES_LIST } from '../git/places.ts';
 import { digestOf, type GitFiles, Remembered, type Seen } from './git-files.ts';
 import type { SettingsFiles, SettingsSeen } from './settings-files.ts';
 
@@ -24,6 +25,7 @@ export const DAMAGED = 'damaged ';
 export const END_OF_EXCLUDES = '\n# meshwork: the patterns above are from core.excludesFile\n';
 /** These belong to one work tree, to one machine or to the shelf. */
 const REFS_THAT_STAY = /^refs\/(?:meshwork|bisect|worktree|rewritten|prefetch)(?:\/|$)/;
+export const isRefThatTravels = (ref: string): boolean => isRef(ref) && !REFS_THAT_STAY.test(ref) && isRefName(ref);
 const REF_VALUE = /^(?:[0-9a-f]{40}|[0-9a-f]{64}|ref: refs\/[^\n]+)$/;
 /** A pack with a larger index than this is taken to have every object. */
 const SEARCHED_BYTES_MAX = 16 * MIB;
@@ -42,7 +44,7 @@ export interface Look {
   readonly settings: SettingsSeen;
   /** It is null if there is no index, and its value is null if git has to convert it first. */
   readonly index: Seen<GitIndex | null> | null;
-  /** Gives the state without index and settings. */
+  /** Gives the state without index and settings, and without what is in reftables. */
   rest(): Map<string, string>;
   locks(): string[];
 }
@@ -83,7 +85,9 @@ export class StateReader {
     const packed = this.text(`${shared}/packed-refs`, GIT_INDEX_BYTES_MAX);
     const index = this.#indexes.of(`${own}/index`, () => this.#index(format));
     const excludes = this.#isHere ? this.#settings.excludesFiles(settings.value).map((file) => this.text(file)) : [];
-    const digests = [settings, stash, packed, index, ...folders, ...excludes].map((seen) => seen?.digest);
+    // Reftables are never changed, so the list of their names stands for all refs.
+    const tables = names.has('reftable') ? [own, shared].map((folder) => this.text(`${folder}/${TABLES_LIST}`)) : [];
+    const digests = [settings, stash, packed, index, ...tables, ...folders, ...excludes].map((seen) => seen?.digest);
     const named = [...texts].flatMap(([key, seen]) => (seen === null ? [] : key + seen.digest));
     const commit = this.#isHere ? null : commitOfHead(head, packed?.value ?? '', loose);
     return {
@@ -98,7 +102,7 @@ export class StateReader {
         return this.#isHere ? state : withExcludesApart(state);
       },
       locks: () => [
-        ...['index', 'HEAD', ...OWN_FILES].map((name) => `${own}/${name}.lock`),
+        ...['index', 'HEAD', TABLES_LIST, ...OWN_FILES].map((name) => `${own}/${name}.lock`),
         ...['config', 'packed-refs', STASH_LOG, ...SHARED_FILES].map((name) => `${shared}/${name}.lock`),
         ...loose.flatMap(({ locks }) => locks),
       ],
@@ -147,7 +151,7 @@ export class StateReader {
       const ref = `${folder}/${name}`;
       const path = `${this.#places.shared}/${ref}`;
       if (name.endsWith('.lock')) found.locks.push(path);
-      else if (REFS_THAT_STAY.test(ref) || !isRefName(ref)) continue;
+      else if (!isRefThatTravels(ref)) continue;
       else if (kind === 'folder') found.folders.push(ref);
       else found.refs.push([ref, this.#line(path)]);
     }
@@ -190,7 +194,7 @@ function commitOfHead(head: string, packed: string, loose: readonly RefFolder[])
 function refsOf(packed: string, loose: readonly RefFolder[], stashLog: string): Map<string, string> {
   const state = new Map<string, string>();
   for (const [, id = '', ref = ''] of packed.matchAll(/^([0-9a-f]+) (refs\/[^\n]+)$/gm))
-    if (!REFS_THAT_STAY.test(ref) && isRefName(ref)) state.set(ref, id);
+    if (isRefThatTravels(ref)) state.set(ref, id);
   for (const [ref, value] of loose.flatMap(({ refs }) => refs)) if (REF_VALUE.test(value)) state.set(ref, value);
   const stashes = linesOf(stashLog).map((line) => line.slice(line.indexOf(' ') + 1));
   if (state.delete('refs/stash') && stashes.length > 0) state.set('stash', stashes.join('\n'));

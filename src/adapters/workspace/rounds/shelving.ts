@@ -108,6 +108,7 @@ export class Shelving {
       'cut off': `what it changed on ${node} (${named}) is held, since ${whyCut}: ${apply} applies it here`,
       'no job': `the project's tree on ${node} was changed while no command ran in it for this folder (${named}); it is like here again, and ${apply} brings those changes here`,
       'another branch': `what it changed on ${node} and did not commit (${named}) is held, since you are on another branch now: go back to that branch, and ${apply} applies it`,
+      rebase: `what it changed on ${node} (${named}) is held, since a rebase or the like is under way here: when that has ended, ${apply} applies it`,
       'runs things': `${count} held back and not applied here, since programs obey such files or they lead out of the project: ${named}; ${apply} applies them`,
       lfs: `${count} held back and not applied here, since files of git-lfs are gone on ${node} or mere pointers, as git leaves them without .git/lfs of this machine: ${named}; run the command here, or if you meant that, ${apply} applies them`,
       'mass deletion': `${count} held back and not applied here, since most of the project's files were deleted: ${named}; ${apply} applies them`,

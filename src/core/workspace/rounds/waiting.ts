@@ -17,7 +17,7 @@ import {
  * Decides which changes there do not come home by themselves. They wait on the shelf, and the tree is made like here.
  */
 
-export type WaitReason = 'no job' | 'cut off' | 'another branch' | 'runs things' | 'mass deletion' | 'lfs';
+export type WaitReason = 'no job' | 'cut off' | 'rebase' | 'another branch' | 'runs things' | 'mass deletion' | 'lfs';
 
 /** A job that has run in a tree since the last full round. It is `cut` if it was cancelled, timed out or lost. */
 export interface JobInTree {
@@ -33,7 +33,7 @@ export function verdictOn(jobs: readonly JobInTree[]): 'no job' | 'cut off' | nu
 }
 
 export interface WaitRules {
-  readonly verdict: ReturnType<typeof verdictOn>;
+  readonly verdict: ReturnType<typeof verdictOn> | 'rebase';
   /** What an earlier round had to leave there although it was to come home. */
   readonly owed: ReadonlySet<string>;
   /** The two sides are on different branches. */

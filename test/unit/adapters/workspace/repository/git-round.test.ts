@@ -301,14 +301,14 @@ describe('work on both sides', () => {
     const two = await TwoFolders.after(`${START}; git branch other`);
     two.there('echo 2 > b; git rm -q a; git commit -qam there; echo 3 > b; echo x > x; git add x');
     two.here('git checkout -q other');
-    const between = async (round: GitRound): Promise<void> => {
+    const deciding = async (round: GitRound): Promise<void> => {
       expect(round.isSplit(true)).toBe(true);
       expect([...(await round.committed(['a', 'b', 'x']))]).toEqual([
         ['a', null],
         ['b', { mode: 0o100644, content: Buffer.from('2\n') }],
       ]);
     };
-    await two.round({ files: 'here', between });
+    await two.round({ files: 'here', deciding });
     expect(two.here('git status -sb; git log -1 --format=%s main')).toBe('## other\nthere\n');
     await two.expectAlike([/its commits are in main/]);
     two.here('git checkout -q main; echo x > x');

@@ -20,6 +20,8 @@ interface RoundOptions {
   readonly mode?: 'full' | 'outward' | 'overwrite';
   readonly isHeld?: boolean;
   readonly bytesMax?: number;
+  /** Runs where a round decides about files. */
+  readonly deciding?: (round: GitRound) => unknown;
   /** Runs in the place of the files' part. */
   readonly between?: (round: GitRound) => unknown;
 }
@@ -77,6 +79,7 @@ export class TwoFolders {
     mode = 'full',
     isHeld = false,
     bytesMax = 1e9,
+    deciding,
     between,
   }: RoundOptions = {}): ReturnType<GitRound['after']> {
     const { here, there } = this.sides;
@@ -101,6 +104,7 @@ export class TwoFolders {
       tell: (notice) => this.told.push(notice),
       shelve: (change, waits) => this.shelf.push({ change: throughJson(change), waits }),
     });
+    await deciding?.(round);
     await round.before({ isHeld, isSplit: round.isSplit(false) });
     if (files !== 'none') this.copy(files);
     await between?.(round);
