@@ -64,7 +64,7 @@ describe('other disks', () => {
       onTestFinished(() => void spawnSync('umount', ['--lazy', disk]));
       const root = project(join(disk, 'p'), 'mkdir d; echo 1 | tee a c d/é');
       const ran = await run(root, 'cat d/é; rm -r d; echo 2 > b; git -c user.name=u -c user.email=u@x commit -qam 2');
-      expect([ran.error, ran.stdout]).toEqual([undefined, '1\n']);
+      expect([ran.error, ran.stdout, ran.notices]).toEqual([undefined, '1\n', []]);
       expect(sh(root, 'ls; git log --format=%s').stdout).toBe('a\nb\nc\n2\n1\n');
     },
   );
@@ -89,7 +89,7 @@ describe('the limit of the shelf', () => {
     const newest = readFileSync(join(root, 'f1'));
     await mesh.node('a').must(['undo'], { cwd: root });
     expect(readFileSync(join(root, 'f1')).equals(newest)).toBe(false);
-    expect(await mesh.node('a').must(['workspaces'])).toMatch(/OWN PROJECT.*\nsmall-/);
+    expect(await mesh.node('a').must(['workspaces'])).toMatch(/^small-\w+ +[\d.]+ MiB /m);
     await mesh.node('a').must(['workspaces', 'rm']);
     expect((await storeOf(root)).bytes).toBeLessThan(MIB / 4);
   });
