@@ -19,6 +19,8 @@ export interface FileEntry {
   readonly top?: string | undefined;
   /** The file is ignored, and is machine code or the state of a build tool. One such file of a `top` suffices. */
   readonly isBuilt?: true | undefined;
+  /** The last change was written into the file in place, and is to arrive so. Nodes of protocol 3 ignore this. */
+  readonly isRewritten?: true | undefined;
 }
 
 export interface LinkEntry {
@@ -81,6 +83,7 @@ export const entrySchema: z.ZodType<Entry> = z.discriminatedUnion('kind', [
     twin: filePathSchema.optional(),
     top,
     isBuilt: z.literal(true).optional(),
+    isRewritten: z.literal(true).optional(),
   }),
   z.object({
     kind: z.literal('link'),

@@ -1,11 +1,14 @@
 /** How files are put in place: on any disk, never over an only copy, and as the kind of change that was made. */
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { PlayedProject, ProjectFiles } from '../fixtures/played-project.ts';
+import { TestMesh } from '../fixtures/nodes.ts';
+import { LIVE, type Place, type PlayedProject, type ProjectFiles } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
-const mesh = new RoundsMesh(['n1']);
+const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
 const OTHER_DISK = '/dev/shm';
 
 function projectOnOtherDisk(files: ProjectFiles): Promise<PlayedProject> {
@@ -27,5 +30,172 @@ describe.runIf(existsSync(OTHER_DISK))('a project on another file system than ME
     await p.moveSet('undo', job);
     expect(['a', 'b', 'gone', 'new'].map((path) => p.text(path))).toEqual(['edited\n', 'b\n', 'x\n', null]);
     expect(await p.here.only('find . -name ".meshwork-*"')).toBe('');
+  });
+});
+
+describe('the only copy of a file', () => {
+  it('is on the shelf before `--out` replaces it in a build folder', async () => {
+    const p = await mesh.project({ '.gitignore': 'out/\n' });
+    const build = (result: string): string => `mkdir -p out; printf "$MAGIC" > out/sim; echo ${result} > out/result`;
+    await p.here.only(build('mine'));
+    const { job_id: job } = await p.run('mac', build('theirs'), { sync: { outputs: ['out/result'] } });
+    expect(p.text('out/result')).toBe('theirs\n');
+    await p.moveSet('undo', job);
+    expect(p.text('out/result')).toBe('mine\n');
+  });
+});
+
+/** A new file may get the number of the one that it replaces. */
+const inodeOf = (folder: string, path: string): string => {
+  const { ino, birthtimeNs } = statSync(join(folder, path), { bigint: true });
+  return `${ino} ${birthtimeNs}`;
+};
+
+describe('a change arrives as the kind of change that it was', () => {
+  const IN_PLACE = {
+    longer: 'echo "a longer text than before" > longer',
+    shorter: 'echo s > shorter',
+    emptied: ': > emptied',
+    appended: 'echo more >> appended',
+    'out/product': 'echo new > out/product',
+    large: 'printf X | dd of=large bs=1 seek=2000000 conv=notrunc status=none; seq 99999 >> large',
+  };
+  const REPLACED = {
+    renamed: 'sed -i s/old/new/ renamed',
+    remade: 'rm remade; echo new > remade',
+    locked: 'chmod u+w locked; echo new > locked; chmod u-w locked; cp locked l; mv -f l locked',
+  };
+  const PATHS = Object.keys({ ...IN_PLACE, ...REPLACED });
+  const LINE = Object.values({ ...IN_PLACE, ...REPLACED }).join('; ');
+
+  async function project(): Promise<PlayedProject> {
+    const files = Object.fromEntries(PATHS.map((path) => [path, 'the old text\n']));
+    const p = await mesh.project({ ...files, '.gitignore': 'out/\n', large: 'a line\n'.repeat(500_000) });
+    for (const node of ['n1', 'n2'] as const) await p.run(node, 'true');
+    return p;
+  }
+
+  /** @returns what tells the paths that still have their inodes */
+  function watchInodes(folder: string): () => string[] {
+    const before = new Map(PATHS.map((path) => [path, inodeOf(folder, path)]));
+    return () => PATHS.filter((path) => inodeOf(folder, path) === before.get(path));
+  }
+
+  it('from here, on every node', async () => {
+    const p = await project();
+    const watched = [watchInodes(p.treeOn('n1')), watchInodes(p.treeOn('n2'))];
+    await p.here.line(LINE);
+    await p.expectAlike();
+    for (const kept of watched) expect(kept()).toEqual(Object.keys(IN_PLACE));
+  });
+
+  it('from a node, here and on the next node, and `undo` has the old contents', async () => {
+    const p = await project();
+    const old = await p.stateOf(p.root, (path) => !path.startsWith('out'));
+    const watched = [watchInodes(p.root), watchInodes(p.treeOn('n2'))];
+    const { job_id: job } = await p.run('n1', LINE);
+    await p.expectOneFolder();
+    await p.expectAlike();
+    await p.moveSet('undo', job);
+    expect(await p.stateOf(p.root, (path) => !path.startsWith('out'))).toEqual(old);
+    for (const kept of watched) expect(kept()).toEqual(Object.keys(IN_PLACE));
+  });
+
+  it('but not through a hard link from outside, nor into a program that runs', async () => {
+    const p = await mesh.project({ linked: 'old\n' });
+    await p.here.only('ln linked ../outside; cp "$(command -v sleep)" sleep');
+    await p.run('n1', 'true');
+    const pid = await p.here.only('./sleep 600 > /dev/null 2>&1 & echo $!');
+    onTestFinished(() => void process.kill(Number(pid)));
+    await p.run('n1', 'echo new > linked; echo text > sleep');
+    expect(['linked', '../outside', 'sleep'].map((path) => p.text(path))).toEqual(['new\n', 'old\n', 'text\n']);
+  });
+
+  /** Starts a program in the background. @returns what waits until it has printed a text */
+  async function follow(place: Place, line: string): Promise<(text: string) => Promise<unknown>> {
+    const [output, pid] = (await place.only(`f=$(mktemp); ${line} > $f 2>&1 & echo $f $!`)).trim().split(' ');
+    const printed = (): Promise<string> => place.only(`cat ${output}`);
+    if (place.name === 'here') onTestFinished(() => void process.kill(Number(pid)));
+    return (text) => expect.poll(printed, { timeout: 20_000 }).toContain(text);
+  }
+
+  it('so `node --watch` there sees every save', async () => {
+    const p = await mesh.project({ 'main.js': 'console.log("save 0")\n' });
+    const printed = await follow(await p.start('n1'), `${process.execPath} --watch main.js`);
+    for (const save of [1, 2, 3]) {
+      await printed(`save ${save - 1}\nCompleted`);
+      await p.here.only(`echo 'console.log("save ${save}")' > main.js`);
+    }
+    await printed('save 3');
+  });
+
+  it('so `tail -f` goes on, in both directions', async () => {
+    const p = await mesh.project({ 'events.jsonl': '0\n' });
+    const places = [p.here, await p.start('n1', LIVE)];
+    const tails = await Promise.all(places.map((place) => follow(place, 'tail -f events.jsonl')));
+    let lines = '0\n';
+    for (const [at, place] of [...places, ...places].entries()) {
+      await place.only(`echo ${at + 1} >> events.jsonl`);
+      lines += `${at + 1}\n`;
+      for (const printed of tails) await printed(lines);
+    }
+  });
+});
+
+describe('a write in place that is cut off is taken back', () => {
+  it.each([
+    ['run.log', 'here'],
+    ['run.log', 'n1'],
+    ['data', 'here'],
+    ['data', 'n1'],
+  ] as const)('in %s, when the daemon %s is killed', async (path, victim) => {
+    const p = await mesh.project({ '.gitignore': '*.log\n', [path]: 'first\n' });
+    await p.run('n1', 'true');
+    const written = join(victim === 'here' ? p.root : p.treeOn('n1'), path);
+    const line = `${path === 'data' ? 'echo FIRST > data; ' : ''}seq 4000000 >> ${path}`;
+    if (victim === 'n1') await p.here.only(line);
+    const { ended } = await p.submit('n1', victim === 'here' ? line : 'true');
+    const over = Promise.allSettled([ended]);
+    for (const untilMs = Date.now() + 30_000; statSync(written).size === 6 && Date.now() < untilMs;)
+      await setImmediate();
+    await mesh.restart(victim, 'killed');
+    await over;
+    await p.settle();
+    const sum = `(echo ${path === 'data' ? 'FIRST' : 'first'}; seq 4000000) | cksum`;
+    for (const folder of [p.root, p.treeOn('n1')])
+      expect((await p.inFolder(folder, `cksum < ${path}`)).stdout).toBe(await p.here.only(sum));
+    expect(p.results.flatMap(({ changes }) => [...changes.conflicts, ...changes.held_back])).toEqual([]);
+  });
+
+  it('when the disk fills', async () => {
+    const small = (folder: string): string => `mkdir -p ${folder} && mount -t tmpfs -o size=8m tmpfs ${folder}`;
+    const trees = (root: string): string => join(root, 'there/workspaces/for');
+    const unshare = ['unshare', '--mount', '--propagation', 'private', 'sh', '-c'];
+    const own = await TestMesh.start(['here', 'there'], {
+      launcherOf: (root) => ({ there: [...unshare, `${small(trees(root))} && exec "$@"`, 'sh'] }),
+    });
+    onTestFinished(() => own.stop());
+    const cwd = own.folder('project');
+    const there = async (line: string): Promise<[number | null, string]> => {
+      const { code, stdout } = await own.node('here').run(['run', '--on', 'there', '--', line], { cwd });
+      return [code, stdout.toString()];
+    };
+    const onItsDisk = (line: string): string =>
+      execFileSync('nsenter', [`--target=${own.node('there').pid}`, '--mount', 'sh', '-c', line], { encoding: 'utf8' });
+    const added = 'a line\n'.repeat(700_000);
+    writeFileSync(join(cwd, '.meshworkignore'), '');
+    for (const name of ['data', 'run.log']) writeFileSync(join(cwd, name), 'first\n');
+    await there('true');
+
+    // There is room for the new content once, but not twice. So a file is replaced instead.
+    appendFileSync(join(cwd, 'data'), added);
+    expect(await there('wc -c < data; rm data')).toEqual([0, `${6 + added.length}\n`]);
+
+    appendFileSync(join(cwd, 'run.log'), added);
+    expect(await there('true')).toEqual([125, '']);
+    expect(onItsDisk(`cat ${trees(own.root)}/*/*/*/*/run.log | wc -c`)).toBe('6\n');
+    onItsDisk(`mount -o remount,size=50m ${trees(own.root)}`);
+    expect(await there('wc -c < run.log')).toEqual([0, `${6 + added.length}\n`]);
+    expect(readFileSync(join(cwd, 'run.log'), 'utf8') === `first\n${added}`).toBe(true);
   });
 });

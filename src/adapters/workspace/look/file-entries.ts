@@ -22,7 +22,7 @@ export interface Seen extends Stamp {
 }
 
 /** What an entry says besides the facts of the file itself. */
-type Marks = Pick<FileEntry, 'twin' | 'top' | 'isBuilt'>;
+type Marks = Pick<FileEntry, 'twin' | 'top' | 'isBuilt' | 'isRewritten'>;
 
 /** Makes the entries of files from what a walk saw and what is remembered of their contents. */
 export class FileEntries {
@@ -36,6 +36,8 @@ export class FileEntries {
   readonly #linked = new Map<Seen, string>();
   readonly #tops = new Map<string, { readonly files: Set<Seen>; built: Seen | undefined }>();
   readonly #changedTops = new Set<string>();
+  /** The files whose last change was written in place. */
+  readonly #rewritten = new Set<string>();
   #noted: string[] = [];
   /** Hashes of files that were read in the tick of their last change. They hold only until the next look. */
   readonly #doubted = new Map<string, string>();
@@ -77,7 +79,8 @@ export class FileEntries {
     const inode = stat.nlink > 1 && !isInstalled ? inodeOf(`${this.#root}/${path}`, stat) : undefined;
     if (inode !== undefined && inode !== this.#linked.get(seen)) this.hasNewLink = true;
     if (seen.entry !== null) this.drop(seen);
-    this.set(seen, entryOf(stat.size, stat.mode & MODE_MASK, timeUs, hash, { top }));
+    const isRewritten = this.#trace(path, stat, known);
+    this.set(seen, entryOf(stat.size, stat.mode & MODE_MASK, timeUs, hash, { top, isRewritten }));
     if (inode !== undefined) this.#linked.set(seen, inode);
     if (top === undefined || (isInstalled && (stat.mode & EXECUTABLE) === 0 && !LIBRARY.test(path))) return;
     const group = this.#tops.get(top) ?? { files: new Set(), built: undefined };
@@ -108,6 +111,7 @@ export class FileEntries {
     for (const top of this.#changedTops) await this.#findBuilt(top, turn);
     this.#changedTops.clear();
     if (this.#noted.length === 0) this.#memory.forgetOthers(this.#all);
+    for (const path of this.#rewritten) if (!this.#all.has(path)) this.#rewritten.delete(path);
   }
 
   note(path: string, { hash, timeUs }: { readonly hash: string; readonly timeUs: number }, stat: Stats): void {
@@ -116,6 +120,7 @@ export class FileEntries {
     // only on a disk that stores whole seconds is there time to write and to set that old time again.
     const isDoubted = mayBeSince(ctimeMs, this.#lookMs) && (mayBeSince(mtimeMs, this.#lookMs) || ctimeMs % 1000 === 0);
     if (isDoubted) this.#doubted.set(path, hash);
+    this.#trace(path, stat, this.#memory.get(path));
     this.#memory.set(path, stat, timeUs, isDoubted ? null : hash, this.#remembered(path, stat)?.isCode ?? null);
     this.#noted.push(path);
   }
@@ -137,6 +142,19 @@ export class FileEntries {
 
   flush(): void {
     this.#memory.flush();
+  }
+
+  /**
+   * Finds out whether the file was written in place since it was last read or placed. A new file often gets the number
+   * of the inode that it replaces, so its birth counts, too. Machine code is left out: a process that has it loaded would crash.
+   */
+  #trace(path: string, stat: Stats, known: Stamp | null): true | undefined {
+    if (known?.ino !== stat.ino || stat.birthtimeMs > known.ctimeMs) this.#rewritten.delete(path);
+    else if (known.mtimeMs !== stat.mtimeMs || known.size !== stat.size) {
+      if (isBoundContent(headOf(`${this.#root}/${path}`))) this.#rewritten.delete(path);
+      else this.#rewritten.add(path);
+    }
+    return this.#rewritten.has(path) || undefined;
   }
 
   #remembered(path: string, stamp: Stamp): Remembered | null {
@@ -194,6 +212,7 @@ function entryOf(size: number, mode: number, timeUs: number, hash: string | null
   if (marks.twin !== undefined) entry.twin = marks.twin;
   if (marks.top !== undefined) entry.top = marks.top;
   if (marks.isBuilt !== undefined) entry.isBuilt = marks.isBuilt;
+  if (marks.isRewritten !== undefined) entry.isRewritten = marks.isRewritten;
   return entry;
 }
 

@@ -11,12 +11,15 @@ import { pathOf } from '../files/byte-files.ts';
 import { waitForDiskClock } from '../files/disk-clock.ts';
 import type { TreeOwner } from '../files/tree-folders.ts';
 import { FolderSide } from '../side/folder-side.ts';
+import { clearOn, placeOn, type WhySpare } from '../side/only-copy.ts';
 import type { Spool } from './arrival.ts';
 import { ledgerFolderOf } from './ledger.ts';
 import { foldersOf, type Plan, type Planning, rowOf, type Step, timesOf } from './plan.ts';
 import { foldersAbove, gitPartAt, isDependency, isInGit, TreeReader } from './tree-reader.ts';
 
 const US_PER_MS = 1000;
+/** An origin of protocols 1 and 2 says what the tree is to hold. What a running job made of a source is moved aside first. */
+const byOrigin: WhySpare = () => 'unwanted';
 
 /** Carries a plan out, by the same means as a round. */
 export class PlanPlacer {
@@ -56,7 +59,7 @@ export class PlanPlacer {
       const stat = reader.statAt(path);
       if (stat?.isDirectory() === true) continue;
       if (stat !== undefined) await this.#clearWay(path, isBusy);
-      await this.#side.place([{ path, entry: { kind: 'folder' } }], new Uint8Array(0), false);
+      await this.#place([{ path, entry: { kind: 'folder' } }], new Uint8Array(0));
     }
     let done = 0;
     for (const batch of batchesOf(steps)) {
@@ -69,10 +72,14 @@ export class PlanPlacer {
     await waitForDiskClock(Date.now(), join(ledgerFolderOf(ledger.tree), 'clock'));
   }
 
+  #place(placings: readonly Placing[], body: Uint8Array): ReturnType<typeof placeOn> {
+    return placeOn(this.#side, { placings, body, areClocksApart: false }, byOrigin);
+  }
+
   async #delete(paths: readonly string[], wanted: ReadonlySet<string>): Promise<void> {
     const { reader } = this.#planning;
     const isFolder = (path: string): boolean => reader.statAt(path)?.isDirectory() === true;
-    await this.#side.clear(paths.filter((path) => !isFolder(path)));
+    await clearOn(this.#side, paths, (path) => (isFolder(path) ? null : 'agreed'));
     this.#removeEmpty([...foldersAbove(paths.map((path) => `${path}/`))].filter((path) => !wanted.has(path)));
   }
 
@@ -87,7 +94,7 @@ export class PlanPlacer {
   async #clearWay(path: string, isDisputed: boolean): Promise<void> {
     const { reader } = this.#planning;
     const isKept = isInGit(path) ? path.startsWith('refs/', gitPartAt(path)) : reader.topOf(path, false) === null;
-    if (!isDisputed || !isKept) return this.#side.clear([path]);
+    if (!isDisputed || !isKept) return clearOn(this.#side, [path], byOrigin);
     let number = 1;
     while (reader.statAt(`${path}.meshwork-kept-${number}`) !== undefined) number += 1;
     const where = reader.folders.find(path);
@@ -120,7 +127,7 @@ export class PlanPlacer {
       else placings.push({ path, seen, entry: file, content: size });
       if (isWritten && entry.chunks === null) body.push(this.#spool.read(entry));
     }
-    const placed = await this.#side.place(placings, Buffer.concat(body), false);
+    const placed = await this.#place(placings, Buffer.concat(body));
     for (const [at, { entry }] of steps.entries()) {
       if (placed[at] === true) this.#planning.ledger.rows.set(entry.path, rowOf(entry, this.#stats.get(entry.path)));
     }
@@ -173,7 +180,7 @@ export class PlanPlacer {
       };
       const others = found.filter(({ path, stat }) => !isWanted(path, stat));
       for (const { path, stat } of others) if (!stat.isDirectory() && !stays(path, false)) extras.push(path);
-      await this.#side.clear(extras);
+      await clearOn(this.#side, extras, byOrigin);
       this.#removeEmpty(others.flatMap(({ path, stat }) => (stat.isDirectory() ? [path] : [])));
     } finally {
       reader.close();

@@ -22,7 +22,6 @@ import type { TreeFolders } from '../files/tree-folders.ts';
 
 /** A displaced file that is larger than this and has grown is put back beside the new one, not appended to it. */
 const APPENDED_TO_BYTES_MAX = 64 * MIB;
-const KEPT_NAMES_MAX = 100;
 /** What link(2) and rename(2) answer if the two paths are on different file systems. */
 export const OTHER_DISK = 'EXDEV';
 /** What link(2) answers on a file system without hard links, or for a file of another account. */
@@ -68,7 +67,11 @@ export class Displaced {
       this.#notes.flush();
       renameSync(where, to);
     });
-    return () => this.#notes.set(aside, { ...note, isUnreplaced: false });
+    return () => {
+      this.#notes.set(aside, { ...note, isUnreplaced: false });
+      // Else a crash and a later deletion of the new file would bring the old one back.
+      this.#notes.flush();
+    };
   }
 
   /** Gives a file a second name before another one is renamed over it, if the disk allows that. */
@@ -130,10 +133,10 @@ export class Displaced {
       if (fd !== null) appendFileSync(fd, content.subarray(note.size));
       if (fd !== null) return closeSync(fd);
     }
-    for (let number = 1; number <= KEPT_NAMES_MAX; number++) {
-      const kept = `${where.toString('latin1')}.meshwork-kept-${number}`;
-      if (lookAt(kept) === null || number === KEPT_NAMES_MAX) return renameSync(pathOf(aside), pathOf(kept));
-    }
+    let number = 1;
+    const kept = (): string => `${where.toString('latin1')}.meshwork-kept-${number}`;
+    while (lookAt(kept()) !== null) number += 1;
+    renameSync(pathOf(aside), pathOf(kept()));
   }
 
   /** @returns the absolute path at which the file lies now */

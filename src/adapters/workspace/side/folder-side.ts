@@ -39,6 +39,7 @@ import { Turn } from '../files/turn.ts';
 import { timeUsOf } from '../look/lookers.ts';
 import { Displaced } from './displaced.ts';
 import { type Memory, Placer } from './placer.ts';
+import { Rewriter } from './rewriter.ts';
 
 const READ_BYTES = MIB;
 /** Asking whether the turn is over costs as much as a system call, so it is done once for this many files. */
@@ -89,6 +90,7 @@ export interface OpenFile {
 export class FolderSide implements Side {
   readonly #options: FolderSideOptions;
   readonly #displaced: Displaced;
+  readonly #rewriter: Rewriter;
   readonly #staging: string;
   #hasStaging = false;
   #stagedCount = 0;
@@ -98,7 +100,9 @@ export class FolderSide implements Side {
     this.#options = options;
     this.#displaced = new Displaced(bytesOfText(options.root), join(options.own, 'displaced'));
     this.#staging = join(options.own, 'staged');
-    this.#clearStaging();
+    this.#rewriter = new Rewriter(join(options.own, 'rewrites'));
+    if (this.#rewriter.isSettled) this.#clearStaging();
+    else this.#hasStaging = true;
   }
 
   /** The path of the staged file of that name, or of a new one. Staged files are removed by `finish`. */
@@ -298,8 +302,8 @@ export class FolderSide implements Side {
     const isQuiet = this.#options.isQuiet();
     return this.#withFolders(
       async (folders) => {
-        const { staged } = this;
-        const placer = new Placer({ ...this.#options, folders, displaced: this.#displaced, staged, isQuiet, latestUs });
+        const own = { staged: this.staged, displaced: this.#displaced, rewriter: this.#rewriter };
+        const placer = new Placer({ ...this.#options, ...own, folders, isQuiet, latestUs });
         const turn = new Turn();
         const placed: Placed[] = [];
         let used = 0;
@@ -325,6 +329,7 @@ export class FolderSide implements Side {
    * older than those that were placed. @param isWhole the round came to its end, so no large file is half carried
    */
   async finish(isWhole = false): Promise<void> {
+    if (!this.#rewriter.isSettled) await this.#withFolders((folders) => this.#rewriter.settle(folders));
     if (this.#newestPlacedMs > 0) await waitForDiskClock(this.#newestPlacedMs, this.staged('clock'));
     this.#newestPlacedMs = 0;
     if (this.#hasStaging) this.#clearStaging(isWhole);

@@ -25,20 +25,22 @@ import { type Entry, type FileEntry, FOLDER_MODE_BITS, type FolderEntry } from '
 import type { Placed, Placing } from '../../../wire/tree-calls.ts';
 import { folderOf, nameOf } from '../../../wire/tree-path.ts';
 import { pathOf } from '../files/byte-files.ts';
-import { hashing, isDiskFull, openRegular, withReadable, writeWhole } from '../files/file-content.ts';
-import { copyWithHoles, writeWithHoles } from '../files/holes.ts';
+import { hashing, isDiskFull, openRegular, withReadable } from '../files/file-content.ts';
+import { copyWithHoles, writeFileWithHoles, writeWithHoles } from '../files/holes.ts';
 import { at, ownerFor, type TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { runAtOnce } from '../files/turn.ts';
 import type { Looker } from '../look/look.ts';
 import { timeUsOf } from '../look/lookers.ts';
 import { type Displaced, NO_LINKS, OTHER_DISK } from './displaced.ts';
+import type { Rewriter } from './rewriter.ts';
 
 const US_PER_SECOND = 1_000_000;
 const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
-const APPEND = constants.O_WRONLY | constants.O_APPEND | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 const SET_GROUP_ID = 0o2000;
 /** Somebody was quicker: the path is not as the round saw it. */
 const RACED: readonly string[] = ['EEXIST', 'ENOENT', 'ENOTDIR', 'EISDIR', 'ELOOP'];
+/** A program that runs, a read-only file, and one for whose second copy there is no room are replaced instead. */
+const NOT_IN_PLACE: readonly string[] = ['ETXTBSY', 'EACCES', 'EPERM', 'ENOSPC', 'EDQUOT'];
 
 export type Memory = Pick<Looker<never, never>, 'known' | 'note' | 'noteFolder'>;
 
@@ -47,6 +49,7 @@ export interface PlacerOptions {
   readonly folders: TreeFolders;
   readonly memory: Memory;
   readonly displaced: Displaced;
+  readonly rewriter: Rewriter;
   readonly owner: TreeOwner;
   /** The path of a staged file of that name, or of a new one. */
   readonly staged: (name?: string) => string;
@@ -158,10 +161,23 @@ export class Placer {
   #placeFile(spot: Spot, entry: FileEntry, placing: Placing, bytes: Uint8Array | null, twin: string | null): Placed {
     const { staged, isQuiet } = this.#options;
     const { content } = placing;
-    if (placing.appends === true) return this.#append(spot, entry, bytes ?? staged(String(content)));
+    if (placing.appends === true) return this.#rewrite(spot, entry, placing, bytes);
+    // Another name of the file may lie outside of the project, or be one that must not change.
+    const hasOneName = spot.stat?.isFile() === true && spot.stat.nlink === 1 && entry.twin === undefined;
+    if (entry.isRewritten === true && content !== undefined && hasOneName && this.#isOwn(spot.stat, spot)) {
+      const placed = ifThere(() => this.#rewrite(spot, entry, placing, bytes), NOT_IN_PLACE);
+      return placed ?? this.place({ ...placing, entry: { ...entry, isRewritten: undefined } }, bytes);
+    }
     if (bytes !== null && isQuiet) {
       this.#makeRoom(spot, true);
-      return this.#note(spot.path, entry, this.#finish(openSync(spot.where, CREATE, entry.mode), spot, entry, bytes));
+      const fd = openSync(spot.where, CREATE, entry.mode);
+      try {
+        return this.#note(spot.path, entry, this.#finish(fd, spot, entry, bytes));
+      } catch (error) {
+        // Half a file would count as a job's change.
+        unlinkSync(spot.where);
+        throw error;
+      }
     }
     let ready = twin ?? staged(typeof content === 'string' ? content : undefined);
     if (content === undefined && twin === null) {
@@ -221,20 +237,19 @@ export class Placer {
     replaced();
   }
 
-  /** Appends in place, so that `tail -f` goes on reading. The hash is not noted: only the end has been seen. */
-  #append(spot: Spot, entry: FileEntry, tail: Uint8Array | string): Placed {
-    const fd = openSync(spot.where, APPEND);
-    const from = typeof tail === 'string' ? openSync(tail, constants.O_RDONLY) : null;
-    try {
-      if (!this.#isOwn(fstatSync(fd), spot)) return false;
-      if (from !== null) runAtOnce(hashing(from, (bytes) => writeWhole(fd, bytes)));
-      else if (typeof tail !== 'string') writeWhole(fd, tail);
-      this.#stamp(fd, entry);
-      return true;
-    } finally {
-      closeSync(fd);
-      if (from !== null) closeSync(from);
-    }
+  /** Writes into the file that is there: its whole content, or what it has gained at its end. */
+  #rewrite(spot: Spot, entry: FileEntry, { content, appends }: Placing, bytes: Uint8Array | null): Placed {
+    const { rewriter, staged } = this.#options;
+    const fresh = staged(typeof content === 'string' ? content : undefined);
+    if (bytes !== null) writeFileWithHoles(fresh, bytes);
+    const offset = appends === true ? (spot.stat?.size ?? 0) : 0;
+    if (offset + statSync(fresh).size !== entry.size) return false;
+    const finish = (fd: number): void => {
+      const stat = this.#stamp(fd, entry);
+      // What somebody wrote in the same instant must show as an edit. Of a log, only the end has been seen.
+      if (appends !== true && runAtOnce(hashing(fd)).hash === entry.hash) this.#note(spot.path, entry, stat);
+    };
+    return rewriter.write(spot, { fresh, offset, kept: staged() }, (now) => this.#isOwn(now, spot), finish);
   }
 
   #setAttributes(spot: Spot, entry: FileEntry): Placed {

@@ -1,0 +1,57 @@
+import { hasSameContent } from '../../../core/workspace/rounds/states.ts';
+import type { Entry } from '../../../wire/entry.ts';
+import type { Placed, Placing } from '../../../wire/tree-calls.ts';
+import type { Side } from './folder-side.ts';
+
+/**
+ * The only copy of something is never destroyed. Whatever removes or overwrites a project's files, here or in a tree,
+ * passes `mayGo`. `test/architecture/only-copy.test.ts` keeps other code from calling `Side.place` and `Side.clear`.
+ */
+
+/** Why nothing is lost if a content goes. */
+export type Spare =
+  /** Both sides had it, and one of them has changed or deleted it since. */
+  | 'agreed'
+  /** The text that takes its place has its changes. */
+  | 'merged'
+  | 'on the shelf'
+  /** A tool makes it again from what stays. */
+  | 'remakeable'
+  /** The user has asked for it to go, as by `--clean`. */
+  | 'unwanted';
+
+/** Null: it may be the only copy. @param seen is absent for a path that is removed with all in it, unread */
+export type WhySpare = (path: string, seen?: Entry) => Spare | null;
+
+/** Stands in the place of the system's code where a path was left as it is. */
+const ONLY_COPY = 'it would destroy an only copy';
+
+/** A placing removes a folder only if it is empty. @param change without `seen`, all at and below the path goes */
+function mayGo({ path, seen, entry }: Placing, whySpare: WhySpare): boolean {
+  return (
+    seen?.kind === 'folder' || (seen !== undefined && hasSameContent(seen, entry)) || whySpare(path, seen) !== null
+  );
+}
+
+/** `Side.place`, for the placings that destroy no only copy. */
+export async function placeOn(
+  side: Side,
+  { placings, body, areClocksApart }: { placings: readonly Placing[]; body: Uint8Array; areClocksApart: boolean },
+  whySpare: WhySpare,
+): Promise<readonly Placed[]> {
+  const refused = new Set(placings.filter((one) => one.seen !== undefined && !mayGo(one, whySpare)));
+  if (refused.size === 0) return side.place(placings, body, areClocksApart);
+  let used = 0;
+  const parts = placings.flatMap((one) => {
+    const part = body.subarray(used, (used += typeof one.content === 'number' ? one.content : 0));
+    return refused.has(one) ? [] : [part];
+  });
+  const allowed = placings.filter((one) => !refused.has(one));
+  const results = (await side.place(allowed, Buffer.concat(parts), areClocksApart)).toReversed();
+  return placings.map((one) => (refused.has(one) ? ONLY_COPY : (results.pop() ?? false)));
+}
+
+/** Removes those of the paths that are spare, with all that is in them. */
+export function clearOn(side: Side, paths: readonly string[], whySpare: WhySpare): Promise<void> {
+  return side.clear(paths.filter((path) => mayGo({ path }, whySpare)));
+}

@@ -1,0 +1,156 @@
+import { closeSync, constants, fstatSync, ftruncateSync, futimesSync, openSync, rmSync, type Stats } from 'node:fs';
+import { KIB } from '../../../base/units.ts';
+import { ifThere, UNSEEN } from '../../../host/if-there.ts';
+import { readAt, writeWhole } from '../files/file-content.ts';
+import { writeWithHoles, zeroBytesIn } from '../files/holes.ts';
+import { StoredMap } from '../files/stored-map.ts';
+import type { TreeFolders } from '../files/tree-folders.ts';
+import { timeUsOf } from '../look/lookers.ts';
+
+const BLOCK_BYTES = 256 * KIB;
+const WRITE = constants.O_RDWR | constants.O_NOFOLLOW | constants.O_NONBLOCK;
+
+/** A write that has begun. `ino`, `size` and `timeUs` are those of the file before it. */
+interface Note extends Pick<Stats, 'ino' | 'size'> {
+  readonly timeUs: number;
+  /** The staged file with the new content from `offset` on. */
+  readonly fresh: string;
+  readonly offset: number;
+  /** Where the blocks begin that are overwritten or cut off. The staged file `kept` has them at the same offsets. */
+  readonly blocks: readonly number[];
+  readonly kept: string;
+}
+
+/**
+ * Writes files in place, so that watchers and `tail -f` go on. As in a database's rollback journal, the blocks that
+ * change are kept and noted first. A write that a full disk or a crash cuts off is taken back before the next look.
+ */
+export class Rewriter {
+  readonly #notes: StoredMap<Note>;
+
+  constructor(file: string) {
+    this.#notes = new StoredMap(file);
+  }
+
+  /** While this is false, the staged files are needed. */
+  get isSettled(): boolean {
+    return this.#notes.all.size === 0;
+  }
+
+  /**
+   * @param isAsSeen is asked just before the first byte is written
+   * @param finish gets the written file
+   * @returns false if the file was not as seen
+   */
+  write(
+    { path, where }: { readonly path: string; readonly where: Buffer },
+    files: Pick<Note, 'fresh' | 'offset' | 'kept'>,
+    isAsSeen: (stat: Stats) => boolean,
+    finish: (fd: number) => void,
+  ): boolean {
+    return withOpen((open) => {
+      const [fd, end] = [open(where, WRITE), open(where, WRITE | constants.O_APPEND)];
+      const [fresh, kept] = [open(files.fresh, 'r'), open(files.kept, 'w')];
+      const stat = fstatSync(fd);
+      if (!isAsSeen(stat)) return false;
+      const { offset } = files;
+      const size = offset + fstatSync(fresh).size;
+      const blocks = offsetsIn(offset, stat.size).filter((at) => {
+        const old = readAt(fd, at, Math.min(BLOCK_BYTES, stat.size - at));
+        const differs = !old.equals(readAt(fresh, at - offset, old.length));
+        if (differs) writeWithHoles(kept, old, at);
+        return differs;
+      });
+      const note = { ...files, ino: stat.ino, size: stat.size, timeUs: timeUsOf(where, stat), blocks };
+      this.#notes.set(path, note);
+      let isUntouched = false;
+      try {
+        this.#notes.flush();
+        isUntouched = isAsSeen(fstatSync(fd));
+        if (isUntouched) change({ fd, end, fresh }, note, size);
+      } catch (error) {
+        if (isUntouched) takeBack(where, note);
+        this.#forget(path, note);
+        throw error;
+      }
+      this.#forget(path, note);
+      if (isUntouched) finish(fd);
+      return isUntouched;
+    });
+  }
+
+  /** Takes back the writes that were cut off. */
+  settle(folders: TreeFolders): void {
+    for (const [path, note] of this.#notes.all) {
+      const where = ifThere(() => folders.find(path), UNSEEN);
+      if (where !== null) ifThere(() => takeBack(where, note), [...UNSEEN, 'EISDIR']);
+      this.#forget(path, note);
+    }
+  }
+
+  #forget(path: string, { kept }: Note): void {
+    this.#notes.set(path, null);
+    if (this.isSettled) this.#notes.clear();
+    else this.#notes.flush();
+    rmSync(kept, { force: true });
+  }
+}
+
+/** @param end appends to the file. So no line is overwritten that somebody else appends in this instant */
+function change({ fd, end, fresh }: Record<'fd' | 'end' | 'fresh', number>, note: Note, size: number): void {
+  const newAt = (at: number, bytes = BLOCK_BYTES): Buffer => readAt(fresh, at - note.offset, bytes);
+  if (size < note.size) ftruncateSync(fd, size);
+  for (const at of offsetsIn(note.size, size)) {
+    const bytes = newAt(at);
+    if (zeroBytesIn(bytes) === bytes.length) ftruncateSync(fd, fstatSync(fd).size + bytes.length);
+    else writeWhole(end, bytes);
+  }
+  for (const at of note.blocks) writeWhole(fd, newAt(at, Math.min(BLOCK_BYTES, note.size - at)), at);
+  if (note.blocks.length === 0 || fstatSync(fd).size === size) return;
+  // Such a line may lie in the middle of a new one, and belongs behind the new end.
+  const [own, tail] = [newAt(note.size), readAt(fd, note.size, 2 * BLOCK_BYTES)];
+  writeWhole(fd, Buffer.concat([own, tail.subarray(0, Math.max(0, tail.indexOf(own)))]), note.size);
+}
+
+/** A file with any byte that is neither the old nor the new one has been edited since, and stays as it is. */
+function takeBack(where: Buffer, note: Note): void {
+  withOpen((open) => {
+    const [fd, fresh, kept] = [open(where, WRITE), open(note.fresh, 'r'), open(note.kept, 'r')];
+    const { ino, size } = fstatSync(fd);
+    const oldAt = (at: number): Buffer => readAt(kept, at, Math.min(BLOCK_BYTES, note.size - at));
+    const isOurs = (at: number, end: number, old?: Buffer): boolean => {
+      const wanted = readAt(fresh, at - note.offset, BLOCK_BYTES);
+      return readAt(fd, at, Math.min(BLOCK_BYTES, end - at)).every(
+        (byte, i) => byte === wanted[i] || byte === old?.[i],
+      );
+    };
+    const isCut =
+      ino === note.ino &&
+      (size >= note.size || size === note.offset + fstatSync(fresh).size) &&
+      note.blocks.every((at) => isOurs(at, note.size, oldAt(at))) &&
+      offsetsIn(note.size, size).every((at) => isOurs(at, size));
+    if (!isCut) return;
+    if (size > note.size) ftruncateSync(fd, note.size);
+    for (const at of note.blocks) if (!oldAt(at).equals(readAt(fd, at, BLOCK_BYTES))) writeWhole(fd, oldAt(at), at);
+    // Half a microsecond more, since `node:fs` cuts times off.
+    const seconds = (note.timeUs + 0.5) / 1_000_000;
+    futimesSync(fd, seconds, seconds);
+  });
+}
+
+const offsetsIn = (start: number, end: number): number[] =>
+  Array.from({ length: Math.max(0, Math.ceil((end - start) / BLOCK_BYTES)) }, (_, nth) => start + nth * BLOCK_BYTES);
+
+/** Closes all that `use` has opened. */
+function withOpen<T>(use: (open: (path: string | Buffer, flags: string | number) => number) => T): T {
+  const fds: number[] = [];
+  try {
+    return use((path, flags) => {
+      const fd = openSync(path, flags, 0o600);
+      fds.push(fd);
+      return fd;
+    });
+  } finally {
+    for (const fd of fds) closeSync(fd);
+  }
+}
