@@ -55,6 +55,8 @@ export interface Decided extends Waiting {
   readonly left: Set<string>;
   readonly open: Readonly<Record<SideName, readonly string[]>>;
   readonly losers: readonly Loser[];
+  /** The paths at which the plan has the changes of both sides. */
+  readonly merged: Pick<ReadonlySet<string>, 'has'>;
   readonly units: Units;
   readonly renewed: readonly string[];
   readonly fetcher: Fetcher;
@@ -66,7 +68,7 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
   const fetcher = new Fetcher(parts, states.here);
   const waiting = await waitingOf(parts, situation, units, fetcher);
   const reconciled = await reconcileAndMerge(parts, states, units, waiting, fetcher);
-  const { plan } = reconciled;
+  const { plan, merged } = reconciled;
   const open = await openFiles(parts, situation, units, plan);
   const limitUs = (Date.now() + Math.max(0, looks.skewMs)) * 1000 + AHEAD_US_MAX;
   const staying = { here: newestStaying(states, 'here', limitUs), there: newestStaying(states, 'there', limitUs) };
@@ -88,7 +90,7 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
   const leftProducts = [...left].filter((path) => roleOf(states, path) === 'product');
   staying.there = Math.max(staying.there, largestOf(leftProducts.map((path) => timeOf(states.there.get(path)))));
   const renewed = raise(parts, situation, plan, { staying, limitUs, withdrawn: new Set(waits.keys()) });
-  return { ...waiting, waits, plan, left, open, losers, units, renewed, fetcher };
+  return { ...waiting, waits, plan, left, open, losers, merged, units, renewed, fetcher };
 }
 
 async function waitingOf(parts: RoundParts, situation: Situation, units: Units, fetcher: Fetcher): Promise<Waiting> {
@@ -180,7 +182,7 @@ async function reconcileAndMerge(
 ) {
   const { request, store } = parts;
   const rules = { units, waits, winnerAt: winnerOf(parts, states), merged: new Map<string, FileEntry>() };
-  const unmerged = reconcile(states, rules);
+  const unmerged = { ...reconcile(states, rules), merged: rules.merged };
   if (request.kind === 'outward' || request.isSecondCopy || states.isStateless) return unmerged;
   const mayMerge = (path: string): boolean =>
     !units.has(path) &&
@@ -198,7 +200,7 @@ async function reconcileAndMerge(
     fetcher.put({ path, entry: both.entry }, both.text);
   }
   store.contents.flush();
-  return rules.merged.size === 0 ? unmerged : reconcile(states, rules);
+  return rules.merged.size === 0 ? unmerged : { ...unmerged, ...reconcile(states, rules) };
 }
 
 /** Asks each side which files are open for writing, of those that the round would replace there or bring from there. */

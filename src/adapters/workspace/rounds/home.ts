@@ -20,11 +20,13 @@ import { hashOf } from '../files/file-content.ts';
 import type { GitRound } from '../repository/git-round.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
 import { NO_BYTES } from '../side/call-frame.ts';
+import { placeOn } from '../side/only-copy.ts';
 import { bringHere } from './bring.ts';
 import { type RoundParts, SECRET_MODE } from './compare.ts';
 import { type Decided, madeOf, type Situation } from './decide.ts';
 import { clearRemovedHere } from './removed-folders.ts';
 import type { Shelving } from './shelving.ts';
+import { spareInRound } from './spare.ts';
 import { keepHere } from './texts.ts';
 
 /** The steps of a round that change this machine: first the shelf, then the project's folder. */
@@ -130,7 +132,8 @@ function withRealMode({ looks: { here } }: Situation, path: string, entry: At): 
 }
 
 /** Places the plan here. A path is agreed as the tree has it as soon as it is placed. @returns what was not placed */
-export async function placeHere(parts: RoundParts, situation: Situation, { plan, fetcher }: Decided, atMs: number) {
+export async function placeHere(parts: RoundParts, situation: Situation, decided: Decided, atMs: number) {
+  const { plan, fetcher } = decided;
   const { store, pair, report, request } = parts;
   const { states, looks } = situation;
   await clearRemovedHere(parts, situation, plan);
@@ -149,6 +152,7 @@ export async function placeHere(parts: RoundParts, situation: Situation, { plan,
     here: real(states.here),
     contentOf: (path) => fetcher.contentOf(path),
     areClocksApart: looks.skewMs !== 0,
+    whySpare: spareInRound(parts, decided),
     onPlaced: (placings) => {
       for (const { path, seen, entry } of placings) {
         if (hasSameContent(seen, entry)) continue;
@@ -175,5 +179,5 @@ export async function removeEmptied(
   const folders = repositories.flatMap((folder) => [folder, ...foldersAbove(folder)]);
   const gone = folders.filter((path) => plan.has(path) && plan.get(path) === undefined).sort();
   const placings = gone.toReversed().map((path) => ({ path, seen: FOLDER }));
-  if (placings.length > 0) await store.side.place(placings, NO_BYTES, false);
+  if (placings.length > 0) await placeOn(store.side, { placings, body: NO_BYTES, areClocksApart: false }, () => null);
 }

@@ -5,6 +5,7 @@ import type { RoundRequest } from '../../../ports/rounds.ts';
 import type { Entries, Entry } from '../../../wire/entry.ts';
 import { below, folderOf, isWithin, nameOf } from '../../../wire/tree-path.ts';
 import type { LookHere } from '../look/look.ts';
+import { clearOn } from '../side/only-copy.ts';
 import { readPnpmStates, readUvRecords } from '../side/uv-records.ts';
 import type { Pair } from './project-store.ts';
 import type { LookThere, TreeClient } from './tree-client.ts';
@@ -74,7 +75,7 @@ export async function clearOtherInstalls(parts: Parts, here: LookHere, there: Lo
   if (folders.size === 0) return false;
   for (const path of pathsWhere(pair.agreed.all, (_, one) => isWithin(one, folders))) pair.agreed.set(path, null);
   pair.agreed.flush();
-  await tree.clear([...folders]);
+  await clearOn(tree, [...folders], () => 'remakeable');
   return true;
 }
 

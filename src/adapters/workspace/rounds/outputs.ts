@@ -23,6 +23,7 @@ import { Fetcher } from './fetcher.ts';
 import { shelve } from './home.ts';
 import { wordFor } from './report.ts';
 import type { Shelving } from './shelving.ts';
+import { spareInRound } from './spare.ts';
 import { hashUnread } from './texts.ts';
 
 interface Outputs {
@@ -66,6 +67,7 @@ export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelvi
     here,
     contentOf: (path) => fetcher.contentOf(path),
     areClocksApart: looks.skewMs !== 0,
+    whySpare: spareInRound(parts, { merged: new Set(), waits }),
   });
   for (const path of left) unplaced.set(path, 'EBUSY');
   return { unplaced, unmatched: globs.unmatchedBy(all), globs };

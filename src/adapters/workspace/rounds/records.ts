@@ -7,11 +7,13 @@ import { ifThere, UNSEEN } from '../../../host/if-there.ts';
 import type { Entry } from '../../../wire/entry.ts';
 import { nativePath } from '../files/byte-files.ts';
 import type { Side } from '../side/folder-side.ts';
+import { clearOn } from '../side/only-copy.ts';
 import { bringHere } from './bring.ts';
 import type { RoundParts } from './compare.ts';
 import type { Decided, Situation } from './decide.ts';
 import { shelve } from './home.ts';
 import type { Shelving } from './shelving.ts';
+import { spareByShelf } from './spare.ts';
 import { hashUnread } from './texts.ts';
 
 /** A tool writes its record after its products, or at most so long before. */
@@ -26,8 +28,8 @@ export async function dropRecords(parts: RoundParts, situation: Situation, decid
     return outdatedRecords(states, decided.plan, side, dependencies);
   };
   const [mine, theirs] = [outdatedOn('here'), outdatedOn('there')];
-  await tree.clear([...(await notInUse(tree, theirs.files)), ...theirs.folders]);
-  await store.side.clear(await notInUse(store.side, mine.files));
+  await clearOn(tree, [...(await notInUse(tree, theirs.files)), ...theirs.folders], () => 'remakeable');
+  await clearOn(store.side, await notInUse(store.side, mine.files), () => 'remakeable');
 
   // Nobody knows what else such a folder holds here. So only what is as new as a build here goes, and by way of the shelf.
   const built = mine.replaced.filter((path) => store.made.get(path)?.hash !== fileOf(states.here.get(path))?.hash);
@@ -40,7 +42,13 @@ export async function dropRecords(parts: RoundParts, situation: Situation, decid
   const ofFolders = { ...states, here, agreed: new Map(), topOf: (path: string) => path };
   const only = { ...decided, plan, waits: new Map(), losers: [], units: new Map(), left: new Set<string>() };
   await shelve(parts, { ...situation, states: ofFolders }, only, shelving);
-  await bringHere(store, report, { plan, here, contentOf: () => ({}), areClocksApart: false });
+  await bringHere(store, report, {
+    plan,
+    here,
+    contentOf: () => ({}),
+    areClocksApart: false,
+    whySpare: spareByShelf(store),
+  });
 }
 
 /** Leaves out the records that a tool is writing right now. */

@@ -3,6 +3,7 @@ import { type At, foldersAbove, isFileOrLink, pathsWhere } from '../../../core/w
 import { folderOf, isWithin, shownPath } from '../../../wire/tree-path.ts';
 import { lookAt } from '../files/byte-files.ts';
 import type { Look } from '../look/look.ts';
+import { clearOn } from '../side/only-copy.ts';
 import type { RoundParts } from './compare.ts';
 import { type Situation, startOf } from './decide.ts';
 import { namesOfPaths, quoted } from './report.ts';
@@ -42,7 +43,7 @@ export async function clearRemovedHere({ store, report, request }: RoundParts, {
   const goes = (path: string, why: string): boolean =>
     (why === 'cache' || why === 'dependency') && isWithin(path, cleared) && isOld(path);
   const { going, staying } = leftovers(looks.here, plan, goes);
-  await store.side.clear(going);
+  await clearOn(store.side, going, (path) => (DERIVED.test(path) ? 'remakeable' : 'unwanted'));
   report.tellOf(
     staying,
     (names) => `a folder was deleted on ${request.nodeName}, but what had not gone there is still here: ${names}`,
@@ -58,7 +59,7 @@ export async function clearRemovedThere({ tree, report, request }: RoundParts, {
   const goes = (_: string, why: string): boolean =>
     request.kind === 'overwrite' ? why !== 'special' : why === 'dependency';
   const { going, staying } = leftovers(looks.there, plan, goes);
-  await tree.clear(going);
+  await clearOn(tree, going, () => (request.kind === 'overwrite' ? 'unwanted' : 'remakeable'));
   const blocking = staying.filter((path) => foldersAbove(path).some((folder) => isFileOrLink(plan.get(folder))));
   const blocked = blocking.flatMap(foldersAbove).find((folder) => isFileOrLink(plan.get(folder)));
   if (blocked !== undefined && request.starting.length > 0) {

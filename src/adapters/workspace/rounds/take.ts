@@ -30,6 +30,7 @@ import { bringHere } from './bring.ts';
 import type { ProjectStore } from './project-store.ts';
 import { namesOfPaths, quoted, Report } from './report.ts';
 import { shownPaths } from './shelving.ts';
+import { spareByShelf } from './spare.ts';
 import { hashUnread, keepHere, mergeFile } from './texts.ts';
 
 /** `apply` and `undo`: rounds whose agreed state is one half of a set on the shelf, and whose other side is the other. */
@@ -54,6 +55,8 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
       for (const path of shownPaths(files)) report.held.add(path);
       continue;
     }
+    // A write that a crash has cut off is taken back first.
+    await store.side.finish();
     const looked = await store.looker.look(request.scan, 'thorough');
     if (!looked.ok) return looked;
     const ran = `${set.jobs.length} commands ran in the project on ${set.nodeName} before this came home`;
@@ -153,7 +156,7 @@ async function statesOf({ store, isUndo }: Taking, files: readonly ShelfFile[], 
   const [agreed, there] = [new Map(here), new Map(here)];
   for (const path of journals) for (const half of [agreed, there]) half.delete(path);
   for (const { path, before, after } of files) {
-    const mine = fileOf(here.get(path));
+    const [mine, isRewritten] = [fileOf(here.get(path)), fileOf(after)?.isRewritten];
     for (const [half, entry] of [
       [isUndo ? there : agreed, before],
       [isUndo ? agreed : there, after],
@@ -162,7 +165,9 @@ async function statesOf({ store, isUndo }: Taking, files: readonly ShelfFile[], 
       if (entry?.kind === 'file')
         half.set(
           path,
-          mine && hasSameContent(mine, entry) ? { ...mine, mode: entry.mode } : { ...entry, twin: undefined },
+          mine && hasSameContent(mine, entry)
+            ? { ...mine, mode: entry.mode }
+            : { ...entry, twin: undefined, isRewritten },
         );
       else if (entry !== undefined) half.set(path, entry);
       else half.delete(path);
@@ -219,6 +224,7 @@ async function takeFiles(
     here,
     contentOf,
     areClocksApart: false,
+    whySpare: spareByShelf(store),
   });
   for (const [path, code] of unplaced) {
     turned.delete(path);

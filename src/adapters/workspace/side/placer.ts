@@ -26,6 +26,7 @@ import type { Placed, Placing } from '../../../wire/tree-calls.ts';
 import { folderOf, nameOf } from '../../../wire/tree-path.ts';
 import { pathOf } from '../files/byte-files.ts';
 import { hashing, isDiskFull, openRegular, withReadable } from '../files/file-content.ts';
+import { freshStat } from '../files/fresh-stat.ts';
 import { copyWithHoles, writeFileWithHoles, writeWithHoles } from '../files/holes.ts';
 import { at, ownerFor, type TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { runAtOnce } from '../files/turn.ts';
@@ -102,7 +103,7 @@ export class Placer {
     const where = at(prefix, nameOf(path));
     // Making a file fails by itself if there is one.
     const isSurelyNew = isQuiet && seen === undefined && bytes !== null;
-    const spot = { path, where, seen, stat: isSurelyNew ? undefined : lstatSync(where, { throwIfNoEntry: false }) };
+    const spot = { path, where, seen, stat: isSurelyNew ? undefined : freshStat(where) };
     if (entry === undefined && spot.stat === undefined) return true;
     if (entry?.kind === 'folder' && spot.stat?.isDirectory() === true) return this.#setMode(spot, entry);
     if (!this.#isAsSeen(spot, entry)) return false;
@@ -213,7 +214,7 @@ export class Placer {
     rmSync(ready);
     const copied = this.#finish(openSync(near, constants.O_RDONLY | constants.O_NOFOLLOW), spot, entry, null);
     // Somebody may have saved the file while the copy was made.
-    const now = { ...spot, stat: lstatSync(spot.where, { throwIfNoEntry: false }) };
+    const now = { ...spot, stat: freshStat(spot.where) };
     if (now.stat !== undefined && !this.#isAsSeen(now, entry)) return null;
     this.#swapIn(near, now, entry);
     return copied;

@@ -9,6 +9,7 @@ import { nativePath, readByteText } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import type { FolderSide } from './folder-side.ts';
+import { clearOn, placeOn } from './only-copy.ts';
 
 /**
  * For a package that uv has built from the project, it records times that no copy can have: when `pyproject.toml` last
@@ -93,7 +94,11 @@ export async function writeUvRecords(root: string, side: FolderSide, records: re
       timeUs: ofPnpm?.timeUs ?? Date.now() * 1000,
       hash: hashOf(bytes),
     } as const;
-    await side.clear([path]);
-    await side.place([{ path, entry, content: bytes.length }], bytes, false);
+    await clearOn(side, [path], () => 'remakeable');
+    await placeOn(
+      side,
+      { placings: [{ path, entry, content: bytes.length }], body: bytes, areClocksApart: false },
+      () => null,
+    );
   }
 }

@@ -1,0 +1,43 @@
+import { fileOf, hasSameContent } from '../../../core/workspace/rounds/states.ts';
+import type { Entry } from '../../../wire/entry.ts';
+import type { WhySpare } from '../side/only-copy.ts';
+import type { RoundParts } from './compare.ts';
+import type { Decided } from './decide.ts';
+import type { ProjectStore } from './project-store.ts';
+
+/** Finds out why a content may go. It asks what is stored, so a rule that forgets to keep something destroys nothing. */
+
+const keyOf = (path: string, entry: Entry | undefined): string =>
+  `${path}\0${entry?.kind === 'link' ? `-> ${entry.target}` : fileOf(entry)?.hash}`;
+
+const isKept = ({ contents }: ProjectStore, seen: Entry | undefined): boolean =>
+  seen?.kind === 'link' || (seen?.kind === 'file' && seen.hash !== null && contents.has(seen.hash));
+
+/** A set of the shelf names the content at this path, and it is kept. The sets are read at the first question. */
+export function spareByShelf(store: ProjectStore): WhySpare {
+  let named: ReadonlySet<string> | undefined;
+  return (path, seen) => {
+    named ??= new Set(
+      store.shelf.all.flatMap(([, { files }]) =>
+        files.flatMap((file) => [keyOf(file.path, file.before), keyOf(file.path, file.after)]),
+      ),
+    );
+    return named.has(keyOf(path, seen)) && isKept(store, seen) ? 'on the shelf' : null;
+  };
+}
+
+/** For both sides of a round, once its sets are on the shelf. */
+export function spareInRound(
+  { store, pair }: RoundParts,
+  { merged, waits }: Pick<Decided, 'merged' | 'waits'>,
+): WhySpare {
+  const byShelf = spareByShelf(store);
+  return (path, seen) => {
+    if (seen === undefined) return null;
+    const isFromNode = seen.kind === 'file' && seen.hash === store.made.get(path)?.hash;
+    if (isFromNode || hasSameContent(seen, pair.agreed.get(path))) return 'agreed';
+    if (merged.has(path)) return 'merged';
+    // What the node has committed there is in no set: the shelf keeps its commits.
+    return waits.get(path) === 'another branch' && isKept(store, seen) ? 'on the shelf' : byShelf(path, seen);
+  };
+}
