@@ -5,6 +5,7 @@ import { messageOf } from '../base/errors.ts';
 import type { JobId, NodeId } from '../base/ids.ts';
 import type { LeaseInput, LeaseKey } from '../core/jobs/executor-state.ts';
 import type { Receiver } from '../core/workspace/sent-dependencies.ts';
+import { whenAnswering } from '../host/user-files.ts';
 import type { MirrorFiles, ProjectFiles, ShelfTerms } from '../ports/rounds.ts';
 import type { WorkspaceFiles } from '../ports/workspace.ts';
 import { type Facts, haveOnePlatform } from '../wire/facts.ts';
@@ -64,6 +65,7 @@ export class LocalProjects implements ProjectCarrier {
   readonly #oldStarts: OldStarts;
   readonly #options: LocalProjectsOptions;
   readonly #book: ProjectBook;
+  readonly #jobs: TreeJobs;
   readonly #ticker: Ticker;
   readonly #oldOrigins: OldOrigins;
   #sweepTimer: NodeJS.Timeout | null = null;
@@ -80,6 +82,7 @@ export class LocalProjects implements ProjectCarrier {
     const projects = new ProjectService({ ...options, book, secrets: this.secrets, isAlike, receiverOf });
     this.service = projects;
     const jobs = new TreeJobs(join(home.workspaces, 'jobs'), log);
+    this.#jobs = jobs;
     const rounds = new Rounds({
       ...options,
       jobs,
@@ -147,6 +150,15 @@ export class LocalProjects implements ProjectCarrier {
   placeOfParent(job: JobId): ProjectPlace | null {
     const parent = this.#options.parentOf(job);
     return parent === null ? null : this.placeIn(parent);
+  }
+
+  /** If `cwd` lies in a project that was renamed, its jobs and its shelf go on with the folder by its new name. */
+  async followRenamed(cwd: string): Promise<void> {
+    await whenAnswering(cwd);
+    for (const project of await this.#options.files.followRenamed(cwd)) {
+      for (const job of this.#jobs.all.filter(({ terms }) => terms.scan.project.key === project.key))
+        this.#jobs.update(job, { terms: { ...job.terms, scan: { ...job.terms.scan, project } } });
+    }
   }
 
   /** Begins the work that goes by the clock: rounds with trees in which jobs run, and sweeping. */

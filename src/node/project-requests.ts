@@ -50,8 +50,9 @@ export class ProjectRequests {
   };
 
   /** Applies changes of a job that were held back to its project here, after the round that the job may still lack. */
-  async apply({ job: name, paths }: ApiParams<'apply'>, signal: AbortSignal): Promise<ApiResults['apply']> {
+  async apply({ job: name, paths, cwd }: ApiParams<'apply'>, signal: AbortSignal): Promise<ApiResults['apply']> {
     const { returns } = this.#options.projects;
+    if (cwd !== undefined) await this.#options.projects.followRenamed(cwd);
     const job = await this.#jobOf(name, 'finished');
     const giveUp = (): void => returns.giveUp(job);
     signal.addEventListener('abort', giveUp);
@@ -76,6 +77,7 @@ export class ProjectRequests {
 
   /** Takes back what a job did to its project's sources and to git, and keeps what was changed since. */
   async undo({ job: name, cwd, paths }: ApiParams<'undo'>): Promise<ApiResults['undo']> {
+    await this.#options.projects.followRenamed(cwd);
     const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)), 'finished');
     const taken = await this.#take({ job, direction: 'undo' }, paths);
     if (taken === null) throw new MeshError('nothing_to_apply', `${this.#whyNotShelved(job)}; nothing was changed`);
@@ -84,6 +86,7 @@ export class ProjectRequests {
 
   async diff({ job: name, cwd, offset = 0 }: ApiParams<'diff'>): Promise<ApiResults['diff']> {
     const { files, projects, find } = this.#options;
+    await projects.followRenamed(cwd);
     const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)), 'any');
     const isFinished = find(job)[0]?.state === 'finished';
     // Looking must not change the project, so only a round that would hold the job's changes back is run for it.

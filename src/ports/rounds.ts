@@ -17,6 +17,8 @@ export interface ProjectFiles {
   survey(request: SurveyRequest): Promise<Result<Survey, ScanRefusal>>;
   /** Runs one round between a project and a tree. Rounds, `take` and `sweepProjects` of a project wait for each other. */
   round(request: RoundRequest, ask: Ask): Promise<RoundOutcome>;
+  /** Finds the stored projects whose folder was renamed and holds `cwd` now. They get that root, and keep their key. */
+  followRenamed(cwd: string): Promise<readonly Project[]>;
   /** Finds jobs and batches with sets on the shelf, by the beginning of their id. */
   findShelved(prefix: string): Promise<readonly ShelvedJob[]>;
   /** The job that last changed files of the project at `root`, or its batch if it has one. */

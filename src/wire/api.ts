@@ -100,7 +100,8 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   ),
   /** The daemon ends. Its runner and jobs go on for the daemon that starts next. */
   request('restart', z.object({})),
-  request('apply', z.object({ job: jobName, paths: shelfPaths })),
+  /** `cwd` leads to the job's project if that was renamed. */
+  request('apply', z.object({ job: jobName, paths: shelfPaths, cwd: absolutePath.optional() })),
   request('undo', z.object({ ...jobInProject, paths: shelfPaths })),
   /** `offset` is the index of the first file. The answer holds as many files as fit into a frame. */
   request('diff', z.object({ ...jobInProject, offset: z.int().nonnegative().optional() })),

@@ -108,6 +108,8 @@ export const treeCallSchema = z.discriminatedUnion('op', [
   /** Removes these paths with all that is in them. */
   z.object({ op: z.literal('clear'), paths: many(filePathSchema) }),
   z.object({ op: z.literal('place'), placings: some(placingSchema), areClocksApart: z.boolean() }),
+  /** Since version 4. Gives files or folders names at which nothing lies. */
+  z.object({ op: z.literal('rename'), renames: some(z.object({ from: filePathSchema, to: filePathSchema })) }),
   z.object({ op: z.literal('uv'), records: some(uvRecordSchema) }),
   /** Ends a round. `isSettled`: all that the jobs which have ended changed in the tree is at the origin. */
   z.object({
@@ -159,6 +161,7 @@ export const TREE_ANSWERS = {
   written: some(z.object({ files: count, bytes: count })),
   clear: z.null(),
   uv: z.null(),
+  rename: some(z.boolean()),
   place: some(z.union([z.boolean(), z.string().max(32)])),
   finish: z.null(),
   git: z.unknown(),

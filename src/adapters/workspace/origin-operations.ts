@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
+import { bytesOfText, textOfBytes } from '../../base/byte-text.ts';
 import { ok, type Result } from '../../base/result.ts';
 import { Turns } from '../../base/turns.ts';
 import { isFileOrLink, isNewFolderMode } from '../../core/workspace/rounds/states.ts';
@@ -7,10 +8,12 @@ import { ifThere } from '../../host/if-there.ts';
 import type { Ask, ProjectFiles, RoundRequest, ShelvedJob, SurveyRequest, TakeRequest } from '../../ports/rounds.ts';
 import type { Project, ScanRefusal, ScanRequest } from '../../ports/workspace.ts';
 import { KEY_CHARS_SHOWN } from './executor-operations.ts';
+import { lookAt, resolveLinks } from './files/byte-files.ts';
+import { identityOf } from './look/disk-facts.ts';
 import { findProject, homeFolders } from './look/project-root.ts';
 import { mirrorsIn } from './old-executors/mirror.ts';
 import { diffOf } from './rounds/diff.ts';
-import { PROJECT_FILE, ProjectStore, SHELF_FILE } from './rounds/project-store.ts';
+import { identitiesIn, PROJECT_FILE, ProjectStore, SHELF_FILE } from './rounds/project-store.ts';
 import { quoted } from './rounds/report.ts';
 import { runRound } from './rounds/round.ts';
 import { keepWithinLimit } from './rounds/shelf-limit.ts';
@@ -44,7 +47,7 @@ export class OriginOperations implements ProjectFiles {
   }
 
   survey(request: SurveyRequest): ReturnType<ProjectFiles['survey']> {
-    return this.#using(request.scan.project, (store) =>
+    return this.#reading(request.scan.project, (store) =>
       survey(store, { ...request, scan: this.#withSent(request.scan) }),
     );
   }
@@ -66,7 +69,26 @@ export class OriginOperations implements ProjectFiles {
   }
 
   diff({ job, project }: ShelvedJob, offset: number): ReturnType<ProjectFiles['diff']> {
-    return this.#using(project, (store) => diffOf(store, job, offset));
+    return this.#reading(project, (store) => diffOf(store, job, offset));
+  }
+
+  async followRenamed(cwd: string): Promise<readonly Project[]> {
+    const rootsOf = (path: string): string[] => (path === dirname(path) ? [] : [path, ...rootsOf(dirname(path))]);
+    const identityAt = (root: string): string | null => {
+      const stat = lookAt(bytesOfText(root));
+      return stat === null ? null : identityOf(stat);
+    };
+    const around = rootsOf(textOfBytes(resolveLinks(bytesOfText(cwd)) ?? '/'));
+    const roots = new Map(around.map((root) => [identityAt(root), root]));
+    const renamed = this.#projects().flatMap((project) => {
+      const [identity = '', ...others] = new Set(identitiesIn(join(this.#folder, project.key)));
+      // Without its time of birth, a folder can't be told from a later one with the same inode.
+      const root = identity.includes(':') && others.length === 0 ? roots.get(identity) : undefined;
+      return root === undefined || identityAt(project.root) === identity ? [] : [{ ...project, root }];
+    });
+    // Opening a store by another root writes that down.
+    for (const project of renamed) await this.inTurn(project, () => undefined);
+    return renamed;
   }
 
   async findShelved(prefix: string): Promise<readonly ShelvedJob[]> {
@@ -164,8 +186,18 @@ export class OriginOperations implements ProjectFiles {
     return this.#turns.take(project.key, () => this.#using(project, work));
   }
 
+  /** Work that changes nothing need not wait, unless the store has to be opened anew for it. */
+  #reading<T>(project: Project, work: (store: ProjectStore) => Promise<T>): Promise<T> {
+    return this.#hasOtherRoot(project) ? this.inTurn(project, work) : this.#using(project, work);
+  }
+
+  #hasOtherRoot({ key, root }: Project): boolean {
+    return (this.#stores.get(key)?.store.project.root ?? root) !== root;
+  }
+
   async #using<T>(project: Project, work: (store: ProjectStore) => Promise<T> | T): Promise<T> {
     const { key } = project;
+    if (this.#hasOtherRoot(project)) this.#drop(key);
     if (this.#stores.get(key)?.users === 0 && this.#stores.get(key)?.store.isGone === true) this.#drop(key);
     const used = this.#stores.get(key) ?? {
       store: new ProjectStore(join(this.#folder, key), project, this.#settings.env),

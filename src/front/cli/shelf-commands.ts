@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { MeshError } from '../../base/errors.ts';
-import { currentFolder } from '../../host/current-folder.ts';
+import { currentFolder, shownFolder } from '../../host/current-folder.ts';
 import type { ApiClient } from '../../node/api/client.ts';
 import type { ApplyReport, DiffFile, DiffReport } from '../../node/api/types.ts';
 import { type Connect, withApi } from './connect.ts';
@@ -58,7 +58,7 @@ export async function applyCommand(
   paths: readonly string[],
   json: boolean,
 ): Promise<number> {
-  const params = { job, ...pathsOf(paths) };
+  const params = { job, ...pathsOf(paths), cwd: resolve('/', shownFolder()) };
   return printReport(await withApi(connect, (api) => api.call('apply', params)), applyView, json);
 }
 

@@ -1,4 +1,5 @@
 import { ownCommand } from '../../../base/own-command.ts';
+import { stampOf } from '../../../core/workspace/rounds/renames.ts';
 import { type Budget, type Scope, scopeOf } from '../../../core/workspace/rounds/scope.ts';
 import { fileOf, isLog, isSame, seemsTheSame, sizeOf } from '../../../core/workspace/rounds/states.ts';
 import { isNamedAsInstalled } from '../../../core/workspace/sent-dependencies.ts';
@@ -275,14 +276,15 @@ function withPrivateSecrets({ entries, secrets }: LookHere): Entries {
   return sent;
 }
 
-/** A file that is new here is not read before it is sent, unless it is large and the tree may have it by another name. */
+/** A file that is new here is not read before it is sent, unless it is renamed or large, and the tree may have it. */
 function toHashHere({ agreed, here, there, changed }: Scope): string[] {
   let sizes: ReadonlySet<number> | null = null;
+  const gone = new Set([...changed].flatMap((path) => (here.has(path) ? [] : stampOf(agreed.get(path)))));
   return [...changed].filter((path) => {
     const entry = fileOf(here.get(path));
     if (entry === undefined) return false;
     if (entry.hash !== null) return isLog(path) && hasGrown(entry, agreed.get(path));
-    if (agreed.has(path) || there.has(path)) return true;
+    if (agreed.has(path) || there.has(path) || (gone.size > 0 && gone.has(stampOf(entry)))) return true;
     return entry.size > BATCH_BYTES && (sizes ??= new Set(Array.from(there.values(), sizeOf))).has(entry.size);
   });
 }

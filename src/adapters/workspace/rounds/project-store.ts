@@ -1,6 +1,7 @@
-import { existsSync, mkdirSync, readdirSync, rmSync, statSync, utimesSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { RecentMap } from '../../../base/recent-map.ts';
+import type { Rename } from '../../../core/workspace/rounds/renames.ts';
 import type { SideName } from '../../../core/workspace/rounds/states.ts';
 import { ifThere } from '../../../host/if-there.ts';
 import { replaceFile } from '../../../host/replace-file.ts';
@@ -51,7 +52,9 @@ export class ProjectStore {
     this.env = env;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     const file = join(folder, PROJECT_FILE);
-    if (statSync(file, { throwIfNoEntry: false }) === undefined) replaceFile(file, JSON.stringify(project));
+    // A project that was renamed keeps its store, which names the root that was there last.
+    const [stored, text] = [ifThere(() => readFileSync(file, 'utf8')), JSON.stringify(project)];
+    if (stored === null || (stored !== text && existsSync(root))) replaceFile(file, text);
     this.looker = lookerHere({ root, memory: join(folder, 'look'), env });
     this.side = new FolderSide({
       side: 'here',
@@ -112,6 +115,14 @@ export class ProjectStore {
   }
 }
 
+/** The identities of the folders for which a store's agreed states hold. It reads no more of them. */
+export function identitiesIn(folder: string): string[] {
+  const names = ifThere(() => readdirSync(join(folder, 'agreed'))) ?? [];
+  return names.flatMap(
+    (name) => new StoredMap<PairFacts>(join(folder, 'agreed', name, 'facts')).get('')?.identities?.here ?? [],
+  );
+}
+
 export interface PairFacts {
   /** The folder and the tree for which the agreed state holds; see `Look.identity`. */
   readonly identities: Readonly<Record<SideName, string>> | null;
@@ -130,6 +141,10 @@ export interface PairFacts {
   readonly rests: string | null;
   /** How many sources rounds have deleted here while jobs ran that still do. */
   readonly deletions: readonly { readonly atMs: number; readonly count: number }[];
+  /** Renames that are about to be made on one side. After a cut, each is either made or not. */
+  readonly renaming?: { readonly on: SideName; readonly renames: readonly Rename[] } | undefined;
+  /** What preparations have installed in the tree. They can do so again, so it goes with its folder. */
+  readonly prepared?: readonly string[];
 }
 
 const NO_FACTS: PairFacts = {

@@ -23,6 +23,8 @@ export class Report {
   /** See `RoundOutcome.advice`. */
   readonly advice: string[] = [];
   readonly #emptied = new Set<string>();
+  /** Whether each placed path existed before. One that came and went again is no change. */
+  readonly #existed = new Map<string, boolean>();
   readonly #withNewMode = new Set<string>();
   readonly #placedByTop = new Map<string, Set<string>>();
 
@@ -40,11 +42,13 @@ export class Report {
     const top = (after ?? before)?.top;
     if (top !== undefined) this.#placedByTop.set(top, (this.#placedByTop.get(top) ?? new Set<string>()).add(path));
     for (const list of [this.returned, this.deleted]) list.delete(path);
+    const existed = this.#existed.get(path) ?? before !== undefined;
+    this.#existed.set(path, existed);
     if (after !== undefined) {
       if (isNewFolderMode(before, after)) this.#withNewMode.add(path);
       if (!this.#withNewMode.has(folderOf(path))) this.returned.delete(folderOf(path));
       this.returned.add(path);
-    } else if (isFileOrLink(before) || !this.#emptied.has(path)) this.deleted.add(path);
+    } else if (existed && (isFileOrLink(before) || !this.#emptied.has(path))) this.deleted.add(path);
     if (after === undefined) this.#emptied.add(folderOf(path));
   }
 

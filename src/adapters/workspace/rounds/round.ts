@@ -18,6 +18,7 @@ import { bringOutputs } from './outputs.ts';
 import { type ProjectStore, replaceKeys } from './project-store.ts';
 import { dropRecords } from './records.ts';
 import { clearRemovedThere } from './removed-folders.ts';
+import { renameFiles, renameFolders, settleRenames } from './renaming.ts';
 import { namesOfPaths, Report } from './report.ts';
 import { Sender } from './send.ts';
 import { Shelving } from './shelving.ts';
@@ -26,6 +27,8 @@ import { RoundError, TreeClient } from './tree-client.ts';
 
 /** If files change under a round that somebody waits for, it begins again, this often at most. */
 const PASSES_MAX = 3;
+/** After folders were renamed, a pass looks again, and may find renames within them. It does so this often at most. */
+const RENAMINGS_MAX = 3;
 
 type Result = {
   -readonly [K in Exclude<keyof RoundOutcome, 'fault' | 'changes' | 'notices' | 'advice'>]: RoundOutcome[K];
@@ -79,11 +82,12 @@ class Round {
   }
 
   /** @returns `raced` if somebody changed a file while the round was at it */
-  async pass(): Promise<'done' | 'raced'> {
+  async pass(renamingsLeft = RENAMINGS_MAX): Promise<'done' | 'raced'> {
     const parts = this.#parts;
     const { request, pair, report } = parts;
     this.#shelving.endRecord();
     const looks = await lookAtBoth(parts);
+    settleRenames(parts, looks);
     const { running } = looks.there;
     const jobs = request.jobs.map((job) => {
       const stage = job.stage !== 'lost' ? job.stage : running.includes(job.job) ? 'running' : 'cut';
@@ -104,6 +108,8 @@ class Round {
     const isSplit = git.isSplit(changedThere(states).some((path) => states.topOf(path) === null));
     if (isSplit && request.kind === 'outward') throw new RoundError('rests', 'the two sides are on different branches');
     const situation = { looks, states, jobs, verdict, isSplit, git };
+    if (renamingsLeft > 0 && (await renameFolders(parts, situation, this.#shelving)))
+      return this.pass(renamingsLeft - 1);
     const decided = await decide(parts, situation);
     await this.#hashRaised(situation, decided);
     await shelve(parts, situation, decided, this.#shelving);
@@ -183,9 +189,10 @@ class Round {
   async #place(situation: Situation, decided: Decided) {
     const parts = this.#parts;
     const { request, pair } = parts;
-    const { states, looks } = situation;
+    const { looks } = situation;
     const { plan, left } = decided;
-    const unplaced = await placeHere(parts, situation, decided, this.result.atMs);
+    const { states, sent: renamed } = await renameFiles(parts, situation, plan);
+    const unplaced = await placeHere(parts, { ...situation, states }, decided, this.result.atMs);
     this.#shelving.strike(new Set(unplaced.keys()));
     for (const path of unplaced.keys()) plan.delete(path);
     const isQuiet = looks.there.running.length === 0 && this.result.running.length === 0;
@@ -207,7 +214,7 @@ class Round {
     const raced = [...sender.unplaced].filter(
       ([path]) => !sender.unreadable.has(path) && sender.unplaced.get(path) === false,
     );
-    return { unplaced: new Map([...raced, ...unplaced]), sent };
+    return { unplaced: new Map([...raced, ...unplaced]), sent: [...renamed, ...sent] };
   }
 
   /** Stores what later rounds must know of this one. */

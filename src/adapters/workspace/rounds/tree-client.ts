@@ -1,4 +1,5 @@
 import { messageOf } from '../../../base/errors.ts';
+import type { Rename } from '../../../core/workspace/rounds/renames.ts';
 import type { Ask, RoundFault, RoundProgress, RoundRequest } from '../../../ports/rounds.ts';
 import type { Entries, OutReason } from '../../../wire/entry.ts';
 import { type Chunk, MANIFEST_ENTRIES_MAX } from '../../../wire/manifest.ts';
@@ -125,6 +126,15 @@ export class TreeClient implements Side {
       this.#known.list = null;
       throw error;
     }
+  }
+
+  async rename(all: readonly Rename[]): Promise<readonly boolean[]> {
+    const made: boolean[] = [];
+    for (let at = 0; at < all.length; at += PATHS_PER_CALL_MAX) {
+      const renames = all.slice(at, at + PATHS_PER_CALL_MAX);
+      made.push(...this.#oneForEach(renames, (await this.#call({ op: 'rename', renames })).value));
+    }
+    return made;
   }
 
   async writeUvRecords(records: readonly UvRecord[]): Promise<void> {

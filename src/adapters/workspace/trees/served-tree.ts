@@ -16,6 +16,7 @@ import { lookerThere, type RulesThere } from '../look/lookers.ts';
 import { GitSide } from '../repository/git-side.ts';
 import { NO_BYTES } from '../side/call-frame.ts';
 import { FolderSide } from '../side/folder-side.ts';
+import { renameAll } from '../side/renamer.ts';
 import { TreeList } from '../side/tree-list.ts';
 import { writeUvRecords } from '../side/uv-records.ts';
 import type { Room } from './room.ts';
@@ -119,6 +120,8 @@ export class ServedTree {
         this.#told?.notePlaced(call.placings, placed);
         return plain(placed);
       }
+      case 'rename':
+        return plain(renameAll(this.#tree.root, this.#around.trees.owner, 'ours', this.looker, call.renames));
       case 'uv':
         await writeUvRecords(bytesOfText(this.#tree.root), side, call.records);
         return plain(null);
@@ -208,6 +211,7 @@ export class ServedTree {
 function bytesWrittenBy(call: TreeCall, body: Uint8Array): number {
   if (call.op === 'stage')
     return call.parts.reduce<number>((sum, part) => sum + (typeof part === 'number' ? part : part.size), 0);
+  if (call.op === 'rename') return call.renames.length * ENTRY_BYTES;
   if (call.op === 'uv') return call.records.reduce((sum, { text }) => sum + text.length, 0);
   if (call.op !== 'place') return body.length;
   return body.length + call.placings.filter(({ seen }) => seen === undefined).length * ENTRY_BYTES;

@@ -1,0 +1,196 @@
+import {
+  afterRenames,
+  type Moved,
+  movedBy,
+  movedEntry,
+  type Rename,
+  renamedFiles,
+  renamedFolders,
+  renamedPath,
+} from '../../../core/workspace/rounds/renames.ts';
+import { type At, FOLDER, foldersAbove, type SideName } from '../../../core/workspace/rounds/states.ts';
+import { waitingChanges } from '../../../core/workspace/rounds/waiting.ts';
+import { DecidedSecrets, judgeSecret } from '../../../core/workspace/secret-files.ts';
+import { isEnvironment } from '../../../core/workspace/sent-dependencies.ts';
+import type { OutReason } from '../../../wire/entry.ts';
+import { nameOf } from '../../../wire/tree-path.ts';
+import { OWNER_READS } from '../files/folder-modes.ts';
+import type { StoredMap } from '../files/stored-map.ts';
+import { renameAll } from '../side/renamer.ts';
+import type { Compared, Looks, RoundParts } from './compare.ts';
+import { type Situation, waitRulesOf } from './decide.ts';
+import { Fetcher } from './fetcher.ts';
+import { shelve } from './home.ts';
+import type { Shelving } from './shelving.ts';
+
+/**
+ * Makes one side's renames on the other side, and gives the agreed state the new names. A folder moves before anything
+ * is decided, with all that is in it, and the round looks again. A file moves in place of a planned deletion and copy.
+ * A rename that is left out here still travels, as that deletion and copy.
+ */
+
+/** The version of the protocol from which a node renames files in its trees. */
+const RENAMES_PROTOCOL = 4;
+
+const canRenameThere = ({ request, tree }: RoundParts): boolean =>
+  request.isMirror !== true && tree.speaks(RENAMES_PROTOCOL);
+
+/** Finds out which renames a round that was cut off has made. Call it before the looks are compared. */
+export function settleRenames(parts: RoundParts, looks: Looks): void {
+  const { renaming } = parts.pair.facts;
+  if (renaming === undefined) return;
+  const { entries, out } = looks[renaming.on];
+  const has = (path: string): boolean => entries.has(path) || out.has(path);
+  // If that is in doubt, the files at both names count as new, and so all of them stay.
+  agreeOn(
+    parts,
+    renaming.renames.filter(({ from, to }) => has(to) && !has(from)),
+  );
+}
+
+/** @returns the renames that were made */
+async function renameOn(parts: RoundParts, on: SideName, renames: readonly Rename[]): Promise<Rename[]> {
+  const { store, tree, pair } = parts;
+  if (renames.length === 0) return [];
+  pair.update({ renaming: { on, renames } });
+  pair.flush();
+  const results =
+    on === 'here' ? renameAll(store.project.root, null, 'theirs', store.looker, renames) : await tree.rename(renames);
+  const made = renames.filter((_, at) => results[at] === true);
+  agreeOn(parts, made);
+  return made;
+}
+
+/** It can be repeated after a crash, since the old names go last. */
+function agreeOn({ store, pair }: RoundParts, renames: readonly Rename[]): void {
+  const rekey = <V>(map: StoredMap<V>, valueOf = (moved: Moved<V>): V => moved.value): void => {
+    const all = movedBy(renames, map.all);
+    for (const moved of all) map.set(moved.to, valueOf(moved));
+    for (const { from } of all) map.set(from, null);
+    map.flush();
+  };
+  rekey(pair.agreed, movedEntry);
+  for (const map of [pair.owed, pair.renewed, pair.arrived, store.made]) rekey<unknown>(map);
+  pair.update({ renaming: undefined });
+  pair.flush();
+}
+
+/** Makes the renames of files that a plan stands for. @returns the states afterwards, and the paths changed there */
+export async function renameFiles(parts: RoundParts, { states, looks }: Situation, plan: ReadonlyMap<string, At>) {
+  // A secret has other permissions on the two sides.
+  const isOpen = ({ from, to }: Rename): boolean => !looks.here.secrets.has(from) && !looks.here.secrets.has(to);
+  const found = (on: SideName): Rename[] => (states.isStateless ? [] : renamedFiles(states, plan, on).filter(isOpen));
+  const [inward, outward] = [found('here'), canRenameThere(parts) ? found('there') : []];
+  const here = await renameOn(parts, 'here', inward);
+  for (const { from, to } of here) {
+    parts.report.placed(from, states.here.get(from), undefined);
+    parts.report.placed(to, undefined, plan.get(to));
+  }
+  const there = await renameOn(parts, 'there', outward);
+  const after: Compared = {
+    ...states,
+    here: afterRenames(states.here, here),
+    there: afterRenames(states.there, there),
+  };
+  return { states: after, sent: there.flatMap(({ from, to }) => [from, to]) };
+}
+
+/** Makes the renames of folders, on one side at a time. @returns whether the looks are outdated by that */
+export async function renameFolders(parts: RoundParts, situation: Situation, shelving: Shelving): Promise<boolean> {
+  const { states, isSplit } = situation;
+  if (states.isStateless || isSplit) return false;
+  const outward = canRenameThere(parts) ? harmless(parts, situation, 'there', renamedFolders(states, 'here')) : [];
+  const sent = await renameOn(parts, 'there', outward);
+  if (sent.length > 0) renewBuilt(parts, states, 'there', sent);
+  if (sent.length > 0 || parts.request.kind !== 'full') return sent.length > 0;
+  const inward = await unheld(parts, situation, harmless(parts, situation, 'here', renamedFolders(states, 'there')));
+  const brought = inward.length === 0 ? [] : await bringFolders(parts, situation, inward, shelving);
+  renewBuilt(parts, states, 'here', brought);
+  return brought.length > 0;
+}
+
+/** Picks the renames by which nothing on that side gets out of the rule that keeps it there, or that ignores it. */
+function harmless(parts: RoundParts, { states, looks }: Situation, on: SideName, found: readonly Rename[]): Rename[] {
+  if (found.length === 0) return [];
+  const { here, there } = looks;
+  const decided = new DecidedSecrets(parts.request.scan.secrets);
+  const staysOut = ({ from, to, value: why }: Moved<OutReason>): boolean => {
+    if (why === 'work_tree') return false;
+    if (why === 'secret') {
+      const verdict = judgeSecret(to, false);
+      const isSent = (decided.ofName(to) ?? decided.ofFolders(to)) === 'send';
+      return verdict !== 'plain' && verdict === judgeSecret(from, true) && !isSent;
+    }
+    // A virtual environment works at one path only, so it had better be made anew.
+    if (on === 'there' && why === 'dependency' && isEnvironment(from) && there.running.length === 0) return false;
+    const isMade = why === 'cache' || why === 'dependency';
+    const isByName = why === 'ignore_file' || why === 'option' || (isMade && on === 'there');
+    return !isByName || here.out.has(to) || here.leavesOut(to, true) || here.leavesOut(to, false);
+  };
+  const doubted = new Set(movedBy(found, looks[on].out).flatMap((moved) => (staysOut(moved) ? [] : moved.by)));
+  for (const { from, to, value, by } of movedBy(found, states[on])) {
+    const isFolder = value.kind === 'folder';
+    const isExposed = value.top === from && !here.entries.has(to) && here.topOf(to, isFolder) === null;
+    const isLocked = isFolder && ((value.mode ?? OWNER_READS) & OWNER_READS) !== OWNER_READS;
+    if (on === 'there' ? isExposed : isLocked) doubted.add(by);
+  }
+  // Git's agreed state goes by the folder of each repository.
+  const repositories = [...here.repositories, ...there.repositories].map((folder) => [folder, true] as const);
+  for (const { by } of movedBy(found, repositories)) doubted.add(by);
+  return found.filter((rename) => {
+    const top = states.topOf(rename.from);
+    const isAlike = states.topOf(rename.to) === (top && renamedPath(top, rename));
+    const isPlain = top === null || !(states.builds.has(top) || here.isInstalled(top));
+    return isAlike && isPlain && !doubted.has(rename) && !looks[on].out.has(rename.to);
+  });
+}
+
+/** Picks the renames of which nothing would be held back, not even what only this side has in the folder. */
+async function unheld(parts: RoundParts, situation: Situation, found: readonly Rename[]): Promise<Rename[]> {
+  if (found.length === 0) return [];
+  const { states, looks } = situation;
+  const unseen = [...looks.here.out.keys()].map((path) => [path, FOLDER] as const);
+  const moved = movedBy(found, [...states.here, ...unseen]);
+  const rules = await waitRulesOf(parts, situation);
+  const heldOf = (there: Compared['there'], changed: ReadonlySet<string>, more: Partial<typeof rules>): string[] => [
+    ...waitingChanges({ ...states, there, changed }, { ...rules, ...more }).waits.keys(),
+  ];
+  const arriving = new Map([...states.there, ...moved.map(({ to, value }) => [to, value] as const)]);
+  const held = [
+    ...heldOf(states.there, states.changed, {}),
+    ...heldOf(arriving, new Set(moved.map(({ to }) => to)), { verdict: null }),
+  ];
+  const touched = new Set(held.flatMap((path) => [path, ...foldersAbove(path)]));
+  return found.filter(({ from, to }) => !touched.has(from) && !touched.has(to));
+}
+
+/** For `diff`, `undo` and the job's `changes`, a rename is the deletion of the agreed files and the making of new ones. */
+async function bringFolders(parts: RoundParts, situation: Situation, found: readonly Rename[], shelving: Shelving) {
+  const { store, pair, report } = parts;
+  const { here, there, agreed, changed } = situation.states;
+  const moved = movedBy(found, here).filter(({ from }) => agreed.has(from) && changed.has(from));
+  const newAbove = (renames: readonly Rename[]): string[] =>
+    renames.flatMap(({ to }) => foldersAbove(to)).filter((folder) => !here.has(folder));
+  const plan = new Map<string, At>(newAbove(found).map((folder) => [folder, there.get(folder)]));
+  for (const one of moved) plan.set(one.from, undefined).set(one.to, movedEntry(one));
+  const left = new Set<string>();
+  const nothingElse = { waits: new Map(), losers: [], units: new Map(), fetcher: new Fetcher(parts, here) };
+  await shelve(parts, situation, { ...nothingElse, plan, left }, shelving);
+  const made = new Set(await renameOn(parts, 'here', found));
+  shelving.strike(new Set(moved.flatMap(({ from, to, by }) => (made.has(by) ? [] : [from, to]))));
+  // The modes that the new folders have there arrive as changes of these.
+  for (const [folder, entry] of await store.side.entriesAt(newAbove([...made]))) pair.agreed.set(folder, entry);
+  const done = moved.filter(({ by }) => made.has(by)).sort((one, other) => (one.from < other.from ? -1 : 1));
+  for (const { from, value } of done.toReversed()) report.placed(from, value, undefined);
+  for (const { to, value } of done) report.placed(to, undefined, value);
+  return [...made];
+}
+
+/** A build that stays on its side may hold products of an earlier folder of the new name, which must not pass for new. */
+function renewBuilt({ pair }: RoundParts, states: Compared, on: SideName, made: readonly Rename[]): void {
+  if (states.bound.size === 0 || made.length === 0) return;
+  const built = [...states[on]].filter(([, { kind, top }]) => kind === 'folder' && states.bound.has(top ?? ''));
+  const names = new Set(built.map(([path]) => nameOf(path)));
+  const stale = made.filter(({ to }) => names.has(nameOf(to)));
+  for (const { to, value } of movedBy(stale, states[on])) if (value.top === undefined) pair.renewed.set(to, true);
+}

@@ -1,0 +1,53 @@
+import { lstatSync, renameSync } from 'node:fs';
+import { systemCodeOf } from '../../../base/errors.ts';
+import type { Rename } from '../../../core/workspace/rounds/renames.ts';
+import { foldedPath, folderOf, nameOf } from '../../../wire/tree-path.ts';
+import { listNames } from '../files/byte-files.ts';
+import { isDiskFull } from '../files/file-content.ts';
+import { at, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
+
+/** Renames files and folders of a project or a tree, through no link. @returns for each whether it was done */
+export function renameAll(
+  root: string,
+  owner: TreeOwner,
+  whose: 'ours' | 'theirs',
+  looker: { rest(): void },
+  renames: readonly Rename[],
+): boolean[] {
+  // Reports of changes may come late, and a look that still showed the old names would take the renames back.
+  looker.rest();
+  return renames.map((rename) => {
+    const [source, target] = [new TreeFolders(root, owner, whose), new TreeFolders(root, owner, whose)];
+    try {
+      return renameOne(source, target, rename);
+    } finally {
+      for (const folders of [target, source]) folders.close();
+    }
+  });
+}
+
+/**
+ * Gives a file or folder a name at which nothing lies, and makes the folders above that name. Nothing is replaced.
+ * @param source and @param target open the same root. They are two, since both folders must be open at once
+ * @returns false if it can't be done, such as across disks. The round then deletes and copies, and tells of faults
+ * @throws the system's error if the disk is full
+ */
+function renameOne(source: TreeFolders, target: TreeFolders, { from, to }: Rename): boolean {
+  try {
+    const old = source.find(from);
+    if (old === null || lstatSync(old, { throwIfNoEntry: false }) === undefined) return false;
+    // A file in the place of a folder stays, so that making the folder fails.
+    const prefix = target.make(folderOf(to), () => undefined);
+    const where = at(prefix, nameOf(to));
+    if (lstatSync(where, { throwIfNoEntry: false }) !== undefined) {
+      // A disk that ignores case finds the very same file by its new spelling, but does not list it so.
+      const isRespelled = foldedPath(from) === foldedPath(to) && folderOf(from) === folderOf(to);
+      if (!isRespelled || listNames(prefix).includes(nameOf(to))) return false;
+    }
+    renameSync(old, where);
+    return true;
+  } catch (error) {
+    if (systemCodeOf(error) === '' || isDiskFull(error)) throw error;
+    return false;
+  }
+}

@@ -1,0 +1,144 @@
+import type { Entries, Entry } from '../../../wire/entry.ts';
+import { foldedPath, folderOf, isWithin, nameOf } from '../../../wire/tree-path.ts';
+import { type At, fileOf, foldersAbove, isSame, pathsWhere, type SideName, type States } from './states.ts';
+
+/**
+ * Finds renames. No look sees one happen, but a rename keeps the sizes and times of files, while a copy or a checkout
+ * gives them new times. What is not found, or could mean two things, travels as a deletion and a new file.
+ */
+
+export interface Rename {
+  readonly from: string;
+  readonly to: string;
+}
+
+/** A size and time that more files of one name share than this tell nothing, as after unpacking an archive. */
+const LOOKALIKES_MAX = 16;
+
+export const otherSide = (side: SideName): SideName => (side === 'here' ? 'there' : 'here');
+
+/** Something at or below the `from` of a rename, with the path that it has afterwards. */
+export interface Moved<V> extends Rename {
+  readonly value: V;
+  readonly by: Rename;
+}
+
+/** Lists what these renames move of a map by paths. */
+export function movedBy<V>(renames: readonly Rename[], map: Iterable<readonly [string, V]>): Moved<V>[] {
+  const byOldName = new Map(renames.map((rename) => [rename.from, rename]));
+  const moved: Moved<V>[] = [];
+  for (const [from, value] of renames.length === 0 ? [] : map) {
+    const by = byOldName.get([from, ...foldersAbove(from)].find((one) => byOldName.has(one)) ?? '');
+    if (by !== undefined) moved.push({ from, to: renamedPath(from, by), value, by });
+  }
+  return moved;
+}
+
+export const renamedPath = (path: string, { from, to }: Rename): string =>
+  `${path}/`.startsWith(`${from}/`) ? to + path.slice(from.length) : path;
+
+/** An entry names other paths, which may move with it. */
+export function movedEntry({ value, by }: Moved<Entry>): Entry {
+  const top = value.top === undefined ? {} : { top: renamedPath(value.top, by) };
+  const twin = fileOf(value)?.twin;
+  return { ...value, ...top, ...(twin === undefined ? {} : { twin: renamedPath(twin, by) }) };
+}
+
+/** What a side holds once these renames are made there. */
+export function afterRenames(entries: Entries, renames: readonly Rename[]): Entries {
+  if (renames.length === 0) return entries;
+  const after = new Map(entries);
+  for (const moved of movedBy(renames, entries)) after.set(moved.to, movedEntry(moved)).delete(moved.from);
+  return after;
+}
+
+function grouped(paths: Iterable<string>, keysOf: (path: string) => string | string[]): Map<string, string[]> {
+  const groups = new Map<string, string[]>();
+  for (const path of paths) {
+    for (const key of [keysOf(path)].flat()) {
+      const group = groups.get(key) ?? [];
+      groups.set(key, group);
+      group.push(path);
+    }
+  }
+  return groups;
+}
+
+export const stampOf = (entry: At): string => `${fileOf(entry)?.size} ${fileOf(entry)?.timeUs}`;
+
+/**
+ * Finds the folders that one side has renamed, and that the other side still has by their old name. A new folder is a
+ * vanished one if their names differ only in case, or if it has half of that one's files, and one of them untouched.
+ * The renames don't lie within each other.
+ */
+export function renamedFolders(states: States, side: SideName): Rename[] {
+  const { agreed, changed } = states;
+  const [own, other] = [states[side], states[otherSide(side)]];
+  const isGone = (path: string): boolean => agreed.has(path) && !own.has(path);
+  const isNew = (path: string): boolean => own.has(path) && !agreed.has(path);
+  const gone = new Set([...changed].filter((path) => isGone(path) && other.get(path)?.kind === 'folder'));
+  if (gone.size === 0) return [];
+  const made = new Set([...changed].filter((path) => isNew(path) && own.get(path)?.kind === 'folder'));
+  const lost = filesIn(agreed, [...changed].filter(isGone));
+  const markOn = (entries: Entries) => (path: string) => `${stampOf(entries.get(path))} ${nameOf(path)}`;
+  const lookalikes = grouped(filesIn(own, [...changed].filter(isNew)), markOn(own));
+  const held = grouped(lost, foldersAbove);
+  // For each vanished folder: how many of its files lie untouched in which new folder.
+  const votes = new Map<string, Map<string, number>>();
+  const vote = (from: string, to: string, count: number): void => {
+    const counts = votes.get(from) ?? new Map<string, number>();
+    votes.set(from, counts.set(to, (counts.get(to) ?? 0) + count));
+  };
+  for (const path of lost) {
+    const matches = lookalikes.get(markOn(agreed)(path)) ?? [];
+    for (const match of matches.length > LOOKALIKES_MAX ? [] : matches) {
+      for (let [from, to] = [folderOf(path), folderOf(match)]; gone.has(from) && made.has(to);) {
+        vote(from, to, 1);
+        if (nameOf(from) !== nameOf(to)) break;
+        [from, to] = [folderOf(from), folderOf(to)];
+      }
+    }
+  }
+  const spellings = grouped(made, foldedPath);
+  for (const from of gone) for (const to of spellings.get(foldedPath(from)) ?? []) vote(from, to, Infinity);
+  const found = [...votes].flatMap(([from, counts]) => {
+    const [[to, count] = ['', 0], [, second] = ['', 0]] = [...counts].sort(
+      ([, a], [, b]) => Number(a < b) - Number(a > b),
+    );
+    const files = held.get(from) ?? [];
+    const kept = files.filter((path) => own.has(renamedPath(path, { from, to })));
+    const isClear = count > second && (count === Infinity || 2 * kept.length >= files.length);
+    return isClear && !other.has(to) && agreed.get(from)?.kind === 'folder' ? [{ from, to }] : [];
+  });
+  // Folders that were poured into one were not renamed.
+  const byTarget = grouped(
+    found.map(({ to }) => to),
+    (to) => to,
+  );
+  const single = found.filter(({ to }) => byTarget.get(to)?.length === 1);
+  const ends = new Set(single.flatMap(({ from, to }) => [from, to]));
+  return single.filter(({ from, to }) => !isWithin(folderOf(from), ends) && !isWithin(folderOf(to), ends));
+}
+
+const filesIn = (entries: Entries, paths: readonly string[]): string[] =>
+  paths.filter((path) => entries.get(path)?.kind === 'file');
+
+/**
+ * Finds the files that a plan deletes on one side and makes anew by another name, since the other side has renamed
+ * them. A file must have its old size, time and hash, and must be unchanged on the side that is to follow.
+ */
+export function renamedFiles(states: States, plan: ReadonlyMap<string, At>, on: SideName): Rename[] {
+  const { agreed } = states;
+  const [own, other] = [states[on], states[otherSide(on)]];
+  const isPlain = (entry: At): boolean => entry?.kind === 'file' && entry.twin === undefined;
+  const gone = pathsWhere(plan, (entry, path) => entry === undefined && isPlain(own.get(path)) && !other.has(path));
+  if (gone.length === 0) return [];
+  const markOf = (entry: At): string => `${stampOf(entry)} ${fileOf(entry)?.hash}`;
+  const untouched = gone.filter((path) => isSame(own.get(path), agreed.get(path)));
+  const sources = grouped(untouched, (path) => markOf(agreed.get(path)));
+  const made = pathsWhere(plan, (entry, path) => isPlain(entry) && !own.has(path) && !agreed.has(path));
+  return [...grouped(made, (path) => markOf(other.get(path)))].flatMap(([mark, [to, ...more]]) => {
+    const [from, ...others] = sources.get(mark) ?? [];
+    return from !== undefined && to !== undefined && more.length + others.length === 0 ? [{ from, to }] : [];
+  });
+}
