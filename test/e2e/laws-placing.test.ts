@@ -31,6 +31,13 @@ describe.runIf(existsSync(OTHER_DISK))('a project on another file system than ME
     expect(['a', 'b', 'gone', 'new'].map((path) => p.text(path))).toEqual(['edited\n', 'b\n', 'x\n', null]);
     expect(await p.here.only('find . -name ".meshwork-*"')).toBe('');
   });
+
+  it('loses the folders that a command removes or replaces', async () => {
+    const p = await projectOnOtherDisk({ 'gone/below/a': 'a\n', 'replaced/b': 'b\n' });
+    await p.run('n1', 'rm -r gone replaced; echo file > replaced');
+    expect([existsSync(join(p.root, 'gone')), p.text('replaced')]).toEqual([false, 'file\n']);
+    await p.expectOneFolder();
+  });
 });
 
 describe('the only copy of a file', () => {

@@ -39,7 +39,7 @@ interface Note {
 
 /**
  * Keeps the files that a round replaces or deletes until nobody can write to them any more. A process may have opened
- * one just before; what it still writes is a change. Files lie in the side's private folder, or beside their old place
+ * one just before; what it still writes is a change. Files lie in the side's private folder, or in the project
  * if that is on another disk.
  */
 export class Displaced {
@@ -143,20 +143,23 @@ export class Displaced {
   #putAside(path: string, where: Buffer, note: Note, put: (to: Buffer) => void): string {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     const name = this.#nextName();
+    const tryAt = (aside: string, to: Buffer, codes: readonly string[]): string | null => {
+      this.#notes.set(aside, note);
+      if (aside.startsWith(`${this.#root}/`)) this.#notes.flush();
+      try {
+        put(to);
+        return aside;
+      } catch (error) {
+        this.#notes.set(aside, null);
+        if (!codes.includes(systemCodeOf(error))) throw error;
+        return null;
+      }
+    };
     const own = `${bytesOfText(this.#folder)}/${name}`;
-    try {
-      this.#notes.set(own, note);
-      put(pathOf(own));
-      return own;
-    } catch (error) {
-      this.#notes.set(own, null);
-      if (systemCodeOf(error) !== OTHER_DISK) throw error;
-    }
-    const near = `${this.#root}/${below(folderOf(path), name)}`;
-    this.#notes.set(near, note);
-    this.#notes.flush();
-    put(beside(where, name));
-    return near;
+    // In the project's own folder, the file keeps no other folder from being removed.
+    const [top, near] = [`${this.#root}/${name}`, `${this.#root}/${below(folderOf(path), name)}`];
+    const aside = tryAt(own, pathOf(own), [OTHER_DISK]) ?? tryAt(top, pathOf(top), [OTHER_DISK, 'EACCES']);
+    return aside ?? tryAt(near, beside(where, name), []) ?? near;
   }
 
   #nextName(): string {

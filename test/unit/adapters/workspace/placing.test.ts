@@ -1,0 +1,125 @@
+import type * as Fs from 'node:fs';
+import { appendFileSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { hashOf } from '../../../../src/adapters/workspace/files/file-content.ts';
+import { lookerThere } from '../../../../src/adapters/workspace/look/lookers.ts';
+import { FolderSide } from '../../../../src/adapters/workspace/side/folder-side.ts';
+import { clearOn, placeOn } from '../../../../src/adapters/workspace/side/only-copy.ts';
+import type { Placing } from '../../../../src/wire/tree-calls.ts';
+import { readTree, temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+
+/** Is called before each call that changes the file with this inode. A write that it fails is half done. */
+const disk = vi.hoisted(() => ({ ino: 0, onChange: (): void => undefined, isDead: false }));
+vi.mock('node:fs', async (original) => {
+  const fs = await original<typeof Fs>();
+  const change = (fd: number, half?: () => void): void => {
+    if (disk.isDead) throw new Error('the process is dead');
+    try {
+      if (fs.fstatSync(fd).ino === disk.ino) disk.onChange();
+    } catch (error) {
+      half?.();
+      throw error;
+    }
+  };
+  return {
+    ...fs,
+    ftruncateSync: (fd: number, size: number) => (change(fd), fs.ftruncateSync(fd, size)),
+    futimesSync: (fd: number, atime: number, mtime: number) => {
+      if (disk.isDead) throw new Error('the process is dead');
+      fs.futimesSync(fd, atime, mtime);
+    },
+    writeSync: (fd: number, bytes: Uint8Array, at: number, length: number, position: number | null) => {
+      change(fd, () => fs.writeSync(fd, bytes, at, length >> 1, position));
+      return fs.writeSync(fd, bytes, at, length, position);
+    },
+  };
+});
+afterEach(() => void Object.assign(disk, { ino: 0, isDead: false }));
+
+const temporary = temporaryFolders();
+
+function folderWith(files: Record<string, string>) {
+  const [root, own] = [temporary(), temporary()];
+  writeTree(root, files);
+  const start = (): FolderSide => {
+    const memory = lookerThere({ root, memory: join(own, 'look') });
+    return new FolderSide({ side: 'there', root, own, memory, owner: null, isQuiet: () => false });
+  };
+  const side = start();
+  const placingOf = async (path: string, text: string): Promise<Placing> => {
+    const facts = { size: text.length, mode: 0o644, timeUs: 1e15, hash: hashOf(Buffer.from(text)) };
+    const entry = { kind: 'file', ...facts, isRewritten: true } as const;
+    return { path, seen: (await side.entriesAt([path])).get(path), entry, content: text.length };
+  };
+  return { root, side, start, placingOf };
+}
+
+it('leaves what may be an only copy, and changes the rest', async () => {
+  const { root, side, placingOf } = folderWith({ only: 'only', spare: 'spare', 'kept/a': 'a', 'cache/b': 'b' });
+  const whySpare = (path: string) => (['spare', 'cache'].includes(path) ? 'agreed' : null);
+  const placings = await Promise.all(['only', 'spare', 'new'].map((path) => placingOf(path, path.toUpperCase())));
+  const placed = await placeOn(side, { placings, body: Buffer.from('ONLYSPARENEW'), areClocksApart: false }, whySpare);
+  await clearOn(side, ['kept', 'cache'], whySpare);
+  expect(placed).toEqual(['it would destroy an only copy', true, true]);
+  expect(readTree(root)).toEqual({ only: 'only', spare: 'SPARE', new: 'NEW', 'kept/a': 'a' });
+});
+
+describe('a write in place', () => {
+  const LONG = 'an old line\n'.repeat(50_000);
+  const CHANGES = {
+    grows: LONG + 'a new line\n'.repeat(50_000),
+    'is rewritten': LONG.toUpperCase(),
+    'is rewritten and grows': `${LONG.toUpperCase()}the end\n`,
+    'is rewritten and shrinks': LONG.toUpperCase().slice(0, 300_000),
+  };
+
+  /** Fails the nth change of the file. @returns null if there are fewer */
+  async function cutOff(text: string, nth: number, how: 'error' | 'kill') {
+    const { root, side, start, placingOf } = folderWith({ f: LONG });
+    const file = join(root, 'f');
+    const placing = await placingOf('f', text);
+    let count = 0;
+    disk.ino = statSync(file).ino;
+    disk.onChange = () => {
+      if (++count !== nth) return;
+      disk.isDead = how === 'kill';
+      throw Object.assign(new Error('cut off'), { code: 'EIO' });
+    };
+    await Promise.allSettled([side.place([placing], Buffer.from(text), false)]);
+    Object.assign(disk, { ino: 0, isDead: false });
+    if (count < nth) expect(readFileSync(file, 'utf8') === text).toBe(true);
+    return count < nth ? null : { file, seen: placing.seen, next: how === 'kill' ? start() : side };
+  }
+
+  it.each(Object.entries(CHANGES))('is taken back wherever it is cut off, if the file %s', async (_, text) => {
+    for (const how of ['error', 'kill'] as const) {
+      let nth = 1;
+      for (let cut; (cut = await cutOff(text, nth, how)) !== null; nth++) {
+        if (how === 'kill') await cut.next.finish();
+        expect(readFileSync(cut.file, 'utf8') === LONG, `${how} at change ${nth}`).toBe(true);
+        expect((await cut.next.entriesAt(['f'])).get('f')).toEqual(cut.seen);
+      }
+      expect(nth).toBeGreaterThan(3);
+    }
+  });
+
+  it('is not taken back over a later edit', async () => {
+    const cut = await cutOff(CHANGES['is rewritten'], 2, 'kill');
+    writeFileSync(cut?.file ?? '', 'mine\n');
+    await cut?.next.finish();
+    expect(readFileSync(cut?.file ?? '', 'utf8')).toBe('mine\n');
+  });
+
+  it('keeps a line whole that somebody appends in the same instant', async () => {
+    const { root, side, placingOf } = folderWith({ f: 'one\nthere\n' });
+    const [file, text] = [join(root, 'f'), 'one\nfrom here, longer\nthere\n'];
+    disk.ino = statSync(file).ino;
+    disk.onChange = () => {
+      disk.ino = 0;
+      appendFileSync(file, 'meanwhile\n');
+    };
+    expect(await side.place([await placingOf('f', text)], Buffer.from(text), false)).toEqual([true]);
+    expect(readFileSync(file, 'utf8')).toBe(`${text}meanwhile\n`);
+  });
+});
