@@ -18,7 +18,7 @@ describe.runIf(hasSlurm())('a Slurm cluster as one node', () => {
     slurm = new TestSlurm();
     await slurm.start();
     mesh = await TestMesh.start(['desk', 'hpc'], {
-      env: { hpc: { ...slurm.nodeEnv, MESHWORK_EXEC_LAUNCHER_OPTIONS: '--partition=short' } },
+      env: { hpc: { ...slurm.nodeEnv, MESHWORK_EXEC_LAUNCHER_OPTIONS: '--partition=short,--mem-per-cpu=10M' } },
       upFlags: { hpc: ['--slots', '2'] },
       facts: { desk: { cpu_percent: 95 }, hpc: { cores: 1, cpu_percent: 99, load_1m: 50 } },
     });
@@ -89,6 +89,25 @@ describe.runIf(hasSlurm())('a Slurm cluster as one node', () => {
     const ran = await record(`squeue -h -j $SLURM_JOB_ID -o '%j %P %C %m %f %l %b'`, flags);
     expect(ran['stdout']).toMatch(new RegExp(`^${String(ran['job_id'])} short 2 100M fast 3:00 .*gpu:1`));
     expect(JSON.stringify(await record('true', ['--cpus', '5']))).toContain('5 are required');
+  });
+
+  it('asks for no more time than the partition allows', async () => {
+    expect(await record('squeue -h -j $SLURM_JOB_ID -o %l', ['--timeout', '1h'])).toMatchObject({
+      stdout: '1:00:00\n',
+    });
+  });
+
+  it('takes no commands if srun rejects an option', async () => {
+    const env = { typo: { ...slurm.nodeEnv, MESHWORK_EXEC_LAUNCHER_OPTIONS: '--acount=lab' } };
+    const typo = new TestNode(mesh.folder('typo'), 'typo', { env });
+    await typo.begin();
+    try {
+      const { nodes } = await typo.sees('the fault', ({ notices }) => notices.join().includes('--acount=lab'));
+      expect(nodes).toMatchObject([{ status: 'overloaded' }]);
+      expect((await typo.run(['run', '--local', '--', 'true'])).stderr.toString()).toContain('takes no commands now');
+    } finally {
+      await typo.end();
+    }
   });
 
   it('prepares dependencies on the login machine', async () => {

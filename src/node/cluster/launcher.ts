@@ -11,7 +11,7 @@ type Variables = Readonly<Record<string, string>>;
 
 /** The cluster sets these variables for each job. A caller that runs in a cluster's job would pass on wrong values. */
 const OF_THE_CLUSTER =
-  /^(?:SLURM_(?!(?:CONF|CONF_SERVER|ACCOUNT|QOS)$)|SLURMD_|SRUN_|(?:CUDA|ROCR)_VISIBLE_DEVICES$|GPU_DEVICE_ORDINAL$)/;
+  /^(?:SLURM_(?!(?:CONF|CONF_SERVER|ACCOUNT|QOS|PARTITION|CLUSTERS)$)|SLURMD_|SRUN_|(?:CUDA|ROCR)_VISIBLE_DEVICES$|GPU_DEVICE_ORDINAL$)/;
 
 export const withoutClusterVariables = (env: Variables): Variables =>
   Object.fromEntries(Object.entries(env).filter(([name]) => !OF_THE_CLUSTER.test(name)));

@@ -1,8 +1,8 @@
 import { MIB } from '../../base/units.ts';
 
-/** One line for each machine in each partition. */
-export const SINFO_WORDS = ['--noheader', '--Node', '--format=%N|%P|%C|%m|%G|%f'];
-export const SQUEUE_WORDS = ['--noheader', '--me', '--states=PENDING', '--format=%j|%r'];
+/** One line for each machine in each partition. Without `--all`, hidden partitions and their jobs are left out. */
+export const SINFO_WORDS = ['--noheader', '--all', '--Node', '--format=%N|%P|%C|%m|%G|%f|%l'];
+export const SQUEUE_WORDS = ['--noheader', '--all', '--me', '--states=PENDING', '--format=%j|%r'];
 
 export interface Machine {
   readonly cpus: number;
@@ -12,6 +12,14 @@ export interface Machine {
   readonly memoryBytes: number;
   readonly gpus: readonly string[];
   readonly features: readonly string[];
+  /** The longest time limit of its partitions; Infinity if one has none. */
+  readonly minutesMax: number;
+}
+
+/** Reads a limit such as `30:00`, `1:00:00` or `2-00:00:00`. Other words, such as `infinite`, mean that there is none. */
+function minutesOf(limit: string): number {
+  const [, days = 0, hours = 0, minutes = Infinity] = /^(?:(\d+)-)?(?:(\d+):)?(\d+):\d+$/.exec(limit) ?? [];
+  return (Number(days) * 24 + Number(hours)) * 60 + Number(minutes);
 }
 
 const listOf = (text: string): string[] => (text === '(null)' ? [] : text.split(',').filter((item) => item !== ''));
@@ -20,7 +28,9 @@ const listOf = (text: string): string[] => (text === '(null)' ? [] : text.split(
 export function machinesOf(sinfo: string, partitions: readonly string[] | null): Machine[] {
   const machines = new Map<string, Machine>();
   for (const line of sinfo.split('\n')) {
-    const [name = '', partition = '', cpus = '', memory = '', gres = '', features = ''] = line.trim().split('|');
+    const [name = '', partition = '', cpus = '', memory = '', gres = '', features = '', limit = ''] = line
+      .trim()
+      .split('|');
     const counts = /^(\d+)\/(\d+)\/\d+\/(\d+)$/.exec(cpus);
     const isUsed = partitions?.includes(partition.replace(/\*$/, '')) ?? partition.endsWith('*');
     if (counts === null || !isUsed) continue;
@@ -31,6 +41,7 @@ export function machinesOf(sinfo: string, partitions: readonly string[] | null):
       memoryBytes: (Number.parseInt(memory, 10) || 0) * MIB,
       gpus: listOf(gres.replace(/\([^)]*\)/g, '')).filter((item) => /^gpu(:|$)/.test(item)),
       features: listOf(features),
+      minutesMax: Math.max(minutesOf(limit), machines.get(name)?.minutesMax ?? 0),
     });
   }
   return [...machines.values()];
@@ -40,14 +51,4 @@ export function machinesOf(sinfo: string, partitions: readonly string[] | null):
 export function reasonsOf(squeue: string): Map<string, string> {
   const rows = squeue.split('\n').map((line) => line.trim().split('|'));
   return new Map(rows.flatMap(([name = '', reason]) => (reason === undefined ? [] : [[name, reason]])));
-}
-
-/** The value of the last option of srun that has one of these names, as in `--partition=a`, `-p a` or `-pa`. */
-export function optionIn(options: readonly string[], long: string, short: string): string | null {
-  const values = options.flatMap((word, at) => {
-    if (word === long || word === short) return options[at + 1] ?? [];
-    if (word.startsWith(`${long}=`)) return word.slice(long.length + 1);
-    return word.startsWith(short) ? word.slice(short.length) : [];
-  });
-  return values.at(-1) ?? null;
 }

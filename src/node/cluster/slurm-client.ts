@@ -6,10 +6,13 @@ import { err, ok, type Result } from '../../base/result.ts';
 import { MIB, MS_PER_SECOND } from '../../base/units.ts';
 import { runProgram } from '../../host/run-program.ts';
 import { withoutClusterVariables } from './launcher.ts';
-import { type Machine, machinesOf, optionIn, reasonsOf, SINFO_WORDS, SQUEUE_WORDS } from './slurm-answers.ts';
+import { type Machine, machinesOf, reasonsOf, SINFO_WORDS, SQUEUE_WORDS } from './slurm-answers.ts';
+import { optionIn, withLoginOptions } from './srun-options.ts';
 
 const ANSWER_MS_MAX = 15_000;
 const ANSWER_BYTES_MAX = 16 * MIB;
+/** A job that may wait as long as it takes is submitted anew after a week. */
+const QUEUED_MS_MAX = 7 * 24 * 3600 * MS_PER_SECOND;
 const SAID_CHARS_MAX = 160;
 /** Options by which a job takes one task on one machine, whatever the cluster's defaults are. */
 export const ONE_TASK = ['--nodes=1', '--ntasks=1', '--chdir=/'];
@@ -25,14 +28,15 @@ const notStarted = (file: string): string =>
 
 /** Asks Slurm by its own programs. An error is a text for people. */
 export class SlurmClient {
+  /** The options for srun that the login and the settings give. */
+  readonly options: readonly string[];
   readonly #env: Readonly<Record<string, string>>;
-  readonly #options: readonly string[];
   readonly #stopped = new AbortController();
 
   /** @param options further options for srun */
   constructor(login: Readonly<Record<string, string>>, options: readonly string[]) {
     this.#env = withoutClusterVariables(login);
-    this.#options = options;
+    this.options = withLoginOptions(login, options);
   }
 
   /** Ends the questions that are under way. srun would go on trying for long if the queue is full. */
@@ -44,7 +48,7 @@ export class SlurmClient {
     if ((await findExecutable('srun', this.#env['PATH'], '/')).kind !== 'found') return err(notStarted('srun'));
     const answer = await this.#ask('sinfo', SINFO_WORDS);
     if (!answer.ok) return answer;
-    const named = optionIn(this.#options, '--partition', '-p');
+    const named = optionIn(this.options, '--partition', '-p');
     const machines = machinesOf(answer.value, named?.split(',') ?? null);
     if (machines.length > 0) return ok(machines);
     const missing = named === null ? 'no default partition' : `no partition ${named}`;
@@ -62,10 +66,11 @@ export class SlurmClient {
 
   /**
    * Runs a tiny job that looks for a folder and tries to make a view.
-   * @param waitS how long the job may wait for a machine @returns an error if the job did not run
+   * @param waitS how long the job may wait for a machine; null: as long as it takes @returns an error if the job did not run
    */
-  async look(folder: string, waitS: number): Promise<Result<MachineLook, string>> {
-    const own = [...ONE_TASK, '--job-name=meshwork-look', `--immediate=${waitS}`, '--time=1', '--quiet'];
+  async look(folder: string, waitS: number | null): Promise<Result<MachineLook, string>> {
+    const patience = waitS === null ? [] : [`--immediate=${waitS}`];
+    const own = [...ONE_TASK, '--job-name=meshwork-look', ...patience, '--time=1', '--quiet'];
     const look = [
       '/bin/sh',
       '-c',
@@ -73,8 +78,8 @@ export class SlurmClient {
       folder,
       ...viewTrialWords(process.geteuid?.() === 0),
     ];
-    const waitMs = ANSWER_MS_MAX + waitS * MS_PER_SECOND;
-    const answer = await this.#ask('srun', [...this.#options, ...own, ...look], waitMs);
+    const waitMs = waitS === null ? QUEUED_MS_MAX : ANSWER_MS_MAX + waitS * MS_PER_SECOND;
+    const answer = await this.#ask('srun', [...this.options, ...own, ...look], waitMs);
     if (!answer.ok) return answer;
     const lines = answer.value.split('\n');
     const said = escapeControls(lines.find((line) => line !== 'seen') ?? '').slice(0, SAID_CHARS_MAX);
@@ -85,7 +90,9 @@ export class SlurmClient {
     // Many jobs may be cancelled at once, and also while the daemon ends.
     const stops = file === 'scancel' ? {} : { signal: this.#stopped.signal };
     const bounds = { timeoutMs, outputBytesMax: ANSWER_BYTES_MAX, ...stops };
-    const end = await runProgram({ file, args, env: this.#env, isUrgent: true, ...bounds });
+    const clusters = file === 'srun' ? null : optionIn(this.options, '--clusters', '-M');
+    const words = clusters === null ? args : [`--clusters=${clusters}`, ...args];
+    const end = await runProgram({ file, args: words, env: this.#env, isUrgent: true, ...bounds });
     if (end.kind === 'not_started') return err(notStarted(file));
     if (end.kind !== 'exited') return err(`Slurm does not answer: ${file} was given up (${end.kind})`);
     if (end.code === 0) return ok(end.stdout.toString());

@@ -27,14 +27,16 @@ const ASK_MS_MIN = 2000;
 const ASK_MS_MAX = 30_000;
 const TICK_MS = 500;
 const LOOK_AGAIN_MS = 60_000;
-/** How long the job that looks at a machine may wait for one. */
-const LOOK_WAIT_S = 600;
+/** srun rejects a job at once. One that it has kept for so long was taken, whatever becomes of it. */
+const TAKEN_AFTER_MS = 10_000;
 const START_WAIT_MS = 3000;
 const WISHES_MAX = 4 * SLOTS_MAX;
 const NAME_CHARS_MAX = 128;
 const NO_WISHES: Wishes = { cpus: null, memoryBytes: null, needsGpu: false, features: [] };
 /** Slurm does not list a job for which its queue has no room. srun tries again, and says so. */
 const QUEUE_FULL = /sleeping and retrying\.?\s*$/;
+/** What srun says of a job that was taken, and then cancelled by somebody. */
+const WITHDRAWN = /revoked|cancel/i;
 
 type Reserve = JobMessageOf<'job.reserve'>;
 
@@ -61,6 +63,8 @@ export class Slurm implements Launcher {
   #waits = new Map<string, string>();
   #machines: readonly Machine[] = [];
   #trouble: string | null = 'Slurm has not answered yet';
+  /** Why srun has rejected the job that looks at a machine, as it would reject every command. */
+  #rejection: string | null = null;
   #isShared: boolean | null = null;
   #whyNoViews: string | null = 'Slurm has not yet run the job that tries them';
   #looking: Promise<void> | null = null;
@@ -136,9 +140,11 @@ export class Slurm implements Launcher {
   }
 
   order<T extends Launchable>(request: T): T {
-    const { home, login, options } = this.#options;
+    const { home, login } = this.#options;
     const folder = folderOf(home, attemptKey(request));
-    const words = srunWords(request, this.#wishes.get(attemptName(request)) ?? NO_WISHES, options, folder);
+    const limits = this.#machines.map(({ minutesMax }) => minutesMax);
+    const site = { options: this.#client.options, minutesMax: Math.max(0, ...limits) || Infinity };
+    const words = srunWords(request, this.#wishes.get(attemptName(request)) ?? NO_WISHES, site, folder);
     this.#askAfterMs = ASK_MS_MIN;
     return launched(request, words, folder, login);
   }
@@ -161,7 +167,7 @@ export class Slurm implements Launcher {
   }
 
   #fault(): string | null {
-    return this.#trouble ?? (this.#isShared === false ? notShared(this.#options.home.path) : null);
+    return this.#trouble ?? this.#rejection ?? (this.#isShared === false ? notShared(this.#options.home.path) : null);
   }
 
   #sum(field: 'cpus' | 'taken' | 'idle' | 'memoryBytes'): number {
@@ -217,7 +223,11 @@ export class Slurm implements Launcher {
     const trouble = answer.ok ? null : answer.error;
     if (trouble !== null && trouble !== this.#trouble) this.#options.log.warn('no commands are taken', { trouble });
     this.#trouble = trouble;
-    if (!answer.ok) return;
+    if (!answer.ok) {
+      // A job that failed for the same reason is tried again as soon as Slurm answers.
+      this.#lookedMs = -Infinity;
+      return;
+    }
     const shape = (): string => JSON.stringify(this.#machines.map((machine) => ({ ...machine, taken: 0, idle: 0 })));
     const before = shape();
     this.#machines = answer.value;
@@ -230,7 +240,12 @@ export class Slurm implements Launcher {
    * without views. That is safe, since no command can begin on a machine that does not see the folder.
    */
   async #look(): Promise<void> {
-    const answer = await this.#client.look(launchesIn(this.#options.home), LOOK_WAIT_S);
+    const startMs = nowMs();
+    const taken = setTimeout(() => (this.#rejection = null), TAKEN_AFTER_MS).unref();
+    const answer = await this.#client.look(launchesIn(this.#options.home), null);
+    clearTimeout(taken);
+    const isRejected = !answer.ok && nowMs() - startMs < TAKEN_AFTER_MS && !WITHDRAWN.test(answer.error);
+    this.#rejection = isRejected ? `${answer.error}: see exec.launcher_options` : null;
     [this.#lookedMs, this.#looking] = [nowMs(), null];
     if (!answer.ok) return this.#options.log.info('the look at the cluster has not run yet', { why: answer.error });
     const hadViews = this.#whyNoViews === null;

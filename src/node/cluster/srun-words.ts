@@ -2,12 +2,15 @@ import { join } from 'node:path';
 import { LAUNCH_FILES } from '../../base/launch-files.ts';
 import { MIB } from '../../base/units.ts';
 import type { Launchable } from '../../ports/launcher.ts';
-import { optionIn } from './slurm-answers.ts';
 import { ONE_TASK } from './slurm-client.ts';
+import { optionIn, withoutOptions } from './srun-options.ts';
 
 const MS_PER_MINUTE = 60_000;
 /** The runner keeps a time limit exactly. Slurm's is in minutes, and must not come first. */
 const SPARE_MINUTES = 1;
+const GPU_OPTION = /^(-G|--gpus|--tres-per-task=.*gpu)/;
+/** srun refuses these beside `--mem`. */
+const OTHER_MEMORY = ['--mem-per-cpu', '--mem-per-gpu'];
 /** Keeps srun's own messages out of the output: they go to the file $0, and the real stderr becomes descriptor 3. */
 const KEEP_APART = 'exec "$@" 3>&2 2>"$0"';
 
@@ -19,8 +22,30 @@ export interface Wishes {
   readonly features: readonly string[];
 }
 
-/** The words before a job's script. The job's own wishes come after the `options` of the settings, and so win. */
-export function srunWords(request: Launchable, wishes: Wishes, options: readonly string[], folder: string): string[] {
+/** What holds for all jobs: the options of login and settings, and the longest time that the partitions allow. */
+export interface Site {
+  readonly options: readonly string[];
+  readonly minutesMax: number;
+}
+
+/** Asks for one GPU beside the other resources of `options`, unless those name GPUs already, and perhaps their kind. */
+function gpuWords(options: readonly string[]): string[] {
+  const resources =
+    optionIn(options, '--gres')
+      ?.split(',')
+      .filter((one) => one !== 'none') ?? [];
+  const hasGpus =
+    resources.some((one) => /^(gres[:/])?gpu\b/.test(one)) || options.some((word) => GPU_OPTION.test(word));
+  return hasGpus ? [] : [`--gres=${[...resources, 'gpu:1'].join(',')}`];
+}
+
+/** The words before a job's script. The job's own wishes come after the site's options, and so win. */
+export function srunWords(
+  request: Launchable,
+  wishes: Wishes,
+  { options, minutesMax }: Site,
+  folder: string,
+): string[] {
   const { cpus, memoryBytes, needsGpu, features } = wishes;
   const { job, timeout_ms: timeoutMs, terminal } = request;
   const constraint = [optionIn(options, '--constraint', '-C') ?? [], features].flat().join('&');
@@ -29,15 +54,17 @@ export function srunWords(request: Launchable, wishes: Wishes, options: readonly
   return [
     ...shell,
     'srun',
-    ...options,
+    ...(memoryBytes === null ? options : withoutOptions(options, OTHER_MEMORY)),
     ...ONE_TASK,
     `--job-name=${job}`,
     terminal === null ? '--error=/dev/fd/3' : '--pty',
     ...(cpus === null ? [] : [`--cpus-per-task=${Math.ceil(cpus)}`]),
     ...(memoryBytes === null ? [] : [`--mem=${Math.ceil(memoryBytes / MIB)}M`]),
-    ...(needsGpu ? ['--gres=gpu:1'] : []),
+    ...(needsGpu ? gpuWords(options) : []),
     ...(features.length === 0 ? [] : [`--constraint=${constraint}`]),
-    // A limit in the settings is what the partition allows. With a longer one, the job would wait for ever.
-    ...(timeoutMs === null || hasTime ? [] : [`--time=${Math.ceil(timeoutMs / MS_PER_MINUTE) + SPARE_MINUTES}`]),
+    // With a longer limit than its partition allows, or than the settings name, the job would wait for ever.
+    ...(timeoutMs === null || hasTime
+      ? []
+      : [`--time=${Math.min(minutesMax, Math.ceil(timeoutMs / MS_PER_MINUTE) + SPARE_MINUTES)}`]),
   ];
 }

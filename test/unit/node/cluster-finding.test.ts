@@ -1,7 +1,10 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { machinesOf } from '../../../src/node/cluster/slurm-answers.ts';
 import { SlurmClient } from '../../../src/node/cluster/slurm-client.ts';
+import { srunWords, type Wishes } from '../../../src/node/cluster/srun-words.ts';
 import { slurmFinding } from '../../../src/node/doctor/cluster.ts';
+import type { Launchable } from '../../../src/ports/launcher.ts';
 import { temporaryFolders, writeScript } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
@@ -33,4 +36,41 @@ describe('a look at a cluster', () => {
     });
     expect(await slurmFinding(refusing('Requested nodes are busy'), home)).toMatchObject({ ok: true });
   });
+
+  it('waits in the queue for as long as it takes', async () => {
+    const client = clientWith('case "$*" in *--immediate*) exit 1;; esac; echo seen');
+    expect(await client.look('/', null)).toMatchObject({ ok: true });
+  });
+
+  it('finds a hidden partition of another cluster, which the login names', async () => {
+    const bin = temporaryFolder();
+    writeScript(join(bin, 'sinfo'), `case "$*" in --clusters=far*--all*) echo 'c1|hidden|0/4/0/4|4000|||30:00';; esac`);
+    writeScript(join(bin, 'srun'), ':');
+    const client = new SlurmClient({ PATH: bin, SLURM_PARTITION: 'hidden', SLURM_CLUSTERS: 'far' }, ['-A', 'lab']);
+    expect(await client.machines()).toMatchObject({ ok: true, value: [{ cpus: 4, minutesMax: 30 }] });
+    expect(client.options).toEqual(['--partition=hidden', '--clusters=far', '-A', 'lab']);
+  });
+
+  it.each([
+    [['1:00:00'], 60],
+    [['2-01:00:00', '15:00'], 2940],
+    [['15:00', 'infinite'], Infinity],
+  ])('takes the longest of the limits %s', (limits, minutesMax) => {
+    const sinfo = limits.map((limit) => `c1|a|0/4/0/4|4000|||${limit}`).join('\n');
+    expect(machinesOf(sinfo, ['a'])).toMatchObject([{ minutesMax }]);
+  });
+});
+
+it.each<[string, Partial<Wishes>, string]>([
+  ['', { needsGpu: true }, '--gres=gpu:1'],
+  ['--gres=gpu:a100:1', { needsGpu: true }, '--gres=gpu:a100:1'],
+  ['-G a100:2', { needsGpu: true }, '-G a100:2'],
+  ['--gres nvme:10', { needsGpu: true }, '--gres nvme:10 --gres=nvme:10,gpu:1'],
+  ['--mem-per-cpu=1G', {}, '--mem-per-cpu=1G'],
+  ['--mem-per-cpu 1G -A lab --mem-per-gpu=2G', { memoryBytes: 1 }, '-A lab --mem=1M'],
+])('srun with the settings "%s" and the wishes %j gets %s', (settings, wishes, expected) => {
+  const request = { job: 'j', timeout_ms: null, terminal: null } as Launchable;
+  const all = { cpus: null, memoryBytes: null, needsGpu: false, features: [], ...wishes };
+  const words = srunWords(request, all, { options: settings.split(' ').filter(Boolean), minutesMax: 60 }, '/');
+  expect(words.join(' ').replace(/.* srun| --nodes.*fd\/3/g, '')).toBe(` ${expected}`);
 });

@@ -1,0 +1,30 @@
+/** Variables of a login that srun takes for options. They become options, so that one list says what a job asks for. */
+const OF_VARIABLES = {
+  SLURM_PARTITION: '--partition',
+  SLURM_CLUSTERS: '--clusters',
+  SLURM_RESERVATION: '--reservation',
+  SLURM_CONSTRAINT: '--constraint',
+  SLURM_GRES: '--gres',
+  SLURM_TIMELIMIT: '--time',
+  SLURM_WCKEY: '--wckey',
+};
+
+/** The options of the settings come last, and so win. */
+export const withLoginOptions = (login: Readonly<Record<string, string>>, options: readonly string[]): string[] => [
+  ...Object.entries(OF_VARIABLES).flatMap(([name, option]) => (login[name] ? `${option}=${login[name]}` : [])),
+  ...options,
+];
+
+/** The value of the last option of srun that has one of these names, as in `--partition=a`, `-p a` or `-pa`. */
+export function optionIn(options: readonly string[], long: string, short = `${long}=`): string | null {
+  const values = options.flatMap((word, at) => {
+    if (word === long || word === short) return options[at + 1] ?? [];
+    if (word.startsWith(`${long}=`)) return word.slice(long.length + 1);
+    return word.startsWith(short) ? word.slice(short.length) : [];
+  });
+  return values.at(-1) ?? null;
+}
+
+/** Leaves out the options with these long names, and their values. */
+export const withoutOptions = (options: readonly string[], names: readonly string[]): string[] =>
+  options.filter((word, at) => !names.includes(word.split('=')[0] ?? '') && !names.includes(options[at - 1] ?? ''));
