@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { appendFileSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { type IncomingMessage, request } from 'node:http';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import type { Browser, Locator, Page, Route } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -11,12 +11,14 @@ import { encodeEntry } from '../../src/adapters/journal/journal-lines.ts';
 import { makeJobId } from '../../src/base/ids.ts';
 import type { JobRecord } from '../../src/wire/job-record.ts';
 import { CHROMIUM, startBrowser } from '../fixtures/browser.ts';
+import { FIREFOX, firefoxTab } from '../fixtures/firefox.ts';
 import { jobRecord } from '../fixtures/job-record.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { CLI, type Running, type RunOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 if (CHROMIUM === undefined) console.log('skipped: the page of `meshwork ui`, since chromium is not installed');
+if (FIREFOX === undefined) console.log('skipped: the page in Firefox, since firefox-esr is not installed');
 
 const MARKUP = '<img src=x onerror=alert(1)>';
 
@@ -70,7 +72,7 @@ describe('the server', () => {
     const first = await fetch(address);
     expect(first.headers.get('content-security-policy')).toContain("default-src 'none'");
     const [cookie = '', ...attributes] = first.headers.get('set-cookie')?.split('; ') ?? [];
-    expect(attributes).toEqual(['HttpOnly', 'SameSite=Strict', 'Path=/']);
+    expect(attributes).toEqual(['HttpOnly', 'SameSite=Lax', 'Path=/']);
     const key = /name="key" content="([^"]+)"/.exec(await first.text())?.[1] ?? '';
     for (const path of [address, origin, `${origin}/page.js`]) expect((await get(path)).statusCode).toBe(403);
     expect(await (await fetch(origin, { headers: { cookie } })).text()).not.toContain(key);
@@ -95,14 +97,30 @@ describe('the server', () => {
   it('gives the browser the address in a file that no other account reads, and removes that after its use', async () => {
     const told = join(mesh.root, 'browser.args');
     const BROWSER = writeScript(join(mesh.root, 'browser'), `printf %s "$*" > ${told}.new; mv ${told}.new ${told}`);
-    const address = await serve(desk, [], { env: { BROWSER } });
+    const HOME = mesh.folder('user');
+    const address = await serve(desk, [], { env: { BROWSER, HOME } });
     const file = (await until('the browser', () => existsSync(told) && readFileSync(told, 'utf8'))) as string;
     expect([readFileSync(file, 'utf8'), statSync(file).mode & 0o777]).toEqual([
       expect.stringContaining(address),
       0o600,
     ]);
+    // A snap sees only what lies in the home, and is not hidden.
+    expect(relative(HOME, file)).toMatch(/^\w/);
     await get(address);
     await expect.poll(() => existsSync(dirname(file))).toBe(false);
+  });
+
+  it.skipIf(FIREFOX === undefined)('lets Firefox reload the page to which that file has led it', async () => {
+    const told = join(mesh.root, 'firefox.args');
+    const BROWSER = writeScript(join(mesh.root, 'opener'), `printf %s "$*" > ${told}.new; mv ${told}.new ${told}`);
+    await serve(desk, [], { env: { BROWSER } });
+    await until('the browser', () => existsSync(told));
+    const tab = await firefoxTab(mesh.folder('firefox'));
+    await tab.open(`file://${readFileSync(told, 'utf8')}`);
+    await expect.poll(tab.text).toContain('tower');
+    await tab.reload();
+    await expect.poll(tab.text).toMatch(/tower|lets one browser in/);
+    expect(await tab.text()).toContain('tower');
   });
 
   it('has a page of less than 150 KB, compressed', () => {

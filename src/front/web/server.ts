@@ -102,7 +102,9 @@ export class PageServer {
     if (method === 'GET' && path === '/' && isSecret(new URLSearchParams(query).get('token'), this.#token)) {
       this.#token = null;
       this.#server.emit('entered');
-      const cookie = { 'set-cookie': `${name}=${this.#cookie}; HttpOnly; SameSite=Strict; Path=/` };
+      // With Strict, Firefox would not send it at a reload, since the browser came here from a file. Lax gives the
+      // links of other sites only the page without its key.
+      const cookie = { 'set-cookie': `${name}=${this.#cookie}; HttpOnly; SameSite=Lax; Path=/` };
       return send(200, 'text/html; charset=utf-8', pageWith(this.#key), cookie);
     }
     const cookies = headers.cookie?.split(/; */).filter((one) => one.startsWith(`${name}=`)) ?? [];

@@ -1,10 +1,13 @@
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { ifThere } from '../../host/if-there.ts';
 import { system } from '../../host/system/system.ts';
 import { type AnswersOptions, answersOf } from './answers.ts';
 import { PageServer } from './server.ts';
+
+const NOT_WRITABLE = ['ENOENT', 'ENOTDIR', 'EACCES', 'EPERM', 'EROFS', 'ENOSPC', 'EDQUOT'];
 
 export interface UiOptions extends AnswersOptions {
   /** The files of the page. */
@@ -38,7 +41,9 @@ export async function startUi(options: UiOptions): Promise<Ui> {
     address,
     open(onFailure) {
       // Other accounts can read a browser's arguments, so the address goes into a file that only the user can read.
-      folder = mkdtempSync(join(tmpdir(), 'meshwork-ui-'));
+      // A snap, as Ubuntu's browsers are, sees neither /tmp nor the hidden folders of the home.
+      const made = (parent: string): string => mkdtempSync(join(parent, 'meshwork-ui-'));
+      folder = ifThere(() => made(homedir()), NOT_WRITABLE) ?? made(tmpdir());
       const file = join(folder, 'open.html');
       writeFileSync(file, `<!doctype html><meta http-equiv="refresh" content="0;url=${address}">\n`, { mode: 0o600 });
       const program = process.env['BROWSER']?.split(':')[0] || system.opensFiles;
