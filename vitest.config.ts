@@ -24,8 +24,15 @@ const NEEDS_LINUX = JSON.parse(readFileSync(new URL('test/needs-linux.json', imp
 >;
 const SKIPPED = process.platform === 'linux' ? [] : Object.values(NEEDS_LINUX).flat();
 
+/** Vite does not know `with { type: 'text' }`, by which the sources import shell code. */
+const shellFiles = {
+  name: 'shell-files',
+  load: (id: string) => (/\.(sh|zsh|fish)$/.test(id) ? `export default ${JSON.stringify(readFileSync(id, 'utf8'))}` : null),
+};
+
 /** One project per suite, so that `vitest run --project unit` runs that suite alone. */
 const suite = (name: string, timeoutMs: number, more: Partial<ProjectConfig>) => ({
+  plugins: [shellFiles],
   test: {
     name,
     include: [`test/${name}/**/*.test.ts`],

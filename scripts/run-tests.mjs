@@ -1,6 +1,6 @@
 // Runs the checks and the test suites, and closes with "N passed, N failed". Called by scripts/test.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { chmodSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suitesTouchedBy } from './touched-suites.mjs';
@@ -156,6 +156,19 @@ function changedFiles() {
   return { base, files: [...git('diff', '--name-only', base), ...untracked] };
 }
 
+async function checkShellFiles() {
+  if (spawnSync('shellcheck', ['--version']).status !== 0) {
+    console.log('\nSkipped the check of shell scripts: install shellcheck, as by apt or brew.');
+    return;
+  }
+  const files = readdirSync('src', { recursive: true }).filter((file) => file.endsWith('.sh'));
+  await check('shell scripts', 'shellcheck', [
+    'scripts/test',
+    'scripts/demo',
+    ...files.map((file) => join('src', file)),
+  ]);
+}
+
 async function testAll(node) {
   // No test needs these. They use the cores while tools are fetched, and while the first suites wait for their networks.
   const checks = Promise.all([
@@ -165,6 +178,7 @@ async function testAll(node) {
     check('lint', 'npx', ['oxlint', '--deny-warnings', 'src', 'test', 'scripts']),
     check('format', 'npx', ['oxfmt', '--check', 'src', 'test', 'scripts']),
     check('unused code', 'npx', ['knip']),
+    checkShellFiles(),
   ]);
   // Before npm 11, packing builds anew, which would take dist away from running tests.
   await Promise.all([check('package', 'npx', ['publint', '--strict']), installTools()]);

@@ -4,6 +4,8 @@ import { KIB, MIB } from './units.ts';
 export const UNLIMITED = Number.MAX_SAFE_INTEGER;
 /** The unit of file sizes in `ulimit` of sh(1), in bytes. */
 const BLOCK = 512;
+/** The same as a shell finds it out. Bash counts 1,024 bytes, except in its POSIX mode from version 4 on; macOS has 3.2. */
+const BLOCK_OF_SHELL = `case \${BASH_VERSION-}:\${SHELLOPTS-} in :* | [!3]*:posix*) mw_block=${BLOCK};; *) mw_block=${KIB};; esac; `;
 /** The default stack size of macOS, in bytes. */
 const MACS_STACK = 8176 * KIB;
 
@@ -82,12 +84,16 @@ export function fitLimits(wanted: Readonly<CarriedLimits>, node: Limits): Fitted
       );
     }
     if (soft === own.soft && hard === own.hard) continue;
+    const given = (amount: number): string =>
+      unit === BLOCK && amount < UNLIMITED ? `$((${amount} / mw_block))` : text(amount);
     const set = (flag: string): string =>
-      hard === own.hard ? `ulimit -S -${flag} ${text(soft)}` : `ulimit -${flag} ${text(hard)}${thenSoft(flag)}`;
-    const thenSoft = (flag: string): string => (soft === hard ? '' : ` && ulimit -S -${flag} ${text(soft)}`);
+      hard === own.hard ? `ulimit -S -${flag} ${given(soft)}` : `ulimit -${flag} ${given(hard)}${thenSoft(flag)}`;
+    const thenSoft = (flag: string): string => (soft === hard ? '' : ` && ulimit -S -${flag} ${given(soft)}`);
     // In dash the option for processes is -p.
     const sets = option === 'u' ? `{ ${set('u')}; } 2>/dev/null || { ${set('p')}; }` : set(option);
-    lines.push(`${sets} || echo 'meshwork: the command runs without your ulimit -${option} ${typed(soft)}' >&2`);
+    lines.push(
+      `${unit === BLOCK ? BLOCK_OF_SHELL : ''}${sets} || echo 'meshwork: the command runs without your ulimit -${option} ${typed(soft)}' >&2`,
+    );
   }
   return { lines, unmet };
 }

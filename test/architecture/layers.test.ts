@@ -193,7 +193,7 @@ describe('the layers', () => {
         if (!typeOnly && !isLate) loaded.add((source && targetOf(source, specifier)) ?? specifier);
       }
     }
-    const packages = [...loaded].filter((name) => !name.endsWith('.ts') && !name.startsWith('node:'));
+    const packages = [...loaded].filter((name) => !/\.(ts|sh|fish)$/.test(name) && !name.startsWith('node:'));
     expect(packages).toEqual(['commander', 'env-paths']);
   });
 
@@ -232,7 +232,7 @@ describe('the house rules', () => {
       const name = source.path.split('/').at(-1) ?? '';
       return [
         ...(lines > FILE_LINES_MAX ? [`${source.path} has ${lines} lines`] : []),
-        ...(BANNED_NAMES.test(name) || !/^[a-z0-9-]+\.tsx?$/.test(name) ? [`${source.path}: name`] : []),
+        ...(BANNED_NAMES.test(name) || !/^[a-z0-9-]+(\.d)?\.tsx?$/.test(name) ? [`${source.path}: name`] : []),
       ];
     });
     expect(wrong).toEqual([]);
@@ -247,6 +247,11 @@ describe('the house rules', () => {
       return hit === null ? [] : [`${source.path}: ${hit[0]}`];
     });
     expect(wrong).toEqual([]);
+  });
+
+  it('has shell scripts in files that shellcheck reads, not in strings', () => {
+    const script = /^\s*(fi|esac|done)\b[`; ]*$|; (then|do)$/m;
+    expect(sources.filter(({ code }) => script.test(code)).map(({ path }) => path)).toEqual([]);
   });
 
   it('asks for the platform only to choose the adapter of the system, and to name it to peers', () => {

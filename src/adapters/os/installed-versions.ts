@@ -22,6 +22,8 @@ interface Manager {
 const MANAGERS: readonly Manager[] = [
   { variable: 'NVM_DIR', usual: '.nvm', versions: 'versions/node', tool: 'node' },
   { variable: 'FNM_DIR', usual: '.local/share/fnm', versions: 'node-versions', tool: 'node' },
+  { variable: 'FNM_DIR', usual: 'Library/Application Support/fnm', versions: 'node-versions', tool: 'node' },
+  { variable: 'FNM_DIR', usual: '.fnm', versions: 'node-versions', tool: 'node' },
   { variable: 'PYENV_ROOT', usual: '.pyenv', versions: 'versions', tool: 'python' },
   { variable: 'RUSTUP_HOME', usual: '.rustup', versions: 'toolchains', tool: 'rustc' },
   { variable: 'MISE_DATA_DIR', usual: '.local/share/mise', versions: 'installs' },
@@ -66,7 +68,9 @@ export class InstalledVersions {
 
   /** Looks which versions are installed. @returns false if the managers' folders are as they were the last time */
   async look(): Promise<boolean> {
-    const folders = (await Promise.all(MANAGERS.map((manager) => this.#foldersOf(manager)))).flat();
+    const all = (await Promise.all(MANAGERS.map((manager) => this.#foldersOf(manager)))).flat();
+    // With FNM_DIR, all three entries of fnm name one folder.
+    const folders = [...new Map(all.map((one) => [one.folder, one])).values()];
     const listed = folders.map(({ folder }) => folder).join('\n');
     if (listed === this.#listed) return false;
     this.#listed = listed;

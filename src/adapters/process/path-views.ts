@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, existsSync, lstatSync, mkdirSync, realpathSync } from 'node:fs';
+import { chownSync, lstatSync, mkdirSync, realpathSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -9,15 +9,17 @@ import type { Logger } from '../../base/log.ts';
 import { isAtOrBelow } from '../../base/path-below.ts';
 import { keptFolderOf, type ServerPlaces, VIEW_VARIABLE, withPlaces } from '../../base/view-servers.ts';
 import { ifThere, UNSEEN } from '../../host/if-there.ts';
+import { runProgram } from '../../host/run-program.ts';
 import { system } from '../../host/system/system.ts';
 import type { OtherMachines } from '../../ports/launcher.ts';
 import type { ShownFolder } from '../../ports/workspace.ts';
 import type { Command } from '../../wire/job-spec.ts';
 import { MadePaths, topmostMissing } from './made-paths.ts';
+import { findExecutable } from './program-search.ts';
 import {
   holderArguments,
   serverVariables,
-  SYSTEM_PATH,
+  systemPath,
   trialPlan,
   type ViewPlan,
   wordsInView,
@@ -47,12 +49,9 @@ export interface PathView {
 }
 
 /** A mount namespace in which a tree lies at the same paths as at its origin. A sleeping process keeps it. */
-function heldView(holder: ChildProcess, { isRoot, shown }: ViewPlan, places: ServerPlaces): PathView {
-  const nsenter = SYSTEM_PATH.split(':')
-    .map((folder) => join(folder, 'nsenter'))
-    .find((file) => existsSync(file));
-  const user = isRoot ? [] : ['--user', '--preserve-credentials'];
-  const into = [nsenter ?? 'nsenter', '--target', String(holder.pid), ...user, '--mount'];
+function heldView(holder: ChildProcess, nsenter: string, { isRoot, shown }: ViewPlan, places: ServerPlaces): PathView {
+  const user = isRoot ? [] : ['-U', '--preserve-credentials'];
+  const into = [nsenter, '-t', String(holder.pid), ...user, '-m'];
   return {
     get isAlive() {
       return holder.exitCode === null && holder.signalCode === null;
@@ -113,12 +112,30 @@ export class PathViews {
     }
     try {
       const view = await this.#hold(trialPlan(this.#isRoot));
-      view.close();
+      await this.#tryCommand(view).finally(() => view.close());
       this.#trouble = null;
     } catch (error) {
       this.#trouble = messageOf(error);
       this.#options.log.info('projects of other nodes are not shown at their own paths', { why: this.#trouble });
     }
+  }
+
+  /** Entering a view takes other programs than making it. Rejects with what they have said. */
+  async #tryCommand(view: PathView): Promise<void> {
+    const entered = view.enter({ kind: 'argv', argv: ['true'] }, '/');
+    const [file = '', ...args] = entered.kind === 'argv' ? entered.argv : [];
+    const env = { PATH: systemPath(), LC_ALL: 'C' };
+    const end = await runProgram({
+      file,
+      args,
+      env,
+      user: this.#options.user,
+      timeoutMs: READY_MS_MAX,
+      isUrgent: true,
+    });
+    if (end.kind === 'exited' && end.code === 0) return;
+    const said = end.kind === 'exited' ? end.stderr.toString().trim().slice(0, ERROR_CHARS_MAX) : end.kind;
+    throw new Error(`no command can enter one: ${said}`);
   }
 
   /** Null if no view can be made. Call `release` for each view. */
@@ -254,16 +271,18 @@ export class PathViews {
   async #hold(plan: ViewPlan): Promise<PathView> {
     const { user } = this.#options;
     const port = String(await freePort());
+    const nsenter = await findExecutable('nsenter', systemPath(), '/');
+    if (nsenter.kind !== 'found') throw new Error('nsenter is not installed');
     const holder = spawn('unshare', holderArguments(plan), {
       cwd: '/',
-      env: { PATH: SYSTEM_PATH, LC_ALL: 'C' },
+      env: { PATH: systemPath(), LC_ALL: 'C' },
       stdio: ['pipe', 'pipe', 'pipe'],
       detached: true,
       ...(user === null ? {} : { uid: user.uid, gid: user.gid }),
     });
     await whenReady(holder, (line) => this.#noteMade(line, plan.shown));
     // The holder's directory is the view's own folder, by a path that is short enough for sockets.
-    return heldView(holder, plan, { own: `/proc/${holder.pid}/cwd`, kept: plan.kept ?? '', port });
+    return heldView(holder, nsenter.file, plan, { own: `/proc/${holder.pid}/cwd`, kept: plan.kept ?? '', port });
   }
 }
 

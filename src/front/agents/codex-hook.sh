@@ -1,4 +1,5 @@
 #!/bin/sh
+# shellcheck disable=SC2086,SC2141
 # Codex runs this before each command of its shell, and waits for it. Node.js takes as long as a hundred light commands,
 # so it is started only if the command names a program that may be heavy. The build writes the lists.
 programs=' @programs@ '
@@ -63,6 +64,8 @@ for command in $text; do
   esac
   IFS=' $<>=,:/#*?[]~%^@!'
   for word in $command; do
+    # Bash 3.2, the sh of macOS, takes the characters of IFS in a pattern for plain ones.
+    IFS=' '
     case $word in
       @crossTools@ | *.[Ee][Xx][Ee] | *.[Cc][Mm][Dd] | *.[Bb][Aa][Tt]) ask_node ;;
       @versioned@) word=${word%%[0-9-]*} ;;

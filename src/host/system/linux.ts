@@ -43,6 +43,7 @@ export class Linux implements System {
   readonly foldsNames = false;
   readonly watchesTrees = false;
   readonly guardsLocalNetwork = false;
+  readonly protectsOwnPrograms = false;
   readonly socketPathBytesMax = 107;
   readonly serviceManager = 'systemd';
   readonly setsClock = 'sudo timedatectl set-ntp true';

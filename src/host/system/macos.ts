@@ -38,6 +38,7 @@ export class Macos implements System {
   readonly foldsNames = true;
   readonly watchesTrees = true;
   readonly guardsLocalNetwork = true;
+  readonly protectsOwnPrograms = true;
   readonly socketPathBytesMax = 103;
   readonly serviceManager = 'launchd';
   readonly setsClock = 'sudo sntp -sS time.apple.com';

@@ -51,6 +51,8 @@ export interface System {
   readonly watchesTrees: boolean;
   /** A program may need the user's leave to reach the local network. */
   readonly guardsLocalNetwork: boolean;
+  /** The system's own programs start without DYLD_* variables, and nobody can read their environments. */
+  readonly protectsOwnPrograms: boolean;
   /** Size of `sun_path` (unix(7)) without its closing NUL. */
   readonly socketPathBytesMax: number;
   readonly serviceManager: 'systemd' | 'launchd';

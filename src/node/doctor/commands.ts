@@ -22,11 +22,18 @@ const PRINTED_CHARS_MAX = 60;
 const GIT_MS_MAX = 10_000;
 
 /** Settings of the kernel that forbid namespaces to accounts other than root, with the value that does. */
-const FORBIDDING: readonly (readonly [key: string, value: string, allowed: string])[] = [
-  ['kernel.apparmor_restrict_unprivileged_userns', '1', '0'],
-  ['kernel.unprivileged_userns_clone', '0', '1'],
-  ['user.max_user_namespaces', '0', '10000'],
+const FORBIDDING: readonly (readonly [key: string, value: string, allowed: string, by: string])[] = [
+  ['kernel.apparmor_restrict_unprivileged_userns', '1', '0', 'AppArmor'],
+  ['kernel.unprivileged_userns_clone', '0', '1', 'The kernel'],
+  ['user.max_user_namespaces', '0', '10000', 'The kernel'],
 ];
+/** It is read at each boot, after Ubuntu's own 10-apparmor.conf. */
+const SETTINGS_FILE = '/etc/sysctl.d/60-meshwork.conf';
+/** The programs are missing, or are those of BusyBox, which can't make a view for an ordinary account. */
+const LACKS_PROGRAMS = /BusyBox|unrecognized option|unknown capability|ENOENT|not (found|installed)/;
+
+const kernelSetting = (key: string): string | undefined =>
+  ifThere(() => readFileSync(join('/proc/sys', ...key.split('.')), 'utf8'), UNSEEN)?.trim();
 
 /** Whether commands that other nodes send here see their project at the path that it has on those nodes. */
 export async function ownPathFinding(home: Home, report: DoctorReport | null): Promise<Finding> {
@@ -37,12 +44,19 @@ export async function ownPathFinding(home: Home, report: DoctorReport | null): P
     return well(name, 'only Linux shows projects at their own paths: they are translated');
   const trouble = report === null ? await whyNoOwnPaths(home) : report.own_paths;
   if (trouble === null) return well(name, 'projects of other nodes are shown at their own paths');
+  return noViewsFinding(trouble, kernelSetting);
+}
+
+export async function noViewsFinding(trouble: string, settingOf: typeof kernelSetting): Promise<Finding> {
+  const name = 'own paths';
   const found = `projects of other nodes cannot be shown at their own paths (${trouble}): commands that need that go elsewhere`;
-  const forbidding = FORBIDDING.find(
-    ([key, value]) =>
-      ifThere(() => readFileSync(join('/proc/sys', ...key.split('.')), 'utf8'), UNSEEN)?.trim() === value,
-  );
-  return fault(name, found, forbidding === undefined ? null : `sudo sysctl -w ${forbidding[0]}=${forbidding[2]}`);
+  const forbidding = FORBIDDING.find(([key, value]) => settingOf(key) === value);
+  if (forbidding === undefined)
+    return fault(name, found, LACKS_PROGRAMS.test(trouble) ? await installing('util-linux', '') : null);
+  const [key, , allowed, by] = forbidding;
+  const why = `${by} forbids user namespaces to ordinary accounts. The remedy allows them to all accounts, also after a reboot`;
+  const lasting = `echo ${key}=${allowed} | sudo tee -a ${SETTINGS_FILE} && sudo sysctl -p ${SETTINGS_FILE}`;
+  return fault(name, `${found}. ${why}`, `${lasting} && ${ownCommand('restart')}`);
 }
 
 /** Why projects of other nodes can't be shown here at their own paths; null if they can. */
@@ -95,14 +109,16 @@ function loginFinding(
   return well(name, `is that of ${user}, read within ${formatDuration(tookMs)}`);
 }
 
-const INSTALLERS: readonly (readonly [program: string, command: string])[] = [
-  ['xcode-select', 'xcode-select --install'],
-  ['apt-get', 'sudo apt-get install git'],
-  ['dnf', 'sudo dnf install git'],
-  ['pacman', 'sudo pacman -S git'],
-  ['zypper', 'sudo zypper install git'],
-  ['apk', 'sudo apk add git'],
-];
+const INSTALLERS = ['apt-get install', 'dnf install', 'pacman -S', 'zypper install', 'apk add'];
+
+/** The command that installs a package on this machine; null if none is known. On a Mac, only git is ever asked for. */
+async function installing(name: string, path: string): Promise<string | null> {
+  for (const command of ['xcode-select --install', ...INSTALLERS.map((words) => `sudo ${words} ${name}`)]) {
+    const [program = ''] = command.replace('sudo ', '').split(' ');
+    if ((await findExecutable(program, `${path}:/usr/sbin:/usr/bin:/sbin:/bin`)) !== null) return command;
+  }
+  return null;
+}
 
 async function gitFinding(env: LoginEnvironment['env']): Promise<Finding> {
   const path = env['PATH'] ?? '';
@@ -111,9 +127,5 @@ async function gitFinding(env: LoginEnvironment['env']): Promise<Finding> {
   const version = file === null ? null : await outputOf({ file, args: ['--version'], env, timeoutMs: GIT_MS_MAX });
   if (version !== null) return well('git', version.trim());
   const found = `is not on the PATH of a login shell (${path}): files that git ignores are sent like all others`;
-  for (const [program, command] of INSTALLERS) {
-    if ((await findExecutable(program, `${path}:/usr/sbin:/usr/bin:/sbin:/bin`)) !== null)
-      return fault('git', found, command);
-  }
-  return fault('git', found);
+  return fault('git', found, await installing('git', path));
 }

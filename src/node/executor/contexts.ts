@@ -1,7 +1,7 @@
 import { messageOf } from '../../base/errors.ts';
 import type { JobId, NodeId } from '../../base/ids.ts';
 import { err, ok, type Result } from '../../base/result.ts';
-import { droppedByShell, shellStart } from '../../base/shell-start.ts';
+import { droppedByShell, isOfMacLoader, shellStart } from '../../base/shell-start.ts';
 import { reasonOf } from '../../core/scheduling/reason.ts';
 import type { Command } from '../../wire/job-spec.ts';
 import { type JobMessageOf, REASON_CHARS_MAX, SETTINGS_MAX } from '../../wire/jobs.ts';
@@ -74,7 +74,8 @@ export class Contexts {
  * @param passesShell it is started through the shell of a view, after which its functions must be set again
  */
 export function withContext(command: Command, lines: readonly string[], env: Variables, passesShell: boolean): Command {
-  const carried = passesShell || lines.length > 0 ? droppedByShell(env) : [];
+  const losesLoader = command.kind === 'line' && Object.keys(env).some(isOfMacLoader);
+  const carried = passesShell || losesLoader || lines.length > 0 ? droppedByShell(env) : [];
   return lines.length + carried.length === 0
     ? command
     : { kind: 'argv', argv: shellStart(command, { last: lines, carried }) };

@@ -1,29 +1,15 @@
 import { droppedByShell, shellStart } from '../../base/shell-start.ts';
+import { filled, quoted } from '../../base/shell-text.ts';
 import { cookieOf } from '../../adapters/process/tree.ts';
-import { IGNORE_SIGNALS, quoted } from '../../adapters/process/view-scripts.ts';
+import { IGNORE_SIGNALS } from '../../adapters/process/view-scripts.ts';
 import type { RunnerRun } from '../../wire/runner.ts';
+import BEGIN from './begin.sh' with { type: 'text' };
 
 /** The folder that a command makes before it begins. Making it succeeds once, on whatever machine. */
 export const BEGUN = 'begun';
 /** The names of files that ask for a signal begin with this, and go on with the signal's name. */
 export const SIGNAL_PREFIX = 'signal.';
-/** The exit code of a script that has not begun its command. */
-const NOT_BEGUN = 125;
-const SIGNAL_LOOK_S = 0.3;
-
-/**
- * A loop beside the command that sends it the signals for which files appear in the launch's folder. `srun` can't pass
- * them on: it answers SIGTERM by killing the command. The glob lists the folder, which refreshes the cache of NFS. The
- * loop is forked twice, so that a `wait` of the command does not wait for it.
- */
-const PASS_SIGNALS = `(${IGNORE_SIGNALS}
-(PATH=/usr/bin:/bin:$PATH
-while kill -0 $$; do
-  sleep ${SIGNAL_LOOK_S}
-  for mw_file in "$mw_folder"/${SIGNAL_PREFIX}*; do
-    if [ -e "$mw_file" ] && rm "$mw_file"; then kill -s "\${mw_file##*.SIG}" -- -$$ || kill -s "\${mw_file##*.SIG}" $$; fi
-  done
-done) & ) </dev/null >/dev/null 2>&1`;
+const NAMES = { begun: BEGUN, signalPrefix: SIGNAL_PREFIX, ignoreSignals: IGNORE_SIGNALS };
 
 /**
  * The script that becomes the command on the other machine. It holds the variables, since the launcher would take some
@@ -34,9 +20,7 @@ export function jobScript(order: RunnerRun, { folder, command, env: given }: Non
   const isName = (name: string): boolean => /^[A-Za-z_]\w*$/.test(name);
   const unwanted = Object.keys(order.env).filter((name) => isName(name) && !(name in env) && !name.startsWith('SLURM'));
   return [
-    `mw_folder=${quoted(folder)}`,
-    `cd ${quoted(order.cwd)} 2>/dev/null && command -p mkdir "$mw_folder/${BEGUN}" 2>/dev/null || exit ${NOT_BEGUN}`,
-    PASS_SIGNALS,
+    filled(BEGIN, { folder: quoted(folder), cwd: quoted(order.cwd), ...NAMES }),
     `umask ${order.umask.toString(8)}`,
     // `command` keeps the shell alive if it has a variable read-only.
     ...['OLDPWD', ...unwanted].map((name) => `command unset ${name} 2>/dev/null`),

@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { fitLimits, type Limits, limitsToCarry, UNLIMITED } from '../../../src/base/limits.ts';
 import { MIB } from '../../../src/base/units.ts';
@@ -38,7 +39,14 @@ test("a limit above the node's hard one is lowered to that, and is named", () =>
   expect(unmet).toEqual([expect.stringMatching(/`ulimit -s unlimited`.*65520/)]);
 });
 
-test.each([['sh'], ['bash', '--posix']])('%s sets the limits that were asked for', (shell, ...flags) => {
+// Outside of its POSIX mode, every bash counts file sizes as bash 3.2, the sh of macOS, always does.
+const SHELLS = [
+  ['sh'],
+  ['bash', '--posix'],
+  ['bash', '+o', 'posix'],
+  ...(existsSync('/usr/bin/busybox') ? [['busybox', 'sh']] : []),
+];
+test.runIf(process.platform === 'linux').each(SHELLS)('%s sets the limits that were asked for', (shell, ...flags) => {
   const { lines } = fitLimits({ f: limit(MIB, 2 * MIB), u: limit(3000), n: { soft: 9 } }, ownLimits());
   const told = execFileSync(shell, [...flags, '-c', `${lines.join('\n')}\nexec cat /proc/self/limits`]).toString();
   expect(told).toMatch(/file size +1048576 +2097152.*processes +3000 +3000.*open files +9 /s);

@@ -12,12 +12,13 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, isAbsolute, join } from 'node:path';
+import { quoted } from '../../../base/shell-text.ts';
 import { isShimFolder, SHIM_FOLDER_PREFIX } from '../../../base/shim-folders.ts';
 import { canonicalName } from '../../../core/policy/command-pattern.ts';
 import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
 import { ensureHome, type Home } from '../../../node/api/home.ts';
 import type { ShimParts } from './rules.ts';
-import { quoted, type Shims } from './shell-code.ts';
+import type { Shims } from './shell-code.ts';
 
 const HASH_CHARS = 12;
 const OWN_MODE = 0o700;

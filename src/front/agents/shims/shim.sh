@@ -1,4 +1,5 @@
 #!/bin/sh
+# shellcheck disable=SC1090,SC2048,SC2194,SC3028,SC3045
 # This program has many names (make, npm, cargo …), under which a shell finds it before the real ones. It hands a call
 # that may be heavy to `meshwork run --auto`, and any other to the real program, for which it starts no process.
 # On Linux, folder.ts replaces the first line so that bash runs it. It must work in any other POSIX shell, too.

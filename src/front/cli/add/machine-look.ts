@@ -1,5 +1,7 @@
 import { MeshError } from '../../../base/errors.ts';
+import { filled } from '../../../base/shell-text.ts';
 import { KIB, MIB } from '../../../base/units.ts';
+import LOOK from './look.sh' with { type: 'text' };
 import type { Build } from './own-package.ts';
 
 export interface MachineLook {
@@ -28,60 +30,12 @@ export interface MachineLook {
 const FREE_BYTES_MIN = 200 * MIB;
 /** A login shell that reads slow profiles takes a few seconds. */
 export const LOOK_MS_MAX = 30_000;
+/** look.sh begins each line that counts with this. */
 const MARK = 'meshwork:';
-
-/** Where installers put Node.js that a login shell may not find, such as nvm, which interactive shells start. */
-const NODE_PLACES = [
-  '/usr/local/bin/node',
-  '/opt/homebrew/bin/node',
-  '"$HOME"/.volta/bin/node',
-  '"$HOME"/.local/bin/node',
-  '"$HOME"/.nvm/versions/node/*/bin/node',
-];
-const IS_NEW_ENOUGH =
-  'const [a, b] = process.versions.node.split("."); process.exit(a > 20 || (a == 20 && b >= 19) ? 0 : 1)';
-
-/** Prints the id of a mesh and how many members it has, from the trust.json that is named. */
-const READ_TRUST = `
-const { mesh_id, statements } = JSON.parse(fs.readFileSync(process.argv[1], "utf8"));
-const named = (kind) => statements.filter((one) => one.kind === kind && !(one.expires < Date.now())).map(({ node }) => node);
-const revoked = named("revoke");
-console.log(mesh_id, new Set(named("grant").filter((node) => !revoked.includes(node))).size);
-`;
-
-/** Prints the version and the hash of the package in the folder that is named, as `Build` has them. */
-const READ_BUILD = `
-const [, folder] = process.argv;
-const { version } = JSON.parse(fs.readFileSync(folder + "/package.json", "utf8"));
-const program = fs.readFileSync(folder + "/dist/cli.js");
-console.log(version, require("node:crypto").createHash("sha256").update(program).digest("hex"));
-`;
-
-/** Runs in `sh`, as a child of a login shell. Each line that counts has the mark: profiles may print, too. */
-const LOOK = `
-say() { printf '${MARK}%s=%s\\n' "$1" "$2"; }
-say system "$(uname -s)"
-say machine "$(uname -m)"
-say home "$HOME"
-say free "$(df -Pk "$HOME" | awk 'END { print $4 }')"
-say path ":$PATH:"
-for node in "$(command -v node)" ${NODE_PLACES.join(' ')}; do
-  [ -x "$node" ] || continue
-  say version "$("$node" --version)"
-  if "$node" -e '${IS_NEW_ENOUGH}'; then say node "$node"; break; fi
-done
-case "$(uname -s)" in Darwin) data="$HOME/Library/Application Support" ;; *) data="\${XDG_DATA_HOME:-$HOME/.local/share}" ;; esac
-say meshwork_home "$MESHWORK_HOME"
-mesh="\${MESHWORK_HOME:-$data/meshwork}"
-[ ! -e "$mesh" ] || say has_home yes
-lib="$HOME/.local/lib/meshwork"
-[ ! -e "$lib/dist/cli.js" ] || say installed "$("$node" -e '${READ_BUILD}' "$lib" 2>/dev/null)"
-[ ! -e "$mesh/trust.json" ] || say mesh "$("$node" -e '${READ_TRUST}' "$mesh/trust.json" 2>/dev/null)"
-`;
 
 /** Makes the command that prints what `readLook` reads. A login shell only starts `sh`, which runs the script. */
 export const lookCommand = (quote: (text: string) => string): string =>
-  `MESHWORK_LOOK=${quote(LOOK)}; export MESHWORK_LOOK; exec "\${SHELL:-sh}" -lc 'sh -c "$MESHWORK_LOOK"' </dev/null`;
+  `MESHWORK_LOOK=${quote(filled(LOOK))}; export MESHWORK_LOOK; exec "\${SHELL:-sh}" -lc 'sh -c "$MESHWORK_LOOK"' </dev/null`;
 
 /** Reads what lookCommand printed. @throws MeshError `refused` if the machine cannot be a node, with the remedy */
 export function readLook(output: string, host: string): MachineLook {

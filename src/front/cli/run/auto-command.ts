@@ -107,7 +107,10 @@ const inheritedEnvironment = (): NodeJS.ProcessEnv =>
 const LONE_PROGRAM = /^[\w./+-]+$/;
 
 /** The program of a shim is started without sh where that is possible, since dash drops a part of the environment. */
-function startWords(command: JobSpec['command'], { nohup, shim }: JobOptions): readonly string[] {
+function startWords(
+  { command, env }: Pick<JobSpec, 'command' | 'env'>,
+  { nohup, shim }: JobOptions,
+): readonly string[] {
   const words = command.kind === 'line' ? [command.line] : command.argv;
   // Node.js has raised the limit of open files for itself, and a child would inherit that.
   const { lines: last } = fitLimits(callersLimits(), ownLimits());
@@ -121,7 +124,7 @@ function startWords(command: JobSpec['command'], { nohup, shim }: JobOptions): r
   return shellStart(isOfShim ? { kind: 'argv', argv: [...words] } : command, {
     first,
     last,
-    carried: droppedByShell(inheritedEnvironment()),
+    carried: droppedByShell({ ...inheritedEnvironment(), ...env }),
   });
 }
 
@@ -140,7 +143,7 @@ export async function runInPlace(
   const cause = why.replace(/(?:; nothing was run|\.)$/, '');
   const shown = process.stderr.isTTY ? cause : inOneLine([cause], '`meshwork explain` says more', CAUSE_CHARS_MAX);
   if (cause !== '') printAside([`${shown}. So the command runs here, without waiting for a slot`]);
-  const [program = '', ...words] = startWords(command, options);
+  const [program = '', ...words] = startWords({ command, env }, options);
   const further = Array.from({ length: Math.max(2, ...open) - 2 }, (_, at) => at + 3);
   const child = spawn(program, words, {
     cwd,

@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { array, constantFrom, sample } from 'fast-check';
 import { expect, it } from 'vitest';
@@ -15,13 +15,13 @@ const isRewritten = (line: string): boolean =>
   rewriteLine(line, () => ({ isZsh: false, defines: () => false })) !== null;
 
 /** Gives each line to the filter, as Codex does. @returns those for which it starts Node.js */
-function asked(lines: readonly string[]): string[] {
+function asked(lines: readonly string[], [shell = 'sh', ...flags]: readonly string[] = []): string[] {
   const filter = codexFilter(readFileSync('src/front/agents/codex-hook.sh', 'utf8'));
   const telling = filter.replace(/^ask_node\(\) \{.*?^\}/ms, `ask_node() { printf '%s\\n' "$call"; exit; }`);
   const file = join(folder(), 'filter-each.sh');
   writeFileSync(file, `while IFS= read -r event; do (\n${telling}) <<END\n$event\nEND\ndone\n`);
   const calls = lines.map((command) => JSON.stringify({ cwd: '/make', tool_input: { command }, tool_use_id: 'make' }));
-  const said = execFileSync('sh', [file], { input: `${calls.join('\n')}\n`, encoding: 'utf8' });
+  const said = execFileSync(shell, [...flags, file], { input: `${calls.join('\n')}\n`, encoding: 'utf8' });
   return said
     .split('\n')
     .filter(Boolean)
@@ -35,6 +35,17 @@ function missed(lines: readonly string[]): string[] {
   const found = new Set(asked(rewritten));
   return rewritten.filter((line) => !found.has(line));
 }
+
+it.runIf(existsSync('/usr/bin/busybox'))('works under BusyBox', () => {
+  const heavy = ['cd x && make', 'gcc-12 a.c', 'npm test'];
+  expect(asked([...heavy, 'ls', 'echo make'], ['busybox', 'sh'])).toEqual(heavy);
+});
+
+it('matches no pattern while IFS has a wildcard, which bash 3.2 would take for a plain character', () => {
+  const script = readFileSync('src/front/agents/codex-hook.sh', 'utf8');
+  const untilNextIfs = [...script.matchAll(/IFS='[^'\n]*[*?[][^'\n]*'(.*?)(?=IFS=|$)/gs)].map(([, lines]) => lines);
+  expect(untilNextIfs).toEqual([expect.not.stringContaining('case ')]);
+});
 
 it('no command of the table of heavy programs is passed over, by any of its names', () => {
   const heavy = defaultClassPatterns.heavy.map((pattern) => pattern.replace(/ \$$/, ''));

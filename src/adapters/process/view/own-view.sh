@@ -1,0 +1,24 @@
+# shellcheck shell=sh disable=SC2123,SC2155
+# Makes a view for one command, and becomes that command. Three shells run this text, their $0, one after the other in
+# one process. $1 is the step, and $2 is the command's own PATH, which only the last one puts back.
+mw_give_up() {
+  echo 'meshwork: this machine of the cluster cannot show the project at its own path. Nothing was run' >&2
+  exit 125
+}
+mw_step=$1 mw_search=$2; shift 2
+case $mw_step in
+  unshare)
+    mw_search=$PATH PATH=@path@
+    # Without the first try, a refusal would look like the command's own exit code 1.
+    unshare @options@ true || mw_give_up
+    exec unshare @options@ /bin/sh -c "$0" "$0" mount "$mw_search" "$@" ;;
+  mount)
+    env -i PATH="$PATH" LC_ALL=C @make@ </dev/null >/dev/null || mw_give_up
+    shift @makeCount@
+    exec @dropRights@ /bin/sh -c "$0" "$0" start "$mw_search" "$@" ;;
+esac
+# The keeper lasts as long as the command. Its directory in /proc is a path that is short enough for sockets.
+export MW_VIEW="$(cd @own@ || exit; @ignoreSignals@; (while kill -0 $$; do sleep 1; done) </dev/null >/dev/null 2>&1 & echo /proc/$!/cwd)"
+@variables@
+PATH=$mw_search
+exec "$@"

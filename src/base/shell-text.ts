@@ -1,0 +1,12 @@
+/** Quotes a word for a POSIX shell. */
+export const quoted = (text: string): string => `'${text.replaceAll("'", String.raw`'\''`)}'`;
+
+/**
+ * Makes the text of a shell file ready to run: each `@name@` becomes its value, which the caller has quoted if it is a
+ * word. Lines of comment are dropped, since scripts are given on command lines and show in lists of processes.
+ */
+export const filled = (script: string, values: Readonly<Record<string, string | number>> = {}): string =>
+  script
+    .replaceAll(/^ *#( .*)?\n/gm, '')
+    .trimEnd()
+    .replaceAll(/@(\w+)@/g, (mark, name: string) => String(values[name] ?? mark));

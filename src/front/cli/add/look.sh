@@ -1,0 +1,34 @@
+# shellcheck shell=sh
+# Runs as a child of a login shell. Each line that counts has a mark, since profiles may print, too.
+is_new_enough='const [a, b] = process.versions.node.split("."); process.exit(a > 20 || (a == 20 && b >= 19) ? 0 : 1)'
+# Prints the id of a mesh and how many members it has, from the trust.json that is named.
+read_trust='const { mesh_id, statements } = JSON.parse(fs.readFileSync(process.argv[1], "utf8"));
+const named = (kind) => statements.filter((one) => one.kind === kind && !(one.expires < Date.now())).map(({ node }) => node);
+const revoked = named("revoke");
+console.log(mesh_id, new Set(named("grant").filter((node) => !revoked.includes(node))).size);'
+# Prints the version and the hash of the package in the folder that is named.
+read_build='const [, folder] = process.argv;
+const { version } = JSON.parse(fs.readFileSync(folder + "/package.json", "utf8"));
+const program = fs.readFileSync(folder + "/dist/cli.js");
+console.log(version, require("node:crypto").createHash("sha256").update(program).digest("hex"));'
+say() { printf 'meshwork:%s=%s\n' "$1" "$2"; }
+say system "$(uname -s)"
+say machine "$(uname -m)"
+say home "$HOME"
+say free "$(df -Pk "$HOME" | awk 'END { print $4 }')"
+say path ":$PATH:"
+# A login shell may not find what installers such as nvm have put there, since only interactive shells start those.
+for node in "$(command -v node)" /usr/local/bin/node /opt/homebrew/bin/node "$HOME"/.volta/bin/node "$HOME"/.local/bin/node \
+  "$HOME"/.nvm/versions/node/*/bin/node "$HOME"/.local/share/fnm/node-versions/*/installation/bin/node \
+  "$HOME/Library/Application Support"/fnm/node-versions/*/installation/bin/node "$HOME"/.fnm/node-versions/*/installation/bin/node; do
+  [ -x "$node" ] || continue
+  say version "$("$node" --version)"
+  if "$node" -e "$is_new_enough"; then say node "$node"; break; fi
+done
+case "$(uname -s)" in Darwin) data="$HOME/Library/Application Support" ;; *) data="${XDG_DATA_HOME:-$HOME/.local/share}" ;; esac
+say meshwork_home "$MESHWORK_HOME"
+mesh="${MESHWORK_HOME:-$data/meshwork}"
+[ ! -e "$mesh" ] || say has_home yes
+lib="$HOME/.local/lib/meshwork"
+[ ! -e "$lib/dist/cli.js" ] || say installed "$("$node" -e "$read_build" "$lib" 2>/dev/null)"
+[ ! -e "$mesh/trust.json" ] || say mesh "$("$node" -e "$read_trust" "$mesh/trust.json" 2>/dev/null)"

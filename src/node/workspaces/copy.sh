@@ -1,0 +1,29 @@
+# shellcheck shell=sh
+# Copies one path, sharing its blocks where GNU cp or macOS's can. Half a copy is removed: the next try would copy into
+# it, and some package managers take it for a whole one.
+copy() {
+  place=$2
+  trap 'rm -rf -- "$place"; exit 1' TERM
+  cp -a --reflink=auto -- "$1" "$2" 2>/dev/null && return
+  rm -rf -- "$2"
+  cp -cRp "$1" "$2" 2>/dev/null && return
+  rm -rf -- "$2"
+  cp -RPp "$1" "$2" && return
+  rm -rf -- "$2"
+  return 1
+}
+same() {
+  cmp -s -- "$1" "$2" || { [ ! -e "$1" ] && [ ! -e "$2" ]; }
+}
+# Replaces the build folder $1 by the first of the further ones that Cargo has marked (bford.info/cachedir), and that has
+# at most 2 GiB: to copy more may take longer than to build.
+copy_build() {
+  to=$1; shift
+  rm -rf -- "$to"
+  for from do
+    [ -e "$from/CACHEDIR.TAG" ] && [ "$(du -sk "$from" | cut -f1)" -le $((2 * 1024 * 1024)) ] || continue
+    copy "$from" "$to" && find "$to" -exec touch -h -t 197001020000 {} + && return
+    rm -rf -- "$to"
+  done
+  return 1
+}
