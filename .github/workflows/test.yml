@@ -29,6 +29,8 @@ jobs:
       # As root it installs the packages that some suites need, and those with namespaces run.
       - if: runner.os == 'Linux'
         run: |
+          # AppArmor of Ubuntu forbids the user namespaces in which ordinary accounts make views.
+          sudo sysctl -e -w kernel.apparmor_restrict_unprivileged_userns=0
           sudo git config --system --add safe.directory '*'
           sudo env "PATH=$PATH" scripts/test
       - if: runner.os == 'macOS'

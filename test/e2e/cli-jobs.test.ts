@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connectDaemon } from '../../src/node/api/client.ts';
 import { isRunning, resolveHome } from '../../src/node/api/daemon.ts';
+import { NEW_SESSION } from '../fixtures/new-session.ts';
 import { processesNamed, sleepWords, startProgram, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 import { soak } from '../fixtures/soak.ts';
@@ -173,7 +174,7 @@ describe('logs', () => {
 describe('cancel', () => {
   it('from a third node returns once no process is left; then the job has ended', async () => {
     const words = sleepWords();
-    const id = await background(`trap '' TERM; (setsid ${words} &); ${words} & ${words}`, '--on', 'peer');
+    const id = await background(`trap '' TERM; (${NEW_SESSION} ${words} &); ${words} & ${words}`, '--on', 'peer');
     await until('the tree runs', () => processesNamed(words).filter(({ args }) => args === words).length === 3);
     const ran = await cli('third', ['cancel', id]);
     const left = processesNamed(words);

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { fullMesh, NodeSet, processesWith, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
+import { NEW_SESSION } from '../fixtures/new-session.ts';
 import { soak } from '../fixtures/soak.ts';
 
 const FREEZE_MS = 8_000;
@@ -18,7 +19,7 @@ function tree(): { readonly mark: string; readonly command: string } {
   lastMark += 1;
   // Padded, so that no other's begins like it.
   const mark = `9870${String(process.pid).padStart(7, '0')}${String(lastMark).padStart(3, '0')}`;
-  return { mark, command: `setsid sleep ${mark} & sleep ${mark} & echo up; wait` };
+  return { mark, command: `${NEW_SESSION} sleep ${mark} & sleep ${mark} & echo up; wait` };
 }
 /** Waits for `up`, and for both sleeps, so that what is gone later was there. */
 async function runs(mark: string, out: () => string): Promise<void> {

@@ -55,7 +55,8 @@ describe('placement over real daemons', () => {
       nodes.flatMap((origin) =>
         Array.from({ length: JOBS_PER_ORIGIN }, async (_, index): Promise<RunEnd & { file: string }> => {
           const file = `${origin.name}-${index}`;
-          const mark = 'date +%s%N';
+          const mark =
+            process.platform === 'linux' ? 'date +%s%N' : `perl -MTime::HiRes=time -e 'printf "%.0f\\n", time * 1e9'`;
           const end = await origin.run(`${mark} >> ${file}; sleep 0.0${index % 10}; ${mark} >> ${file}`, {
             cwd: folder,
           });

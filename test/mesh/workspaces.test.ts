@@ -282,9 +282,9 @@ describe('automatic routing', () => {
       expect(undecided).toMatchObject({ executed_on: 'a' });
       expect(undecided.route).toContain('meshwork secrets send .env');
       await (await node('a').api()).call('secrets', { cwd: root, decision: 'send', files: ['.env'] });
-      const sent = await answered('make; stat -c %a .env', root);
+      const sent = await answered('make; ls -l .env', root);
       expect(sent).toMatchObject({ executed_on: 'b' });
-      expect(sent.out).toContain('600\n');
+      expect(sent.out).toContain('-rw-------');
       await (await node('a').api()).call('secrets', { cwd: root, decision: 'skip', files: ['.env'] });
       const skipped = await answered('make -s && cat .env', root);
       expect(skipped).toMatchObject({ executed_on: 'b', return_code: 1 });

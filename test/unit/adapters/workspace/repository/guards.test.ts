@@ -113,11 +113,11 @@ describe('what a node answers', () => {
 describe('programs', () => {
   it('are not run here: no hook, filter, merge driver or monitor', async () => {
     const two = await TwoFolders.after();
-    two.here(`sed -i s/1/one/ a; git commit -qam here; printf '#!/bin/sh\\ntouch ${two.top}/ran; cat\\n' > ../run; chmod +x ../run
+    two.here(`perl -pi -e s/1/one/ a; git commit -qam here; printf '#!/bin/sh\\ntouch ${two.top}/ran; cat\\n' > ../run; chmod +x ../run
       for hook in reference-transaction post-index-change; do cp ../run .git/hooks/$hook; done
       for key in filter.x.clean filter.y.process merge.x.driver core.fsmonitor; do git config --global $key ${two.top}/run; done; git config filter.x.required true`);
     two.there(
-      `export HOME=/nonexistent; sed -i s/9/nine/ a; git commit -qam there; printf 'a filter=x merge=x\\nb filter=y\\n' > .gitattributes`,
+      `export HOME=/nonexistent; perl -pi -e s/9/nine/ a; git commit -qam there; printf 'a filter=x merge=x\\nb filter=y\\n' > .gitattributes`,
     );
     two.sides.there = two.side('there', { ...two.env, HOME: '/nonexistent' });
     expect((await two.round({ files: 'there' })).hasMovedHere).toBe(true);
@@ -131,7 +131,7 @@ describe('programs', () => {
     const two = await TwoFolders.after();
     const env = { ...two.env, PATH: `${recentGit}:${two.env.PATH}` };
     two.here('git branch made-here');
-    two.there('sed -i s/9/nine/ a; git commit -qam there');
+    two.there('perl -pi -e s/9/nine/ a; git commit -qam there');
     two.here(`git config --global hook.mine.command 'touch ${two.top}/ran; :'
       for event in reference-transaction post-index-change; do git config --global --add hook.mine.event $event; done`);
     two.sides.here = two.side('here', env);

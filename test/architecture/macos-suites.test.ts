@@ -1,0 +1,27 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+
+/** Programs and options that macOS lacks, and fixtures that use them. */
+const OF_LINUX =
+  /\bstat -c|\bsetsid |\bsed -i |(?<!usr)\/bin\/(true|false)\b|\btouch -d|\bsha256sum\b|'-printf'|\btimeout \d|fixtures\/(rounds-mesh|same-line|played-project|unlike-machines)/;
+/** These only read shell lines, or are not run without being asked for. */
+const RUNS_NO_LINES = /^test\/(agents|architecture|unit\/(core|front\/agents|node\/(origin|projects)))\//;
+
+const patternOf = (glob: string): RegExp =>
+  new RegExp(
+    `^${glob
+      .replaceAll('.', '\\.')
+      .replaceAll('*', '[^/]*')
+      .replace(/!(\(.*\))/, '(?!$1\\.)[^/]*')}$`,
+  );
+
+it('the suites that macOS runs need no program of Linux: else list them in test/needs-linux.json', () => {
+  const listed = JSON.parse(readFileSync('test/needs-linux.json', 'utf8')) as Record<string, string[]>;
+  const skipped = [RUNS_NO_LINES, ...Object.values(listed).flat().map(patternOf)];
+  const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
+    .map((file) => `test/${file}`)
+    .filter((file) => file.endsWith('.test.ts') && !skipped.some((pattern) => pattern.test(file)));
+  expect(files.length).toBeGreaterThan(100);
+  const found = files.flatMap((file) => OF_LINUX.exec(readFileSync(file, 'utf8'))?.[0].replace(/^/, `${file}: `) ?? []);
+  expect(found).toEqual([]);
+});
