@@ -7,30 +7,20 @@ import { Draw, PROFILES } from '../fixtures/random-lines.ts';
 import { InARow, Overlapping } from '../fixtures/random-sequences.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { BUILT } from '../fixtures/small-projects.ts';
-import { sized } from '../fixtures/soak.ts';
+import { seedsOf, sized } from '../fixtures/soak.ts';
 
 const STEPS = 25;
 /** A step of these takes a job of its own and a comparison. */
 const STEPS_IN_A_ROW = 15;
 /** The first two fixed seeds are one with another platform and one with commands in a row. */
-const FIRST_FIXED_SEED = 5;
-const FIXED_SEEDS = sized(60, 2);
-const NEW_SEEDS = sized(60, 1);
-
-function seeds(): number[] {
-  const { MESHWORK_SEED: one = '', MESHWORK_FIRST_SEED: first = '', MESHWORK_SEEDS: count = FIXED_SEEDS } = process.env;
-  const from = (seed: number, length: number): number[] => Array.from({ length }, (_, at) => seed + at);
-  if (one !== '') return [Number(one)];
-  if (first !== '') return from(Number(first), Number(count));
-  return [...from(FIRST_FIXED_SEED, FIXED_SEEDS), ...from(1000 + Math.floor(Math.random() * 1e9), NEW_SEEDS)];
-}
+const SEEDS = seedsOf({ first: 5, fixed: sized(60, 2), fresh: sized(60, 1) });
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
 const counts: Record<string, number> = {};
 
 afterAll(() => console.log(`Sequences by their allowed differences from one folder: ${JSON.stringify(counts)}`));
 
-it.each(seeds().map((seed) => [seed, PROFILES[seed % PROFILES.length] ?? 'mixed'] as const))(
+it.each(SEEDS.map((seed) => [seed, PROFILES[seed % PROFILES.length] ?? 'mixed'] as const))(
   'MESHWORK_SEED=%i, %s: no content is lost, no product is stale or foreign, and all sides end alike',
   async (seed, profile) => {
     const project = await mesh.project(BUILT);

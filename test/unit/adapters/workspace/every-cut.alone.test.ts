@@ -126,7 +126,7 @@ describe.runIf(ONLY !== undefined)('no line is lost, doubled or stale, at whiche
       const work = async (): Promise<void> => {
         for (const { point, turn } of trials) broken.push(...(await tryCut(round, whole, point, turn)));
       };
-      await Promise.all(Array.from({ length: AT_ONCE }, work));
+      await Promise.all(Array.from({ length: round.asked === undefined ? AT_ONCE : 1 }, work));
       const stories = broken.slice(0, FAULTS_SHOWN_MAX).map(({ story }) => story);
       const report = [`${points.length} points`, ...broken.map(({ title }) => title), ...stories];
       expect(broken.length, report.join('\n')).toBe(0);

@@ -1,0 +1,106 @@
+/**
+ * Random edits, renames, failures and restored backups, against the model of `WrittenLines`. MESHWORK_SEED=N repeats one
+ * sequence; MESHWORK_FIRST_SEED=N with MESHWORK_SEEDS=COUNT runs COUNT from N on. Under --soak there are 500.
+ */
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { messageOf } from '../../../../src/base/errors.ts';
+import { pick, type Random, seededRandom } from '../../../../src/base/random.ts';
+import { CutProject } from '../../../fixtures/cut-project.ts';
+import type { Failure } from '../../../fixtures/failing-nodes.ts';
+import { seedsOf, sized } from '../../../fixtures/soak.ts';
+import type { Editor } from '../../../fixtures/written-lines.ts';
+
+const STEPS = 40;
+const FOLDERS = ['', '', 'src', 'src/deep', 'docs', 'out'];
+const ENDINGS = ['', '.c', '.txt', '.txt', '.log'];
+/** With about as many points as a round has for each. A round that has fewer succeeds. */
+const FAILURES: readonly (readonly [Failure, number])[] = [
+  ['kill here', 50],
+  ['kill here', 25],
+  ['kill there', 25],
+  ['full disk here', 25],
+  ['full disk there', 12],
+  ['tight disk here', 25],
+  ['tight disk there', 12],
+  ['cut link', 10],
+];
+
+class Sequence {
+  readonly project: CutProject;
+  readonly #random: Random;
+  #names = 0;
+
+  constructor(seed: number) {
+    this.#random = seededRandom(seed);
+    this.project = new CutProject({ isOnOtherDisk: seed % 3 === 0 });
+  }
+
+  async run(): Promise<string[]> {
+    const { project } = this;
+    for (let count = 0; count < 6; count++) project.here.create(this.#newPath());
+    await project.begin();
+    for (let step = 0; step < STEPS; step++) await this.#step();
+    return project.faults();
+  }
+
+  async #step(): Promise<void> {
+    const { project } = this;
+    const draw = this.#below(100);
+    const side = this.#one(['here', 'there'] as const);
+    if (draw < 60) this.#edit(project.job === null ? project.here : project[side]);
+    else if (draw < 80) {
+      const [failure, points] = this.#one(FAILURES);
+      await project.cut({ failure, at: this.#below(points) }, this.#round());
+    } else if (draw < 90) await this.#round()();
+    else if (draw < 93) project.restart(side);
+    else if (project.hasBackup(side)) await project.restore(side, this.#one(['in place', 'as new folders'] as const));
+    else project.backUp(side);
+  }
+
+  #round(): () => Promise<void> {
+    const { project } = this;
+    const draw = this.#below(10);
+    if (project.job === null) return () => project.begin({ isLive: draw < 7 });
+    return draw < 7 ? () => project.tick() : () => project.end({ isInterrupted: draw === 9 });
+  }
+
+  #edit(editor: Editor): void {
+    const draw = this.#below(100);
+    const path = pick(this.#random, editor.files);
+    if (path === undefined || draw < 15) return editor.create(this.#newPath(), 1 + this.#below(12));
+    if (draw < 35) return editor.append(path);
+    if (draw < 75) return editor.change(path, this.#below(12), this.#one(['insert', 'overwrite', 'save'] as const));
+    if (draw < 82) return editor.delete(path);
+    const folder = dirname(path);
+    if (draw < 92 || folder === '.') return editor.move(path, this.#newPath());
+    if (draw < 94) return editor.delete(folder);
+    const to = this.#one([...FOLDERS.slice(2), `moved${++this.#names}`]);
+    if (!existsSync(join(editor.root, to)) && !to.startsWith(folder)) editor.move(folder, to);
+  }
+
+  #newPath(): string {
+    return join(this.#one(FOLDERS), `f${++this.#names}${this.#one(ENDINGS)}`);
+  }
+
+  #below(count: number): number {
+    return Math.floor(this.#random.next() * count);
+  }
+
+  #one<T>(items: readonly T[]): T {
+    const item = pick(this.#random, items);
+    if (item === undefined) throw new Error('nothing to choose from');
+    return item;
+  }
+}
+
+describe('no line is lost, doubled or stale after random cuts, restores and renames', () => {
+  it.each(seedsOf({ first: 1, fixed: sized(250, 16), fresh: sized(250, 4) }))('MESHWORK_SEED=%i', async (seed) => {
+    const sequence = new Sequence(seed);
+    const { project } = sequence;
+    const faults = await sequence.run().catch((error: unknown) => [`a round fails by itself: ${messageOf(error)}`]);
+    project.close();
+    expect(faults, [`MESHWORK_SEED=${seed}`, ...project.steps, ''].join('\n  ')).toEqual([]);
+  });
+});
