@@ -1,23 +1,20 @@
 /** How files are put in place: on any disk, never over an only copy, and as the kind of change that was made. */
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { TestMesh } from '../fixtures/nodes.ts';
+import { folderOnOtherDisk } from '../fixtures/other-disk.ts';
 import { LIVE, type Place, type PlayedProject, type ProjectFiles } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
-const OTHER_DISK = '/dev/shm';
 
-function projectOnOtherDisk(files: ProjectFiles): Promise<PlayedProject> {
-  const folder = mkdtempSync(join(OTHER_DISK, 'meshwork-test-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  return mesh.project(files, join(folder, 'project'));
-}
+const projectOnOtherDisk = (files: ProjectFiles): Promise<PlayedProject> =>
+  mesh.project(files, join(folderOnOtherDisk(), 'project'));
 
-describe.runIf(existsSync(OTHER_DISK))('a project on another file system than MESHWORK_HOME', () => {
+describe('a project on another file system than MESHWORK_HOME', () => {
   it('gets every kind of change back, and `undo` takes them back', async () => {
     const p = await projectOnOtherDisk({ '.gitignore': 'out/\n', a: 'a\n', b: 'b\n', gone: 'x\n', 'out/o': 'o\n' });
     await p.run('n1', 'echo edited > a');
