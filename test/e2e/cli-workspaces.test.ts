@@ -106,10 +106,10 @@ describe('a command on another node', () => {
   });
 
   it('brings what git ignores, named by --out or not, but for caches of tools', async () => {
-    const made = await onPeer('mkdir -p build/deep build/.cache; echo o | tee build/deep/o build/.cache/x > build/p');
+    const made = await onPeer('mkdir -p build/deep build/.turbo; echo o | tee build/deep/o build/.turbo/x > build/p');
     expect(made.stderr.toString()).toBe('');
     expect([text('build/p'), text('build/deep/o')]).toEqual(['o\n', 'o\n']);
-    expect(existsSync(at('build/.cache'))).toBe(false);
+    expect(existsSync(at('build/.turbo'))).toBe(false);
     await onPeer('echo again > build/deep/o', '--out', 'build/**');
     expect(text('build/deep/o')).toBe('again\n');
   });

@@ -1,7 +1,8 @@
 /** Products are never lost to a unit or a bound, and a tool's record of them is never older than they are. */
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { until } from '../fixtures/nodes.ts';
 import type { NodeName, ProjectFiles } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
@@ -140,5 +141,29 @@ describe('dependencies', () => {
     expect(other.notices.join()).toContain('[ship] ignored');
     expect([p.text('node_modules/a'), p.text('third_party/b')]).toEqual(['mine', 'mine']);
     expect((await p.play('n1', 'cat node_modules/a third_party/b')).stdout).toBe('minemine');
+  });
+});
+
+describe('what stays on a node', () => {
+  it('keeps its tree from being removed as spare, until it is gone', async () => {
+    const p = await mesh.project({ '.gitignore': 'runs\n', '.meshworkignore': 'runs\n' });
+    const removeSpare = () => mesh.node('n2').ask((api) => api.call('workspaces_rm', { names: [] }));
+    await p.run('n2', 'mkdir runs; echo weights > runs/model');
+    await p.run('n2', 'true');
+    const model = join(p.treeOn('n2'), 'runs/model');
+    await removeSpare();
+    expect(existsSync(model)).toBe(true);
+    await p.run('n2', 'rm -r runs');
+    await until('the tree is removed', async () => (await removeSpare()) && !existsSync(p.treeOn('n2')));
+  });
+
+  it('replaces a build here by --out only with a way back', async () => {
+    const p = await mesh.project({ '.gitignore': 'out\n' });
+    await p.here.only(`${WITH_PROGRAM}; echo mine > out/result.dat`);
+    const line = `${WITH_PROGRAM}; echo theirs > out/result.dat`;
+    const { job_id: job } = await p.play('mac', line, { sync: { outputs: ['out/result.dat'] } });
+    expect(p.text('out/result.dat')).toBe('theirs\n');
+    await p.must('undo', job);
+    expect(p.text('out/result.dat')).toBe('mine\n');
   });
 });

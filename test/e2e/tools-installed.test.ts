@@ -89,8 +89,8 @@ describe('node_modules', () => {
   });
 
   it('is whole without a lockfile, whatever its files are called, and keeps what a person put at its top', async () => {
-    const inside = ['.env', 'test/key.pem', '.cache/a', 'dist/a.js', 'CMakeCache.txt', '.vscode/settings.json'];
-    const files = [...inside.map((path) => `dep/${path}`), '.env', '.cache/a', 'private/a'];
+    const inside = ['.env', 'test/key.pem', '.turbo/a', 'dist/a.js', 'CMakeCache.txt', '.vscode/settings.json'];
+    const files = [...inside.map((path) => `dep/${path}`), '.env', '.vite/a', 'private/a'];
     const root = project('names', {
       '.meshworkignore': 'dist/\nnode_modules/private\n',
       ...Object.fromEntries(files.map((path) => [`node_modules/${path}`, 'x'])),

@@ -40,7 +40,7 @@ export class Room {
     if (granted < bytes)
       granted = Math.min(await this.#shrink(origin, this.#quotaBytes - bytes, tree), UNCOUNTED_BYTES_MAX) + bytes;
     if (granted < bytes) {
-      const message = `your projects there would take more than ${formatSize(this.#quotaBytes)} (workspaces.quota_bytes on that node)`;
+      const message = `your projects there would take more than ${formatSize(this.#quotaBytes)} (workspaces.quota_bytes on that node), and none is spare: \`meshwork workspaces rm NAME\` there removes one`;
       return { code: 'quota', message };
     }
     if (!hasFree(tree, bytes)) await this.#shrink(origin, 0, tree);

@@ -19,6 +19,8 @@ const recordSchema = z.looseObject({
   /** The tree's size at `measuredMs`, and what was written into it since. */
   bytes: z.number(),
   measuredMs: z.number(),
+  /** Products stay in the tree, for their size or by a rule, and its origin has no copy of them. */
+  holdsOnlyCopies: z.boolean().optional(),
   /** The first release noted the tree's one command here. */
   lease: z.object({ job: z.string().refine(isJobId), attempt: z.number() }).nullish(),
 });
@@ -133,7 +135,7 @@ export class Tree {
   }
 
   get isSpare(): boolean {
-    return this.#leases.size === 0 && !this.isUnsettled;
+    return this.#leases.size === 0 && !this.isUnsettled && this.#record.holdsOnlyCopies !== true;
   }
 
   /** Notes that the origin has all that jobs changed. */
@@ -163,7 +165,9 @@ export class Tree {
     return join(this.meta, 'uncollected');
   }
 
+  /** Only copies must count as new, also for an origin that has forgotten the agreed state. */
   #touchRested(): void {
+    if (this.#record.holdsOnlyCopies === true) return;
     writeFileSync(join(this.meta, 'rested'), '');
   }
 

@@ -88,7 +88,10 @@ describe('a job', () => {
   it('gets no protected file in with a build folder that wins', async () => {
     const { root, mesh } = setUp('mkdir out; echo 1 > out/CMakeCache.txt; echo 1 > out/old');
     const meanwhile = () => sh(root, 'rm out/old');
-    const { applied } = await mesh.run(root, 'echo x > out/.envrc; echo 2 > out/new', { ignored, meanwhile });
+    const { applied } = await mesh.run(root, 'echo x > out/.envrc; echo 2 | tee out/new > out/old', {
+      ignored,
+      meanwhile,
+    });
     expect(applied.changes.held_back).toEqual(['out/.envrc']);
     expect(readdirSync(join(root, 'out'))).toEqual(['CMakeCache.txt', 'new', 'old']);
   });
@@ -124,7 +127,7 @@ describe('a job', () => {
       'mkdir out; cp /bin/true out; head -c 70000000 /dev/zero > out/input; echo 1 > out/notes',
     );
     const meanwhile = (): void => void sh(root, 'echo 2 >> out/notes');
-    const { job } = await mesh.run(root, 'echo r > out/result', { ignored, meanwhile });
+    const { job } = await mesh.run(root, 'echo r | tee out/notes > out/result', { ignored, meanwhile });
     await mesh.take(root, 'apply', job, ['out/result']);
     expect(sh(root, 'cat out/result').stdout).toBe('r\n');
   });

@@ -7,7 +7,7 @@ import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 const temporaryFolder = temporaryFolders();
 const IGNORED = { bytesMax: 1e8, filesMax: 1000 };
 const SET_UP = [
-  "git init -q; printf '*.log\\nbuild*/\\ndist*/\\n.cache\\nnode_modules\\n' > .gitignore",
+  "git init -q; printf '*.log\\nbuild*/\\ndist*/\\n.turbo\\nnode_modules\\n' > .gitignore",
   'mkdir -p sub/deep build/empty dist; echo "my notes" > sub/notes.log; echo deep > sub/deep/only.log; echo t > sub/t',
   'echo o > build/x.o; ln -s x.o build/link; echo d > dist/d; git add .',
 ].join('\n');
@@ -55,7 +55,7 @@ describe('a command that moves ignored files there', () => {
 
   it('keeps a way back for what went into a folder that no round looks at', async () => {
     const { mesh, roots } = await projectsThere([
-      'mv build .cache',
+      'mv build .turbo',
       'mkdir node_modules; mv build/x.o build/link node_modules/',
     ]);
     for (const [line, root] of roots) {

@@ -21,7 +21,7 @@ function committed(more: Readonly<Record<string, string>> = {}): Bench {
 
 test('sources, ignored files with their tops, and what is out', async () => {
   const made = committed();
-  made.write({ 'new/c.c': '', 'src/b.o': '', 'out/deep/x': '', 'out/.cache/y': '', 'out/node_modules/z': '' });
+  made.write({ 'new/c.c': '', 'src/b.o': '', 'out/deep/x': '', 'out/.turbo/y': '', 'out/node_modules/z': '' });
   made.write({
     'node_modules/x/i.js': '',
     '.DS_Store': '',
@@ -41,7 +41,7 @@ test('sources, ignored files with their tops, and what is out', async () => {
     'out/node_modules/z': 'out',
   });
   expect(outOf(look)).toEqual({
-    'out/.cache': 'cache',
+    'out/.turbo': 'cache',
     '.DS_Store': 'cache',
     'src/._b.c': 'cache',
     pipe: 'special',
@@ -57,7 +57,7 @@ test('sources, ignored files with their tops, and what is out', async () => {
     'gone/x.o',
     null,
   ]);
-  expect(['node_modules/.cache/b', 'out/x.pyc', 'out/x', 'id_rsa'].map((path) => look.leavesOut(path, false))).toEqual([
+  expect(['node_modules/.turbo/b', 'out/x.pyc', 'out/x', 'id_rsa'].map((path) => look.leavesOut(path, false))).toEqual([
     true,
     true,
     false,

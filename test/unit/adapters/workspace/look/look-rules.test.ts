@@ -185,12 +185,12 @@ describe.each([true, false])('with git: %s', (isGit) => {
   });
 
   test('there, outputs are listed within dependencies, caches and what is left out, and what is prepared is out', async () => {
-    const made = project({ '.gitignore': 'node_modules\n.cache\n', '.meshworkignore': 'left\n' }, isGit ? [] : null);
+    const made = project({ '.gitignore': 'node_modules\n.turbo\n', '.meshworkignore': 'left\n' }, isGit ? [] : null);
     for (const path of [
       'node_modules/a/r.xml',
       'node_modules/a/i.js',
       'node_modules/b/i.js',
-      '.cache/r.xml',
+      '.turbo/r.xml',
       'left/r.xml',
       'made/x',
     ])
@@ -198,7 +198,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
     const there = await made.asThere(await made.look(), { outputs: ['**/*.xml'], prepared: ['made'], installed: [] });
     expect(topsOf(there)).toEqual({
       'node_modules/a/r.xml': 'node_modules',
-      '.cache/r.xml': '.cache',
+      '.turbo/r.xml': '.turbo',
       'left/r.xml': 'left/r.xml',
     });
     expect(there.entries.get('node_modules/a')).toEqual({
