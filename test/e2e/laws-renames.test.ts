@@ -1,11 +1,15 @@
 /** A rename arrives as a rename, and what no round sees in a folder that moves or goes is not destroyed. */
+import { existsSync, renameSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { caselessDisk, whyNoCaselessDisk } from '../fixtures/caseless-disk.ts';
+import { namesIn, textAt } from '../fixtures/folder-state.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
 const mesh = new RoundsMesh(['n1']);
 
 const EXPERIMENT = { '.meshworkignore': 'runs/\n', 'exp/train.py': 'train\n', a: 'a\n', b: 'b\n' };
-const API = { '.gitignore': '.cache/\n__pycache__/\n', 'api/main.py': 'main\n', a: 'a\n', b: 'b\n' };
+const API = { '.gitignore': '.cache/\n.tox/\n__pycache__/\n', 'api/main.py': 'main\n', a: 'a\n', b: 'b\n' };
 const WRITE_MODEL = 'mkdir exp/runs; echo weights > exp/runs/model';
 const DOWNLOAD = 'mkdir api/.cache; echo download > api/.cache/download.bin';
 
@@ -31,9 +35,90 @@ describe('what no round sees in a folder that goes', () => {
 
   it('stays here after `git rm` there, and is named, unless it was made from the files that went', async () => {
     const p = await mesh.project(API);
-    await p.here.only(`${DOWNLOAD}; mkdir api/__pycache__; echo code > api/__pycache__/main.pyc`);
+    await p.here.only(
+      'mkdir api/.tox api/__pycache__; echo report > api/.tox/report; echo code > api/__pycache__/main.pyc',
+    );
     const { notices } = await p.play('n1', 'git rm -qr api');
-    expect(notices.join()).toContain('still here: api/.cache');
-    expect(await p.here.only('find api -type f')).toBe('api/.cache/download.bin\n');
+    expect(notices.join()).toContain('still here: api/.tox');
+    expect(await p.here.only('find api -type f')).toBe('api/.tox/report\n');
   });
+});
+
+describe('a renamed folder', () => {
+  it('takes along what .meshworkignore keeps there', async () => {
+    const p = await mesh.project(EXPERIMENT);
+    await p.play('n1', WRITE_MODEL);
+    await p.here.only('git mv exp exp1');
+    const { stdout, changes } = await p.play('n1', 'ls; cat exp1/runs/model; git status --short -uno');
+    expect([stdout, changes.held_back]).toEqual(['a\nb\nexp1\nweights\nR  exp/train.py -> exp1/train.py\n', []]);
+  });
+
+  it('takes along a cache and a secret here, also when `undo` takes the rename back', async () => {
+    const p = await mesh.project(API);
+    await p.here.only(`${DOWNLOAD}; echo SECRET=1 > api/.env`);
+    const { changes, job_id: job } = await p.play('n1', 'git mv api server');
+    expect([p.text('server/.cache/download.bin'), existsSync(join(p.root, 'api'))]).toEqual(['download\n', false]);
+    expect(changes).toMatchObject({
+      returned: ['.git', 'server/.cache/download.bin', 'server/main.py'],
+      deleted: ['api/.cache/download.bin', 'api/main.py'],
+    });
+    expect((await p.diffOf(job)).map(({ path }) => path)).toEqual(['api/main.py', 'server/main.py']);
+    await p.must('undo');
+    expect(await p.here.only('git status --short -uno; ls; cat api/.cache/download.bin api/.env')).toBe(
+      'a\napi\nb\ndownload\nSECRET=1\n',
+    );
+  });
+
+  it('stays the directory of a command there, whose files come home by the new name', async () => {
+    const p = await mesh.project({ 'app/main.js': 'one\n' });
+    const job = await p.start('n1');
+    await job.shell.inside('cd app; echo early > early');
+    await p.here.only('mv app web');
+    await job.round();
+    expect(await job.only('cat main.js; echo late > late')).toBe('one\n');
+    expect((await job.end()).changes.returned).toEqual(['web/early', 'web/late']);
+    expect(await p.here.only('ls -d app 2>&- || ls web')).toBe('early\nlate\nmain.js\n');
+  });
+
+  const why = whyNoCaselessDisk();
+  it.skipIf(why !== null)('keeps its new spelling on a disk that ignores case', async () => {
+    const files = { ...API, 'api/util.py': 'util\n' };
+    const p = await mesh.project(files, join(await caselessDisk(), 'project'));
+    await p.here.only(`${DOWNLOAD}; echo SECRET=1 > api/.env`);
+    await p.play('n1', 'git mv api API');
+    expect([namesIn(p.root).filter((name) => /api/i.test(name)), p.text('API/.env')]).toEqual([['API'], 'SECRET=1\n']);
+    expect((await p.play('n1', 'ls . API')).stdout).toBe('.:\nAPI\na\nb\n\nAPI:\nmain.py\nutil.py\n');
+  });
+});
+
+it('a renamed file is the same file on the other side, in both directions', async () => {
+  const p = await mesh.project({ a: 'a\n', b: 'b\n' });
+  await p.run('n1', 'true');
+  // A new file may get the inode of a deleted one, but not its time of birth.
+  const inodes = (here: string, there: string): string[] =>
+    [join(p.root, here), join(p.treeOn('n1'), there)].map(
+      (path) => `${statSync(path).ino} ${statSync(path).birthtimeMs}`,
+    );
+  const before = inodes('a', 'b');
+  await p.here.line('mv b d');
+  expect((await p.run('n1', 'mkdir sub; mv a sub/c')).changes).toMatchObject({ returned: ['sub/c'], deleted: ['a'] });
+  expect(inodes('sub/c', 'd')).toEqual(before);
+  await p.expectOneFolder();
+});
+
+it('`apply` and `undo` work from a project that was renamed during the job', async () => {
+  const p = await mesh.project({ a: 'a\n' });
+  const job = await p.start('n1');
+  await job.only('echo there >> a; echo new > b; git add b; git commit -qm there');
+  const renamed = `${p.root}-renamed`;
+  renameSync(p.root, renamed);
+  expect((await job.end()).error?.message).toContain(`apply ${job.id}`);
+  const inRenamed = async (...words: string[]) => {
+    const { code, stderr } = await mesh.node('here').start(words, { cwd: renamed }).done;
+    return { code, stderr: stderr.toString(), a: textAt(join(renamed, 'a')), b: textAt(join(renamed, 'b')) };
+  };
+  expect(await inRenamed('apply', job.id)).toMatchObject({ code: 0, a: 'a\nthere\n', b: 'new\n' });
+  expect((await p.inFolder(renamed, 'git log --format=%s')).stdout).toBe('there\nstart\n');
+  expect(await inRenamed('undo')).toMatchObject({ code: 0, a: 'a\n', b: null });
+  expect(existsSync(p.root)).toBe(false);
 });

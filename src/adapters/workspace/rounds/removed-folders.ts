@@ -14,7 +14,7 @@ import { RoundError } from './tree-client.ts';
  * and is named. Only what is known to be replaceable goes with the folder.
  */
 
-/** These say nothing but what the files beside them said. Other caches, such as `.cache`, may hold anything. */
+/** These say nothing but what the files beside them said. Other caches, such as `.tox`, may hold results. */
 const DERIVED = /(?:^|\/)(?:__pycache__|\.(?:mypy|ruff|pytest)_cache|\.eslintcache|\.DS_Store|\._[^/]*|[^/]*\.pyc)$/;
 
 type Plan = ReadonlyMap<string, At>;
@@ -54,12 +54,15 @@ export async function clearRemovedHere({ store, report, request }: RoundParts, {
  * What a preparation has installed goes, and so does all in a private tree that is made like here.
  * @throws RoundError if a job would start with such a folder in the place of a file
  */
-export async function clearRemovedThere({ tree, report, request }: RoundParts, { looks }: Situation, plan: Plan) {
+export async function clearRemovedThere({ tree, pair, report, request }: RoundParts, { looks }: Situation, plan: Plan) {
   const node = request.nodeName;
-  const goes = (_: string, why: string): boolean =>
-    request.kind === 'overwrite' ? why !== 'special' : why === 'dependency';
+  const prepared = new Set([...(pair.facts.prepared ?? []), ...request.prepared]);
+  const goes = (path: string, why: string): boolean =>
+    request.kind === 'overwrite' ? why !== 'special' : why === 'dependency' && prepared.has(path);
   const { going, staying } = leftovers(looks.there, plan, goes);
   await clearOn(tree, going, () => (request.kind === 'overwrite' ? 'unwanted' : 'remakeable'));
+  const isCurrent = (path: string): boolean => request.prepared.includes(path) || looks.there.out.has(path);
+  pair.update({ prepared: [...prepared].filter(isCurrent) });
   const blocking = staying.filter((path) => foldersAbove(path).some((folder) => isFileOrLink(plan.get(folder))));
   const blocked = blocking.flatMap(foldersAbove).find((folder) => isFileOrLink(plan.get(folder)));
   if (blocked !== undefined && request.starting.length > 0) {

@@ -8,19 +8,26 @@ import {
   renamedFolders,
   renamedPath,
 } from '../../../core/workspace/rounds/renames.ts';
-import { type At, FOLDER, foldersAbove, type SideName } from '../../../core/workspace/rounds/states.ts';
+import { type At, fileOf, FOLDER, foldersAbove, type SideName } from '../../../core/workspace/rounds/states.ts';
 import { waitingChanges } from '../../../core/workspace/rounds/waiting.ts';
 import { DecidedSecrets, judgeSecret } from '../../../core/workspace/secret-files.ts';
 import { isEnvironment } from '../../../core/workspace/sent-dependencies.ts';
-import type { OutReason } from '../../../wire/entry.ts';
-import { nameOf } from '../../../wire/tree-path.ts';
+import type { ScanRequest } from '../../../ports/workspace.ts';
+import type { Entries, OutReason } from '../../../wire/entry.ts';
+import { folderOf, nameOf } from '../../../wire/tree-path.ts';
 import { OWNER_READS } from '../files/folder-modes.ts';
 import type { StoredMap } from '../files/stored-map.ts';
+import type { LookHere } from '../look/look.ts';
+import type { ShelfFile } from '../shelf/shelf.ts';
+import { NO_BYTES } from '../side/call-frame.ts';
+import { placeOn } from '../side/only-copy.ts';
 import { renameAll } from '../side/renamer.ts';
 import type { Compared, Looks, RoundParts } from './compare.ts';
 import { type Situation, waitRulesOf } from './decide.ts';
 import { Fetcher } from './fetcher.ts';
 import { shelve } from './home.ts';
+import type { ProjectStore } from './project-store.ts';
+import type { Report } from './report.ts';
 import type { Shelving } from './shelving.ts';
 
 /**
@@ -109,25 +116,29 @@ export async function renameFolders(parts: RoundParts, situation: Situation, she
   return brought.length > 0;
 }
 
+const leavesOut = (here: LookHere, path: string): boolean =>
+  here.out.has(path) || here.leavesOut(path, true) || here.leavesOut(path, false);
+
+/** Whether what the user keeps on one side would still be kept there by its new name. */
+function staysOut(here: LookHere, { secrets }: ScanRequest, { from, to, value: why }: Moved<OutReason>): boolean {
+  if (why === 'ignore_file' || why === 'option') return leavesOut(here, to);
+  if (why !== 'secret') return why !== 'work_tree';
+  const [verdict, decided] = [judgeSecret(to, false), new DecidedSecrets(secrets)];
+  const isSent = (decided.ofName(to) ?? decided.ofFolders(to)) === 'send';
+  return verdict !== 'plain' && verdict === judgeSecret(from, true) && !isSent;
+}
+
 /** Picks the renames by which nothing on that side gets out of the rule that keeps it there, or that ignores it. */
 function harmless(parts: RoundParts, { states, looks }: Situation, on: SideName, found: readonly Rename[]): Rename[] {
   if (found.length === 0) return [];
   const { here, there } = looks;
-  const decided = new DecidedSecrets(parts.request.scan.secrets);
-  const staysOut = ({ from, to, value: why }: Moved<OutReason>): boolean => {
-    if (why === 'work_tree') return false;
-    if (why === 'secret') {
-      const verdict = judgeSecret(to, false);
-      const isSent = (decided.ofName(to) ?? decided.ofFolders(to)) === 'send';
-      return verdict !== 'plain' && verdict === judgeSecret(from, true) && !isSent;
-    }
+  const mayMove = (moved: Moved<OutReason>): boolean => {
+    if (on === 'here' || (moved.value !== 'cache' && moved.value !== 'dependency'))
+      return staysOut(here, parts.request.scan, moved);
     // A virtual environment works at one path only, so it had better be made anew.
-    if (on === 'there' && why === 'dependency' && isEnvironment(from) && there.running.length === 0) return false;
-    const isMade = why === 'cache' || why === 'dependency';
-    const isByName = why === 'ignore_file' || why === 'option' || (isMade && on === 'there');
-    return !isByName || here.out.has(to) || here.leavesOut(to, true) || here.leavesOut(to, false);
+    return leavesOut(here, moved.to) && !(isEnvironment(moved.from) && there.running.length === 0);
   };
-  const doubted = new Set(movedBy(found, looks[on].out).flatMap((moved) => (staysOut(moved) ? [] : moved.by)));
+  const doubted = new Set(movedBy(found, looks[on].out).flatMap((moved) => (mayMove(moved) ? [] : moved.by)));
   for (const { from, to, value, by } of movedBy(found, states[on])) {
     const isFolder = value.kind === 'folder';
     const isExposed = value.top === from && !here.entries.has(to) && here.topOf(to, isFolder) === null;
@@ -172,7 +183,10 @@ async function bringFolders(parts: RoundParts, situation: Situation, found: read
   const newAbove = (renames: readonly Rename[]): string[] =>
     renames.flatMap(({ to }) => foldersAbove(to)).filter((folder) => !here.has(folder));
   const plan = new Map<string, At>(newAbove(found).map((folder) => [folder, there.get(folder)]));
-  for (const one of moved) plan.set(one.from, undefined).set(one.to, movedEntry(one));
+  // Ignored files need no copy on the shelf where `moveRest` can tell by the sources how to take them back.
+  const told = new Set(moved.flatMap(({ value, by }) => (value.kind === 'file' && value.top === undefined ? by : [])));
+  for (const one of moved)
+    if (one.value.top === undefined || !told.has(one.by)) plan.set(one.from, undefined).set(one.to, movedEntry(one));
   const left = new Set<string>();
   const nothingElse = { waits: new Map(), losers: [], units: new Map(), fetcher: new Fetcher(parts, here) };
   await shelve(parts, situation, { ...nothingElse, plan, left }, shelving);
@@ -193,4 +207,35 @@ function renewBuilt({ pair }: RoundParts, states: Compared, on: SideName, made: 
   const names = new Set(built.map(([path]) => nameOf(path)));
   const stale = made.filter(({ to }) => names.has(nameOf(to)));
   for (const { to, value } of movedBy(stale, states[on])) if (value.top === undefined) pair.renewed.set(to, true);
+}
+
+/** After `undo` or `apply` has moved the files of a folder, all else in it follows. @param here the look from before */
+export async function moveRest(
+  { store, scan, report, isUndo }: { store: ProjectStore; scan: ScanRequest; report: Report; isUndo: boolean },
+  here: LookHere,
+  files: readonly ShelfFile[],
+): Promise<void> {
+  const half = (isAfter: boolean): Entries =>
+    new Map(
+      files.flatMap(({ path, before, after }) => [(isAfter ? after : before) ?? []].flat().map((one) => [path, one])),
+    );
+  const [agreed, changed] = [half(isUndo), new Set(files.map(({ path }) => path))];
+  const states = { agreed, here: agreed, there: half(!isUndo), changed };
+  const renames = renamedFolders(states, 'there', (entry) => fileOf(entry)?.hash ?? '');
+  const isRest = ({ from }: Rename): boolean => !changed.has(from) && changed.has(folderOf(from));
+  const unseen = movedBy(renames, here.out).filter(isRest);
+  const rest = [...movedBy(renames, here.entries).filter(isRest), ...unseen];
+  const exposed = new Set<Rename>(unseen.filter((one) => !staysOut(here, scan, one)));
+  const moving = rest.filter((one) => !exposed.has(one));
+  const results = renameAll(store.project.root, null, 'theirs', store.looker, moving);
+  const moved = new Set(moving.filter((_, at) => results[at]));
+  const folders = moved.size === 0 ? [] : movedBy(renames, agreed).filter(({ value }) => value.kind === 'folder');
+  const placings = folders
+    .map(({ from }) => from)
+    .sort()
+    .toReversed()
+    .map((path) => ({ path, seen: FOLDER }));
+  await placeOn(store.side, { placings, body: NO_BYTES, areClocksApart: false }, () => null);
+  const staying = rest.flatMap((one) => (moved.has(one) ? [] : one.from));
+  report.tellOf(staying, (names) => `a folder was renamed, but this stays at its old place: ${names}`);
 }

@@ -22,6 +22,7 @@ export class Report {
   readonly notices = new Set<string>();
   /** See `RoundOutcome.advice`. */
   readonly advice: string[] = [];
+  readonly #filled = new Set<string>();
   readonly #emptied = new Set<string>();
   /** Whether each placed path existed before. One that came and went again is no change. */
   readonly #existed = new Map<string, boolean>();
@@ -47,7 +48,8 @@ export class Report {
     if (after !== undefined) {
       if (isNewFolderMode(before, after)) this.#withNewMode.add(path);
       if (!this.#withNewMode.has(folderOf(path))) this.returned.delete(folderOf(path));
-      this.returned.add(path);
+      if (!this.#filled.has(path) || after.kind !== 'folder' || this.#withNewMode.has(path)) this.returned.add(path);
+      this.#filled.add(folderOf(path));
     } else if (existed && (isFileOrLink(before) || !this.#emptied.has(path))) this.deleted.add(path);
     if (after === undefined) this.#emptied.add(folderOf(path));
   }

@@ -69,9 +69,9 @@ export const stampOf = (entry: At): string => `${fileOf(entry)?.size} ${fileOf(e
 /**
  * Finds the folders that one side has renamed, and that the other side still has by their old name. A new folder is a
  * vanished one if their names differ only in case, or if it has half of that one's files, and one of them untouched.
- * The renames don't lie within each other.
+ * The renames don't lie within each other. @param markOf is alike for a file before and after
  */
-export function renamedFolders(states: States, side: SideName): Rename[] {
+export function renamedFolders(states: Omit<States, 'topOf' | 'builds'>, side: SideName, markOf = stampOf): Rename[] {
   const { agreed, changed } = states;
   const [own, other] = [states[side], states[otherSide(side)]];
   const isGone = (path: string): boolean => agreed.has(path) && !own.has(path);
@@ -80,7 +80,7 @@ export function renamedFolders(states: States, side: SideName): Rename[] {
   if (gone.size === 0) return [];
   const made = new Set([...changed].filter((path) => isNew(path) && own.get(path)?.kind === 'folder'));
   const lost = filesIn(agreed, [...changed].filter(isGone));
-  const markOn = (entries: Entries) => (path: string) => `${stampOf(entries.get(path))} ${nameOf(path)}`;
+  const markOn = (entries: Entries) => (path: string) => `${markOf(entries.get(path))} ${nameOf(path)}`;
   const lookalikes = grouped(filesIn(own, [...changed].filter(isNew)), markOn(own));
   const held = grouped(lost, foldersAbove);
   // For each vanished folder: how many of its files lie untouched in which new folder.

@@ -1,0 +1,108 @@
+import { expect, it } from 'vitest';
+import { decodeCallFrame } from '../../../../src/adapters/workspace/side/call-frame.ts';
+import { RoundTrips, seenIn, sh } from '../../../fixtures/round-trips.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+
+const temporaryFolder = temporaryFolders();
+const ignored = { bytesMax: 1e8, filesMax: 1000 };
+const SET_UP = [
+  'git init -q; echo runs > .meshworkignore; mkdir -p app/lib other',
+  'seq 5 > app/a.txt; echo b > app/b; echo c > app/lib/c; echo o > other/o; git add .',
+].join('\n');
+
+function newProject(more = ''): string {
+  const root = temporaryFolder();
+  sh(root, `${SET_UP}\n${more}`);
+  return root;
+}
+
+const unseenIn = (root: string): string => sh(root, 'find . -name kept').stdout;
+const UNSEEN = 'mkdir app/runs; echo k > app/runs/kept';
+
+it.each([
+  ['mv app web', 'web'],
+  ['mkdir -m 700 new; mv app new/web', 'new/web'],
+  ['mv app web; rm web/b; echo 6 >> web/a.txt; echo n > web/n', 'web'],
+  ['mv app web; mv web/lib web/src; mv other web/other', 'web'],
+  ['mv app App; touch App/a.txt App/b App/lib/c', 'App'],
+  ['mkdir web; mv app/b web; rm app/a.txt app/lib/c; rmdir app/lib; rmdir app', 'app'],
+])('after `%s` on either side, what only the other one has is in %s', async (line, folder) => {
+  const [alone, inward, outward] = [newProject(), newProject(UNSEEN), newProject()];
+  sh(alone, line);
+  const mesh = new RoundTrips(temporaryFolder());
+  const withoutUnseen = (root: string) => (sh(root, 'rm -r */runs */*/runs; rmdir app'), seenIn(root));
+  await mesh.run(inward, line, { ignored });
+  await mesh.run(outward, UNSEEN, { ignored });
+  sh(outward, line);
+  const { tree } = await mesh.run(outward, 'true', { ignored });
+  for (const root of [inward, tree]) {
+    expect(unseenIn(root)).toBe(`./${folder}/runs/kept\n`);
+    expect(withoutUnseen(root)).toEqual(seenIn(alone));
+  }
+});
+
+it('merges an edit here with one in the folder that was renamed there, and lists only what the job did', async () => {
+  const root = newProject();
+  const meanwhile = (): void => void sh(root, 'sed -i s/1/one/ app/a.txt; echo mine > app/mine');
+  const line = 'mv app web; sed -i s/5/five/ web/a.txt; rm web/b';
+  const { applied } = await new RoundTrips(temporaryFolder()).run(root, line, { ignored, meanwhile });
+  expect(sh(root, 'ls; cat web/a.txt web/mine').stdout).toBe('other\nweb\none\n2\n3\n4\nfive\nmine\n');
+  expect(applied.changes).toMatchObject({
+    returned: ['web/a.txt', 'web/lib/c'],
+    deleted: ['app/a.txt', 'app/b', 'app/lib/c'],
+  });
+});
+
+it.each([
+  ['gives it a protected name', '', 'mv app .vscode', 'app/b'],
+  [
+    'would give a file here a protected name',
+    'echo x > app/config.toml',
+    'mv app mise; rm mise/config.toml',
+    'app/runs/kept',
+  ],
+  ['makes a link lead out', 'ln -s ../../other app/lib/l', 'mv app/lib lib; rm lib/l', 'app/lib/runs/kept'],
+  ['takes it from under its ignore rule', 'echo /app/p >> .meshworkignore; echo p > app/p', 'mv app web', 'app/p'],
+  [
+    'makes a secret look plain',
+    'mkdir .aws; echo c > .aws/x; echo s > .aws/credentials',
+    'mv .aws web',
+    '.aws/credentials',
+  ],
+])('does not move what is here if a rename there %s', async (_, setUp, line, staying) => {
+  const root = newProject(`${setUp}\n${UNSEEN}; mkdir app/lib/runs; echo k > app/lib/runs/kept`);
+  await new RoundTrips(temporaryFolder()).run(root, line, { ignored });
+  expect(sh(root, 'ls -d .vscode mise/config.toml lib/l web/p web/credentials').stdout).toBe('');
+  expect(sh(root, `ls -d ${staying}`).stdout).toBe(`${staying}\n`);
+});
+
+it('holds back the rename of a command that was cut off', async () => {
+  const root = newProject();
+  const job = await new RoundTrips(temporaryFolder()).begin(root, { ignored });
+  sh(job.tree, 'mv app web; mv other/o other/p');
+  await job.end({ isInterrupted: true });
+  expect([sh(root, 'ls . other').stdout, seenIn(job.tree)]).toEqual(['.:\napp\nother\n\nother:\no\n', seenIn(root)]);
+});
+
+it.each([
+  ['before', 'mv app web', 'web/a.txt'],
+  ['after', 'mv app web', 'web/a.txt'],
+  ['after', 'mv app/a.txt app/z.txt', 'app/z.txt'],
+])('knows the base of a merge if the origin dies %s the node has done `%s`', async (when, line, path) => {
+  const root = newProject();
+  const mesh = new RoundTrips(temporaryFolder());
+  const job = await mesh.begin(root, { ignored });
+  sh(root, line);
+  mesh.link = async (call, serve) => {
+    if (!JSON.stringify(decodeCallFrame(call).value).includes('"op":"rename"')) return serve(call);
+    if (when === 'after') await serve(call);
+    throw new Error('the link is cut');
+  };
+  expect((await job.tick()).fault?.code).toBe('away');
+  mesh.link = (call, serve) => serve(call);
+  mesh.restart('origin');
+  sh(root, `sed -i s/1/one/ ${path}`);
+  sh(job.tree, 'sed -i s/5/five/ */*.txt');
+  await job.end();
+  expect([sh(root, 'cat */*.txt').stdout, seenIn(job.tree)]).toEqual(['one\n2\n3\n4\nfive\n', seenIn(root)]);
+});
