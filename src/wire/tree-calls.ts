@@ -56,6 +56,15 @@ export type Placing = z.infer<typeof placingSchema>;
 /** True: done. False: the path was not as seen. A text: the system's code for why it can't be done. */
 export type Placed = boolean | string;
 
+/** A receipt has one of these for each placing of a call, see `side/receipts.ts`. Any other character is a doubt, too. */
+export const RECEIPT = { placed: 'y', unplaced: 'n', doubt: '?' } as const;
+
+/** The number of a round, and random digits that tell it from a round of that number after a restore. */
+export const roundCountSchema = z.string().regex(/^\d{12}-[0-9a-f]{8}$/);
+const countsSchema = z.object({ last: roundCountSchema.nullable(), next: roundCountSchema });
+/** The last count that the tree confirmed to the origin, and the one that it is to have now. */
+export type Counts = z.infer<typeof countsSchema>;
+
 const toHashSchema = z.object({ path: filePathSchema, size: count, timeUs: count, prefixBytes: count });
 /** A file as a look saw it. Its first `prefixBytes` are hashed apart, which tells whether it only grew. */
 export type ToHash = z.infer<typeof toHashSchema>;
@@ -94,6 +103,9 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     version: z.string().max(64).nullable(),
     /** The tree with which the origin has an agreed state. */
     identity: z.string().max(256).nullable(),
+    /** Since version 4. `open` has the ids of the calls of `place` whose answers the origin lacks. */
+    counts: countsSchema.optional(),
+    open: some(stagedName).optional(),
   }),
   z.object({ op: z.literal('hash'), files: some(toHashSchema) }),
   z.object({ op: z.literal('writing'), paths: many(filePathSchema) }),
@@ -107,7 +119,12 @@ export const treeCallSchema = z.discriminatedUnion('op', [
   z.object({ op: z.literal('written'), paths: some(filePathSchema), sinceMs: count }),
   /** Removes these paths with all that is in them. */
   z.object({ op: z.literal('clear'), paths: many(filePathSchema) }),
-  z.object({ op: z.literal('place'), placings: some(placingSchema), areClocksApart: z.boolean() }),
+  z.object({
+    op: z.literal('place'),
+    placings: some(placingSchema),
+    areClocksApart: z.boolean(),
+    id: stagedName.optional(),
+  }),
   /** Since version 4. Gives files or folders names at which nothing lies. */
   z.object({ op: z.literal('rename'), renames: some(z.object({ from: filePathSchema, to: filePathSchema })) }),
   z.object({ op: z.literal('uv'), records: some(uvRecordSchema) }),
@@ -147,6 +164,9 @@ export const TREE_ANSWERS = {
     isUnsettled: z.boolean(),
     /** The paths changed since the origin last had all of the tree. It is empty if the two have an agreed state. */
     newer: many(filePathSchema),
+    /** Since version 4: the tree's count of rounds, and a receipt for each call that is `open`. */
+    count: roundCountSchema.nullable().optional(),
+    receipts: some(z.string().max(PATHS_PER_CALL_MAX)).optional(),
   }),
   hash: some(hashedSchema.nullable()),
   writing: many(filePathSchema),

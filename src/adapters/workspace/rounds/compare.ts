@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { ownCommand } from '../../../base/own-command.ts';
 import { stampOf } from '../../../core/workspace/rounds/renames.ts';
 import { type Budget, type Scope, scopeOf } from '../../../core/workspace/rounds/scope.ts';
@@ -15,6 +16,7 @@ import { NO_BYTES } from '../side/call-frame.ts';
 import type { Side } from '../side/folder-side.ts';
 import { BATCH_BYTES } from './carry.ts';
 import { withoutStaying } from './installed.ts';
+import { settle, settleHere } from './intentions.ts';
 import type { Pair, ProjectStore } from './project-store.ts';
 import type { Report } from './report.ts';
 import { type LookThere, RoundError, type TreeClient } from './tree-client.ts';
@@ -24,6 +26,7 @@ import { type LookThere, RoundError, type TreeClient } from './tree-client.ts';
 /** How long a round waits for git to finish. A hook of git that calls meshwork holds the lock until its job ends. */
 const GIT_WAIT_MS_MAX = 1500;
 const GIT_POLL_MS = 50;
+const COUNT_DIGITS = 12;
 export const SECRET_MODE = 0o600;
 const NO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
 
@@ -51,7 +54,7 @@ export interface Looks {
 
 /** Looks at both sides at a moment when git is at work on neither. @throws RoundError `rests` if there is none */
 export async function lookAtBoth(parts: RoundParts): Promise<Looks> {
-  const { request, store, pair, tree } = parts;
+  const { request, store, pair } = parts;
   const { scan, nodeName, isTick, isThorough, jobs, prepared, installed, kind } = request;
   const depth = isTick ? 'hinted' : 'watched';
   const outputs = [...new Set(jobs.flatMap((job) => (job.stage === 'running' ? [] : job.outputs)))];
@@ -64,6 +67,7 @@ export async function lookAtBoth(parts: RoundParts): Promise<Looks> {
     if (!looked.ok) throw new RoundError(looked.error.code, looked.error.message);
     const here = looked.value;
     store.repositories = here.repositories;
+    await settleHere(store);
     const { identities } = pair.facts;
     if (identities !== null && identities.here !== here.identity) {
       const why = `${scan.project.root} is another folder than the one that was sent to ${nodeName}`;
@@ -83,7 +87,7 @@ export async function lookAtBoth(parts: RoundParts): Promise<Looks> {
       depth: isThorough ? 'thorough' : depth,
       identity,
     } as const;
-    const seen = await tree.look(call);
+    const seen = await lookThere(parts, call);
     const travels = (folder: string): boolean => mayTravel(store, here, folder);
     const allowed = Object.entries(seen.marks).filter(([folder]) => repositories.includes(folder) || travels(folder));
     const there = { ...seen, marks: Object.fromEntries(allowed) };
@@ -113,6 +117,27 @@ export async function lookAtBoth(parts: RoundParts): Promise<Looks> {
   }
 }
 
+/**
+ * Looks at the tree, counts the round on both sides, and settles what earlier ones left open there. The next count is
+ * stored before the tree hears it. So after a cut the tree has the last count or the next; any other shows a restore.
+ */
+async function lookThere(parts: RoundParts, call: Parameters<TreeClient['look']>[0]): Promise<LookThere> {
+  const { store, pair, tree } = parts;
+  const { count: last = null, nextCount: unconfirmed } = pair.facts;
+  const number = String(Number.parseInt(last ?? '0', 10) + 1).padStart(COUNT_DIGITS, '0');
+  const next = unconfirmed ?? `${number}-${randomBytes(4).toString('hex')}`;
+  pair.update({ nextCount: next });
+  pair.flush();
+  const seen = await tree.look({ ...call, counts: { last, next }, open: [...pair.intentions.all.keys()] });
+  const { count = null, entries, receipts } = seen;
+  const isRestored =
+    pair.facts.isRestored === true || (count !== null && last !== null && count !== last && count !== next);
+  pair.update({ count, nextCount: undefined, isRestored });
+  await settle(store, pair, { side: tree, entries, receipts });
+  // A backup may hold the count that was left unconfirmed, and would then not notice this round.
+  return unconfirmed === undefined ? seen : lookThere(parts, call);
+}
+
 /** A mirror stands for a node that knows no modes of folders, so none are compared or placed. */
 function asCompared<Look extends { readonly entries: Entries }>({ isMirror }: RoundRequest, look: Look): Look {
   if (isMirror !== true) return look;
@@ -138,8 +163,8 @@ export interface Compared extends Scope {
   /** Files that begin with their agreed content, and have more. */
   readonly grewHere: ReadonlySet<string>;
   readonly grewThere: ReadonlySet<string>;
-  /** Files that the tree may have got, although its node never confirmed them. */
-  readonly unconfirmed: ReadonlySet<string>;
+  /** Whether it is unknown what both sides last had in common at a path, after a cut or a restore. */
+  readonly isInDoubt: (path: string) => boolean;
 }
 
 /** Finds the paths that the round exchanges, and hashes those whose content decides. */
@@ -147,8 +172,13 @@ export async function compare(parts: RoundParts, looks: Looks): Promise<Compared
   const { request, store, pair, tree } = parts;
   const isStateless = request.kind === 'overwrite' || pair.facts.identities?.there !== looks.there.identity;
   if (isStateless) beginAnew(parts, looks);
-  const unconfirmed = confirmSent(pair, looks.there.entries);
-  await confirmBrought(parts, looks.here.entries);
+  const [isRestored, doubted] = [pair.facts.isRestored === true, new Set(pair.doubted.all.keys())];
+  const isInDoubt = (path: string): boolean => request.kind !== 'overwrite' && (isRestored || doubted.has(path));
+  for (const path of doubted) {
+    // An empty file, as a node leaves it that dies before it has written one, is no version to keep.
+    const entry = fileOf(looks.there.entries.get(path));
+    if (entry?.size === 0) pair.agreed.set(path, { ...entry, hash: hashOf(NO_BYTES) });
+  }
   const isUnlimited = request.budget?.bytesMax === Number.MAX_SAFE_INTEGER;
   const budget = looks.skewMs === 0 || isUnlimited || request.budget === null ? request.budget : NO_BUDGET;
   const mine = { ...boundOf(looks.here), entries: withPrivateSecrets(looks.here) };
@@ -183,6 +213,8 @@ export async function compare(parts: RoundParts, looks: Looks): Promise<Compared
       pair.agreed.set(path, there.entries.get(path) ?? null);
     const old = scope.agreed.get(path);
     const isChangedThere = !isSame(there.entries.get(path), old);
+    // The version there is to wait also if it has the content of an outdated agreed state.
+    if (isChangedThere && isInDoubt(path) && there.entries.has(path)) pair.agreed.set(path, null);
     // A file that is written here all the time goes there as it is when it is read.
     if (isChangedThere && here.unsteady.has(path)) unsteady.add(path);
     if (isChangedThere || !isSame(here.entries.get(path), old)) changed.add(path);
@@ -194,7 +226,7 @@ export async function compare(parts: RoundParts, looks: Looks): Promise<Compared
     for (const marked of [unsteady, here.grew, there.grew]) marked.delete(path);
   }
   const grown = { grewHere: here.grew, grewThere: there.grew };
-  return { ...scope, here: here.entries, there: there.entries, changed, isStateless, unsteady, unconfirmed, ...grown };
+  return { ...scope, here: here.entries, there: there.entries, changed, isStateless, unsteady, isInDoubt, ...grown };
 }
 
 /**
@@ -227,42 +259,20 @@ const boundOf = (look: LookHere) => ({
 
 /** Without an agreed state, all in the tree counts as an older version from here, except what was changed since a round. */
 function beginAnew({ request, pair }: RoundParts, { here, there }: Looks): void {
+  const [isKept, begun] = [request.kind !== 'overwrite', `${here.identity} ${there.identity}`];
+  // What a first round had placed when it was cut off stays agreed.
+  const placed = new Map(isKept && pair.facts.begun === begun ? pair.agreed.all : []);
   pair.clear();
-  const isKept = request.kind !== 'overwrite';
+  pair.update({ begun });
   // Dependencies there may come from a recipe, of which no round knew.
   const isInstalled = (path: string): boolean => here.isInstalled(there.entries.get(path)?.top ?? '');
   const newer = new Set(isKept ? there.newer.filter((path) => !isInstalled(path)) : []);
   const products = new Set(isKept ? request.newerThere : []);
   for (const path of products) pair.owed.set(path, true);
   for (const [path, entry] of there.entries) {
-    if (!newer.has(path) && !isWithin(path, products)) pair.agreed.set(path, entry);
+    pair.agreed.set(path, newer.has(path) || isWithin(path, products) ? (placed.get(path) ?? null) : entry);
   }
-}
-
-/** Agrees on what arrived there although the answer was lost. @returns the paths of which that can't be told */
-function confirmSent({ sending, agreed }: Pair, there: Entries): ReadonlySet<string> {
-  const unconfirmed = new Set<string>();
-  for (const [path, sent] of sending.all) {
-    const entry = there.get(path);
-    if (sent === 'gone') agreed.set(path, entry === undefined ? null : (agreed.get(path) ?? null));
-    else if (isSame(entry, sent) || seemsTheSame(entry, sent)) agreed.set(path, sent);
-    // The node died between making the file and writing it, so this is no job's change.
-    else if (entry?.kind === 'file' && entry.size === 0) agreed.set(path, { ...entry, hash: hashOf(NO_BYTES) });
-    else if (!isSame(entry, agreed.get(path))) unconfirmed.add(path);
-    sending.set(path, null);
-  }
-  return unconfirmed;
-}
-
-/** Agrees on what a round placed here just before a crash. Else its appended lines would be merged in a second time. */
-async function confirmBrought({ store, pair }: RoundParts, here: Entries): Promise<void> {
-  for (const [path, { old, planned, theirs }] of pair.bringing.all) {
-    const entry = fileOf(here.get(path));
-    const isAsked = entry !== undefined && entry.size >= planned.size && !seemsTheSame(entry, old);
-    const [hashed] = isAsked ? await store.side.hash([{ ...entry, path, prefixBytes: planned.size }]) : [];
-    if (hashed?.prefixHash === planned.hash) pair.agreed.set(path, theirs);
-    pair.bringing.set(path, null);
-  }
+  pair.flush();
 }
 
 /** A secret that is sent can be read there by its owner alone. */

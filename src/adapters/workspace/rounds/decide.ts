@@ -143,6 +143,7 @@ export async function waitRulesOf(
   return {
     verdict,
     isSplit,
+    isInDoubt: states.isInDoubt,
     root,
     units: new Map(),
     owed: new Set([...pair.owed.all.keys(), ...(mayHoldMore ? [...states.changed].filter(wasOverlooked) : [])]),
@@ -193,7 +194,7 @@ async function reconcileAndMerge(
   await fetcher.fetch(files);
   for (const { path } of files) {
     const there = fetcher.bytesOf(path);
-    const both = there === null ? 'changed' : await mergeFile(store, states, path, there, states.unconfirmed.has(path));
+    const both = there === null ? 'changed' : await mergeFile(store, states, path, there);
     if (both === 'changed') states.unsteady.add(path);
     if (both === 'changed' || both === null) continue;
     rules.merged.set(path, both.entry);

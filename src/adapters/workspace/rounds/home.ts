@@ -16,6 +16,7 @@ import {
   withUnits,
 } from '../../../core/workspace/rounds/states.ts';
 import { recordOf } from '../../../core/workspace/tool-caches.ts';
+import type { Placing } from '../../../wire/tree-calls.ts';
 import { hashOf } from '../files/file-content.ts';
 import type { GitRound } from '../repository/git-round.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
@@ -24,6 +25,7 @@ import { placeOn } from '../side/only-copy.ts';
 import { bringHere } from './bring.ts';
 import { type RoundParts, SECRET_MODE } from './compare.ts';
 import { type Decided, madeOf, type Situation } from './decide.ts';
+import type { Intent } from './project-store.ts';
 import { clearRemovedHere } from './removed-folders.ts';
 import type { Shelving } from './shelving.ts';
 import { spareInRound } from './spare.ts';
@@ -62,7 +64,8 @@ export async function shelve(
   const committed = await committedOf(parts, git, onOtherBranch);
   for (const why of new Set(waits.values())) {
     const files = pathsWhere(waits, (reason) => reason === why).flatMap((path) => {
-      const before = (committed.has(path) ? committed : states.isStateless ? states.here : states.agreed).get(path);
+      const hasNoBase = states.isStateless || states.isInDoubt(path);
+      const before = (committed.has(path) ? committed : hasNoBase ? states.here : states.agreed).get(path);
       const after = states.there.get(path);
       const isCommitted = committed.has(path) && hasSameContent(before, after);
       const isCommitsFolder =
@@ -141,32 +144,25 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
     looks.here.secrets.size === 0
       ? entries
       : new Map([...plan.keys()].map((path) => [path, withRealMode(situation, path, entries.get(path))]));
-  for (const [path, planned] of plan) {
-    const [old, theirs] = [fileOf(states.here.get(path)), states.there.get(path)];
-    if (old === undefined || theirs === undefined || planned?.kind !== 'file' || hasSameContent(old, planned)) continue;
-    pair.bringing.set(path, { old, planned, theirs });
-  }
-  pair.bringing.flush();
+  const resultOf = ({ path, seen, entry }: Placing): Pick<Intent, 'agreed' | 'made'> => {
+    const theirs = states.there.get(path);
+    // A new time alone says nothing about the version there.
+    const agreed = (looksTheSame(seen, entry) ? pair.agreed.get(path) : theirs) ?? null;
+    if (hasSameContent(seen, entry)) return { agreed };
+    const hash = fileOf(entry)?.hash ?? null;
+    // A text that holds a person's edit, merged with another one, is still theirs.
+    const wasNodes = store.made.get(path)?.hash === fileOf(seen)?.hash;
+    const isNodes = hash !== null && (hasSameContent(entry, theirs) || wasNodes);
+    return { agreed, made: isNodes ? { hash, atMs, ...(request.isSecondCopy ? { isSecondCopy: true } : {}) } : null };
+  };
   const unplaced = await bringHere(store, report, {
     plan: real(plan),
     here: real(states.here),
     contentOf: (path) => fetcher.contentOf(path),
     areClocksApart: looks.skewMs !== 0,
     whySpare: spareInRound(parts, decided),
-    onPlaced: (placings) => {
-      for (const { path, seen, entry } of placings) {
-        if (hasSameContent(seen, entry)) continue;
-        pair.agreed.set(path, states.there.get(path) ?? null);
-        const hash = fileOf(entry)?.hash ?? null;
-        // A text that holds a person's edit, merged with another one, is still theirs.
-        const wasNodes = store.made.get(path)?.hash === fileOf(seen)?.hash;
-        const isNodes = hash !== null && (hasSameContent(entry, states.there.get(path)) || wasNodes);
-        store.made.set(path, isNodes ? { hash, atMs, ...(request.isSecondCopy ? { isSecondCopy: true } : {}) } : null);
-      }
-      if (!states.isStateless) pair.agreed.flush();
-    },
+    purpose: { pair: [request.node, request.tree], resultOf },
   });
-  if (pair.bringing.all.size > 0) pair.bringing.clear();
   return unplaced;
 }
 

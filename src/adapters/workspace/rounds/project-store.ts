@@ -2,18 +2,18 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync } 
 import { join } from 'node:path';
 import { RecentMap } from '../../../base/recent-map.ts';
 import type { Rename } from '../../../core/workspace/rounds/renames.ts';
-import type { SideName } from '../../../core/workspace/rounds/states.ts';
+import type { At, SideName } from '../../../core/workspace/rounds/states.ts';
 import { ifThere } from '../../../host/if-there.ts';
 import { replaceFile } from '../../../host/replace-file.ts';
 import type { Project, ScanRequest } from '../../../ports/workspace.ts';
-import type { Entry, FileEntry } from '../../../wire/entry.ts';
+import type { Entry } from '../../../wire/entry.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { Looker, LookHere } from '../look/look.ts';
 import { lookerHere } from '../look/lookers.ts';
 import { agreedRepositories, type GitAgreed } from '../repository/git-round.ts';
 import { GitSide } from '../repository/git-side.ts';
 import { Contents } from '../shelf/contents.ts';
-import { Shelf } from '../shelf/shelf.ts';
+import { Shelf, type ShelfFile } from '../shelf/shelf.ts';
 import { FolderSide } from '../side/folder-side.ts';
 import type { TreeList } from '../side/tree-list.ts';
 
@@ -30,6 +30,27 @@ export interface MadeThere {
   readonly isSecondCopy?: true;
 }
 
+/** A placing, and what is to be stored once it has happened. */
+export interface Intent {
+  readonly path: string;
+  readonly seen: At;
+  readonly entry: At;
+  /** What is agreed then, if that is not `entry`. */
+  readonly agreed?: Entry | null | undefined;
+  readonly made?: MadeThere | null | undefined;
+  /** For `undo` and `apply`: the file of the set from then on. */
+  readonly turns?: ShelfFile | undefined;
+}
+
+/** A call that places files, see `intentions.ts`. One that places here names the node and tree, or the set, that it serves. */
+export interface Intention {
+  readonly intents: readonly Intent[];
+  readonly pair?: readonly [node: string, tree: string];
+  readonly set?: string;
+  /** The tree's node spoke a protocol before 4. */
+  readonly hasNoReceipt?: boolean;
+}
+
 /** All that this node stores about one of its projects, in `MESHWORK_HOME/workspaces/projects/KEY`. */
 export class ProjectStore {
   readonly project: Project;
@@ -41,6 +62,7 @@ export class ProjectStore {
   readonly contents: Contents;
   readonly shelf: Shelf;
   readonly made: StoredMap<MadeThere>;
+  readonly intentions: StoredMap<Intention>;
   /** The repositories of the last look; null before the first one. */
   repositories: readonly string[] | null = null;
   readonly #pairs = new RecentMap<string, Pair>(PAIRS_IN_MEMORY_MAX);
@@ -68,6 +90,7 @@ export class ProjectStore {
     this.contents = new Contents(join(folder, 'contents'));
     this.shelf = new Shelf(join(folder, SHELF_FILE));
     this.made = new StoredMap(join(folder, 'made'));
+    this.intentions = new StoredMap(join(folder, 'intentions'));
   }
 
   pair(node: string, tree: string): Pair {
@@ -89,6 +112,8 @@ export class ProjectStore {
 
   /** Forgets agreed states that no round has used since that moment, and the contents that nothing names any more. */
   sweep(beforeMs: number): void {
+    // What a placing has replaced may be named by nothing but its intention.
+    if (this.intentions.all.size > 0) return;
     for (const [name, pair] of this.#storedPairs()) {
       if (pair.facts.atMs >= beforeMs) continue;
       this.#pairs.delete(name);
@@ -126,6 +151,15 @@ export function identitiesIn(folder: string): string[] {
 export interface PairFacts {
   /** The folder and the tree for which the agreed state holds; see `Look.identity`. */
   readonly identities: Readonly<Record<SideName, string>> | null;
+  /** The identities of both sides, while a first round between them has not come to its end. */
+  readonly begun?: string | undefined;
+  /** The tree's count of rounds, and the next one while the tree has not confirmed that. Releases before 1.0 have none. */
+  readonly count?: string | null | undefined;
+  readonly nextCount?: string | undefined;
+  /** The counts disagreed, and no full round has ended since. */
+  readonly isRestored?: boolean | undefined;
+  /** The notice of that, until a command starts. Nobody may be waiting for the jobs that a backup knows. */
+  readonly untold?: string | undefined;
   readonly atMs: number;
   /** By each side's clock: when it was last looked at by a round that left nothing for later. */
   readonly sinceMs: Readonly<Record<SideName, number>>;
@@ -163,10 +197,9 @@ const NO_FACTS: PairFacts = {
 export class Pair {
   readonly agreed: StoredMap<Entry>;
   readonly git: StoredMap<GitAgreed>;
-  /** What was sent and not confirmed: the tree has either that or the agreed entry. */
-  readonly sending: StoredMap<Entry | 'gone'>;
-  /** Files that are about to be replaced here. After a crash, each has either its old content or the planned one. */
-  readonly bringing: StoredMap<{ readonly old: FileEntry; readonly planned: FileEntry; readonly theirs: Entry }>;
+  readonly intentions: StoredMap<Intention>;
+  /** Paths of which it is not known what both sides last had in common. A version there that differs waits. */
+  readonly doubted: StoredMap<true>;
   /** Paths at and below which changes of jobs were to come home, and could not yet. */
   readonly owed: StoredMap<true>;
   /** Sources that are still to be raised above all products. */
@@ -182,8 +215,14 @@ export class Pair {
   constructor(folder: string) {
     this.agreed = new StoredMap(join(folder, 'files'));
     this.git = new StoredMap(join(folder, 'git'));
-    this.sending = new StoredMap(join(folder, 'sending'));
-    this.bringing = new StoredMap(join(folder, 'bringing'));
+    this.intentions = new StoredMap(join(folder, 'intentions'));
+    this.doubted = new StoredMap(join(folder, 'doubted'));
+    // In these, earlier releases noted the paths that they were about to place.
+    for (const earlier of ['sending', 'bringing'].map((name) => new StoredMap(join(folder, name)))) {
+      for (const path of earlier.all.keys()) this.doubted.set(path, true);
+      this.doubted.flush();
+      if (earlier.revision > 0) earlier.clear();
+    }
     this.owed = new StoredMap(join(folder, 'owed'));
     this.renewed = new StoredMap(join(folder, 'renewed'));
     this.arrived = new StoredMap(join(folder, 'arrived'));
@@ -204,18 +243,19 @@ export class Pair {
   }
 
   flush(): void {
-    for (const map of this.#maps) map.flush();
+    for (const map of [...this.#maps, this.#facts]) map.flush();
   }
 
   /** Drops the agreed state. */
   clear(): void {
-    const { atMs, lastJobs } = this.facts;
-    for (const map of this.#maps.toReversed()) map.clear();
-    this.update({ atMs, lastJobs });
+    const { atMs, lastJobs, count, nextCount, isRestored } = this.facts;
+    this.#facts.set('', { ...NO_FACTS, atMs, lastJobs, count, nextCount, isRestored });
+    this.#facts.flush();
+    for (const map of this.#maps) map.clear();
   }
 
   get #maps(): readonly Pick<StoredMap<unknown>, 'flush' | 'clear'>[] {
-    return [this.agreed, this.git, this.sending, this.bringing, this.owed, this.renewed, this.arrived, this.#facts];
+    return [this.doubted, this.agreed, this.git, this.intentions, this.owed, this.renewed, this.arrived];
   }
 }
 

@@ -103,7 +103,9 @@ class Round {
     // Jobs that this node does not know of may have run, too: those of an earlier release, or after a lost journal.
     const mayHaveRun = running.length > 0 || (states.isStateless && looks.there.isUnsettled);
     const ofJobs = jobs.length === 0 && mayHaveRun ? null : verdictOn(jobs);
-    const verdict = request.kind !== 'full' ? null : looks.isNewFolder ? 'no job' : ofJobs;
+    const ofState: Situation['verdict'] =
+      pair.facts.isRestored === true ? 'restored' : looks.isNewFolder ? 'no job' : null;
+    const verdict = request.kind === 'full' ? (ofState ?? ofJobs) : null;
     const git = await this.#openGit(looks, states.isStateless && !looks.there.isUnsettled, verdict ?? 'cut off');
     const isSplit = git.isSplit(changedThere(states).some((path) => states.topOf(path) === null));
     if (isSplit && request.kind === 'outward') throw new RoundError('rests', 'the two sides are on different branches');
@@ -114,7 +116,7 @@ class Round {
     await this.#hashRaised(situation, decided);
     await shelve(parts, situation, decided, this.#shelving);
     await dropRecords(parts, situation, decided, this.#shelving);
-    await git.before({ isHeld: verdict !== null && !pair.facts.owesGit, isSplit });
+    await git.before({ isHeld: verdict === 'restored' || (verdict !== null && !pair.facts.owesGit), isSplit });
     const { unplaced, sent } = await this.#place(situation, decided);
     if (request.starting.length > 0) await sendUvRecords(parts, looks.here);
     const { isSettled, hasMovedHere } = await git.after();
@@ -136,6 +138,12 @@ class Round {
     store.made.flush();
     store.looker.flush();
     this.#shelving.close();
+    const { untold } = pair.facts;
+    if (untold !== undefined && this.#parts.request.starting.length > 0) {
+      this.result.startNotices = [untold, ...this.result.startNotices];
+      pair.update({ untold: undefined });
+    }
+    pair.flush();
     await store.side.finish();
   }
 
@@ -232,6 +240,8 @@ class Round {
       pair.renewed,
       renewed.filter((path) => left.has(path)),
     );
+    const unexchanged = [...left, ...states.folded, ...states.overBudget.flatMap(({ paths }) => paths)];
+    replaceKeys(pair.doubted, unexchanged.filter(states.isInDoubt));
     const sources = running.length === 0 ? [] : sent.filter((path) => states.topOf(path) === null);
     const gone = sources.filter((path) => plan.get(path) === undefined && isFileOrLink(states.there.get(path)));
     const arrived = [
@@ -242,6 +252,7 @@ class Round {
     const sinceMs = { here: looks.lookedMs, there: looks.there.nowMs };
     pair.update({
       identities: { here: looks.here.identity, there: looks.there.identity },
+      begun: undefined,
       ...(left.size === 0 ? { sinceMs } : {}),
     });
     if (request.kind === 'outward') return;
@@ -261,6 +272,7 @@ class Round {
     const owesGit = !isGitSettled && (verdict === null || facts.owesGit);
     pair.update({
       fullSinceMs: looks.there.nowMs,
+      isRestored: false,
       lastJobs: jobs.length > 0 ? jobs.map(({ job }) => job) : facts.lastJobs,
       mayHoldMore: !request.isThorough && (jobs.length > 0 || facts.mayHoldMore),
       owesGit,

@@ -20,6 +20,7 @@ import { isUnchanged, type OpenFile, resumableName } from '../side/folder-side.t
 import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './carry.ts';
 import type { Compared, RoundParts } from './compare.ts';
 import { likeOf } from './fetcher.ts';
+import { type IntendedCall, intendedCall } from './intentions.ts';
 
 /** A file that is being written is read again this often, in the hope of a quiet moment. */
 const READS_MAX = 3;
@@ -77,7 +78,7 @@ export class Sender {
   /** @returns the paths at which the tree has changed */
   async send({ areClocksApart, isQuiet }: SendOptions): Promise<string[]> {
     const { store, tree, pair } = this.#parts;
-    const { there, isStateless } = this.#states;
+    const { there } = this.#states;
     const plan = this.#plan;
     const steps: Step[] = [];
     for (const path of inPlacingOrder(plan, isQuiet ? 'by path' : 'by time')) {
@@ -86,6 +87,7 @@ export class Sender {
       if (isSame(entry, seen)) pair.agreed.set(path, entry ?? null);
       else steps.push(this.#stepOf(path, entry, seen));
     }
+    pair.agreed.flush();
     tree.progress = this.progress;
     // Large files come first: the tree may have their parts in files that are about to be deleted.
     for (const step of steps) if (isCarried(step) && step.size > BATCH_BYTES) await this.#stage(step);
@@ -93,12 +95,14 @@ export class Sender {
     await store.side.withFiles(async (open) => {
       for (const batch of batchesOf(steps, ({ size }) => (size > BATCH_BYTES ? 0 : size))) {
         const { placings, bytes } = this.#pack(batch, open);
-        if (!isStateless) for (const { path, entry } of placings) pair.sending.set(path, entry ?? 'gone');
-        pair.sending.flush();
-        const call = tree.place(placings, bytes, areClocksApart);
+        const intended = intendedCall(store, pair, { hasNoReceipt: !tree.speaks(4) });
+        intended.intend(placings);
+        const call = tree.place(placings, bytes, areClocksApart, intended.id);
+        // If this round ends before the answer, the next one asks for the receipt.
+        void Promise.allSettled([call]);
         // These are written while the node is at work, and so need no time after it.
         for (const stored of [store.contents, store.looker]) stored.flush();
-        await calls.add(call, (placed) => this.#agree(placings, placed));
+        await calls.add(call, (placed) => this.#agree(intended, placings, placed));
       }
     });
     await calls.end();
@@ -228,15 +232,12 @@ export class Sender {
   }
 
   /** A path is agreed as soon as it is placed. */
-  #agree(placings: readonly Placing[], placed: readonly Placed[]): void {
-    const { pair } = this.#parts;
-    for (const [at, { path, entry, content }] of placings.entries()) {
+  #agree(call: IntendedCall, placings: readonly Placing[], placed: readonly Placed[]): void {
+    for (const [at, { path, content }] of placings.entries()) {
       const result = placed[at] ?? false;
-      pair.sending.set(path, null);
-      if (result === true) pair.agreed.set(path, entry ?? null);
-      else this.unplaced.set(path, result);
+      if (result !== true) this.unplaced.set(path, result);
       if (content !== undefined) this.progress.files += 1;
     }
-    if (!this.#states.isStateless) pair.agreed.flush();
+    call.conclude(placings, placed);
   }
 }

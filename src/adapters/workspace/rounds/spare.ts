@@ -1,5 +1,6 @@
 import { fileOf, hasSameContent } from '../../../core/workspace/rounds/states.ts';
 import type { Entry } from '../../../wire/entry.ts';
+import type { ShelfFile } from '../shelf/shelf.ts';
 import type { WhySpare } from '../side/only-copy.ts';
 import type { RoundParts } from './compare.ts';
 import type { Decided } from './decide.ts';
@@ -13,14 +14,18 @@ const keyOf = (path: string, entry: Entry | undefined): string =>
 const isKept = ({ contents }: ProjectStore, seen: Entry | undefined): boolean =>
   seen?.kind === 'link' || (seen?.kind === 'file' && seen.hash !== null && contents.has(seen.hash));
 
-/** A set of the shelf names the content at this path, and it is kept. The sets are read at the first question. */
-export function spareByShelf(store: ProjectStore): WhySpare {
+/**
+ * A set of the shelf names the content at this path, and it is kept. The sets are read at the first question.
+ * @param intended are files that the placing's intention puts into a set
+ */
+export function spareByShelf(store: ProjectStore, intended: readonly ShelfFile[] = []): WhySpare {
   let named: ReadonlySet<string> | undefined;
   return (path, seen) => {
     named ??= new Set(
-      store.shelf.all.flatMap(([, { files }]) =>
-        files.flatMap((file) => [keyOf(file.path, file.before), keyOf(file.path, file.after)]),
-      ),
+      [...store.shelf.all.flatMap(([, { files }]) => files), ...intended].flatMap((file) => [
+        keyOf(file.path, file.before),
+        keyOf(file.path, file.after),
+      ]),
     );
     return named.has(keyOf(path, seen)) && isKept(store, seen) ? 'on the shelf' : null;
   };

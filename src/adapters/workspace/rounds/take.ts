@@ -27,6 +27,7 @@ import { below, isWithin } from '../../../wire/tree-path.ts';
 import { prepareGitChange } from '../repository/git-shelf.ts';
 import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import { bringHere } from './bring.ts';
+import { settleHere } from './intentions.ts';
 import type { ProjectStore } from './project-store.ts';
 import { namesOfPaths, quoted, Report } from './report.ts';
 import { shownPaths } from './shelving.ts';
@@ -45,6 +46,7 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
   const { job, paths, unwarnedSinceMs = Infinity } = request;
   const [report, isUndo] = [new Report(), request.direction === 'undo'];
   const taking = { ...request, store, report, isUndo };
+  await settleHere(store);
   const sets = store.shelf.of(job);
   let isAnyDue = false;
   for (const [id, set] of isUndo ? sets.toReversed() : sets) {
@@ -127,14 +129,8 @@ async function takeSet(
     }
     steps.push({ at, name, step: step.value });
   }
-  const note = (planned: ShelfFile[]): void => void store.shelf.put({ ...set, files: [...set.files, ...planned] }, id);
-  const turned = await takeFiles(taking, await statesOf(taking, files, listed), files, note);
-  const taken = new Set(files);
-  const own = set.files.map((file) => (taken.has(file) ? turned.get(file.path) : null) ?? file);
-  // What remains are paths that the set did not have, such as folders that had to be made.
-  for (const { path } of own) turned.delete(path);
-  let now: ShelfSet = { ...set, files: [...own, ...turned.values()] };
-  store.shelf.put(now, id);
+  await takeFiles(taking, await statesOf(taking, files, listed), files, id);
+  let now = new Map(store.shelf.all).get(id) ?? set;
   for (const { at, name, step } of steps) {
     const change = await step.carryOut();
     report[change === null ? 'conflicts' : 'returned'].add(name);
@@ -180,20 +176,13 @@ async function statesOf({ store, isUndo }: Taking, files: readonly ShelfFile[], 
   return { agreed, here, there, changed, builds, topOf };
 }
 
-/**
- * @param note stores what is about to be replaced, in case of a crash
- * @returns what was done, as files of the set
- */
-async function takeFiles(
-  taking: Taking,
-  states: States,
-  files: readonly ShelfFile[],
-  note: (planned: ShelfFile[]) => void,
-) {
+/** Places files of the set with this id, which then has them as they are in effect. */
+async function takeFiles(taking: Taking, states: States, files: readonly ShelfFile[], id: string): Promise<void> {
   const { store, report, isUndo } = taking;
   const { here } = states;
   const units = unitsOf(states);
-  const { reconciled, stuck } = await reconcileAndMerge(taking, states, units);
+  const byPath = new Map(files.map((file) => [file.path, file]));
+  const { reconciled, stuck } = await reconcileAndMerge(taking, states, units, byPath);
   const { plan } = reconciled;
   const differing = pathsWhere(plan, (entry, path) => !stuck.has(path) && !hasSameContent(entry, here.get(path)));
   const staged = new Map<string, string>();
@@ -213,18 +202,17 @@ async function takeFiles(
   const left = postponedPaths(states, reconciled, units, [...stuck, ...failed.keys(), ...unkept, ...busy]);
   for (const path of left) plan.delete(path);
 
-  const byPath = new Map(files.map((file) => [file.path, file]));
   const turned = new Map(
     [...plan].map(([path, is]) => [path, turn(taking, path, byPath.get(path), here.get(path), is)]),
   );
-  note(replaced.flatMap(({ path }) => turned.get(path) ?? []));
   const contentOf = (path: string) => ({ content: staged.get(path) });
   const unplaced = await bringHere(store, report, {
     plan: dated(states, plan, byPath),
     here,
     contentOf,
     areClocksApart: false,
-    whySpare: spareByShelf(store),
+    purpose: { set: id, resultOf: ({ path }) => ({ turns: turned.get(path) }) },
+    whySpare: spareByShelf(store, [...turned.values()]),
   });
   for (const [path, code] of unplaced) {
     turned.delete(path);
@@ -232,8 +220,8 @@ async function takeFiles(
   }
   for (const file of files) if (!states.changed.has(file.path)) turned.set(file.path, { ...file, isApplied: !isUndo });
   const untaken = [...left, ...unplaced.keys()].filter((path) => byPath.has(path));
+  store.shelf.turn(id, [...turned.values()]);
   tellOfLeft(taking, states, untaken, failed);
-  return turned;
 }
 
 /** Writes a content from the shelf to a new file. It may be kept as its difference to the file at `path`. */
@@ -246,10 +234,15 @@ async function copyKept({ contents, side }: ProjectStore, path: string, hash: st
 }
 
 /** Here wins every conflict. A path is `stuck` if it would not get what is wanted, not even by a merge. */
-async function reconcileAndMerge({ store, isUndo }: Taking, states: States, units: Units) {
+async function reconcileAndMerge(
+  { store, isUndo }: Taking,
+  states: States,
+  units: Units,
+  files: ReadonlyMap<string, ShelfFile>,
+) {
   const rules = { units, waits: new Set(), winnerAt: () => 'here' as const, merged: new Map<string, FileEntry>() };
   for (const { path, entry } of reconcile(states, rules).losers) {
-    const there = units.has(path) ? null : store.contents.read(fileOf(entry)?.hash ?? '');
+    const there = units.has(path) || files.get(path)?.isInDoubt ? null : store.contents.read(fileOf(entry)?.hash ?? '');
     const both = there && (await mergeFile(store, states, path, there));
     if (both === null || both === 'changed' || !isText(both.text)) continue;
     store.contents.keep(both.entry.hash, both.text);

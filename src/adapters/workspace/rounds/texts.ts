@@ -61,7 +61,6 @@ export async function keepHere({ side, contents }: ProjectStore, files: readonly
 
 /**
  * Merges the file here with the other side's text, if `mergeKindOf` allows that. The result is as new as the newer one.
- * @param mayHaveArrived says that the other side may have got the file from here, although that was not confirmed
  * @returns `changed` if the file here is not as the states say, and null if the two don't merge
  */
 export async function mergeFile(
@@ -69,15 +68,12 @@ export async function mergeFile(
   states: States,
   path: string,
   there: Uint8Array,
-  mayHaveArrived = false,
 ): Promise<{ readonly entry: FileEntry & { hash: string }; readonly text: Uint8Array } | 'changed' | null> {
   const [kind, mine] = [mergeKindOf(states, path), fileOf(states.here.get(path))];
   if (kind === null || mine === undefined) return null;
   const [here = null] = await store.side.read([{ path, offset: 0, size: mine.size }]);
   if (here === null || hashOf(here) !== mine.hash) return 'changed';
-  // The file from here had arrived after all, and a job has appended to it since.
-  const hadArrived = mayHaveArrived && Buffer.compare(there.subarray(0, here.length), here) === 0;
-  const text = hadArrived ? there : await mergeTexts(store, kind, fileOf(states.agreed.get(path)), here, there);
+  const text = await mergeTexts(store, kind, fileOf(states.agreed.get(path)), here, there);
   const timeUs = Math.max(mine.timeUs, timeOf(states.there.get(path)));
   return text && { entry: { ...mine, size: text.length, hash: hashOf(text), timeUs }, text };
 }

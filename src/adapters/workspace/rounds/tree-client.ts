@@ -112,12 +112,17 @@ export class TreeClient implements Side {
     if (paths.length > 0) await this.#call({ op: 'clear', paths });
   }
 
-  async place(placings: readonly Placing[], body: Uint8Array, areClocksApart: boolean): Promise<readonly Placed[]> {
+  async place(
+    placings: readonly Placing[],
+    body: Uint8Array,
+    areClocksApart: boolean,
+    id?: string,
+  ): Promise<readonly Placed[]> {
     const { list } = this.#known;
     try {
       const placed = this.#oneForEach(
         placings,
-        (await this.#call({ op: 'place', placings, areClocksApart }, body)).value,
+        (await this.#call({ op: 'place', placings, areClocksApart, id }, body)).value,
       );
       list?.notePlaced(placings, placed);
       return placed;

@@ -16,6 +16,8 @@ export interface ShelfFile {
   readonly after?: Entry | undefined;
   /** `after` is in effect here. */
   readonly isApplied: boolean;
+  /** An `apply` or `undo` was cut off, and may have happened here. So the two halves are no base for a merge. */
+  readonly isInDoubt?: true;
   /** The unit that it is applied and undone with, and whether that is a build folder. */
   readonly unit?: { readonly name: string; readonly kind: 'build' | 'database' } | undefined;
 }
@@ -65,6 +67,20 @@ export class Shelf {
     this.#sets.set(id, isEmpty ? null : set);
     this.#sets.flush();
     return id;
+  }
+
+  /** Puts files in the place of those of a set at the same paths. Others, such as folders that had to be made, are added. */
+  turn(id: string, turned: readonly ShelfFile[], doubted: ReadonlySet<string> = new Set()): void {
+    const set = this.#sets.get(id);
+    if (set === undefined || set.isGone === true || turned.length + doubted.size === 0) return;
+    const [byPath, known] = [
+      new Map(turned.map((file) => [file.path, file])),
+      new Set(set.files.map(({ path }) => path)),
+    ];
+    const own = set.files.map((file): ShelfFile =>
+      doubted.has(file.path) ? { ...file, isInDoubt: true } : (byPath.get(file.path) ?? file),
+    );
+    this.put({ ...set, files: [...own, ...turned.filter(({ path }) => !known.has(path))] }, id);
   }
 
   /** Makes one set of this one and the one before, if the same jobs made both and nobody changed a file in between. */

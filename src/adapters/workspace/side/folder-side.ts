@@ -39,6 +39,7 @@ import { Turn } from '../files/turn.ts';
 import { timeUsOf } from '../look/lookers.ts';
 import { Displaced } from './displaced.ts';
 import { type Memory, Placer } from './placer.ts';
+import { Receipts } from './receipts.ts';
 import { Rewriter } from './rewriter.ts';
 
 const READ_BYTES = MIB;
@@ -65,7 +66,13 @@ export interface Side {
   stage(name: string, offset: number, parts: readonly (number | Piece)[], body: Uint8Array): Promise<boolean>;
   stagedBytes(name: string): Promise<number>;
   clear(paths: readonly string[]): Promise<void>;
-  place(placings: readonly Placing[], body: Uint8Array, areClocksApart: boolean): Promise<readonly Placed[]>;
+  /** @param id names the call's receipt */
+  place(
+    placings: readonly Placing[],
+    body: Uint8Array,
+    areClocksApart: boolean,
+    id?: string,
+  ): Promise<readonly Placed[]>;
 }
 
 export interface FolderSideOptions {
@@ -88,6 +95,7 @@ export interface OpenFile {
 
 /** The files of a project's folder or of a tree on this machine. Nothing is read or written through a link. */
 export class FolderSide implements Side {
+  readonly receipts: Receipts;
   readonly #options: FolderSideOptions;
   readonly #displaced: Displaced;
   readonly #rewriter: Rewriter;
@@ -101,6 +109,8 @@ export class FolderSide implements Side {
     this.#displaced = new Displaced(bytesOfText(options.root), join(options.own, 'displaced'));
     this.#staging = join(options.own, 'staged');
     this.#rewriter = new Rewriter(join(options.own, 'rewrites'));
+    this.receipts = new Receipts(join(options.own, 'receipts'));
+    this.receipts.complete();
     if (this.#rewriter.isSettled) this.#clearStaging();
     else this.#hasStaging = true;
   }
@@ -297,12 +307,26 @@ export class FolderSide implements Side {
     });
   }
 
-  async place(placings: readonly Placing[], body: Uint8Array, areClocksApart: boolean): Promise<readonly Placed[]> {
+  async place(
+    placings: readonly Placing[],
+    body: Uint8Array,
+    areClocksApart: boolean,
+    id?: string,
+  ): Promise<readonly Placed[]> {
+    return this.receipts.during(id, placings.length, () => this.#place(placings, body, areClocksApart));
+  }
+
+  async #place(placings: readonly Placing[], body: Uint8Array, areClocksApart: boolean): Promise<readonly Placed[]> {
     const latestUs = areClocksApart ? Date.now() * 1000 : Number.POSITIVE_INFINITY;
     const isQuiet = this.#options.isQuiet();
     return this.#withFolders(
       async (folders) => {
-        const own = { staged: this.staged, displaced: this.#displaced, rewriter: this.#rewriter };
+        const own = {
+          staged: this.staged,
+          displaced: this.#displaced,
+          rewriter: this.#rewriter,
+          receipts: this.receipts,
+        };
         const placer = new Placer({ ...this.#options, ...own, folders, isQuiet, latestUs });
         const turn = new Turn();
         const placed: Placed[] = [];
@@ -313,6 +337,7 @@ export class FolderSide implements Side {
           placed.push(
             placing.isUnchecked === true && !(await this.#hasItsHash(placing)) ? false : placer.place(placing, bytes),
           );
+          this.receipts.note(placed.at(-1) === true);
           if (placed.length % FILES_PER_TURN_LOOK === 0 && turn.isOver()) await turn.pass();
         }
         if (placer.newestMs <= Date.now() + CLOCKS_APART_MS) {
@@ -329,6 +354,7 @@ export class FolderSide implements Side {
    * older than those that were placed. @param isWhole the round came to its end, so no large file is half carried
    */
   async finish(isWhole = false): Promise<void> {
+    this.receipts.complete();
     if (!this.#rewriter.isSettled) await this.#withFolders((folders) => this.#rewriter.settle(folders));
     if (this.#newestPlacedMs > 0) await waitForDiskClock(this.#newestPlacedMs, this.staged('clock'));
     this.#newestPlacedMs = 0;

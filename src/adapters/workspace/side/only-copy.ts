@@ -33,21 +33,31 @@ function mayGo({ path, seen, entry }: Placing, whySpare: WhySpare): boolean {
   );
 }
 
+interface PlaceCall {
+  readonly placings: readonly Placing[];
+  readonly body: Uint8Array;
+  readonly areClocksApart: boolean;
+  /** Names the call's receipt. `intend` gets the placings that will be in it, before any is made. */
+  readonly id?: string;
+  readonly intend?: (placings: readonly Placing[]) => void;
+}
+
 /** `Side.place`, for the placings that destroy no only copy. */
 export async function placeOn(
   side: Side,
-  { placings, body, areClocksApart }: { placings: readonly Placing[]; body: Uint8Array; areClocksApart: boolean },
+  { placings, body, areClocksApart, id, intend }: PlaceCall,
   whySpare: WhySpare,
 ): Promise<readonly Placed[]> {
   const refused = new Set(placings.filter((one) => one.seen !== undefined && !mayGo(one, whySpare)));
-  if (refused.size === 0) return side.place(placings, body, areClocksApart);
+  const allowed = placings.filter((one) => !refused.has(one));
+  intend?.(allowed);
+  if (refused.size === 0) return side.place(placings, body, areClocksApart, id);
   let used = 0;
   const parts = placings.flatMap((one) => {
     const part = body.subarray(used, (used += typeof one.content === 'number' ? one.content : 0));
     return refused.has(one) ? [] : [part];
   });
-  const allowed = placings.filter((one) => !refused.has(one));
-  const results = (await side.place(allowed, Buffer.concat(parts), areClocksApart)).toReversed();
+  const results = (await side.place(allowed, Buffer.concat(parts), areClocksApart, id)).toReversed();
   return placings.map((one) => (refused.has(one) ? ONLY_COPY : (results.pop() ?? false)));
 }
 

@@ -33,6 +33,7 @@ import { runAtOnce } from '../files/turn.ts';
 import type { Looker } from '../look/look.ts';
 import { timeUsOf } from '../look/lookers.ts';
 import { type Displaced, NO_LINKS, OTHER_DISK } from './displaced.ts';
+import type { Receipts } from './receipts.ts';
 import type { Rewriter } from './rewriter.ts';
 
 const US_PER_SECOND = 1_000_000;
@@ -50,6 +51,7 @@ export interface PlacerOptions {
   readonly folders: TreeFolders;
   readonly memory: Memory;
   readonly displaced: Displaced;
+  readonly receipts: Receipts;
   readonly rewriter: Rewriter;
   readonly owner: TreeOwner;
   /** The path of a staged file of that name, or of a new one. */
@@ -206,9 +208,11 @@ export class Placer {
 
   /** Moves a finished file to the spot. @returns how it was before anybody could write to it; null after a race */
   #moveIn(ready: string, spot: Spot, entry: FileEntry, made: Stats): Stats | null {
+    const swapIn = (file: string | Buffer, to: Spot): void =>
+      this.#options.receipts.witnessed(Buffer.from(file).toString('latin1'), () => this.#swapIn(file, to, entry));
     // Where another disk shows beforehand, the file's place is not left empty while the new one is copied.
     const isSameDisk = spot.stat === undefined || spot.stat.dev === made.dev;
-    if (isSameDisk && ifThere(() => this.#swapIn(ready, spot, entry), [OTHER_DISK]) !== null) return made;
+    if (isSameDisk && ifThere(() => swapIn(ready, spot), [OTHER_DISK]) !== null) return made;
     const near = this.#options.displaced.temporaryBeside(spot.path, spot.where);
     copyWithHoles(ready, near, constants.COPYFILE_EXCL);
     rmSync(ready);
@@ -216,7 +220,7 @@ export class Placer {
     // Somebody may have saved the file while the copy was made.
     const now = { ...spot, stat: freshStat(spot.where) };
     if (now.stat !== undefined && !this.#isAsSeen(now, entry)) return null;
-    this.#swapIn(near, now, entry);
+    swapIn(near, now);
     return copied;
   }
 

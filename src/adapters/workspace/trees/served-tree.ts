@@ -20,6 +20,7 @@ import { renameAll } from '../side/renamer.ts';
 import { TreeList } from '../side/tree-list.ts';
 import { writeUvRecords } from '../side/uv-records.ts';
 import type { Room } from './room.ts';
+import { countRound } from './round-count.ts';
 import { noteSentSecrets } from './sent-secrets.ts';
 import type { Tree } from './tree.ts';
 import type { Trees } from './trees.ts';
@@ -116,7 +117,7 @@ export class ServedTree {
           this.#tree,
           secrets.map(({ path }) => path),
         );
-        const placed = await side.place(call.placings, body, call.areClocksApart);
+        const placed = await side.place(call.placings, body, call.areClocksApart, call.id);
         this.#told?.notePlaced(call.placings, placed);
         return plain(placed);
       }
@@ -173,6 +174,8 @@ export class ServedTree {
       running: running.map((attempt) => attempt.split('.')[0] as JobId),
       isUnsettled,
       newer: identity === call.identity ? [] : await this.#changedSinceRest(entries),
+      count: call.counts && countRound(tree.meta, call.counts),
+      receipts: this.side.receipts.keep(call.open ?? []),
     };
     return ok({ value, body: NO_BYTES });
   }

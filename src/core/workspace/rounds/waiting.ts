@@ -17,7 +17,16 @@ import {
  * Decides which changes there do not come home by themselves. They wait on the shelf, and the tree is made like here.
  */
 
-export type WaitReason = 'no job' | 'cut off' | 'rebase' | 'another branch' | 'runs things' | 'mass deletion' | 'lfs';
+export type WaitReason =
+  | 'restored'
+  | 'in doubt'
+  | 'no job'
+  | 'cut off'
+  | 'rebase'
+  | 'another branch'
+  | 'runs things'
+  | 'mass deletion'
+  | 'lfs';
 
 /** A job that has run in a tree since the last full round. It is `cut` if it was cancelled, timed out or lost. */
 export interface JobInTree {
@@ -33,7 +42,9 @@ export function verdictOn(jobs: readonly JobInTree[]): 'no job' | 'cut off' | nu
 }
 
 export interface WaitRules {
-  readonly verdict: ReturnType<typeof verdictOn> | 'rebase';
+  readonly verdict: ReturnType<typeof verdictOn> | 'rebase' | 'restored';
+  /** It is not known what both sides last had in common at this path, so nobody can tell which of them changed it. */
+  readonly isInDoubt?: (path: string) => boolean;
   /** What an earlier round had to leave there although it was to come home. */
   readonly owed: ReadonlySet<string>;
   /** The two sides are on different branches. */
@@ -79,7 +90,8 @@ export function waitingChanges(states: States, rules: WaitRules): Waiting {
   const waits = new Map<string, WaitReason>();
   for (const path of theirs) {
     const isSource = states.topOf(path) === null;
-    if (verdict !== null && !isWithin(path, owed) && (verdict === 'no job' || isSource)) waits.set(path, verdict);
+    if (rules.isInDoubt?.(path) === true) waits.set(path, verdict === 'restored' ? verdict : 'in doubt');
+    else if (verdict !== null && !isWithin(path, owed) && (verdict === 'no job' || isSource)) waits.set(path, verdict);
     else if (isSplit && isSource) waits.set(path, 'another branch');
   }
   for (const path of rules.lostByLfs ?? []) {

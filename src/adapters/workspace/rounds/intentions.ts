@@ -1,0 +1,119 @@
+import { randomUUID } from 'node:crypto';
+import { hasLinesOf, TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
+import { type At, fileOf, looksTheSame, seemsTheSame, sizeOf } from '../../../core/workspace/rounds/states.ts';
+import type { Entries } from '../../../wire/entry.ts';
+import { type Placed, type Placing, RECEIPT } from '../../../wire/tree-calls.ts';
+import type { ShelfFile } from '../shelf/shelf.ts';
+import { NO_BYTES } from '../side/call-frame.ts';
+import type { Side } from '../side/folder-side.ts';
+import type { Intent, Intention, Pair, ProjectStore } from './project-store.ts';
+
+/**
+ * Keeps what is stored true to what was placed, wherever a round, `undo` or `apply` is cut off. Before each call that
+ * places files, its intention is stored here: what will hold for each path once it is placed. The side that places
+ * keeps a receipt (`side/receipts.ts`). The call's answer concludes the intention; if none comes, the receipt does,
+ * before anything else is decided. The intentions of calls to a tree are in its `Pair`, the others in the store.
+ */
+
+/** Whether a placing happened. It is null if nobody can tell. */
+type Outcome = boolean | null;
+
+/** The tree or the set for which a call is made, and what is to be stored of each path once it is placed. */
+export interface Purpose extends Omit<Intention, 'intents'> {
+  readonly resultOf?: (placing: Placing) => Pick<Intent, 'agreed' | 'made' | 'turns'>;
+}
+
+/** One call that places files. `placeOn` takes its `id` and `intend`. */
+export interface IntendedCall {
+  readonly id: string;
+  readonly intend: (placings: readonly Placing[]) => void;
+  readonly conclude: (placings: readonly Placing[], results: readonly Placed[]) => void;
+}
+
+export function intendedCall(store: ProjectStore, holder: ProjectStore | Pair, purpose: Purpose): IntendedCall {
+  const [id, { resultOf, ...about }] = [randomUUID(), purpose];
+  const intentOf = (one: Placing): Intent => ({ path: one.path, seen: one.seen, entry: one.entry, ...resultOf?.(one) });
+  return {
+    id,
+    intend: (placings) => {
+      holder.intentions.set(id, { ...about, intents: placings.map(intentOf) });
+      holder.intentions.flush();
+    },
+    conclude: (placings, results) =>
+      conclude(store, holder, id, new Map(placings.map(({ path }, at) => [path, results[at] === true]))),
+  };
+}
+
+/** Stores what holds after these outcomes, and then forgets the intention. Doing so twice does no harm. */
+function conclude(store: ProjectStore, holder: ProjectStore | Pair, id: string, outcomes: Map<string, Outcome>): void {
+  const { intents = [], pair: name, set } = holder.intentions.get(id) ?? {};
+  const pair = 'agreed' in holder ? holder : name && store.pair(...name);
+  const [turned, doubted] = [new Array<ShelfFile>(), new Set<string>()];
+  for (const { path, entry, agreed = entry ?? null, made, turns } of intents) {
+    if (outcomes.get(path) === true) {
+      pair?.agreed.set(path, agreed);
+      if (made !== undefined) store.made.set(path, made);
+      if (turns !== undefined) turned.push(turns);
+    } else if (outcomes.get(path) === null) {
+      doubted.add(path);
+      if (entry !== undefined) pair?.doubted.set(path, true);
+      pair?.agreed.set(path, null);
+    }
+  }
+  if (set !== undefined) store.shelf.turn(set, turned, doubted);
+  for (const map of [pair?.doubted, pair?.agreed, store.made]) map?.flush();
+  holder.intentions.set(id, null);
+  if (holder.intentions.all.size === 0) holder.intentions.clear();
+  else holder.intentions.flush();
+}
+
+/** Concludes the open intentions about the project's folder, whichever tree or set they were for. */
+export async function settleHere(store: ProjectStore): Promise<void> {
+  const { side, intentions } = store;
+  if (intentions.all.size === 0) return;
+  await side.finish();
+  const ids = [...intentions.all.keys()];
+  const receipts = side.receipts.keep(ids);
+  const paths = [...intentions.all.values()].flatMap(({ intents }) => intents.map(({ path }) => path));
+  await settle(store, store, { side, entries: await side.entriesAt(paths), receipts });
+}
+
+interface Found {
+  readonly side: Side;
+  readonly entries: Entries;
+  /** One for each open intention, in their order. A node before protocol 4 has none. */
+  readonly receipts?: readonly string[] | undefined;
+}
+
+/** Concludes the open intentions by what their side has told. */
+export async function settle(store: ProjectStore, holder: ProjectStore | Pair, found: Found): Promise<void> {
+  for (const [nth, [id, { intents, hasNoReceipt }]] of [...holder.intentions.all].entries()) {
+    const receipt = hasNoReceipt ? undefined : found.receipts?.[nth];
+    const outcomes = new Map<string, Outcome>();
+    for (const [at, intent] of intents.entries()) {
+      const mark = receipt === '' ? RECEIPT.unplaced : receipt?.[at];
+      const isKnown = mark === RECEIPT.placed || mark === RECEIPT.unplaced;
+      outcomes.set(intent.path, isKnown ? mark === RECEIPT.placed : await shownByFile(store, found, intent));
+    }
+    conclude(store, holder, id, outcomes);
+  }
+}
+
+/** Where no receipt tells, the file may: if it is untouched, or if it has all that was to be placed. */
+async function shownByFile({ contents }: ProjectStore, { side, entries }: Found, intent: Intent): Promise<Outcome> {
+  const { path, seen, entry } = intent;
+  const now = entries.get(path);
+  const isAs = (one: At): boolean => seemsTheSame(now, one) || (now?.kind !== 'file' && looksTheSame(now, one));
+  if (looksTheSame(seen, entry)) return false;
+  if (isAs(seen) !== isAs(entry)) return isAs(entry);
+  if (now?.kind !== 'file' || entry?.kind !== 'file') return null;
+  const [hashed] = await side.hash([{ path, size: now.size, timeUs: now.timeUs, prefixBytes: entry.size }]);
+  if (hashed?.hash === entry.hash) return entry.hash !== fileOf(seen)?.hash || now.mode === entry.mode;
+  if (isAs(seen)) return false;
+  if (hashed?.prefixHash === entry.hash && entry.size > sizeOf(seen)) return true;
+  const old = seen === undefined ? NO_BYTES : contents.read(fileOf(seen)?.hash ?? '');
+  const planned = now.size > TEXT_BYTES_MAX ? null : contents.read(entry.hash ?? '');
+  if (old === null || planned === null || hasLinesOf(old, planned)) return null;
+  const [text] = await side.read([{ path, offset: 0, size: now.size }]);
+  return text && hasLinesOf(text, planned) ? true : null;
+}
