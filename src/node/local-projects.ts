@@ -95,7 +95,7 @@ export class LocalProjects implements ProjectCarrier {
     this.passing = new PassingProjects({ ...options, projects, book, jobs });
     this.#ticker = new Ticker({ ...options, rounds, jobs });
     const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
-    const mirrors = new Mirrors({ ...options, shipped, book, secrets: this.secrets, conflicts: home.conflicts });
+    const mirrors = new Mirrors({ ...options, jobs, shipped, book, secrets: this.secrets, conflicts: home.conflicts });
     this.#oldStarts = new OldStarts(mirrors);
     this.returns = new AllJobEnds({ ...options, rounds, jobs, mirrors, starts: this.#oldStarts, projects });
     this.sync = new JobStarts({

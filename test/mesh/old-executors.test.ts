@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject } from '../../src/node/api/types.ts';
 import { CLI, startProgram, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
@@ -337,4 +337,55 @@ describe.each(RELEASES)('an origin that is updated from release %s', (release) =
     expect(read('a.txt') + (await desk.must(['diff', job]))).toContain('job\n');
     expect(await runOld('cat early.txt; head -1 a.txt')).toMatchObject({ stdout: 'early\nONE\n' });
   });
+});
+
+it.runIf(hasCommit(SECOND_RELEASE))('brings a commit through a spare mirror that is older than its job', async () => {
+  const { cli } = buildAt(SECOND_RELEASE);
+  await startMesh({ desk: cli, old: cli });
+  onTestFinished(() => mesh.stop());
+  newProject();
+  await runOld('echo A=1 > .envrc');
+  await update(desk);
+  await until('it is on the shelf', () => readdirSync(join(desk.home, 'workspaces', 'changes')).length === 0);
+  write('d.txt', 'd\n');
+  git('add', '.');
+  git('commit', '-qm', 'mine');
+  const job = await begin('true', 'updated', 'echo c > c.txt; git add c.txt; git commit -qm job');
+  // Now no branch here has the commit on which the job builds.
+  git('commit', '--amend', '-qm', 'amended');
+  await update(old);
+  await finish(job, 'updated');
+  expect([git('log', '--format=%s'), git('status', '--short'), read('c.txt')]).toEqual([
+    'job\namended\nfirst',
+    '',
+    'c\n',
+  ]);
+});
+
+it.each(RELEASES)('keeps the changes of a job whose executor goes back to release %s', async (release) => {
+  await startMesh({});
+  onTestFinished(() => mesh.stop());
+  newProject();
+  // The first release can't take a running command over, so this one does its work first.
+  const job = await begin('echo early > early.txt; rm sub/b.txt; git add -A; git commit -qm job', 'back', 'true');
+  old.install(buildAt(release).cli);
+  await old.crash();
+  await old.up();
+  await mesh.linked();
+  open('back');
+  const ended = await desk.run(['wait', job]);
+  expect([ended.code, ended.stderr.toString()]).toEqual([
+    125,
+    expect.stringContaining('gone back to an earlier release'),
+  ]);
+  expect(await runOld('cat sub/b.txt; echo next > next.txt')).toMatchObject({
+    stdout: 'b\n',
+    notices: expect.arrayContaining([expect.stringContaining(`what job ${job} changed is missing`)]),
+  });
+  // That release deletes the trees that it does not list.
+  expect(await old.json(['workspaces'])).toMatchObject({ workspaces: [{}, {}] });
+  await update(old);
+  await desk.must(['apply', job]);
+  expect([read('early.txt'), has('sub/b.txt'), git('log', '--format=%s')]).toEqual(['early\n', false, 'job\nfirst']);
+  expect(await runOld('git status --short')).toMatchObject({ stdout: '?? next.txt\n' });
 });

@@ -1,23 +1,21 @@
 import { bytesOfText } from '../../base/byte-text.ts';
-import type { NodeId } from '../../base/ids.ts';
+import type { JobId, NodeId } from '../../base/ids.ts';
 import type { Logger } from '../../base/log.ts';
 import { Turns } from '../../base/turns.ts';
 import { type MirrorFiles, type RoundRequest, SPARE_MIRROR, type TreeTerms } from '../../ports/rounds.ts';
 import { SHARED_TREE } from '../../wire/workspace.ts';
 import type { ProjectBook } from '../projects/book.ts';
-import { decisionsOf } from '../projects/parts.ts';
+import { decisionsOf, isOldExecutor } from '../projects/parts.ts';
 import type { SecretDecisions } from '../projects/secret-decisions.ts';
+import type { TreeJobs } from '../projects/tree-jobs.ts';
 import type { Config } from '../runtime/config-schema.ts';
 import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
 import type { ShippedJobs } from './shipped-jobs.ts';
 
-const FIRST_PROTOCOL_WITH_ROUNDS = 3;
-
-export const isOldExecutor = ({ protocol }: WorkspaceLink): boolean => protocol < FIRST_PROTOCOL_WITH_ROUNDS;
-
 export interface MirrorsOptions {
   readonly files: MirrorFiles;
   readonly shipped: ShippedJobs;
+  readonly jobs: TreeJobs;
   readonly book: ProjectBook;
   readonly secrets: SecretDecisions;
   readonly config: Pick<Config, 'workspaces' | 'jobs'>;
@@ -40,6 +38,14 @@ export class Mirrors {
     return this.#turns.take(`${scan.project.key}.${node}`, work);
   }
 
+  /** Finds a job whose changes are in a tree of that node, from before it went back to an earlier release. */
+  stranded({ scan, node }: TreeTerms): JobId | null {
+    const own = this.options.jobs.all.filter(
+      ({ terms }) => terms.scan.project.key === scan.project.key && terms.node === node,
+    );
+    return own.find(({ returns, stage }) => returns && stage !== 'home')?.job ?? null;
+  }
+
   requestOf(terms: TreeTerms, jobs: Pick<RoundRequest, 'jobs' | 'starting'>): RoundRequest {
     const { config, conflicts, secrets, book } = this.options;
     const { scan, node } = terms;
@@ -52,7 +58,7 @@ export class Mirrors {
       isThorough: true,
       conflicts,
       scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },
-      tree: link !== null && isOldExecutor(link) ? SHARED_TREE : SPARE_MIRROR,
+      tree: link !== null && isOldExecutor(link) && this.stranded(terms) === null ? SHARED_TREE : SPARE_MIRROR,
       isFar: link?.isHere === false,
       newerThere: book.productsOn(scan.project, node).map(bytesOfText),
       bytesMax: config.workspaces.quota_bytes,

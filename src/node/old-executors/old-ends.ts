@@ -6,7 +6,7 @@ import type { AttemptKey, JobId, NodeId } from '../../base/ids.ts';
 import { CHANGES_PATIENCE_MS } from '../../core/timings.ts';
 import { bindsProject } from '../../core/workspace/newest-products.ts';
 import { pause } from '../../host/pause.ts';
-import { settingsOf } from '../projects/parts.ts';
+import { goneBackText, isOldExecutor, settingsOf } from '../projects/parts.ts';
 import type { RoundOutcome, TreeTerms } from '../../ports/rounds.ts';
 import { cappedChanges, type ChangePack, type Changes, NO_CHANGES, NONE_MORE } from '../../wire/changes.ts';
 import { endedByItself } from '../../wire/jobs.ts';
@@ -155,9 +155,11 @@ export class AllJobEnds extends JobEnds {
 
   override lost(job: JobId, node: NodeId, mayGoOn = false): readonly string[] {
     const shipped = this.#shipped.get(job);
-    return shipped?.node === node && shipped.returns
-      ? [lostNotice(job, shipped.node_name, mayGoOn)]
-      : super.lost(job, node, mayGoOn);
+    if (shipped?.node === node && shipped.returns) return [lostNotice(job, shipped.node_name, mayGoOn)];
+    const link = this.#mirrors.options.link(node);
+    const inTree = this.#options.jobs.attemptsOf(job).findLast(({ terms, returns }) => terms.node === node && returns);
+    if (inTree === undefined || link === null || !isOldExecutor(link)) return super.lost(job, node, mayGoOn);
+    return [heldNotice(job, inTree.terms.nodeName, goneBackText(inTree.terms.nodeName))];
   }
 
   override hold(ended: Omit<JobEnd, 'outcome'>): string | null {

@@ -7,7 +7,8 @@ import { encodeFrameHeader } from '../../wire/packs/workspace-frame.ts';
 import type { WorkspaceMessage, WorkspaceMessageOf, WsOpen } from '../../wire/workspace.ts';
 import { consentedPaths } from '../projects/consented-paths.ts';
 import type { OldStart, OldStarter } from '../projects/job-starts.ts';
-import { isOldExecutor, type Mirrors } from './mirrors.ts';
+import { goneBackText, isOldExecutor } from '../projects/parts.ts';
+import type { Mirrors } from './mirrors.ts';
 
 /** How long a transfer may stand still. Other jobs of the project on that node wait for it. */
 const STILL_MS_MAX = 10 * 60_000;
@@ -40,8 +41,13 @@ export class OldStarts implements OldStarter {
       if (signal.aborted) return;
       if (offer !== null) this.#remember(start, outcome, offer);
       signal.addEventListener('abort', () => shipped.forget(wish));
-      start.onFilled(outcome);
-      if (offer !== null) await this.#transfer(session, start, request, offer);
+      const stranded = this.#mirrors.stranded(terms);
+      const lacks =
+        stranded === null ? [] : [`what job ${stranded} changed is missing, since ${goneBackText(terms.nodeName)}`];
+      start.onFilled({ ...outcome, startNotices: [...lacks, ...outcome.startNotices] });
+      // The node would overwrite the tree with that job's changes. By another key, the project gets another tree.
+      const project = stranded === null ? wish.project : wish.project.split('').toReversed().join('');
+      if (offer !== null) await this.#transfer(session, { ...start, wish: { ...wish, project } }, request, offer);
     };
     await this.#mirrors.inTurn(terms, sending).finally(() => clearInterval(signs));
   }

@@ -68,3 +68,12 @@ export function decisionsOf(project: Project, secrets: SecretDecisions): Readonl
   );
   return Object.fromEntries(decided);
 }
+
+const FIRST_PROTOCOL_WITH_ROUNDS = 3;
+
+export const isOldExecutor = ({ protocol }: { readonly protocol: number }): boolean =>
+  protocol < FIRST_PROTOCOL_WITH_ROUNDS;
+
+/** Says why what a job changed in a tree does not come home from a node that knows no rounds any more. */
+export const goneBackText = (node: string): string =>
+  `${node} has gone back to an earlier release, which keeps these files but can't send them; install the newest meshwork there first`;

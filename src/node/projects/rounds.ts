@@ -22,7 +22,7 @@ import type { Config } from '../runtime/config-schema.ts';
 import { nowMs } from '../runtime/core-loop.ts';
 import { TreeChannel, type WorkspaceLink } from '../workspaces/tree-channel.ts';
 import type { ProjectBook } from './book.ts';
-import { decisionsOf } from './parts.ts';
+import { decisionsOf, goneBackText, isOldExecutor } from './parts.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 
@@ -185,6 +185,7 @@ export class Rounds {
     if (terms === undefined) return withoutRound({ code: 'away', message: 'it was given up' });
     const link = this.#options.link(terms.node);
     if (link === null) return withoutRound({ code: 'away', message: 'the link is down' });
+    if (isOldExecutor(link)) return withoutRound({ code: 'refused', message: goneBackText(terms.nodeName) });
     const isNeeded = wishes.some(({ why }) => why === 'start' || why === 'prepared');
     const channel = this.#channelOf(link);
     if (!isNeeded && channel.isSilent) return withoutRound({ code: 'away', message: 'it does not answer' });

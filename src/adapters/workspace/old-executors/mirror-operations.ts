@@ -15,6 +15,7 @@ import type { Project } from '../../../ports/workspace.ts';
 import type { Manifest, ManifestHash } from '../../../wire/manifest.ts';
 import type { ProjectStore } from '../rounds/project-store.ts';
 import { runRound } from '../rounds/round.ts';
+import { keepWithinLimit } from '../rounds/shelf-limit.ts';
 import { sentSecrets } from '../trees/sent-secrets.ts';
 import { ChangePackFile, MalformedPack } from './change-pack-file.ts';
 import { Mirror, type MirrorSettings, mirrorsIn } from './mirror.ts';
@@ -118,7 +119,7 @@ export class MirrorOperations implements MirrorFiles {
   }
 }
 
-function roundOf(
+async function roundOf(
   { request, store, mirror }: MirrorParts,
   change: Partial<RoundRequest>,
   onProgress?: (progress: RoundProgress) => Promise<void>,
@@ -127,5 +128,6 @@ function roundOf(
     if (progress !== null) await onProgress?.(progress);
     return mirror.answer(call);
   };
-  return runRound(store, { ...request, isMirror: true, isFar: false, newerThere: [], ...change }, ask);
+  const outcome = await runRound(store, { ...request, isMirror: true, isFar: false, newerThere: [], ...change }, ask);
+  return keepWithinLimit(store, request, outcome);
 }
