@@ -34,7 +34,9 @@ export async function writeStashes(repository: Repository, old: string[], wanted
     const [, id = '', name = '', email = '', date = '', why = ''] =
       /^(\S+) ([^<]*)<([^>]*)> (\d+ \S+)\t?(.*)$/s.exec(line) ?? [];
     const env = { GIT_COMMITTER_NAME: name.trim() || '?', GIT_COMMITTER_EMAIL: email, GIT_COMMITTER_DATE: `@${date}` };
-    await repository.run(['update-ref', '--create-reflog', '-m', (isUtf8(why) && why) || 'WIP', 'refs/stash', id], { env });
+    await repository.run(['update-ref', '--create-reflog', '-m', (isUtf8(why) && why) || 'WIP', 'refs/stash', id], {
+      env,
+    });
   }
   // Git counts from the newest, so dropping the oldest first leaves the numbers of the others as they are.
   const names = dropped.map((at) => `refs/stash@{${old.length + wanted.length - kept - 1 - at}}`);

@@ -19,7 +19,7 @@ import { type ProjectStore, replaceKeys } from './project-store.ts';
 import { dropRecords } from './records.ts';
 import { clearRemovedThere } from './removed-folders.ts';
 import { renameFiles, renameFolders, settleRenames } from './renaming.ts';
-import { namesOfPaths, Report } from './report.ts';
+import { namesOfPaths, quoted, Report } from './report.ts';
 import { Sender } from './send.ts';
 import { Shelving } from './shelving.ts';
 import { holdsOnlyCopies, lackedAtStart, tellOfLeft, tellOfOwedGit, unlistedProducts } from './telling.ts';
@@ -105,8 +105,9 @@ class Round {
     const ofJobs = jobs.length === 0 && mayHaveRun ? null : verdictOn(jobs);
     const ofState: Situation['verdict'] =
       pair.facts.isRestored === true ? 'restored' : looks.isNewFolder ? 'no job' : null;
-    const verdict = request.kind === 'full' ? (ofState ?? ofJobs) : null;
-    const git = await this.#openGit(looks, states.isStateless && !looks.there.isUnsettled, verdict ?? 'cut off');
+    const ofTree = request.kind === 'full' ? (ofState ?? ofJobs) : null;
+    const git = await this.#openGit(looks, states.isStateless && !looks.there.isUnsettled, ofTree ?? 'rebase');
+    const verdict = ofTree ?? (git.waitsForRebase ? waitForRebase(request, jobs) : null);
     const isSplit = git.isSplit(changedThere(states).some((path) => states.topOf(path) === null));
     if (isSplit && request.kind === 'outward') throw new RoundError('rests', 'the two sides are on different branches');
     const situation = { looks, states, jobs, verdict, isSplit, git };
@@ -116,7 +117,10 @@ class Round {
     await this.#hashRaised(situation, decided);
     await shelve(parts, situation, decided, this.#shelving);
     await dropRecords(parts, situation, decided, this.#shelving);
-    await git.before({ isHeld: verdict === 'restored' || (verdict !== null && !pair.facts.owesGit), isSplit });
+    const isHeld = verdict === 'restored' || verdict === 'rebase' || (verdict !== null && !pair.facts.owesGit);
+    await git.before({ isHeld, isSplit });
+    // The tree must keep the files of commits until these are in their branch here.
+    if (isSplit && verdict === null && git.hasCommitsThere) throw new RoundError('locked', git.whyUnsettled);
     const { unplaced, sent } = await this.#place(situation, decided);
     if (request.starting.length > 0) await sendUvRecords(parts, looks.here);
     const { isSettled, hasMovedHere } = await git.after();
@@ -260,7 +264,9 @@ class Round {
     for (const [path, whenMs] of pair.arrived.all) if (whenMs <= oldestMs) pair.arrived.set(path, null);
     const wasOwed = new Set(pair.owed.all.keys());
     const isDue = (path: string): boolean =>
-      verdict === null || isWithin(path, wasOwed) || (verdict === 'cut off' && states.topOf(path) !== null);
+      verdict === null ||
+      isWithin(path, wasOwed) ||
+      ((verdict === 'cut off' || verdict === 'rebase') && states.topOf(path) !== null);
     const isChangedThere = (path: string): boolean => !looksTheSame(states.there.get(path), pair.agreed.get(path));
     const owed = [...left].filter((path) => isDue(path) && isChangedThere(path));
     const large = states.overBudget.flatMap(({ name, paths }) => {
@@ -328,6 +334,21 @@ class Round {
       isRefreshed ? store.git.refresh(looks.here.repositories) : null,
     ]);
   }
+}
+
+/**
+ * Commits that a rebase here keeps out wait together with their files: in the tree, so that they come by themselves
+ * afterwards, or on the shelf if the tree is needed for another job. @throws RoundError `rests` if they stay in the tree
+ */
+function waitForRebase({ starting, isMirror }: RoundRequest, jobs: Situation['jobs']): 'rebase' {
+  const isIdle = jobs.every(({ stage }) => stage !== 'running');
+  if (isIdle && (starting.length > 0 || isMirror === true)) return 'rebase';
+  const ended = jobs.find(({ stage }) => stage !== 'running');
+  const then =
+    ended === undefined
+      ? ''
+      : `: when it has ended, ${quoted(`apply ${ended.job}`)} brings the commits with their files`;
+  throw new RoundError('rests', `a rebase, a bisect or the like is under way here${then}`);
 }
 
 /** Agreed files that are out of the look now, and that a starting job must not find. A secret that a job made is its own. */

@@ -1,0 +1,258 @@
+/** A commit and its files arrive together, and a repository is left as git expects it, whatever happens meanwhile. */
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import type { RunObject } from '../../src/node/api/types.ts';
+import { cleanEnv, isAlive, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { toolFolder } from '../fixtures/real-tools.ts';
+
+const recentGit = toolFolder('git-254');
+const usualGit = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
+const home = mkdtempSync(join(tmpdir(), 'laws-git-'));
+let mesh: TestMesh;
+let desk: TestNode;
+let project: string;
+let projects = 0;
+
+/** All use this git. It stops before `update-ref` while the file `stop` exists, and then writes its id into `stopped`. */
+const GIT = `#!/bin/sh
+case " $* " in *' update-ref '*) if [ -e "$(cat ${home}/stop 2>/dev/null)" ] && [ "$2" -ef "$(cat ${home}/stop)" ]; then
+  cat > ${home}/input; echo $$ > ${home}/stopped; exec sleep 60
+fi;; esac
+exec ${recentGit === null ? usualGit : `${recentGit}/git`} "$@"
+`;
+const CLASH = `git checkout -qb side; echo side > a; git commit -qam side; git checkout -q main; echo main > a; git commit -qam main`;
+const COMMIT = 'echo job > b; echo new > c; git add b c; git commit -qm job';
+const STATE = `git status --porcelain -b; git for-each-ref refs/heads refs/tags refs/remotes
+git stash list --date=raw --format='%H %gn %ge %gd %gs'; git rev-parse -q --verify CHERRY_PICK_HEAD || true`;
+
+beforeAll(async () => {
+  writeFileSync(join(home, 'git'), GIT, { mode: 0o755 });
+  writeFileSync(join(home, '.profile'), `export PATH=${home}:$PATH\n`);
+  writeFileSync(join(home, '.gitconfig'), '[user]\nname = U\nemail = u@example.invalid\n[core]\neditor = true\n');
+  const env = { HOME: home, PATH: `${home}:${cleanEnv()['PATH']}` };
+  mesh = await TestMesh.start(['desk', 'n1'], { env: { desk: env, n1: env } });
+  desk = mesh.node('desk');
+});
+afterAll(async () => {
+  await mesh.stop();
+  rmSync(home, { recursive: true, force: true });
+});
+
+/** Runs a line in the project. @returns its stdout and stderr */
+function here(line: string): string {
+  const env = cleanEnv({ HOME: home, PATH: `${home}:${cleanEnv()['PATH']}` });
+  return execFileSync('sh', ['-ec', `exec 2>&1; ${line}`], { cwd: project, env, encoding: 'utf8' });
+}
+
+function newProject(flags = ''): void {
+  project = mesh.folder(`project-${++projects}`);
+  here(`git init -q -b main ${flags}; for f in a b d e; do echo 1 > $f; done; git add .; git commit -qm start`);
+}
+
+async function run(line: string): Promise<RunObject> {
+  const ran = await desk.run(['run', '--json', '--on', 'n1', '--', `set -e; ${line}`], { cwd: project });
+  const result = JSON.parse(ran.stdout.toString()) as RunObject;
+  expect(result, line).toMatchObject({ return_code: 0 });
+  return result;
+}
+
+/** Starts a job that has done `first` when this returns. `open` lets it do `then`, and `end` also waits for it. */
+async function begin(first: string, then = 'true') {
+  const gate = join(mesh.root, `gate-${projects}`);
+  const line = `${first}; echo begun; until [ -e '${gate}' ]; do sleep 0.05; done; ${then}`;
+  const job = (await desk.must(['run', '--background', '--on', 'n1', '--', line], { cwd: project })).trim();
+  await until('it has begun', async () => (await desk.run(['logs', job])).stdout.includes('begun'));
+  const open = (): void => writeFileSync(gate, '');
+  const end = async (): Promise<string> => {
+    open();
+    return (await desk.run(['wait', job])).stderr.toString();
+  };
+  return { job, open, end };
+}
+
+const expectAlike = async (): Promise<void> => expect((await run(STATE)).stdout).toBe(here(STATE));
+const COMMITTED = 'git log -1 --format=%s; git status --porcelain; cat b c';
+
+describe('a job that commits and ends during a rebase here', () => {
+  const ENDS = { abort: 'git rebase --abort', continue: 'echo both > a; git add a; git rebase --continue' };
+
+  it.each([
+    ['abort', 'before'],
+    ['continue', 'after'],
+  ] as const)('brings commit and files after --%s, if it committed %s the rebase began', async (how, when) => {
+    newProject();
+    here(CLASH);
+    const { job, end } = await (when === 'before' ? begin(COMMIT) : begin('true', COMMIT));
+    here('git rebase side || true');
+    const record = (): string => readFileSync(join(desk.home, 'workspaces/jobs', `${job}.1.json`), 'utf8');
+    await until('a round has met the rebase', () => record().includes('for a while no files'));
+    expect(await end()).toContain(`apply ${job}`);
+    expect(here('cat b')).toBe('1\n');
+    expect((await desk.run(['apply', job])).code).not.toBe(0);
+    here(ENDS[how]);
+    await desk.must(['apply', job]);
+    expect(here(COMMITTED)).toBe('job\njob\nnew\n');
+    await expectAlike();
+  });
+
+  it('leaves the tree to the next command, and waits on the shelf', async () => {
+    newProject();
+    here(CLASH);
+    const { job, end } = await begin(COMMIT);
+    here('git rebase side || true; echo both > a');
+    await end();
+    expect(await run('cat a b')).toMatchObject({ stdout: 'both\n1\n' });
+    here(ENDS.continue);
+    await desk.must(['apply', job]);
+    expect(here(`${COMMITTED}; git log --format=%s`)).toBe('job\njob\nnew\njob\nmain\nside\nstart\n');
+    await expectAlike();
+  });
+});
+
+it('a commit on another branch keeps its files while git is locked here', async () => {
+  newProject();
+  const { job, open } = await begin(COMMIT);
+  here('git checkout -qb other; touch .git/index.lock');
+  open();
+  const facts = (): string => readFileSync(join(desk.home, 'workspaces/jobs', `${job}.1.json`), 'utf8');
+  await until('it has ended', () => !facts().includes('"stage":"running"'));
+  // This round waits for those that were asked for before.
+  await run('true');
+  here('rm .git/index.lock; git checkout -q main');
+  await desk.run(['wait', job]);
+  await desk.run(['apply', job]);
+  expect(here(COMMITTED)).toBe('job\njob\nnew\n');
+});
+
+describe('`git gc`', () => {
+  const GC = `git reflog expire --expire=now HEAD main; ${usualGit} gc -q --prune=now; git gc -q --prune=now; git fsck --no-dangling`;
+
+  it('has no complaint after a commit came home, and keeps what the shelf needs', async () => {
+    newProject();
+    const { job_id: job } = await run(COMMIT);
+    await desk.must(['undo', job]);
+    expect(here(`${GC}; git log --all --format=%s; git for-each-ref refs/meshwork`)).toBe('start\n');
+    await desk.must(['apply', job]);
+    expect(here(COMMITTED)).toBe('job\njob\nnew\n');
+  });
+
+  it.each(['true', 'git pack-refs --all'])('has none after `%s` with the ref of an earlier release', async (line) => {
+    newProject();
+    const kept = here('git commit-tree -m kept HEAD^{tree}').trim();
+    here(`for id in ${kept} HEAD^{tree}; do git update-ref --create-reflog refs/meshwork/shelf $id; done; ${line}`);
+    await run('true');
+    expect(here(`${GC}; git log --format=%s ${kept}`)).toBe('kept\n');
+  });
+});
+
+describe('a daemon that is killed while it moves git', () => {
+  /** Kills the daemon and its git, which holds the locks that the real one would. */
+  async function killAtUpdate(node: TestNode): Promise<string> {
+    const text = (name: string): string => (existsSync(join(home, name)) ? readFileSync(join(home, name), 'utf8') : '');
+    const pid = await until('git is about to move a ref', () => Number(text('stopped')) || null);
+    const top = text('stop');
+    await node.crash();
+    process.kill(pid, 'SIGKILL');
+    await until('git is gone', () => !isAlive(pid));
+    writeFileSync(join(top, '.git/refs/heads/main.lock'), `${text('input').split('\0')[1]}\n`);
+    writeFileSync(join(top, '.git/HEAD.lock'), '');
+    for (const name of ['stop', 'stopped']) rmSync(join(home, name));
+    expect(leftIn(top)).toContain('index.lock');
+    onTestFinished(() => mesh.linked());
+    return top;
+  }
+  const leftIn = (top: string): string[] =>
+    readdirSync(join(top, '.git'), { recursive: true, encoding: 'utf8' })
+      .filter((name) => /\.lock$|meshwork-[0-9a-f]{8}-/.test(name))
+      .toSorted();
+
+  it('removes its locks at the next start, and the commit comes', async () => {
+    newProject();
+    writeFileSync(join(home, 'stop'), project);
+    const { job, open } = await begin(COMMIT);
+    open();
+    await killAtUpdate(desk);
+    await desk.up();
+    expect(leftIn(project)).toEqual([]);
+    await desk.run(['wait', job]);
+    expect(here(COMMITTED)).toBe('job\njob\nnew\n');
+  });
+
+  it('leaves the locks that somebody else has taken since', async () => {
+    newProject();
+    writeFileSync(join(home, 'stop'), project);
+    const { job, open } = await begin(COMMIT);
+    open();
+    await killAtUpdate(desk);
+    here(': > .git/index.lock; git rev-parse HEAD > .git/refs/heads/main.lock');
+    await desk.up();
+    expect(leftIn(project)).toEqual(['HEAD.lock', 'index.lock', 'refs/heads/main.lock']);
+    here('rm .git/*.lock .git/refs/heads/main.lock');
+    await desk.run(['wait', job]);
+  });
+
+  it("removes them in a node's tree, while a job runs in it", async () => {
+    newProject();
+    const { end } = await begin(`touch only-${projects}`, 'git add -A');
+    const trees = join(mesh.node('n1').home, 'workspaces');
+    const mark = readdirSync(trees, { recursive: true, encoding: 'utf8' }).find((path) =>
+      path.endsWith(`only-${projects}`),
+    );
+    writeFileSync(join(home, 'stop'), join(trees, mark ?? '', '..'));
+    here('git commit -q --allow-empty -m mine');
+    const tree = await killAtUpdate(mesh.node('n1'));
+    await mesh.node('n1').up();
+    expect(leftIn(tree).filter((name) => name === 'HEAD.lock' || name.endsWith('main.lock'))).toEqual([]);
+    await end();
+    expect(here('git status --porcelain')).toBe(`A  only-${projects}\n`);
+    await expectAlike();
+  });
+});
+
+describe.skipIf(recentGit === null).each(['here', 'there', 'on both sides'])('reftables %s', (where) => {
+  it('carry commits, branches, tags, stashes and a cherry-pick under way in both directions', async () => {
+    newProject(where === 'there' ? '' : '--ref-format=reftable');
+    here(`${CLASH}; git tag -a v1 -m v1; for n in 1 2; do echo s$n > d; git stash -q -m s$n; done`);
+    if (where !== 'here') await run('git refs migrate --ref-format=reftable');
+    await expectAlike();
+    const ran = await run(
+      `${COMMIT}; git tag v2; git tag -d v1; git stash drop -q stash@{1}; echo s3 > d; git stash -q -m s3`,
+    );
+    expect(ran.notices).toEqual([]);
+    expect(here(`${COMMITTED}; git tag; git stash list --format=%gs`)).toBe(
+      'job\njob\nnew\nv2\nOn main: s3\nOn main: s2\n',
+    );
+    await desk.must(['undo', ran.job_id]);
+    expect(here('git reflog expire --expire=now HEAD main; git gc -q --prune=now; git stash list --format=%gs')).toBe(
+      'On main: s2\nOn main: s1\n',
+    );
+    await desk.must(['apply', ran.job_id]);
+    await expectAlike();
+    await run('git checkout -qb work; git cherry-pick side || true');
+    expect(here('git branch --show-current; git log -1 --format=%s CHERRY_PICK_HEAD')).toBe('work\nside\n');
+    here('git cherry-pick --abort; git stash clear');
+    await expectAlike();
+    expect((await run('git rev-parse --show-ref-format')).stdout).toBe(where === 'here' ? 'files\n' : 'reftable\n');
+  });
+});
+
+it.skipIf(recentGit === null)('with reftables, a branch of another work tree does not move', async () => {
+  newProject('--ref-format=reftable');
+  const other = join(mesh.root, `other-${projects}`);
+  here(`git worktree add -q ${other} -b taken`);
+  await run(`git checkout -q taken; ${COMMIT}; git checkout -q main`);
+  expect(here('git log --format=%s taken; git log -1 --format=%s taken.n1')).toBe('start\njob\n');
+  project = other;
+  await run(COMMIT);
+  expect(here(`git branch --show-current; ${COMMITTED}`)).toBe('taken\njob\njob\nnew\n');
+});
+
+it.skipIf(recentGit === null)('a repository with reftables and no commit gets its first one', async () => {
+  project = mesh.folder(`project-${++projects}`);
+  here('git init -q -b trunk --ref-format=reftable');
+  await run(`${COMMIT}; mkdir inner; cd inner; git init -q --ref-format=reftable; ${COMMIT}`);
+  expect(here(`git log --format=%s trunk; cd inner; ${COMMITTED}`)).toBe('job\njob\njob\nnew\n');
+});
