@@ -53,6 +53,17 @@ describe('a command that moves ignored files there', () => {
     }
   });
 
+  it('keeps what is over the budget there, also after this machine has forgotten the agreed state', async () => {
+    const [home, root] = [temporaryFolder(), temporaryFolder()];
+    const [mesh, ignored] = [new RoundTrips(home), { ...IGNORED, bytesMax: 1000 }];
+    sh(root, SET_UP);
+    await mesh.run(root, 'head -c 2000 /dev/zero > dist/large', { ignored });
+    await mesh.run(root, 'true', { ignored });
+    expect(sh(home, 'find origin/ -name agreed -prune -print -exec rm -r {} +').stdout).toContain('agreed');
+    mesh.restart();
+    expect((await mesh.run(root, 'wc -c < dist/large', { ignored })).stdout).toBe('2000\n');
+  });
+
   it('keeps a way back for what went into a folder that no round looks at', async () => {
     const { mesh, roots } = await projectsThere([
       'mv build .turbo',
