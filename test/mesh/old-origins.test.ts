@@ -180,6 +180,14 @@ describe.each(RELEASES)('an origin of the release %s', (release) => {
     expect(['seen', 'b.txt', 'b.txt.meshwork-kept-1'].map(project.read)).toEqual(['edited\n', 'mine\n', 'job\n']);
   });
 
+  it.runIf(release !== RELEASED)('keeps what a job wrote to an ignored file that is sent anew meanwhile', async () => {
+    const project = new Project(mesh, 'ignored-twice');
+    const long = await project.begin('mkdir build; echo job > build/result');
+    project.write('build/result', 'mine\n');
+    expect((await project.run('cat build/result build/result.meshwork-kept-1')).stdout).toBe('mine\njob\n');
+    await long.end();
+  });
+
   it('gets the changes of a cancelled job by `apply` alone, also after a restart there', async () => {
     const project = new Project(mesh, 'held');
     const job = await project.cancelled('echo half > half; rm b.txt');

@@ -18,7 +18,8 @@ import { foldersOf, type Plan, type Planning, rowOf, type Step, timesOf } from '
 import { foldersAbove, gitPartAt, isDependency, isInGit, TreeReader } from './tree-reader.ts';
 
 const US_PER_MS = 1000;
-/** An origin of protocols 1 and 2 says what the tree is to hold. What a running job made of a source is moved aside first. */
+const COMPILED = /\.(?:o|obj|a|so|d|class|pyc)$/;
+/** An origin of protocols 1 and 2 says what the tree is to hold. What a running job made is moved aside first. */
 const byOrigin: WhySpare = () => 'unwanted';
 
 /** Carries a plan out, by the same means as a round. */
@@ -90,11 +91,13 @@ export class PlanPlacer {
     }
   }
 
-  /** What a job made of a source or a ref gets another name, under which it comes home. */
+  /** What a job made of a file or a ref gets another name, unless a tool makes it again. */
   async #clearWay(path: string, isDisputed: boolean): Promise<void> {
     const { reader } = this.#planning;
-    const isKept = isInGit(path) ? path.startsWith('refs/', gitPartAt(path)) : reader.topOf(path, false) === null;
-    if (!isDisputed || !isKept) return clearOn(this.#side, [path], byOrigin);
+    const top = reader.topOf(path, false);
+    const isRemade = top !== null && (isDependency(top) || COMPILED.test(path));
+    const isKept = isInGit(path) ? path.startsWith('refs/', gitPartAt(path)) : !isRemade;
+    if (!isDisputed || !isKept) return clearOn(this.#side, [path], isDisputed ? () => 'remakeable' : byOrigin);
     let number = 1;
     while (reader.statAt(`${path}.meshwork-kept-${number}`) !== undefined) number += 1;
     const where = reader.folders.find(path);

@@ -10,6 +10,7 @@ import type { Entry } from '../../../wire/entry.ts';
 import type { Placed } from '../../../wire/tree-calls.ts';
 import { folderOf, isWithin, shownPath } from '../../../wire/tree-path.ts';
 import { GitRound } from '../repository/git-round.ts';
+import { clearOn } from '../side/only-copy.ts';
 import { compare, lookAtBoth, type Looks, type RoundParts } from './compare.ts';
 import { decide, type Decided, type Situation } from './decide.ts';
 import { placeHere, removeEmptied, shelve } from './home.ts';
@@ -22,6 +23,7 @@ import { renameFiles, renameFolders, settleRenames } from './renaming.ts';
 import { namesOfPaths, quoted, Report } from './report.ts';
 import { Sender } from './send.ts';
 import { Shelving } from './shelving.ts';
+import { spareInRound } from './spare.ts';
 import { holdsOnlyCopies, lackedAtStart, tellOfLeft, tellOfOwedGit, unlistedProducts } from './telling.ts';
 import { RoundError, TreeClient } from './tree-client.ts';
 
@@ -156,7 +158,7 @@ class Round {
     const isTopmost = (path: string): boolean => there.entries.get(folderOf(path))?.top === undefined;
     const tops = [...there.entries].flatMap(([path, { top }]) => (top !== undefined && isTopmost(path) ? [path] : []));
     const paths = [...tops, ...[...there.out].flatMap(([path, why]) => (why === 'special' ? [] : [path]))];
-    await this.#parts.tree.clear(paths);
+    await clearOn(this.#parts.tree, paths, () => 'unwanted');
     return tops.length > 0;
   }
 
@@ -216,7 +218,8 @@ class Round {
         ? plan
         : new Map<string, At>([...plan, ...[...withdrawn.keys()].map((path) => [path, undefined] as const)]);
     const sender = new Sender(parts, { ...states, there }, all);
-    const sent = await sender.send({ areClocksApart: looks.skewMs !== 0, isQuiet }).finally(() => {
+    const whySpare = spareInRound(parts, decided);
+    const sent = await sender.send({ areClocksApart: looks.skewMs !== 0, isQuiet, whySpare }).finally(() => {
       const { files, bytes } = this.result.sent;
       this.result.sent = { files: files + sender.progress.files, bytes: bytes + sender.progress.bytes };
     });

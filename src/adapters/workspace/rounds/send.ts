@@ -17,6 +17,7 @@ import { isSettled } from '../files/disk-clock.ts';
 import { hashOf, readAt } from '../files/file-content.ts';
 import { timeUsOf } from '../look/lookers.ts';
 import { isUnchanged, type OpenFile, resumableName } from '../side/folder-side.ts';
+import { placeOn, type WhySpare } from '../side/only-copy.ts';
 import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './carry.ts';
 import type { Compared, RoundParts } from './compare.ts';
 import { likeOf } from './fetcher.ts';
@@ -31,6 +32,7 @@ export interface SendOptions {
   readonly areClocksApart: boolean;
   /** No job runs in the tree, so the order of files does not matter. */
   readonly isQuiet: boolean;
+  readonly whySpare: WhySpare;
 }
 
 type Open = (path: string) => OpenFile | null;
@@ -76,7 +78,7 @@ export class Sender {
   }
 
   /** @returns the paths at which the tree has changed */
-  async send({ areClocksApart, isQuiet }: SendOptions): Promise<string[]> {
+  async send({ areClocksApart, isQuiet, whySpare }: SendOptions): Promise<string[]> {
     const { store, tree, pair } = this.#parts;
     const { there } = this.#states;
     const plan = this.#plan;
@@ -96,8 +98,7 @@ export class Sender {
       for (const batch of batchesOf(steps, ({ size }) => (size > BATCH_BYTES ? 0 : size))) {
         const { placings, bytes } = this.#pack(batch, open);
         const intended = intendedCall(store, pair, { hasNoReceipt: !tree.speaks(4) });
-        intended.intend(placings);
-        const call = tree.place(placings, bytes, areClocksApart, intended.id);
+        const call = placeOn(tree, { ...intended, placings, body: bytes, areClocksApart }, whySpare);
         // If this round ends before the answer, the next one asks for the receipt.
         void Promise.allSettled([call]);
         // These are written while the node is at work, and so need no time after it.

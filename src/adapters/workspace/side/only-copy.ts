@@ -43,7 +43,7 @@ interface PlaceCall {
 }
 
 /** `Side.place`, for the placings that destroy no only copy. */
-export async function placeOn(
+export function placeOn(
   side: Side,
   { placings, body, areClocksApart, id, intend }: PlaceCall,
   whySpare: WhySpare,
@@ -57,8 +57,10 @@ export async function placeOn(
     const part = body.subarray(used, (used += typeof one.content === 'number' ? one.content : 0));
     return refused.has(one) ? [] : [part];
   });
-  const results = (await side.place(allowed, Buffer.concat(parts), areClocksApart, id)).toReversed();
-  return placings.map((one) => (refused.has(one) ? ONLY_COPY : (results.pop() ?? false)));
+  let at = 0;
+  return side
+    .place(allowed, Buffer.concat(parts), areClocksApart, id)
+    .then((results) => placings.map((one) => (refused.has(one) ? ONLY_COPY : (results[at++] ?? false))));
 }
 
 /** Removes those of the paths that are spare, with all that is in them. */

@@ -167,7 +167,7 @@ export class Placer {
     if (placing.appends === true) return this.#rewrite(spot, entry, placing, bytes);
     // Another name of the file may lie outside of the project, or be one that must not change.
     const hasOneName = spot.stat?.isFile() === true && spot.stat.nlink === 1 && entry.twin === undefined;
-    if (entry.isRewritten === true && content !== undefined && hasOneName && this.#isOwn(spot.stat, spot)) {
+    if (entry.isRewritten === true && content !== undefined && hasOneName && this.#mayStamp(spot.stat)) {
       const placed = ifThere(() => this.#rewrite(spot, entry, placing, bytes), NOT_IN_PLACE);
       return placed ?? this.place({ ...placing, entry: { ...entry, isRewritten: undefined } }, bytes);
     }
@@ -272,6 +272,12 @@ export class Placer {
     const { owner } = this.#options;
     const isUnchanged = now.ino === stat?.ino && now.size === stat.size && now.mtimeMs === stat.mtimeMs;
     return isUnchanged && (owner === null || now.uid === owner.uid);
+  }
+
+  /** Only its owner can give a file its time. */
+  #mayStamp({ uid }: Stats): boolean {
+    const own = this.#options.owner?.uid ?? process.geteuid?.();
+    return own === uid || own === 0;
   }
 
   #isLinkedTo({ stat }: Spot, twin: string | undefined): boolean {
