@@ -15,6 +15,12 @@ import type { ReadEnd, RunnerRead } from '../wire/runner.ts';
 import type { OutgoingStream, StreamMux } from '../wire/stream-mux.ts';
 
 const QUEUED_BYTES_MAX = 2 * 1024 * 1024;
+/**
+ * After so many bytes, a reader no longer gets each write of the command by itself, but every BULK_PAUSE_MS what the log
+ * has by then. Each frame wakes three more processes, however small it is.
+ */
+const BULK_AFTER_BYTES = 4 * 1024 * 1024;
+const BULK_PAUSE_MS = 2;
 
 export type ReadOrder = Omit<RunnerRead, 't' | 'job' | 'attempt'>;
 
@@ -75,9 +81,11 @@ export class LogReader implements LogFollower {
     if (!this.#atTail || this.#isDone) return;
     if (this.stream !== 'merged' && this.stream !== stream) return;
     const before = offsetIn(this.#log.ends, this.stream) - chunk.byteLength;
-    if (this.#outgoing.queuedBytes >= QUEUED_BYTES_MAX) {
+    const isBulk = this.#sentBytes >= BULK_AFTER_BYTES && !this.#log.isInMemory;
+    if (isBulk || this.#outgoing.queuedBytes >= QUEUED_BYTES_MAX) {
       this.#atTail = false;
       this.#cursor.moveTo(place, before);
+      if (isBulk) setTimeout(() => this.#sendFromDisk(), BULK_PAUSE_MS);
       return;
     }
     this.#cursor.passed(before + chunk.byteLength);
@@ -176,7 +184,7 @@ export class LogReader implements LogFollower {
   }
 }
 
-const BLOCK_BYTES = 128 * 1024;
+const BLOCK_BYTES = 256 * 1024;
 
 export type CursorRead =
   | { readonly kind: 'bytes'; readonly bytes: Uint8Array }

@@ -157,6 +157,7 @@ export class IncomingStream {
   readonly id: number;
   #granted: number;
   #owed = 0;
+  #unreadBytes = 0;
   #stepBytes = CREDIT_STEP_BYTES;
   #bytesUntilWide: number;
   #closed = false;
@@ -181,9 +182,12 @@ export class IncomingStream {
   consumed(bytes: number): void {
     if (this.#closed) return;
     this.#owed += bytes;
+    this.#unreadBytes -= bytes;
     this.#bytesUntilWide -= bytes;
     if (this.#bytesUntilWide <= 0) this.#widen();
     if (this.#owed < this.#stepBytes && this.#granted >= CREDIT_STEP_BYTES) return;
+    // Small grants to a sender that is far ahead would cut its frames ever smaller (silly window syndrome, RFC 813).
+    if (this.#owed < CREDIT_STEP_BYTES && this.#unreadBytes >= CREDIT_STEP_BYTES) return;
     this.grant(this.#owed);
     this.#owed = 0;
   }
@@ -204,6 +208,7 @@ export class IncomingStream {
   receive(bytes: Uint8Array, isLent: boolean): boolean {
     if (bytes.byteLength > this.#granted) return false;
     this.#granted -= bytes.byteLength;
+    this.#unreadBytes += bytes.byteLength;
     if (isLent && this.#handlers.borrows !== true) this.#handlers.onData(new Uint8Array(bytes), false);
     else this.#handlers.onData(bytes, isLent);
     return true;

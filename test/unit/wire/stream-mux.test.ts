@@ -355,3 +355,17 @@ describe('a stream frame', () => {
     expect(decodeStreamFrame(buffer.subarray(10, 10 + 6 + STREAM_LARGE_CHUNK_BYTES_MAX))).toBeTypeOf('string');
   });
 });
+
+test('a reader that lags and takes small pieces gets no small frames', () => {
+  const wire = new JoinedMuxes();
+  const id = wire.first.nextId();
+  const sizes: number[] = [];
+  const onData = (bytes: Uint8Array): void => void sizes.push(bytes.length);
+  const incoming = wire.second.openIncoming(id, STREAM_WINDOW_BYTES, { ...IGNORE, onData });
+  wire.first.openOutgoing(id, STREAM_WINDOW_BYTES, {}).write(new Uint8Array(2 * STREAM_WINDOW_BYTES));
+  for (let read = 0; read <= STREAM_WINDOW_BYTES; read += 4096) {
+    wire.deliverAll();
+    incoming.consumed(4096);
+  }
+  expect(sizes).toEqual(Array.from({ length: 32 }, () => STREAM_CHUNK_BYTES_MAX));
+});
