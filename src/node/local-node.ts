@@ -225,7 +225,7 @@ export class LocalNode {
     this.#loop.stop();
     this.#projects.stop();
     this.#ports.stop();
-    this.#views.close();
+    this.#views.close({ jobsGoOn: true });
     await Promise.all([this.#executors.close(), this.#origins.release(), this.#thread.stop()]);
     this.#runner.release();
     await this.#control.stop(why);

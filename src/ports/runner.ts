@@ -11,8 +11,8 @@ export type RunRequest = Omit<RunnerRun, 't' | 'log_bytes_max' | 'contain'>;
 export interface RunHandlers {
   /** Called once the process exists; before that with null, if the search for its program hangs. */
   readonly onStarted: (pid: number | null) => void;
-  /** Called again and again while the last item of a group goes on, with the items before it. */
-  readonly onLastRuns?: (ended: readonly ItemEnd[]) => void;
+  /** Called again and again while the last item of a group goes on, with the items before it and its pid. */
+  readonly onLastRuns?: (ended: readonly ItemEnd[], pid?: number) => void;
   /** Called exactly once, when the process tree is gone and all output is in the log. */
   readonly onEnded: (result: RunResult) => void;
 }

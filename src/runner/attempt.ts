@@ -4,9 +4,15 @@ import type { Logger } from '../base/log.ts';
 import { DURATION_MS_MAX } from '../base/units.ts';
 import { closeQuietly, type PipePool } from '../adapters/process/pipe-pool.ts';
 import type { ControlGroup, ControlGroups } from '../adapters/process/control-groups.ts';
-import { findProgram, type NotStarted, type Program } from '../adapters/process/program-search.ts';
-import { type ForkPlace, pipesNeeded, type Spawned, spawnCommand } from '../adapters/process/spawn.ts';
-import type { Exit, Starter } from '../adapters/process/starter.ts';
+import { findProgram, type Lookup, type NotStarted, type Program } from '../adapters/process/program-search.ts';
+import {
+  type Exit,
+  type ForkPlace,
+  pipesNeeded,
+  type ProcessOrder,
+  type Spawned,
+  spawnCommand,
+} from '../adapters/process/spawn.ts';
 import {
   LEFTOVER_COMPUTE_MS_MAX,
   LEFTOVER_GRACE_MS,
@@ -43,17 +49,17 @@ const TEXT = new TextEncoder();
 export interface AttemptHost {
   readonly pool: PipePool;
   readonly groups: ControlGroups;
-  readonly starter: Starter;
   readonly log: Logger;
   readonly folder: string;
   /** From SIGTERM to SIGKILL when a time limit, a cancellation or the loss of the daemon ends an attempt. */
   readonly stopGraceMs: number;
   readonly onStarted: (pid: number) => void;
   readonly onWaiting: () => void;
-  readonly onLastRuns: (ended: readonly ItemEnd[]) => void;
+  readonly onLastRuns: (ended: readonly ItemEnd[], pid: number | undefined) => void;
 }
 
 interface RunningCommand {
+  readonly pid: number;
   readonly hunt: TreeHunt;
   readonly exited: Promise<Exit>;
   readonly steering: CommandSteering;
@@ -66,23 +72,22 @@ interface RunningCommand {
  *         │           └─ cancel, time limit: signals, KILL ─────────┘
  *         └─ cannot start (126, 127, spawn_failed), cancelled meanwhile ──► ended
  *
- * If several causes end it, the result names the first. An attempt does not depend on its readers or on a daemon:
- * AttemptOutput and Service deal with those.
+ * Each item of a group goes this way in turn. If several causes end a command, the result names the first. An attempt
+ * does not depend on its readers or on a daemon: AttemptOutput and Service deal with those.
  */
 export class Attempt {
-  readonly #order: RunnerRun;
+  #order: ProcessOrder;
   readonly #host: AttemptHost;
   readonly output: AttemptOutput;
-  readonly #pumps: readonly OutputPump[];
+  #pumps: readonly OutputPump[];
   readonly #stdin: StdinPump | null;
   /** Null if the command is the runner's own child. */
   readonly #launch: Launch | null;
-  /** Null unless the command starts the items of a group. */
+  /** Null unless this attempt is a group. */
   readonly #items: GroupRun | null;
+  readonly #programs = new Map<string, Lookup>();
   #cause: Cause | null = null;
-  /** When the command began, or the present item of a group, and its time limit. */
-  #startMs = 0;
-  #timeLimit: NodeJS.Timeout | undefined;
+  #hasStarted = false;
   #command: RunningCommand | null = null;
   #stopSignal: StopSignal = 'SIGTERM';
   #group: ControlGroup | null = null;
@@ -96,17 +101,15 @@ export class Attempt {
     this.#size = order.terminal;
     const { log } = host;
     this.#launch = order.launch === undefined ? null : new Launch(order, order.launch, log);
-    const onItemBegun = (): void => this.#startClock();
-    const ofItems = { onItemBegun, onLastRuns: host.onLastRuns };
-    this.#items = order.group === undefined ? null : new GroupRun(order.job, order.group, ofItems, log);
-    const { window_bytes: windowBytes, output_bytes_max: bytesMax } = order;
+    const onLastRuns = (ended: readonly ItemEnd[]): void => host.onLastRuns(ended, this.#command?.pid);
+    this.#items = order.items === undefined ? null : new GroupRun(order.job, order.items, onLastRuns);
+    const { window_bytes: windowBytes } = order;
     const handlers = {
       onRoom: () => this.#pumps.forEach((pump) => pump.onRoom()),
       onReaderGone: (stream: LogStream) => this.#onReaderGone(stream),
     };
     this.output = new AttemptOutput(host.folder, order, handlers, log);
-    const streams = order.merge || order.terminal !== null ? (['stdout'] as const) : (['stdout', 'stderr'] as const);
-    this.#pumps = streams.map((stream) => new OutputPump(stream, this.output, bytesMax, log));
+    this.#pumps = this.#newPumps();
     const live = { offset: 0, follow: true, holds: true, window_bytes: windowBytes } as const;
     for (const stream of ['stdout', 'stderr'] as const) {
       const streamId = order[`${stream}_stream`];
@@ -122,6 +125,31 @@ export class Attempt {
 
   /** Resolves when the process tree is gone and the result is in the log. Never rejects. */
   async run(): Promise<RunResult> {
+    const result = await (this.#items === null ? this.#runCommand() : this.#runItems(this.#items));
+    this.output.end(JSON.stringify(result));
+    // Removed after the result was sent, so that nobody waits for it.
+    setImmediate(() => void this.#group?.remove());
+    if (result.outcome.kind === 'cancelled') setTimeout(() => this.output.abandon(), CANCELLED_DRAIN_MS).unref();
+    return result;
+  }
+
+  async #runItems(items: GroupRun): Promise<RunResult> {
+    for (let next = items.next(); next !== null; next = items.next()) {
+      this.#order = { ...this.#order, ...next };
+      this.#pumps = this.#newPumps();
+      [this.#cause, this.#command, this.#ending] = [null, null, null];
+      items.onItemEnded(await this.#runCommand());
+    }
+    return items.result;
+  }
+
+  #newPumps(): OutputPump[] {
+    const { merge, terminal, output_bytes_max: bytesMax } = this.#order;
+    const streams = merge || terminal !== null ? (['stdout'] as const) : (['stdout', 'stderr'] as const);
+    return streams.map((stream) => new OutputPump(stream, this.output, bytesMax, this.#host.log));
+  }
+
+  async #runCommand(): Promise<RunResult> {
     try {
       const spawned = await this.#spawn();
       if (spawned?.kind !== 'spawned') this.#stdin?.close();
@@ -134,7 +162,7 @@ export class Attempt {
       this.#tell(spawned.message);
       return await this.#finish({ kind: 'exited', code: spawned.code }, 0, 0);
     } catch (error) {
-      // The starter was killed, the process table cannot be read, or this is a bug. The fate of the command is unknown.
+      // The process table cannot be read, or this is a bug. The fate of the command is unknown.
       const message = messageOf(error).slice(0, MESSAGE_CHARS_MAX);
       this.#host.log.error('an attempt went wrong', { job: this.#order.job, error: message });
       this.#stdin?.close();
@@ -148,10 +176,10 @@ export class Attempt {
    * @param signal SIGTERM goes to the whole tree at once; any other only to the command's own process group
    */
   end(cause: 'timeout' | 'cancelled', signal: StopSignal = 'SIGTERM'): void {
+    this.#items?.close();
     if (this.#cause !== null) return;
     this.#cause = cause;
     this.#stopSignal = signal;
-    this.#items?.stop(cause);
     this.#giveUpSearch?.();
     // If there is no process yet, `#followCommand` ends it as soon as there is one.
     if (this.#command !== null) this.#endTree(this.#command);
@@ -187,6 +215,7 @@ export class Attempt {
   /** Closes the pipe whose only reader has gone. */
   #onReaderGone(stream: LogStream): void {
     const launch = this.#launch;
+    this.#items?.close();
     for (const pump of this.#pumps.filter((each) => stream === 'merged' || each.stream === stream)) {
       if (launch === null) pump.end();
       // A launcher would swallow the broken pipe, and the command would write for ever.
@@ -239,13 +268,15 @@ export class Attempt {
     let hasWaited = false as boolean;
     let timer: NodeJS.Timeout | undefined;
     const givenUp = new Promise<null>((resolve) => (this.#giveUpSearch = () => resolve(null)));
-    const search = (): Promise<Program | NotStarted | null> => Promise.race([findProgram(this.#order), givenUp]);
+    const search = (): Promise<Program | NotStarted | null> =>
+      Promise.race([findProgram(this.#order, this.#programs), givenUp]);
     const found = await tellIfBlocked(search, cwd, (text) => {
       hasWaited = true;
       this.#host.onWaiting();
       this.#tell(`the command ${text}`);
       if (timeoutMs !== null) timer = setTimeout(() => this.end('timeout'), Math.min(timeoutMs, DURATION_MS_MAX));
     }).finally(() => clearTimeout(timer));
+    if (hasWaited) this.#items?.close();
     // A folder that was slow once may be so again. The start of a terminal waits for nothing anyway.
     if (!hasWaited || terminal !== null || found === null || 'kind' in found) return found;
     return { ...throughShell(cwd, found.file, found.args), argv0: '/bin/sh' };
@@ -253,6 +284,7 @@ export class Attempt {
 
   /** Starts the command's process. @returns null if the attempt was ended before */
   async #spawn(): Promise<Spawned | null> {
+    const wasKnown = this.#programs.size > 0;
     const program = await this.#findProgram();
     // With 127, a launcher that is missing would be taken for the user's own program.
     if (this.#launch !== null && program !== null && 'kind' in program && program.kind === 'not_executable')
@@ -261,7 +293,7 @@ export class Attempt {
     const fault = this.#launch === null ? null : await this.#launch.prepare();
     if (fault !== null) return { kind: 'failed', message: fault };
     const { contain } = this.#order;
-    const { pool, groups, starter, log } = this.#host;
+    const { pool, groups, log } = this.#host;
     const group = contain ? groups.groupOf(attemptName(this.#order)) : null;
     this.#group = group;
     const inPlace: ForkPlace = (fork) =>
@@ -276,51 +308,51 @@ export class Attempt {
       }
       return null;
     }
-    starter.wake();
-    return spawnCommand(this.#order, program, pipes, { starter, group: group?.folder ?? null, inPlace }, log);
-  }
-
-  #startClock(): void {
-    const { timeout_ms: timeoutMs } = this.#order;
-    this.#startMs = performance.now();
-    if (timeoutMs === null) return;
-    const end = (): void => this.end('timeout');
-    this.#timeLimit = this.#timeLimit?.refresh() ?? setTimeout(end, Math.min(timeoutMs, DURATION_MS_MAX));
+    const spawned = await spawnCommand(this.#order, program, pipes, inPlace, log);
+    if (spawned.kind === 'spawned' || !wasKnown) return spawned;
+    // An earlier item may have removed the program or the directory, which a new search tells.
+    this.#programs.clear();
+    return this.#spawn();
   }
 
   /** Connects the command's pipes, keeps its time limit, and waits until its process tree has ended. */
   async #followCommand(spawned: Extract<Spawned, { kind: 'spawned' }>): Promise<RunResult> {
     const { job, attempt, timeout_ms: timeoutMs } = this.#order;
-    const firstMs = performance.now();
     const { pid, exited } = spawned;
     const hunt = new TreeHunt({ job, attempt, leaderPid: pid }, this.#group, this.#host.log);
     const steering = new CommandSteering(spawned, hunt, this.#host.log);
-    this.#command = { hunt, exited, steering };
+    this.#command = { pid, hunt, exited, steering };
     // The terminal's size may have changed since the start.
     if (this.#size !== null) steering.resize(this.#size);
-    this.#host.onStarted(pid);
-    const outputs = [spawned.stdout, spawned.stderr];
-    const sources = this.#items?.begin(spawned.stdin, outputs) ?? outputs;
+    if (!this.#hasStarted) this.#host.onStarted(pid);
+    this.#hasStarted = true;
+    const sources = [spawned.stdout, spawned.stderr];
     for (const [index, pump] of this.#pumps.entries()) {
       const source = sources[index] ?? null;
       if (source === null) pump.end();
       else pump.attach(source);
+      source?.on('data', (chunk: Buffer) => this.#items?.onOutput(chunk.length));
     }
     if (spawned.stdin !== null) this.#stdin?.attach(spawned.stdin);
     if (this.#cause !== null) this.#endTree(this.#command);
 
     // The wait in a cluster's queue is no part of the execution.
     if (this.#launch !== null) await this.#launch.begun(exited);
-    this.#startClock();
-    const exit = await exited.finally(() => clearTimeout(this.#timeLimit));
-    const durationMs = performance.now() - (this.#launch === null ? firstMs : this.#startMs);
-    this.#items?.onStarterEnded();
+    const startMs = performance.now();
+    const timeLimit =
+      timeoutMs === null ? undefined : setTimeout(() => this.end('timeout'), Math.min(timeoutMs, DURATION_MS_MAX));
+    const exit = await exited.finally(() => clearTimeout(timeLimit));
+    const durationMs = performance.now() - startMs;
     steering.close();
     this.#stdin?.close();
     const mayWait = (): boolean =>
-      this.#cause === null && performance.now() - this.#startMs < (timeoutMs ?? Number.POSITIVE_INFINITY);
+      this.#cause === null && performance.now() - startMs < (timeoutMs ?? Number.POSITIVE_INFINITY);
+    // A search among all new processes would take a good part of a short item's time.
+    const isGone = this.#items !== null && this.#group?.isEmpty() === true;
     const leftRunning =
-      this.#cause === null ? await this.#endLeftovers(hunt, await leftBehind(hunt, pid, durationMs), mayWait) : 0;
+      this.#cause === null && !isGone
+        ? await this.#endLeftovers(hunt, await leftBehind(hunt, pid, durationMs), mayWait)
+        : 0;
     const cause = (this.#cause ??= 'exited');
     await this.#ending;
     if (this.#launch === null || cause !== 'exited')
@@ -359,7 +391,7 @@ export class Attempt {
     return this.#pumps.reduce((sum, pump) => sum + pump.bytes, 0);
   }
 
-  /** Waits for the last output, then writes the result to the log. After a cancellation, readers are soon cut off. */
+  /** Waits for the command's last output. */
   async #finish(outcome: Outcome, leftRunning: number, durationMs: number): Promise<RunResult> {
     for (const pump of this.#pumps) {
       if (this.#command === null) pump.end();
@@ -368,19 +400,14 @@ export class Attempt {
     await Promise.all(this.#pumps.map((pump) => pump.done));
     if (this.#launch !== null) await this.#launch.remove();
     const bytesOf = (stream: LogStream): number => this.#pumps.find((pump) => pump.stream === stream)?.bytes ?? 0;
-    const whole = { outcome, stdout_bytes: bytesOf('stdout'), stderr_bytes: bytesOf('stderr') };
-    const result: RunResult = {
-      ...whole,
-      ...this.#items?.finish(whole),
+    return {
+      outcome,
+      stdout_bytes: bytesOf('stdout'),
+      stderr_bytes: bytesOf('stderr'),
       truncated: this.output.isCut || this.#pumps.some((pump) => pump.truncated),
       ...(this.output.isLost ? { lost: true } : {}),
       left_running: leftRunning,
       duration_ms: durationMs,
     };
-    this.output.end(JSON.stringify(result));
-    // Removed after the result was sent, so that nobody waits for it.
-    setImmediate(() => void this.#group?.remove());
-    if (outcome.kind === 'cancelled') setTimeout(() => this.output.abandon(), CANCELLED_DRAIN_MS).unref();
-    return result;
   }
 }

@@ -100,7 +100,7 @@ export class Attempts {
       ...this.#options,
       folder: this.#folderOf(name),
       onStarted: (pid) => this.#options.tell({ t: 'runner.started', ...key, pid }),
-      onLastRuns: (ended) => this.#options.tell({ t: 'runner.items', ...key, ended: [...ended] }),
+      onLastRuns: (ended, pid) => this.#options.tell({ t: 'runner.items', ...key, pid, ended: [...ended] }),
       onWaiting: () => this.#options.tell({ t: 'runner.waits', ...key }),
     });
     this.#running.set(name, { key, attempt });

@@ -5,7 +5,6 @@ import path from 'node:path';
 import { ControlGroups, groupsLeft } from '../adapters/process/control-groups.ts';
 import { type LockResult, takeLock } from '../adapters/process/instance-lock.ts';
 import { PipePool } from '../adapters/process/pipe-pool.ts';
-import { Starter } from '../adapters/process/starter.ts';
 import { messageOf, systemCodeOf } from '../base/errors.ts';
 import type { LogFields, Logger } from '../base/log.ts';
 import { system } from '../host/system/system.ts';
@@ -89,8 +88,7 @@ async function main(log: Logger): Promise<void> {
   const home = path.dirname(socketPath);
   const lock = await waitForLock(path.join(home, 'runner.lock'));
   const keyFile = path.join(home, 'runner.key');
-  const starter = new Starter(log);
-  const pool = new PipePool(starter, log);
+  const pool = new PipePool(log);
   pool.fill();
   const groups = new ControlGroups(home, log);
   const service = new Service({
@@ -100,7 +98,6 @@ async function main(log: Logger): Promise<void> {
     daemonGraceMs: Number(reconnectMs ?? DEFAULT_PATIENCE.reconnectMs),
     pool,
     groups,
-    starter,
     home,
     stopGraceMs: Number(stopGraceMs ?? DEFAULT_PATIENCE.stopGraceMs),
     log,

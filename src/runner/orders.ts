@@ -76,7 +76,7 @@ const isOrder = tagged<ToRunner, 't'>('t', {
     log_bytes_max: wholeFrom(1),
     contain: isFlag,
     user: orNull(isUser),
-    group: orAbsent(objectWith({ commands: listOf(isCommand, 1), halts: isFlag })),
+    items: orAbsent(objectWith({ commands: listOf(isCommand, 1), halts: isFlag })),
     launch: orAbsent(objectWith({ folder: isNonEmptyText, command: isCommand, env: isTexts })),
   },
   'runner.expect': {},

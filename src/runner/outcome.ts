@@ -1,4 +1,4 @@
-import type { Exit } from '../adapters/process/starter.ts';
+import type { Exit } from '../adapters/process/spawn.ts';
 import type { Outcome } from '../wire/jobs.ts';
 
 /** What has ended a command: itself, its time limit, or a request. */

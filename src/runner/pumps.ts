@@ -8,10 +8,10 @@ import type { IncomingStream, StreamMux } from '../wire/stream-mux.ts';
 /** After the process tree has gone, a pipe that is silent this long is held open by a process outside the tree. */
 const DRAIN_IDLE_MS = 250;
 /**
- * More than can wait when the tree has gone: 1 MiB in the pipe (`/proc/sys/fs/pipe-max-size`), and a read of 512 KiB
- * in each of the three buffers that lie between a group's pipe and its pump. Later bytes come from outside the tree.
+ * More than can wait when the tree has gone: 1 MiB in the pipe (`/proc/sys/fs/pipe-max-size`), and what Node.js
+ * has read ahead. Later bytes come from outside the tree.
  */
-const DRAIN_BYTES_MAX = 3 * 1024 * 1024;
+const DRAIN_BYTES_MAX = 2 * 1024 * 1024;
 
 /** Copies one output pipe of a command to the log, no faster than the readers allow. */
 export class OutputPump {

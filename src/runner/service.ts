@@ -158,8 +158,7 @@ export class Service {
       case 'runner.run':
         return attempts.run(order, mux);
       case 'runner.expect':
-        this.#options.starter.wake();
-        if (!this.#options.starter.isReady) this.#options.groups.expect();
+        this.#options.groups.expect();
         return null;
       case 'runner.cancel':
         attempt?.end('cancelled', order.signal);

@@ -36,10 +36,10 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
     contain: z.boolean(),
     user: z.object({ uid: userId, gid: userId, groups: z.array(userId).max(1024) }).nullable(),
     /**
-     * With a group, `command` is the starter of the items (item-starter.ts). A runner of an earlier release gives that
-     * starter no items, and reports none.
+     * The items of a group, which run in place of `command`. A runner of an earlier release runs `command`, which does
+     * nothing, and reports no items. The field `group` of earlier daemons is ignored likewise.
      */
-    ...groupField,
+    items: groupField.group,
     /** With this, `command` and `env` above are a launcher's. It runs a script in `folder` that becomes the command. */
     launch: z
       .object({ folder: z.string().min(1), command: commandSchema, env: z.record(z.string(), z.string()) })
@@ -108,7 +108,12 @@ export const fromRunnerSchema = z.discriminatedUnion('t', [
   /** The search for the program hangs, as the output says. That counts as a start, so that the output can be read. */
   z.object({ t: z.literal('runner.waits'), ...attemptShape }),
   /** See `job.items`. */
-  z.object({ t: z.literal('runner.items'), ...attemptShape, ended: itemEndsSchema }),
+  z.object({
+    t: z.literal('runner.items'),
+    ...attemptShape,
+    pid: z.int().positive().optional(),
+    ended: itemEndsSchema,
+  }),
   /** How much of stdin had arrived; null if it is closed. */
   z.object({
     t: z.literal('runner.stdin_at'),

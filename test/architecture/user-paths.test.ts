@@ -20,8 +20,7 @@ const MAY_TOUCH: Record<string, string> = {
     adapters/process/spawn adapters/process/suspend-key adapters/process/terminal`,
   'the system, and the account that runs commands': `host/process-table host/system/* host/run-program adapters/os/cgroup
     adapters/os/exec-user adapters/os/facts-file adapters/os/hardware adapters/os/listening-ports adapters/os/load
-    adapters/os/login-environment adapters/os/system-probe node/origin/environment-passing
-    adapters/process/item-starter`,
+    adapters/os/login-environment adapters/os/system-probe node/origin/environment-passing`,
   'the current directory, for fronts only': 'host/current-folder',
   'any path, on other threads': 'host/user-files',
 };

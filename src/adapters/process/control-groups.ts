@@ -232,6 +232,12 @@ export class ControlGroup {
     );
   }
 
+  /** False also if the group does not exist. */
+  isEmpty(): boolean {
+    const events = ifThere(() => readFileSync(path.join(this.folder, 'cgroup.events'), 'utf8'), GONE);
+    return events?.includes('populated 0') ?? false;
+  }
+
   /** Kills all processes in the group at once, so that none can escape by forking. Does nothing before Linux 5.14. */
   kill(): void {
     try {

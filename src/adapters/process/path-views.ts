@@ -45,7 +45,8 @@ export interface PathView {
    * @param named variables that the submitter has set for this command, which no server's replace
    */
   enter(command: Command, cwd: string, named?: readonly string[]): Command;
-  close(): void;
+  /** @param lingers the runner may still begin items of a group in it */
+  close(lingers?: boolean): void;
 }
 
 /** A mount namespace in which a tree lies at the same paths as at its origin. A sleeping process keeps it. */
@@ -61,7 +62,7 @@ function heldView(holder: ChildProcess, nsenter: string, { isRoot, shown }: View
       const words = wordsInView(command, cwd, shown, [`${VIEW_VARIABLE}=${places.own}`, ...variables]);
       return { kind: 'argv', argv: [...into, ...words] };
     },
-    close: () => holder.stdin?.end(),
+    close: (lingers = false) => holder.stdin?.end(lingers ? '' : '\n'),
   };
 }
 
@@ -237,8 +238,8 @@ export class PathViews {
   }
 
   /** Closes all views. Commands that run in one keep it. */
-  close(): void {
-    void this.#each(({ view }) => view.close());
+  close({ jobsGoOn = false } = {}): void {
+    void this.#each(({ view, users }) => view.close(jobsGoOn && users > 0));
     this.#known.clear();
   }
 

@@ -3,11 +3,10 @@ import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { system } from '../../host/system/system.ts';
-import type { Starter } from './starter.ts';
 
 /**
- * A real pipe for the stdio of commands. Node.js uses socket pairs, which `> /dev/stderr` can't open on Linux. The
- * starter makes the pipes or, until there is one, a shell does by here-documents. `/proc/PID/fd/N` opens both ends.
+ * A real pipe for the stdio of commands. Node.js uses socket pairs, which `> /dev/stderr` can't open on Linux. It has
+ * no call that makes a pipe, so a shell makes them by here-documents. `/proc/PID/fd/N` opens both ends.
  */
 export interface Pipe {
   readonly readFd: number;
@@ -15,7 +14,6 @@ export interface Pipe {
 }
 
 const POOL_LOW_COUNT = 16;
-const BATCH_COUNT = 32;
 const BATCHES_AT_ONCE_MAX = 4;
 const BATCH_TIMEOUT_MS = 3000;
 const FAILURES_MAX = 3;
@@ -77,15 +75,13 @@ export function closeQuietly(fd: number, log: Logger): void {
 /** Keeps pipes ready, because making them takes another process (see `Pipe`). */
 export class PipePool {
   readonly #log: Logger;
-  readonly #starter: Starter;
   readonly #pipes: Pipe[] = [];
   readonly #waiting: { readonly count: number; readonly give: (pipes: Pipe[] | null) => void }[] = [];
   #recipe = 0;
   #failures = 0;
   #making = 0;
 
-  constructor(starter: Starter, log: Logger) {
-    this.#starter = starter;
+  constructor(log: Logger) {
     this.#log = log;
   }
 
@@ -121,15 +117,11 @@ export class PipePool {
       if (recipe === undefined) return this.#giveUp();
       if (this.#pipes.length + this.#making * recipe.count >= wanted || this.#making >= BATCHES_AT_ONCE_MAX) return;
       this.#making++;
-      this.#make(recipe).then(
+      makeBatch(recipe).then(
         (pipes) => this.#made(pipes),
         (error: unknown) => this.#failed(recipe, error),
       );
     }
-  }
-
-  async #make(recipe: Recipe): Promise<Pipe[]> {
-    return (await this.#starter.makePipes(BATCH_COUNT, openEnds)) ?? makeBatch(recipe);
   }
 
   #made(pipes: readonly Pipe[]): void {

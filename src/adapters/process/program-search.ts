@@ -19,20 +19,27 @@ export interface Program {
 
 export const failed = (message: string): NotStarted => ({ kind: 'failed', message });
 
-/** Finds the program that an order means, and sees that its directory can be entered. */
-export async function findProgram(order: RunnerRun): Promise<Program | NotStarted> {
+/**
+ * Finds the program that an order means, and sees that its directory can be entered.
+ * @param known the files that were found for earlier items of a group, by name. They are not searched for again
+ */
+export async function findProgram(order: RunnerRun, known: Map<string, Lookup>): Promise<Program | NotStarted> {
   const { command, cwd } = order;
-  const trouble = await cwdTrouble(cwd);
+  const trouble = known.size > 0 ? null : await cwdTrouble(cwd);
   if (trouble !== null) return failed(trouble);
-  const searchPath = order.env['PATH'];
+  const find = async (name: string): Promise<Lookup> => {
+    const lookup = known.get(name) ?? (await findExecutable(name, order.env['PATH'], cwd));
+    if (lookup.kind === 'found') known.set(name, lookup);
+    return lookup;
+  };
   if (command.kind === 'argv') {
     const [name = '', ...args] = command.argv;
-    const lookup = await findExecutable(name, searchPath, cwd);
+    const lookup = await find(name);
     if (lookup.kind === 'found') return { file: lookup.file, argv0: name, args, cwd };
     return { kind: 'not_executable', code: lookup.code, message: lookup.message };
   }
   for (const shell of ['bash', '/bin/bash', 'sh', '/bin/sh']) {
-    const lookup = await findExecutable(shell, searchPath, cwd);
+    const lookup = await find(shell);
     // `--` is only added if the line looks like an option, so that process lists show the usual `bash -c LINE`.
     const guard = /^[-+]/.test(command.line) ? ['--'] : [];
     if (lookup.kind === 'found') return { file: lookup.file, argv0: shell, args: ['-c', ...guard, command.line], cwd };

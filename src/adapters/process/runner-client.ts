@@ -307,7 +307,7 @@ export class RunnerClient implements RunnerProcess {
         return null;
       }
       case 'runner.items':
-        this.#open.get(attemptName(message))?.handlers?.onLastRuns?.(message.ended);
+        this.#open.get(attemptName(message))?.handlers?.onLastRuns?.(message.ended, message.pid);
         return null;
       case 'runner.ended':
         return this.#onAttemptEnded(message);

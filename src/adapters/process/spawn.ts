@@ -2,16 +2,23 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { fchownSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
-import { readOutputPipe } from './output-pipe.ts';
 import { closeQuietly, type Pipe } from './pipe-pool.ts';
 import { failed, findExecutable, type NotStarted, type Program } from './program-search.ts';
-import { type Exit, type Started, type Starter, StarterLost, type StdioEnd } from './starter.ts';
-import { cookieOf } from './tree.ts';
+import { COOKIE_NAME, cookieOf } from './tree.ts';
 import { messageOf, systemCodeOf } from '../../base/errors.ts';
+import type { JobId } from '../../base/ids.ts';
 import type { Logger } from '../../base/log.ts';
 import { droppedByShell, shellStart } from '../../base/shell-start.ts';
 import type { TerminalSize } from '../../wire/job-spec.ts';
 import type { RunnerRun } from '../../wire/runner.ts';
+
+/** The order for one process. For an item of a group, it has that item's command and id. */
+export type ProcessOrder = RunnerRun & { readonly item?: JobId };
+
+export interface Exit {
+  readonly code: number | null;
+  readonly signal: string | null;
+}
 
 export type Spawned =
   | {
@@ -32,22 +39,15 @@ export type Spawned =
 /** Calls `fork`, and nothing else, in the surroundings that the child should inherit, such as a control group. */
 export type ForkPlace = <T>(fork: () => T) => T;
 
-export interface Birth {
-  readonly starter: Starter;
-  /** Folder of the control group; null if there is none. */
-  readonly group: string | null;
-  readonly inPlace: ForkPlace;
-}
-
 /**
- * Starts a command as the leader of its own session and process group. If the starter can't, this process forks it.
- * @param pipes as many as `pipesNeeded` says, now owned by this call; null: Node's socket pairs @throws StarterLost
+ * Starts a command as the leader of its own session and process group.
+ * @param pipes as many as `pipesNeeded` says, now owned by this call; null: Node's socket pairs
  */
 export async function spawnCommand(
-  order: RunnerRun,
+  order: ProcessOrder,
   program: Program,
   pipes: readonly Pipe[] | null,
-  birth: Birth,
+  inPlace: ForkPlace,
   log: Logger,
 ): Promise<Spawned> {
   const ends = new StdioEnds(order, pipes, log);
@@ -55,11 +55,9 @@ export async function spawnCommand(
     const identity = await prepareProgram(order, program, { hasSockets: pipes === null, idsBySetpriv: false });
     if ('kind' in identity) return identity;
     const stdio = ends.childStdio();
-    const started = await startApart(order, identity, stdio, birth);
-    if (started !== null) return ends.spawned(started, null, birth.starter);
     // Not by execa, which takes 60 % longer (measured) and ends processes itself.
     const child = withUmask(order.umask, () =>
-      birth.inPlace(() =>
+      inPlace(() =>
         spawn(identity.file, identity.args, {
           argv0: identity.argv0,
           cwd: identity.cwd,
@@ -71,29 +69,15 @@ export async function spawnCommand(
       ),
     );
     if (child.pid === undefined) return startFailure(await spawnError(child), order);
-    return ends.spawned({ pid: child.pid, exited: exitOf(child, log) }, child, birth.starter);
+    return ends.spawned(child.pid, child);
   } catch (error) {
-    if (error instanceof StarterLost) throw error;
     return startFailure(error, order);
   } finally {
     ends.closeRest();
   }
 }
 
-/** Has the starter start a command. @returns null if nothing was run */
-function startApart(
-  { umask }: RunnerRun,
-  { file, argv0, args, cwd, env, ids }: Program & UserIds,
-  stdio: readonly (StdioEnd | 'pipe')[],
-  { starter, group }: Birth,
-): Promise<Started | null> {
-  const ends = stdio.filter((end) => end !== 'pipe');
-  if (ids !== null || ends.length < stdio.length) return Promise.resolve(null);
-  return starter.start({ umask, stdio: ends, cwd, group, file, argv: [argv0, ...args], env });
-}
-
-/** The starter of a group's items takes its orders on stdin. */
-const hasStdin = ({ stdin_stream: stdin, group }: RunnerRun): boolean => stdin !== null || group !== undefined;
+const hasStdin = (order: RunnerRun): boolean => order.stdin_stream !== null;
 
 export const pipesNeeded = (order: RunnerRun): number => 1 + (order.merge ? 0 : 1) + (hasStdin(order) ? 1 : 0);
 
@@ -116,7 +100,7 @@ export function withUmask<T>(umask: number, fork: () => T): T {
 
 /** Finds out what to execute, as which user and in which environment; else says why nothing can be run. */
 export async function prepareProgram(
-  order: RunnerRun,
+  order: ProcessOrder,
   program: Program,
   { hasSockets, idsBySetpriv }: { readonly hasSockets: boolean; readonly idsBySetpriv: boolean },
 ): Promise<(Program & UserIds) | NotStarted> {
@@ -126,7 +110,8 @@ export async function prepareProgram(
     idsBySetpriv,
   );
   if ('kind' in identity) return identity;
-  return { ...identity, env: { ...identity.env, ...shellLevelOf(order, hasSockets), ...cookieOf(order) } };
+  const cookie = { ...cookieOf(order), [COOKIE_NAME]: order.item ?? order.job };
+  return { ...identity, env: { ...identity.env, ...shellLevelOf(order, hasSockets), ...cookie } };
 }
 
 /**
@@ -242,15 +227,16 @@ class StdioEnds {
   }
 
   /** The started command with its streams: our ends of its pipes, or those of `child` if no pipes were given. */
-  spawned({ pid, exited }: Started, child: ChildProcess | null, starter: Starter): Spawned {
+  spawned(pid: number, child: ChildProcess): Spawned {
+    const exited = exitOf(child, this.#log);
     this.#ours.length = 0;
     if (this.#pipes === null) {
-      if (child === null || child.stdout === null) throw new Error('a child without output');
+      if (child.stdout === null) throw new Error('a child without output');
       const { stdin, stdout, stderr } = child;
       return { kind: 'spawned', pid, exited, stdin, stdout, stderr, resize: null };
     }
     const { stdout, stderr, stdin } = this.#pipes;
-    const reading = ({ readFd }: Pipe): Socket => readOutputPipe(readFd, starter);
+    const reading = ({ readFd }: Pipe): Socket => new Socket({ fd: readFd, readable: true, writable: false });
     return {
       kind: 'spawned',
       pid,

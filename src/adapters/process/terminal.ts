@@ -1,14 +1,14 @@
 import { chownSync, constants, openSync, writeSync } from 'node:fs';
+import { constants as osConstants } from 'node:os';
 import { Readable, Writable } from 'node:stream';
 import { messageOf, systemCodeOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import type { TerminalSize } from '../../wire/job-spec.ts';
 import type { RunnerRun } from '../../wire/runner.ts';
 import { closeQuietly } from './pipe-pool.ts';
-import { type Exit, SIGNALS } from './starter.ts';
 import { isIdInUse } from '../../host/signals.ts';
 import { failed, type Program } from './program-search.ts';
-import { type ForkPlace, prepareProgram, type Spawned, startFailure, withUmask } from './spawn.ts';
+import { type Exit, type ForkPlace, prepareProgram, type Spawned, startFailure, withUmask } from './spawn.ts';
 
 /** The part of the library used here. Without an encoding it passes bytes on, although its types say otherwise. */
 interface Library {
@@ -30,6 +30,12 @@ interface Terminal {
   kill(signal: string): void;
 }
 
+/** Names of signals by number. Where one has two, as SIGABRT and SIGIOT, the first is the usual one. */
+const SIGNALS = new Map(
+  Object.entries(osConstants.signals)
+    .toReversed()
+    .map(([name, number]) => [number, name]),
+);
 const NO_TERMINALS =
   'this node has no pseudo-terminals: the optional package @lydell/node-pty is missing or does not fit (install meshwork ' +
   'without --omit=optional). Nothing was run.';

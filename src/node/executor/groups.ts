@@ -1,11 +1,10 @@
-import { hasItemStarter } from '../../adapters/process/item-starter.ts';
 import { groupIdOf, itemIdOf, itemIndexOf } from '../../base/groups.ts';
 import { type AttemptKey, attemptName, isJobId, type JobId, type NodeId } from '../../base/ids.ts';
 import type { AttemptBook, AttemptFacts } from '../../core/jobs/attempt-book.ts';
 import { reasonOf } from '../../core/scheduling/reason.ts';
 import type { Launcher } from '../../ports/launcher.ts';
 import type { LogStream } from '../../wire/job-query.ts';
-import type { Command } from '../../wire/job-spec.ts';
+import type { Command, Group } from '../../wire/job-spec.ts';
 import { emptyResult, type ItemEnd, type Reason, type RunResult } from '../../wire/jobs.ts';
 import type { AuditEntry } from '../runtime/audit-log.ts';
 import type { Config } from '../runtime/config-schema.ts';
@@ -26,9 +25,24 @@ export function groupRefusals(exec: Pick<Config['exec'], 'output_max_bytes'>, la
   const obstacles = [
     (launcher?.elsewhere ?? null) === null ? [] : 'it has a launcher',
     exec.output_max_bytes === 0 ? [] : 'it limits the output of each command',
-    hasItemStarter() ? [] : 'it has no perl',
   ];
   return obstacles.flat().map((why): Reason => reasonOf('not_accepted', `takes no groups of commands, since ${why}`));
+}
+
+/** An order for the runner has at most 1 MiB, and also carries the environment. */
+const ITEMS_BYTES_MAX = 256 * 1024;
+
+/** The runner's order for a group. Items that don't fit into it go back to their batch, as all that have not begun. */
+export function groupOrder(group: Group, entered: (item: Command) => Command): { command: Command; items: Group } {
+  const commands: Command[] = [];
+  let bytes = 0;
+  for (const item of group.commands) {
+    const command = entered(item);
+    bytes += Buffer.byteLength(JSON.stringify(command));
+    if (bytes > ITEMS_BYTES_MAX && commands.length > 0) break;
+    commands.push(command);
+  }
+  return { command: { kind: 'argv', argv: ['/bin/sh', '-c', ':'] }, items: { ...group, commands } };
 }
 
 export const textOf = (command: Command): string =>

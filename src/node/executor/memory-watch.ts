@@ -39,6 +39,12 @@ export class MemoryWatch {
     if (!this.#isLooking) this.#lookIn(LOOK_MS_MIN);
   }
 
+  /** Each item of a group leads a session of its own. */
+  leaderChanged(attempt: AttemptKey, leaderPid: number): void {
+    const watched = this.#watched.get(attemptName(attempt));
+    if (watched !== undefined) watched.leaderPid = leaderPid;
+  }
+
   /** In bytes; 0 if it is not known. */
   now(attempt: AttemptKey): number {
     return this.#watched.get(attemptName(attempt))?.nowBytes ?? 0;

@@ -1,4 +1,3 @@
-import { itemStarterCommand, itemStarterVariables } from '../../adapters/process/item-starter.ts';
 import type { JobTree } from '../../adapters/process/tree.ts';
 import { unreachable } from '../../base/assert.ts';
 import { attemptKey, type AttemptKey, attemptName, type JobId, type MeshId, type NodeId } from '../../base/ids.ts';
@@ -14,10 +13,10 @@ import { blockedPaths, blockedText, tellIfBlocked } from '../../host/user-files.
 import type { Runner } from '../../ports/runner.ts';
 import { SHOWN_COMMAND_CHARS_MAX, type JobRecord } from '../../wire/job-record.ts';
 import { ok, type Result } from '../../base/result.ts';
-import { type AttemptSpec, executionOf } from '../../wire/job-spec.ts';
+import { type AttemptSpec, type Command, executionOf } from '../../wire/job-spec.ts';
 import { emptyResult, type ItemEnd, type JobMessage, type JobMessageOf, type RunResult } from '../../wire/jobs.ts';
 import type { AttemptEntry } from '../../wire/journal-entries.ts';
-import { GroupItems, OUTCOME_CHARS_MAX, textOf } from './groups.ts';
+import { groupOrder, GroupItems, OUTCOME_CHARS_MAX, textOf } from './groups.ts';
 import { recordOfAttempts } from './job-end.ts';
 import { MemoryWatch } from './memory-watch.ts';
 import { RunnerPulse } from './runner-pulse.ts';
@@ -227,7 +226,7 @@ export class ExecutorService implements ExecutorJobs {
       }
       runner.adopt(key, {
         onStarted: () => undefined,
-        onLastRuns: (ended) => (by === null ? undefined : this.#onLastRuns(by, ended)),
+        onLastRuns: (ended, pid) => (by === null ? undefined : this.#onLastRuns(by, ended, pid)),
         onEnded: (result) => (by === null ? forgetAt(runner, key) : this.#onRunnerEnded(by, result)),
       });
       if (by !== null) continue;
@@ -401,7 +400,7 @@ export class ExecutorService implements ExecutorJobs {
           this.#deadlines.set(attemptName(by), { job, attempt, kind: 'timeout', atMs: nowMs() + timeoutMs });
         this.#post({ kind: 'started', job, attempt });
       },
-      onLastRuns: (ended) => this.#onLastRuns(by, ended),
+      onLastRuns: (ended, pid) => this.#onLastRuns(by, ended, pid),
       onEnded: (result) => this.#onRunnerEnded(by, result),
     });
     // Written while the runner is at work already.
@@ -469,7 +468,8 @@ export class ExecutorService implements ExecutorJobs {
     });
   }
 
-  #onLastRuns(by: EndedBy, ended: readonly ItemEnd[]): void {
+  #onLastRuns(by: EndedBy, ended: readonly ItemEnd[], pid?: number): void {
+    if (pid !== undefined) this.memory.leaderChanged(by, pid);
     this.items.lastRuns(by, ended);
     this.#send(by.by, { t: 'job.items', ...attemptKey(by), ended: [...ended] });
   }
@@ -554,11 +554,11 @@ interface Surroundings {
   readonly cwd: string;
 }
 
-/** The process that the runner is to start. For a group it is the starter of its items. */
+/** The process that the runner is to start, or those of a group's items. */
 function processOf({ command, group, env: named }: AttemptSpec, { env, lines, place, cwd }: Surroundings) {
-  const inner = withContext(group === undefined ? command : itemStarterCommand(), lines, env, place !== null);
-  const entered = place?.enter(inner, cwd, Object.keys(named)) ?? inner;
-  if (group === undefined) return { command: entered, env };
-  const commands = group.commands.map((item) => place?.spell(item) ?? item);
-  return { command: entered, env: itemStarterVariables(env), group: { ...group, commands } };
+  const entered = (one: Command): Command => {
+    const inner = withContext(one, lines, env, place !== null);
+    return place?.enter(inner, cwd, Object.keys(named)) ?? inner;
+  };
+  return { env, ...(group === undefined ? { command: entered(command) } : groupOrder(group, entered)) };
 }

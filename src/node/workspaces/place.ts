@@ -26,8 +26,6 @@ export interface ProjectPlace {
   readonly cwd: string;
   /** The real path of the project, which compilers write into their products, is the one at its origin. */
   readonly isOwnPath: boolean;
-  /** Changes the paths in a command's words so that they lead to the project. `enter` does so, too. */
-  spell(command: Command): Command;
   /**
    * Changes a command so that it finds its project at `root`.
    * @param cwd its directory, as the command sees it @param named the variables that its submitter has set
@@ -55,7 +53,7 @@ export interface AskedPlace extends Pick<TreeWish, 'root' | 'folder' | 'typed' |
 }
 
 /** Without a view, the command sees the same files as every process of this machine, and paths stay as they are. */
-const WITHOUT_VIEW: Omit<ProjectPlace, 'root' | 'cwd' | 'spell' | 'enter'> = {
+const WITHOUT_VIEW: Omit<ProjectPlace, 'root' | 'cwd' | 'enter'> = {
   isOwnPath: false,
   toTree: (path) => path,
   fromTree: (path) => path,
@@ -116,7 +114,6 @@ export async function placeOf(
       root,
       cwd,
       isOwnPath: true,
-      spell: spelled,
       enter: (command, within, named) => view.enter(spelled(command), within, named),
       toTree: (path) => {
         const found = inView.find((one) => isAtOrBelow(one.path, path));
@@ -128,7 +125,7 @@ export async function placeOf(
   }
   // Scripts that name the project's path need the link in any case.
   const isLinked = isAllowed && !shunsView && (await views.link(tree, shown));
-  if (isLinked && !keepsBuilds) return { ...WITHOUT_VIEW, root, cwd, spell: spelled, enter: spelled };
+  if (isLinked && !keepsBuilds) return { ...WITHOUT_VIEW, root, cwd, enter: spelled };
   const real = ifThere(() => realpathSync(tree)) ?? tree;
   const here = (text: string): string =>
     shown.reduce((known, one) => translated(known, one.path, join(real, one.folder)), text);
@@ -139,7 +136,7 @@ export async function placeOf(
       : { ...command, argv: command.argv.map(here) };
   };
   // Such a command does not change which builds fit this tree: other commands see it through the view.
-  return { ...WITHOUT_VIEW, isOwnPath: view !== null, root: real, cwd: join(real, below), spell: enter, enter };
+  return { ...WITHOUT_VIEW, isOwnPath: view !== null, root: real, cwd: join(real, below), enter };
 }
 
 /** Distributions have a package that puts a script for podman at this path. */

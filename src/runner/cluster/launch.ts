@@ -1,6 +1,6 @@
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { Exit } from '../../adapters/process/starter.ts';
+import type { Exit } from '../../adapters/process/spawn.ts';
 import { messageOf, systemCodeOf } from '../../base/errors.ts';
 import { LAUNCH_FILES } from '../../base/launch-files.ts';
 import type { Logger } from '../../base/log.ts';

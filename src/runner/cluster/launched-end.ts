@@ -1,5 +1,5 @@
 import { constants } from 'node:os';
-import type { Exit } from '../../adapters/process/starter.ts';
+import type { Exit } from '../../adapters/process/spawn.ts';
 import type { Outcome } from '../../wire/jobs.ts';
 
 const SIGNAL_CODE_BASE = 128;

@@ -8,24 +8,20 @@ import { BASE_ENV, has, makePlainRig, makeRig, type Rig, run, type RunOptions, u
 import { sized } from '../../fixtures/soak.ts';
 
 let rig: Rig;
-let plainRig: Rig;
 let folder: string;
 beforeAll(async () => {
-  [rig, plainRig] = await Promise.all([makeRig(), makePlainRig()]);
+  rig = await makeRig();
   folder = mkdtempSync(path.join(tmpdir(), 'mw-fidelity-'));
 });
 afterAll(async () => {
-  await Promise.all([rig.close(), plainRig.close()]);
+  await rig.close();
   rmSync(folder, { recursive: true, force: true });
 });
 
 const residentBytes = (pid: number): number =>
   Number(/VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1] ?? 0) * 1024;
 
-describe.each<[string, () => Rig]>([
-  ['does', () => rig],
-  ['does that the runner forks itself', () => plainRig],
-])('what a command %s is what comes back', (_how, by) => {
+describe('what a command does is what comes back', () => {
   const exited = (code: number) => ({ kind: 'exited', code });
   const signaled = (signal: string) => ({ kind: 'signaled', signal });
   it.each<[string, string | string[], unknown, string, string | RegExp]>([
@@ -56,7 +52,7 @@ describe.each<[string, () => Rig]>([
     ['unicode', 'echo "grüße 漢字 😀"', exited(0), Buffer.from('grüße 漢字 😀\n').toString('latin1'), ''],
     ['bytes that are not UTF-8', String.raw`printf '\xff\x00\xfe\r\n'`, exited(0), '\xff\0\xfe\r\n', ''],
   ])('%s', async (_, command, outcome, stdout, stderr) => {
-    const result = await run(by().runner, command).result;
+    const result = await run(rig.runner, command).result;
     expect(result.stdout).toBe(stdout);
     if (typeof stderr === 'string') expect(result.stderr).toBe(stderr);
     else expect(result.stderr).toMatch(stderr);
@@ -73,8 +69,8 @@ describe.each<[string, () => Rig]>([
     writeFileSync(plain, 'echo plain $1\n');
     chmodSync(bad, 0o755);
     chmodSync(plain, 0o755);
-    expect(await run(by().runner, [bad]).result).toMatchObject({ outcome: { kind: 'exited', code: 126 } });
-    expect(await run(by().runner, [plain, 'x']).result).toMatchObject({ stdout: 'plain x\n' });
+    expect(await run(rig.runner, [bad]).result).toMatchObject({ outcome: { kind: 'exited', code: 126 } });
+    expect(await run(rig.runner, [plain, 'x']).result).toMatchObject({ stdout: 'plain x\n' });
   });
 
   it('a program is found in the PATH of the job', async () => {
@@ -82,20 +78,20 @@ describe.each<[string, () => Rig]>([
     writeFileSync(tool, '#!/bin/sh\necho "tool $0 $1"\n');
     chmodSync(tool, 0o755);
     const env = { ...BASE_ENV, PATH: `${folder}:/usr/bin:/bin` };
-    expect(await run(by().runner, ['my-tool', 'x'], { env }).result).toMatchObject({ stdout: `tool ${tool} x\n` });
-    expect(await run(by().runner, ['my-tool', 'x']).result).toMatchObject({ outcome: { code: 127 } });
-    const relative = await run(by().runner, ['./my-tool'], { cwd: folder }).result;
+    expect(await run(rig.runner, ['my-tool', 'x'], { env }).result).toMatchObject({ stdout: `tool ${tool} x\n` });
+    expect(await run(rig.runner, ['my-tool', 'x']).result).toMatchObject({ outcome: { code: 127 } });
+    const relative = await run(rig.runner, ['./my-tool'], { cwd: folder }).result;
     expect(relative.outcome).toEqual({ kind: 'exited', code: 0 });
   });
 
   it('a shell that PATH does not name is found all the same', async () => {
-    const result = await run(by().runner, 'echo $0', { env: { PATH: '/nowhere' } }).result;
+    const result = await run(rig.runner, 'echo $0', { env: { PATH: '/nowhere' } }).result;
     expect(result).toMatchObject({ stdout: '/bin/bash\n', outcome: { kind: 'exited', code: 0 } });
   });
 
   it('the environment is what was given and the cookie, nothing else', async () => {
     const env = { ...BASE_ENV, EMPTY: '', UMLAUT: 'ü\n' };
-    const job = run(by().runner, ['env', '-0'], { env });
+    const job = run(rig.runner, ['env', '-0'], { env });
     const { stdout } = await job.result;
     const seen = Buffer.from(stdout, 'latin1').toString('utf8').split('\0').filter(Boolean).sort();
     const expected = { ...env, MESHWORK_JOB_ID: job.job };
@@ -107,36 +103,36 @@ describe.each<[string, () => Rig]>([
   });
 
   it('no descriptor but the three reaches the command', async () => {
-    const { stdout } = await run(by().runner, ['ls', '/proc/self/fd']).result;
+    const { stdout } = await run(rig.runner, ['ls', '/proc/self/fd']).result;
     expect(stdout).toBe('0\n1\n2\n3\n');
   });
 
   it.each([0o027, 0o077, 0o002])('umask %o', async (umask) => {
     const file = path.join(folder, `umask-${umask}`);
-    const result = await run(by().runner, `umask; : > ${file}`, { umask }).result;
+    const result = await run(rig.runner, `umask; : > ${file}`, { umask }).result;
     expect(result.stdout).toBe(`${umask.toString(8).padStart(4, '0')}\n`);
     expect(statSync(file).mode & 0o777).toBe(0o666 & ~umask);
   });
 
   it('runs in its directory, and says so where there is none', async () => {
-    expect(await run(by().runner, 'pwd', { cwd: folder }).result).toMatchObject({ stdout: `${folder}\n` });
-    const gone = await run(by().runner, 'pwd', { cwd: `${folder}/gone` }).result;
+    expect(await run(rig.runner, 'pwd', { cwd: folder }).result).toMatchObject({ stdout: `${folder}\n` });
+    const gone = await run(rig.runner, 'pwd', { cwd: `${folder}/gone` }).result;
     expect(gone.outcome).toEqual({
       kind: 'spawn_failed',
       message: `the directory ${folder}/gone does not exist on that node. Nothing was run.`,
     });
     expect(gone.streams).toEqual(['ended', 'ended']);
-    const file = await run(by().runner, 'pwd', { cwd: '/etc/passwd' }).result;
+    const file = await run(rig.runner, 'pwd', { cwd: '/etc/passwd' }).result;
     expect(file.outcome).toMatchObject({ kind: 'spawn_failed' });
   });
 
   it('a line of 120,000 bytes works, a longer than the system takes is refused clearly', async () => {
     const line = `: ${'x'.repeat(119_980)}; echo end`;
-    expect(await run(by().runner, line).result).toMatchObject({ stdout: 'end\n' });
-    const long = await run(by().runner, ['echo', 'x'.repeat(140_000)]).result;
+    expect(await run(rig.runner, line).result).toMatchObject({ stdout: 'end\n' });
+    const long = await run(rig.runner, ['echo', 'x'.repeat(140_000)]).result;
     expect(long.outcome).toMatchObject({ kind: 'spawn_failed', message: expect.stringContaining('longer than') });
     const longest = await run(
-      by().runner,
+      rig.runner,
       Array.from({ length: 20 }, () => 'x'.repeat(60_000)),
     ).result;
     expect(longest.outcome).toMatchObject({ kind: 'spawn_failed', message: expect.stringContaining('1 MiB') });
@@ -247,7 +243,7 @@ describe("a command does not read bash's start-up files", () => {
   let socketRig: Rig;
   beforeAll(async () => {
     writeFileSync(path.join(folder, '.bashrc'), 'echo from-bashrc\n');
-    socketRig = await makePlainRig(null, []);
+    socketRig = await makePlainRig();
   });
   afterAll(() => socketRig.close());
 

@@ -1,8 +1,8 @@
-import * as fc from 'fast-check';
+import { mkdtempSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { itemStarterCommand, itemStarterVariables } from '../../../src/adapters/process/item-starter.ts';
 import { groupIdOf, itemIdOf } from '../../../src/base/groups.ts';
-import { MarkedOutput, newMark } from '../../../src/runner/marked-output.ts';
+import { groupOrder } from '../../../src/node/executor/groups.ts';
 import type { Command } from '../../../src/wire/job-spec.ts';
 import type { ItemEnd } from '../../../src/wire/jobs.ts';
 import { alive, BASE_ENV, makePlainRig, makeRig, newJob, type Rig, run, type RunOptions, until } from './rig.ts';
@@ -13,18 +13,17 @@ const commandOf = (item: Item): Command =>
 
 describe.each([
   ['pipes', makeRig],
-  ['sockets', () => makePlainRig(null, ['env'])],
+  ['sockets', () => makePlainRig(['env'])],
 ])('a group in the runner, with %s', (_, make) => {
   let rig: Rig;
   beforeAll(async () => void (rig = await make()));
   afterAll(() => rig.close());
 
   function start(items: readonly Item[], { halts = false, env = {}, ...more }: RunOptions & { halts?: boolean } = {}) {
-    const starter = itemStarterCommand();
-    return run(rig.runner, starter.kind === 'argv' ? starter.argv : [], {
+    return run(rig.runner, ['false'], {
       job: groupIdOf(newJob()),
-      env: itemStarterVariables({ ...BASE_ENV, ...env }),
-      group: { commands: items.map(commandOf), halts },
+      env: { ...BASE_ENV, ...env },
+      items: { commands: items.map(commandOf), halts },
       ...more,
     });
   }
@@ -61,26 +60,13 @@ describe.each([
     ]);
   });
 
-  it('keeps all output of an item that ends with a full, wide pipe while its reader lags', async () => {
-    // 1031 is F_SETPIPE_SZ. Just over 2 MiB make the runner pause, and the next two writes wait in its memory.
-    // The starter of the items is killed, since its mark would wait for room in the pipe.
-    const fill = `use Fcntl; fcntl(STDOUT, 1031, 1 << 20); fcntl(STDOUT, F_SETFL, O_NONBLOCK);
-      for my $kib (1024, 1024, 4, 4, 1024, 1024) {
-        $sum += syswrite(STDOUT, 'x' x ($kib * 1024));
-        select(undef, undef, undef, 0.1);
-      }
-      print STDERR 'x' x ($sum / 1024); kill 'KILL', getppid`;
-    const ended = await start([['perl', '-e', fill]], { stalled: true }).ended;
-    expect(Math.floor(ended.stdout_bytes / 1024)).toBe(ended.stderr_bytes);
-  });
-
   it('merges the outputs if it is asked to', async () => {
     const ends = await all(['echo a; echo b >&2', 'echo c >&2'], { merge: true });
     expect(ends.map(({ stdout }) => stdout)).toEqual(['a\nb\n', 'c\n']);
   });
 
   it('gives an item the variables, signals and descriptors that it would have alone, and an id of its own', async () => {
-    const env = { PERL5OPT: '-Mnone', LC_ALL: 'xx_YY', 'BASH_FUNC_f%%': '() { :; }' };
+    const env = { LC_ALL: 'xx_YY', 'BASH_FUNC_f%%': '() { :; }' };
     const lookAround =
       'env | sort | grep -v ^MESHWORK_JOB_ID; ls /dev/fd/; trap -p; grep ^Sig[BI] /proc/self/status; exit 0';
     const words = ['/usr/bin/env', 'LC_ALL=C', 'SHLVL=1', 'bash', '-c', `echo $LANG; ${lookAround}`];
@@ -94,12 +80,11 @@ describe.each([
   });
 
   it.each([
-    ['fails in a batch that may halt', 'exit 3', { halts: true }, 1],
-    ['writes much', 'head -c 3000000 /dev/zero', {}, 1],
-    ['cannot be started', ['no-such-program'], {}, 0],
-  ])('begins no item after one that %s', async (_what, item, options, begun) => {
+    ['fails in a batch that may halt', 'exit 3', { halts: true }],
+    ['writes much', 'head -c 3000000 /dev/zero', {}],
+  ])('begins no item after one that %s', async (_what, item, options) => {
     const { items, stderr } = await start([item, 'echo later >&2'], options).result;
-    expect([items?.length, stderr]).toEqual([begun, '']);
+    expect([items?.length, stderr]).toEqual([1, '']);
   });
 
   it('gives an item what its leftovers write, ends these, and begins no other', async () => {
@@ -127,29 +112,22 @@ describe.each([
     expect(items).toMatchObject([{ outcome: { kind: 'timeout', signal: 'SIGTERM' } }]);
   });
 
-  it('does not know the end of an item whose starter was killed', async () => {
-    const { items } = await start(['kill -KILL $PPID', 'true']).result;
-    expect(items).toMatchObject([{ outcome: { kind: 'unknown' } }]);
+  it('tells of a directory that an earlier item has removed', async () => {
+    const ends = await all(['rmdir "$PWD"', 'true'], { cwd: mkdtempSync(join(rig.home, 'cwd-')) });
+    expect(ends[1]?.outcome).toEqual({ kind: 'spawn_failed', message: expect.stringContaining('does not exist') });
+  });
+
+  it('tells of a missing program as it does of one that runs alone', async () => {
+    expect(await all([['no-such-program'], 'echo next'])).toMatchObject([
+      { outcome: { kind: 'exited', code: 127 }, stderr: 'meshwork: no-such-program: command not found\n' },
+      { stdout: 'next\n' },
+    ]);
   });
 });
 
-it('finds the marks of a group however its output is cut', async () => {
-  const mark = newMark();
-  const part = fc.oneof(
-    fc.uint8Array(),
-    fc.nat(mark.length - 1).map((length) => mark.subarray(0, length)),
-  );
-  const text = fc.array(part).map((parts) => Buffer.concat(parts));
-  await fc.assert(
-    fc.asyncProperty(fc.array(text, { minLength: 1 }), fc.integer({ min: 1, max: 80 }), async (texts, size) => {
-      const whole = Buffer.concat(texts.flatMap((one, at) => (at === 0 ? [one] : [mark, Buffer.from('000000'), one])));
-      const ends: number[] = [];
-      const output = new MarkedOutput(mark, () => ends.push(output.bytes));
-      const passed = output.toArray();
-      for (let at = 0; at < whole.length; at += size) output.write(whole.subarray(at, at + size));
-      output.end();
-      expect(Buffer.concat((await passed) as Buffer[])).toEqual(Buffer.concat(texts));
-      expect(ends).toEqual(texts.slice(1).map((_, at) => Buffer.concat(texts.slice(0, at + 1)).length));
-    }),
-  );
+it('orders only as many items as fit into a message, and at least one', () => {
+  const group = { commands: Array.from({ length: 128 }, () => commandOf('true')), halts: false };
+  const countWith = (bytes: number): number =>
+    groupOrder(group, () => commandOf('x'.repeat(bytes))).items.commands.length;
+  expect([100, 100_000, 500_000].map(countWith)).toEqual([128, 2, 1]);
 });

@@ -1,6 +1,6 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { createHash, randomBytes, type Hash } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -135,19 +135,12 @@ export async function makeRig(
   };
 }
 
-/**
- * A runner that finds no perl, and so starts commands itself.
- * @param perl a script that it finds by that name instead @param programs without shells it has no pipes, as on macOS
- */
-export async function makePlainRig(
-  perl: string | null = null,
-  programs = ['bash', 'sh', 'env', 'setpriv'],
-): Promise<Rig> {
+/** A runner that finds only these programs. Without a shell it has no pipes, as on macOS. */
+export async function makePlainRig(programs: readonly string[] = []): Promise<Rig> {
   const folder = mkdtempSync(path.join(tmpdir(), 'mw-path-'));
   for (const name of programs.filter(has)) {
     symlinkSync(execFileSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).trim(), path.join(folder, name));
   }
-  if (perl !== null) writeFileSync(path.join(folder, 'perl'), perl, { mode: 0o755 });
   const usual = process.env['PATH'];
   process.env['PATH'] = folder;
   try {

@@ -44,7 +44,7 @@ const LATER_HERE: readonly string[] = [
   'runner.ended:lost',
   'runner.ended:items',
   'runner.read:until',
-  'runner.run:group',
+  'runner.run:items',
   'runner.cancel:signal',
   'runner.run:launch',
 ];

@@ -2,7 +2,8 @@
 # Keeps the view until stdin closes and its commands have ended, which may outlive the daemon. Then it ends the servers
 # in the view. A server gets five seconds for that.
 echo ready; exec >/dev/null 2>&1
-read -r _
+# No line comes if the daemon has crashed or restarts. The runner may then begin items of a group for another second.
+read -r _ || sleep 2
 is_here() { [ "/proc/$1/ns/mnt" -ef /proc/$$/ns/mnt ]; }
 is_server() { is_here "$1" && grep -qaF @signs@ "/proc/$1/cmdline" "/proc/$1/environ"; }
 for pid in commands/*; do
