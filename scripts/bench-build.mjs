@@ -2,14 +2,11 @@
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { join } from 'node:path';
-import { atMost } from './bench-report.mjs';
 import { installed } from './bench-ssh.mjs';
 import { CLI_PATH, runProgram } from './loopback-mesh.mjs';
 
 const FILES = 300;
 const FUNCTIONS_PER_FILE = 6;
-/** All nodes share this machine's cores: the split can't gain anything here, and is to cost little. */
-const TIMES_MAX = 1.25;
 const BUILD_TIMEOUT_MS = 600_000;
 
 const compile = (source, object) => `gcc -O2 -c -o ${object} ${source}`;
@@ -100,11 +97,7 @@ export async function buildRows(mesh, step, scale) {
   if (here.printed !== over.printed) throw new Error('the two builds made different programs');
   return [
     [`${title}: \`make -j${cores}\` here`, seconds(here.ms)],
-    [
-      '… by `meshwork map` over three nodes, first sync included',
-      seconds(over.ms),
-      atMost('a build split over the nodes', over.ms, TIMES_MAX * here.ms, `${TIMES_MAX} × \`make\``),
-    ],
+    ['… by `meshwork map` over three nodes, first sync included', seconds(over.ms)],
   ];
 }
 

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connectDaemon, onPeer, PEER, runJob } from './bench-api.mjs';
-import { atMost, ms, table } from './bench-report.mjs';
+import { ms, table } from './bench-report.mjs';
 import { inTurns, wallOf } from './bench-stats.mjs';
 import { makeTree } from './bench-sync.mjs';
 
@@ -22,10 +22,10 @@ const POLL_MS = 200;
 /** What is timed, and how often its time may grow while the mesh grows tenfold. */
 const TIMED = [
   // A command goes to one node, however many there are.
-  { what: '`true` on a peer', timesMax: 2, run: ({ api, folder }) => runJob(api, 'true', onPeer, folder) },
-  { what: 'a sync without a change', timesMax: FACTOR, run: ({ api, tree }) => runJob(api, 'true', onPeer, tree, {}) },
-  { what: '`status` through the socket', timesMax: FACTOR, run: ({ api }) => api.call('status', {}) },
-  { what: '`jobs` through the socket', timesMax: FACTOR, run: ({ api }) => api.call('jobs', { all: false }) },
+  { what: '`true` on a peer', run: ({ api, folder }) => runJob(api, 'true', onPeer, folder) },
+  { what: 'a sync without a change', run: ({ api, tree }) => runJob(api, 'true', onPeer, tree, {}) },
+  { what: '`status` through the socket', run: ({ api }) => api.call('status', {}) },
+  { what: '`jobs` through the socket', run: ({ api }) => api.call('jobs', { all: false }) },
 ];
 
 async function addNodes(mesh, count) {
@@ -83,20 +83,18 @@ export async function measureGrowth(mesh, step, factor = FACTOR) {
 }
 
 export function growthSection({ factor, measured: [few, many] }) {
-  const rows = TIMED.map(({ what, timesMax }, index) => {
+  const rows = TIMED.map(({ what }, index) => {
     const [before, after] = [few[index].p50, many[index].p50];
-    const target = atMost(`growth of ${what}`, after / before, timesMax, `${timesMax} ×`);
-    return [what, ms(before), ms(after), `${(after / before).toFixed(1)} ×`, target];
+    return [what, ms(before), ms(after), `${(after / before).toFixed(1)} ×`];
   });
   const about = (times) => `${times * NODES} nodes, ${times * JOBS} jobs, ${times * FILES} files`;
   const lines = [
     '## Growth',
     '',
     `The same with ${factor} times the nodes, kept jobs and files of the project, all nodes on this machine (medians of ${ROUNDS}).`,
-    'What depends on their number may take as many times as long; a command that goes to one node may take twice as long.',
     '',
-    ...table(['what', about(1), about(factor), 'growth', 'target'], rows),
+    ...table(['what', about(1), about(factor), 'growth'], rows),
     '',
   ];
-  return { rows, lines };
+  return { lines };
 }

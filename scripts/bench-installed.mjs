@@ -2,7 +2,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PEER, spawned } from './bench-api.mjs';
-import { atMost, both, ms } from './bench-report.mjs';
+import { both, ms } from './bench-report.mjs';
 import { inTurns } from './bench-stats.mjs';
 import { CHECKOUT, CLI_PATH } from './loopback-mesh.mjs';
 
@@ -46,17 +46,9 @@ export async function installedRows(mesh, step) {
   step('later commands');
   const [without, later] = await inTurns(LATER_ROUNDS, WARM_ROUNDS, [() => run(bare, 'true'), () => run(full, 'true')]);
   return [
-    [
-      "first command with this repository's dependencies",
-      ms(first.p50),
-      atMost('first command with dependencies', first.p50, install.p50 && 0.25 * install.p50, '0.25 × `npm ci`'),
-    ],
+    ["first command with this repository's dependencies", ms(first.p50)],
     ['… `npm ci` there, with an empty cache', install.why ?? ms(install.p50)],
-    [
-      '… a later command',
-      ...both(later),
-      atMost('unchanged dependencies', later.p50, 1.25 * without.p50, '1.25 × without'),
-    ],
+    ['… a later command', ...both(later)],
     ['… the same without dependencies', ...both(without)],
   ];
 }

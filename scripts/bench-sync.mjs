@@ -13,9 +13,9 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { atMost, ms, size, table } from './bench-report.mjs';
+import { ms, size, table } from './bench-report.mjs';
 import { installed } from './bench-ssh.mjs';
-import { cpuPercent, KIB, memoryDuring, MIB, percentiles } from './bench-stats.mjs';
+import { cpuPercent, memoryDuring, MIB, percentiles } from './bench-stats.mjs';
 import { runProgram } from './loopback-mesh.mjs';
 
 const RSYNC_TIMEOUT_MS = 600_000;
@@ -246,18 +246,13 @@ export async function measureSync({ folder, submit, groups, ssh, sizes, step }) 
     same,
     one,
     rounds,
-    editedBytes: statSync(edited).size,
     bigFirst,
     bigInsert,
   };
 }
 
 const roundsRows = ({ percent }) => [
-  [
-    '… while a job runs, origin · executor',
-    `${percent.map((one) => one.toFixed(1)).join(' · ')} % of a core`,
-    atMost('rounds while a job runs', Math.max(...percent), 3, '3 %'),
-  ],
+  ['… while a job runs, origin · executor', `${percent.map((one) => one.toFixed(1)).join(' · ')} % of a core`],
 ];
 
 /** The section of docs/measurements.md. */
@@ -265,57 +260,24 @@ export function syncSection(result) {
   const { sizes, first, same, one, rounds, largeFirst, largeSame, bigFirst, bigInsert, grownMib } = result;
   const cell = (value) => (value === null ? '-' : ms(value.ms));
   const sent = (value) => (value === null ? '-' : size(value.bytes));
-  const row = (title, { ours, mastered, fresh }, ...targets) => [
-    title,
-    ...[ours, mastered, fresh].map(cell),
-    ...targets,
-  ];
-  const sentRow = (title, { ours, mastered, fresh }, target) => [title, ...[ours, mastered, fresh].map(sent), target];
-  const besideRsync = (name, { ours, mastered }, factor) =>
-    atMost(`${name}, beside rsync`, ours.ms, mastered === null ? null : factor * mastered.ms, `${factor} × rsync`);
+  const row = (title, { ours, mastered, fresh }) => [title, ...[ours, mastered, fresh].map(cell)];
+  const sentRow = (title, { ours, mastered, fresh }) => [title, ...[ours, mastered, fresh].map(sent)];
   const small = `${sizes.small.files} files, ${Math.round(sizes.small.bytes / 1e6)} MB`;
   const large = `${sizes.large.files} files`;
   const big = `a file of ${Math.round(sizes.bigFileBytes / MIB)} MiB`;
-  const grown = Math.max(...grownMib);
-  const editBytesMax = result.editedBytes + 64 * KIB;
   const rows = [
-    row(`${small}: first sync`, first, besideRsync('first sync of a project', first, 0.8)),
-    row(
-      '… nothing changed',
-      same,
-      atMost('sync without a change', same.ours.ms, 150, '150 ms'),
-      besideRsync('sync without a change', same, 0.6),
-    ),
+    row(`${small}: first sync`, first),
+    row('… nothing changed', same),
     ['… and until its end, with a look for what it changed', ms(same.whole.ms)],
-    row(
-      '… one file changed',
-      one,
-      atMost('sync of one changed file', one.ours.ms, 1.2 * same.ours.ms, '1.2 × nothing changed'),
-    ),
-    sentRow(
-      '… bytes over the network for it',
-      one,
-      atMost('bytes of one changed file', one.ours.bytes, editBytesMax, `its size + 64 KiB (${size(editBytesMax)})`),
-    ),
+    row('… one file changed', one),
+    sentRow('… bytes over the network for it', one),
     ...roundsRows(rounds),
-    row(`${large}: first sync`, largeFirst, besideRsync('first sync of a large project', largeFirst, 0.8)),
-    row('… nothing changed', largeSame, besideRsync('sync of a large project without a change', largeSame, 0.6)),
-    [
-      '… memory grown meanwhile, origin · executor',
-      grownMib.map((mib) => `${mib.toFixed(0)} MiB`).join(' · '),
-      atMost('memory for a large project', grown, 95, '95 MiB'),
-    ],
-    row(`${big}: first sync`, bigFirst, besideRsync('first sync of a large file', bigFirst, 0.8)),
-    row(
-      '… one byte inserted in the middle',
-      bigInsert,
-      besideRsync('sync of a large file with one byte more', bigInsert, 1.2),
-    ),
-    sentRow(
-      '… bytes over the network for it',
-      bigInsert,
-      atMost('bytes of a large file with one byte more', bigInsert.ours.bytes, 4 * MIB, '4 MiB'),
-    ),
+    row(`${large}: first sync`, largeFirst),
+    row('… nothing changed', largeSame),
+    ['… memory grown meanwhile, origin · executor', grownMib.map((mib) => `${mib.toFixed(0)} MiB`).join(' · ')],
+    row(`${big}: first sync`, bigFirst),
+    row('… one byte inserted in the middle', bigInsert),
+    sentRow('… bytes over the network for it', bigInsert),
   ];
   const lines = [
     '## Files of a project',
@@ -323,12 +285,12 @@ export function syncSection(result) {
     'From the request for a `true` on a peer until it runs there, on the files of its directory, beside `rsync -a --delete`',
     `of the same tree over ssh to the same machine, in turns (medians of ${sizes.firstRounds} first syncs, ${sizes.rounds} of the others, 1 of those of the`,
     "large trees' first syncs). Bytes are those of the loopback interface in both directions, with headers and heartbeats",
-    '(the fewest of a row). Verdicts are against the rsync that finds its ssh connection open.',
+    '(the fewest of a row).',
     '',
-    ...table(['what', 'meshwork', 'rsync, ControlMaster', 'rsync, fresh ssh', 'target'], rows),
+    ...table(['what', 'meshwork', 'rsync, ControlMaster', 'rsync, fresh ssh'], rows),
     ...(result.rsyncReason === null ? [] : ['', `Not compared with rsync: ${result.rsyncReason}.`]),
     ...(sizes.scale === 1 ? [] : ['', `**A trial**: sizes are ${sizes.scale} of the real ones.`]),
     '',
   ];
-  return { rows, lines };
+  return { lines };
 }

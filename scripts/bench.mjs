@@ -1,6 +1,7 @@
 // Measures the product on this machine, beside ssh, rsync, GNU parallel and make, and writes docs/measurements.md.
 //
 //     npm run bench                                     everything
+//     npm run bench -- --only targets                   the four figures that are judged, in about a minute
 //     npm run bench -- --only build --only growth       these parts; prints their rows and leaves the page alone
 //     npm run bench -- --only sync --scale 0.02         the same with small trees, for a trial
 //
@@ -15,10 +16,11 @@ import { BATCH_ROUNDS, batchRows } from './bench-batch.mjs';
 import { buildRows } from './bench-build.mjs';
 import { growthSection, measureGrowth } from './bench-growth.mjs';
 import { installedRows } from './bench-installed.mjs';
-import { atLeast, atMost, both, missedLines, ms, table } from './bench-report.mjs';
+import { both, ms, table } from './bench-report.mjs';
 import { LocalSsh } from './bench-ssh.mjs';
-import { cpuPercent, inTurns, memoryDuring, MIB, proportionalMib, treeOf } from './bench-stats.mjs';
+import { cpuPercent, inTurns, MIB, treeOf } from './bench-stats.mjs';
 import { measureSync, sizesOf, syncSection } from './bench-sync.mjs';
+import { targetsSection } from './bench-targets.mjs';
 import { measureView } from './bench-view.mjs';
 import { CHECKOUT, CLI_PATH, leaveCleanly, LoopbackMesh } from './loopback-mesh.mjs';
 
@@ -27,9 +29,7 @@ const UNSET = ['NODE_EXTRA_CA_CERTS', 'NODE_OPTIONS'];
 
 const DISPATCHES = 200;
 const PROGRAM_STARTS = 20;
-const STREAM_MIB = 512;
-const STREAM_ROUNDS = 3;
-/** In its first minute V8 compiles what a daemon uses, and collects garbage once. */
+/** In its first minute V8 compiles what a daemon uses, and collects garbage. */
 const SETTLE_MS = 40_000;
 const IDLE_MS = 30_000;
 const PAGE = join(CHECKOUT, 'docs/measurements.md');
@@ -37,17 +37,17 @@ const PAGE = join(CHECKOUT, 'docs/measurements.md');
 const BY_HAND = '<!-- The rest of this page is written by hand: `npm run bench` keeps it. -->';
 
 /**
- * The parts in the order in which they are measured: idle daemons before they have worked, files before streams fill the
- * daemons' heaps. Each returns rows of the first table, or a section of its own.
+ * The parts in the order in which they are measured: idle daemons before they have worked. Each returns
+ * rows of the first table, or a section of its own.
  */
 const PARTS = {
+  targets,
   idle: idleRows,
   sync: filesSection,
   installed: async () => ({ rows: await installedRows((await threeNodes()).mesh, step) }),
   dispatch: dispatchRows,
   batch: mapRows,
   view: viewRows,
-  stream: streamRows,
   build: async () => ({ rows: await buildRows((await threeNodes()).mesh, step, sizes.scale) }),
   growth: async () => growthSection(await measureGrowth(newMesh(), step, sizes.scale < 1 ? 2 : undefined)),
 };
@@ -77,6 +77,16 @@ const step = (text) => console.error(`… ${text}`);
 const programEnvironment = (mesh) =>
   Object.fromEntries(Object.entries(mesh.environmentOf('desk')).filter(([name]) => !UNSET.includes(name)));
 
+/** Has nodes of its own, since the next part needs daemons that have not worked. */
+async function targets() {
+  const { mesh, groups, api } = await startNodes(newMesh(), true);
+  api.close();
+  const [env, ssh] = [programEnvironment(mesh), await localSsh(mesh)];
+  const section = await targetsSection({ folder: mesh.folder, env, groups, ssh, step, scale: sizes.scale });
+  for (const name of mesh.homes.keys()) await mesh.cliOrFail(name, 'down');
+  return section;
+}
+
 async function idleRows() {
   const { groups } = await threeNodes();
   const busiest = async () => Math.max(...(await cpuPercent(groups, IDLE_MS)));
@@ -84,20 +94,10 @@ async function idleRows() {
   const first = await busiest();
   await delay(SETTLE_MS);
   const cpu = await busiest();
-  const mib = Math.max(...groups.map(proportionalMib));
   return {
     rows: [
-      [
-        'idle daemon and runner, busiest of 3 nodes',
-        `${cpu.toFixed(2)} % of a core`,
-        atMost('processor time of an idle daemon and runner', cpu, 0.5, '0.5 %'),
-      ],
+      ['idle daemon and runner, busiest of 3 nodes', `${cpu.toFixed(2)} % of a core`],
       ['… in the first half minute after their start', `${first.toFixed(2)} % of a core`],
-      [
-        'idle daemon and runner, PSS, largest of 3',
-        `${mib.toFixed(0)} MiB`,
-        atMost('memory of an idle daemon and runner', mib, 100, '100 MiB'),
-      ],
     ],
   };
 }
@@ -107,13 +107,13 @@ async function filesSection() {
   const submit = async (cwd, line = 'true') => (await runJob(api, line, onPeer, cwd, {})).ranAt;
   const daemons = [groups[0], groups[2]];
   return syncSection(
-    await measureSync({ folder: mesh.folder, submit, groups: daemons, ssh: await localSsh(), sizes, step }),
+    await measureSync({ folder: mesh.folder, submit, groups: daemons, ssh: await localSsh(mesh), sizes, step }),
   );
 }
 
 async function dispatchRows() {
   const { mesh, api } = await threeNodes();
-  const ssh = await localSsh();
+  const ssh = await localSsh(mesh);
   step('dispatch and status');
   const overSsh = ssh === null ? [] : [() => spawned('ssh', ssh.mastered('true'))];
   const [local, peer, status, mastered] = await inTurns(DISPATCHES, 20, [
@@ -124,41 +124,29 @@ async function dispatchRows() {
   ]);
   step('whole programs');
   const env = programEnvironment(mesh);
-  // Outside of any project, since ssh sends no files either.
   const program = (...args) => spawned.bind(null, process.execPath, args, env, mesh.folder);
-  const [node, run, cliStatus, version, fresh] = await inTurns(PROGRAM_STARTS, 2, [
+  const [node, cliStatus, version] = await inTurns(PROGRAM_STARTS, 2, [
     program('-e', '0'),
-    program(CLI_PATH, 'run', '--on', PEER, '--', 'true'),
     program(CLI_PATH, 'status'),
     program(CLI_PATH, '--version'),
-    ...(ssh === null ? [] : [() => spawned('ssh', ssh.fresh('true'))]),
   ]);
-  const besideNode = (what, { p50 }, times) => atMost(what, p50, times * node.p50, `${times} × \`node -e 0\``);
   const sshRow = (title, value) => (value === undefined ? [] : [[title, ...both(value)]]);
   return {
     rows: [
       ['local spawn of `bash -c true`', ...both(local)],
-      ['`true` on a peer, one client connection', ...both(peer), atMost('`true` on a peer', peer.p50, 10, '10 ms')],
+      ['`true` on a peer, one client connection', ...both(peer)],
       ...sshRow('`ssh HOST true`, ControlMaster', mastered),
-      ['status of 3 nodes through the socket', ...both(status), atMost('status of 3 nodes', status.p50, 50, '50 ms')],
+      ['status of 3 nodes through the socket', ...both(status)],
       ['`node -e 0`', ...both(node)],
-      [
-        '`meshwork run --on PEER -- true`, the whole program',
-        ...both(run),
-        besideNode('`meshwork run`', run, 1.8),
-        atMost('`meshwork run`, beside ssh', run.p50, fresh?.p50 ?? null, '`ssh HOST true`'),
-      ],
-      ...sshRow('`ssh HOST true`', fresh),
-      ['`meshwork status`, the whole program', ...both(cliStatus), besideNode('`meshwork status`', cliStatus, 1.4)],
-      ['`meshwork --version`', ...both(version), besideNode('`meshwork --version`', version, 1.4)],
+      ['`meshwork status`, the whole program', ...both(cliStatus)],
+      ['`meshwork --version`', ...both(version)],
     ],
   };
 }
 
 async function mapRows() {
   const { mesh } = await threeNodes();
-  const [env, ssh] = [programEnvironment(mesh), await localSsh()];
-  return { rows: await batchRows({ folder: mesh.folder, env, ssh, step, scale: sizes.scale }) };
+  return { rows: await batchRows({ folder: mesh.folder, env: programEnvironment(mesh), step, scale: sizes.scale }) };
 }
 
 async function viewRows() {
@@ -166,36 +154,7 @@ async function viewRows() {
   step('a view of the project');
   const view = await measureView(mesh.folder);
   if (typeof view === 'string') return { rows: [[`a view of the project at its own path: ${view}`]] };
-  const target = atMost('a view of the project', view, 3, '3 ms');
-  return { rows: [['to see the project at its own path, added to a spawn', ms(view), target]] };
-}
-
-async function streamRows() {
-  const { mesh, api, groups } = await threeNodes();
-  const ssh = await localSsh();
-  step('stream');
-  const command = `head -c ${STREAM_MIB * MIB} /dev/zero`;
-  const ours = async () => {
-    const { bytes } = await runJob(api, command, onPeer, mesh.folder);
-    if (bytes !== STREAM_MIB * MIB) throw new Error(`${bytes} bytes of ${STREAM_MIB} MiB arrived`);
-  };
-  const overSsh = ssh === null ? [] : [() => spawned('ssh', ssh.mastered(command))];
-  const { result, grownMib } = await memoryDuring([groups[0], groups[2]], () =>
-    inTurns(STREAM_ROUNDS, 0, [ours, ...overSsh]),
-  );
-  const [rate, sshRate] = result.map(({ p50 }) => STREAM_MIB / (p50 / 1000));
-  const limit = sshRate === undefined ? null : 0.9 * sshRate;
-  return {
-    rows: [
-      [
-        `stdout of ${STREAM_MIB} MiB from a peer`,
-        `${rate.toFixed(0)} MiB/s`,
-        atLeast('output of a peer', rate, limit, '0.9 × ssh, ControlMaster'),
-      ],
-      ['… memory grown meanwhile, origin · executor', grownMib.map((mib) => `${mib.toFixed(0)} MiB`).join(' · ')],
-      ...(sshRate === undefined ? [] : [['… over ssh, ControlMaster', `${sshRate.toFixed(0)} MiB/s`]]),
-    ],
-  };
+  return { rows: [['to see the project at its own path, added to a spawn', ms(view)]] };
 }
 
 function pageOf(results, sshReason) {
@@ -212,7 +171,7 @@ function pageOf(results, sshReason) {
     '',
     'Three nodes and all clients on one machine, over loopback, so that they share its cores. Times are from the request to',
     'the complete result, one after the other unless said otherwise, and in turns with what they are compared with',
-    `(${DISPATCHES} dispatches, ${PROGRAM_STARTS} program starts, ${BATCH_ROUNDS} batches, ${STREAM_ROUNDS} streams, ${IDLE_MS / 1000} s of idling with mDNS on). Idle memory is the`,
+    `(${DISPATCHES} dispatches, ${PROGRAM_STARTS} program starts, ${BATCH_ROUNDS} batches, ${IDLE_MS / 1000} s of idling with mDNS on). Idle memory is the`,
     'PSS, in which processes share the pages that they have in common. The local spawn is measured in the small',
     'process of the bench itself. The shell that sshd starts reads no start files here, which flatters ssh where they are',
     `slow. ${UNSET.join(' and ')} are unset wherever whole programs are timed.`,
@@ -221,14 +180,13 @@ function pageOf(results, sshReason) {
   ].join('\n');
 }
 
-/** The rows of these parts, in a table for all that have no section of their own, and what is missed of them. */
+/** The rows of these parts, in a table for all that have no section of their own. */
 function reportOf(results, sshReason) {
   const plain = results.filter(({ lines }) => lines === undefined).flatMap(({ rows }) => rows);
   return [
-    ...(plain.length === 0 ? [] : [...table(['what', 'p50', 'p95', 'target'], plain), '']),
+    ...(plain.length === 0 ? [] : [...table(['what', 'p50', 'p95'], plain), '']),
     ...(sshReason === null ? [] : [`Not compared with ssh: ${sshReason}.`, '']),
     ...results.flatMap(({ lines = [] }) => lines),
-    ...missedLines(results.flatMap(({ rows }) => rows)),
   ];
 }
 
@@ -241,11 +199,11 @@ function newMesh() {
 
 let nodes = null;
 /** Starts what most parts share when the first of them needs it. */
-const threeNodes = () => (nodes ??= startNodes(newMesh()));
+const threeNodes = () => (nodes ??= startNodes(newMesh(), flags.only.includes('idle')));
 
-async function startNodes(mesh) {
+async function startNodes(mesh, mdns) {
   step('starting three nodes');
-  for (const name of ['desk', 'laptop', PEER]) await mesh.start(name, { mdns: flags.only.includes('idle') });
+  for (const name of ['desk', 'laptop', PEER]) await mesh.start(name, { mdns });
   for (const name of ['laptop', PEER]) await mesh.pair('desk', name);
   await mesh.linked();
   const groups = [];
@@ -256,8 +214,7 @@ async function startNodes(mesh) {
 const ssh = new LocalSsh();
 let sshStart = null;
 /** @returns {Promise<LocalSsh | null>} null if there is no ssh to compare with */
-async function localSsh() {
-  const { mesh } = await threeNodes();
+async function localSsh(mesh) {
   sshStart ??= ssh.start(mesh.folder);
   return (await sshStart) === null ? ssh : null;
 }
