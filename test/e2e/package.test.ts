@@ -1,8 +1,8 @@
-import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import {
   processesAt,
   startProgram,
@@ -19,6 +19,9 @@ import { sized } from '../fixtures/soak.ts';
  */
 const INSTALL_MS_MAX = 400_000;
 const FLAGS = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
+/** `scripts/test --arm64` installs Node.js for arm64, and names it here. */
+const ARM_NODE = process.env['TEST_ARM64_NODE'];
+const EMULATED_MS_MAX = 200_000;
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'mwt-')));
 const packed = join(folder, 'packed');
 const clone = join(folder, 'clone');
@@ -92,5 +95,25 @@ describe.each(
     mcp.child.stdin?.end();
     const [answer = ''] = (await mcp.done).stdout.toString().split('\n');
     expect(JSON.parse(answer)).toMatchObject({ id: 1, result: { serverInfo: { name: 'meshwork' } } });
+  });
+
+  it.runIf(ARM_NODE !== undefined)('then runs on another processor, in qemu', async () => {
+    // Without binfmt_misc the system can't start that Node.js, so meshwork is told that a script is its program.
+    const [node, preload] = [join(folder, 'arm-node'), join(folder, 'arm-node.cjs')];
+    writeFileSync(preload, `process.execPath = '${node}';`);
+    const emulated = `qemu-aarch64 -L /usr/aarch64-linux-gnu '${ARM_NODE}' -r '${preload}'`;
+    writeFileSync(node, `#!/bin/sh\nexec ${emulated} "$@"\n`, { mode: 0o755 });
+    const said = async (...args: string[]): Promise<string> => {
+      const words = [join(bin, 'meshwork'), '--home', `${home}-arm`, ...args];
+      const { stdout, stderr, code } = await startIn(bin, node, words, { timeoutMs: EMULATED_MS_MAX }).done;
+      expect(code, String(stderr)).toBe(0);
+      return String(stdout);
+    };
+    onTestFinished(async () => void (await said('down')), EMULATED_MS_MAX);
+    // The second start has the cache that the first one made.
+    for (const _ of [1, 2]) expect(await said('--version')).toMatch(/^\d+\.\d+/);
+    expect(await said('up', '--listen', '127.0.0.1:0', '--no-mdns')).toMatch(/^started: /);
+    expect(await said('status', '--json')).toMatch(/"arch": ?"arm64"/);
+    expect(await said('run', '--', 'echo ran')).toBe('ran\n');
   });
 });

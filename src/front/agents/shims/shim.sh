@@ -94,10 +94,8 @@ done
 # A job takes all of its input, even if it reads none. If that is the shell's input too, a loop may need the lines.
 if [ /dev/stdin -ef "/proc/$PPID/fd/0" ]; then
   [ -f /dev/stdin ] && [ -s /dev/stdin ] && mw_run_real "$@"
-  # A pipe has ended if it is readable and holds no byte. 0x541B is FIONREAD, which counts them.
-  [ -p /dev/stdin ] &&
-    ! perl -e 'select $r = "\1", undef, undef, 0 or exit 1; ioctl STDIN, 0x541B, $n = pack "i"; exit !!unpack "i", $n' 2>/dev/null &&
-    mw_run_real "$@"
+  # A shell can't tell whether a pipe holds anything without taking it.
+  [ -p /dev/stdin ] && mw_run_real "$@"
 fi
 # A sandbox that sets no variable still forbids writing here.
 true 2>/dev/null >>"$mw_home/shims/writable" || mw_run_real "$@"
