@@ -33,10 +33,13 @@ export function timeUsOf(path: string | Buffer, { mtimeMs }: Pick<Stats, 'mtimeM
 export const inodeOf = (path: string, stat: Stats): string =>
   `${stat.dev}:${Number.isSafeInteger(stat.ino) ? stat.ino : (exactStat(path)?.ino ?? path)}`;
 
+/** It is read once, since a look at /proc lists all processes. */
+let procStat: Stats | null = null;
+
 /** Tells a folder from another that takes its place. The device's number is left out: it may change at a restart. */
 export function identityOf(stat: Stats): string {
   // Where Linux refuses statx(2), Node.js gives the time of the last change for that of birth, even for /proc.
-  const proc = system.hasProc ? lookAt('/proc') : null;
+  const proc = system.hasProc ? (procStat ??= lookAt('/proc')) : null;
   const hasBirth = stat.birthtimeMs > 0 && (proc === null || proc.birthtimeMs !== proc.ctimeMs);
   return hasBirth ? `${stat.ino}:${stat.birthtimeMs}` : `${stat.ino}`;
 }
