@@ -130,8 +130,10 @@ async function lookThere(parts: RoundParts, call: Parameters<TreeClient['look']>
   pair.flush();
   const seen = await tree.look({ ...call, counts: { last, next }, open: [...pair.intentions.all.keys()] });
   const { count = null, entries, receipts } = seen;
-  const isRestored =
-    pair.facts.isRestored === true || (count !== null && last !== null && count !== last && count !== next);
+  // A tree that was copied back is another folder, and all its files look as if a job had just written them.
+  const isCopy = entries.size > 0 && (pair.facts.identities?.there ?? seen.identity) !== seen.identity;
+  const isOtherCount = count !== last && count !== next;
+  const isRestored = pair.facts.isRestored === true || (count !== null && last !== null && (isOtherCount || isCopy));
   pair.update({ count, nextCount: undefined, isRestored });
   await settle(store, pair, { side: tree, entries, receipts });
   // A backup may hold the count that was left unconfirmed, and would then not notice this round.

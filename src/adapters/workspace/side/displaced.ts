@@ -106,10 +106,13 @@ export class Displaced {
     const open = new Set(system.openForWriting(files.filter(({ note, stat }) => note.path !== null && stat.isFile())));
     for (const file of files) {
       if (open.has(file) && !file.note.isUnreplaced) continue;
-      const { path, size, mtimeMs, isUnreplaced } = file.note;
+      const { path, size, mtimeMs, hash, isUnreplaced } = file.note;
       const stat = lookAt(reach(file.path)) ?? file.stat;
       // With another name, the file is still in the project or somebody else's, and what changed it is seen there.
-      const isChanged = stat.nlink === 1 && (stat.size !== size || stat.mtimeMs !== mtimeMs);
+      const isTouched = stat.nlink === 1 && (stat.size !== size || stat.mtimeMs !== mtimeMs);
+      // A restored backup changes times, too.
+      const content = isTouched && stat.size === size ? readBytes(file.path, APPENDED_TO_BYTES_MAX) : null;
+      const isChanged = isTouched && (content === null || hashOf(content) !== hash);
       if (path !== null && (isChanged || isUnreplaced))
         this.#bringBack(file.path, { ...file.note, path }, isChanged, folders);
       rmSync(pathOf(file.path), { force: true });
