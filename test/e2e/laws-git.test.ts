@@ -119,11 +119,11 @@ it('a commit on another branch keeps its files while git is locked here', async 
   open();
   const facts = (): string => readFileSync(join(desk.home, 'workspaces/jobs', `${job}.1.json`), 'utf8');
   await until('it has ended', () => !facts().includes('"stage":"running"'));
-  // This round waits for those that were asked for before.
-  await run('true');
+  // The round of this start follows the one for that end.
+  const next = await begin('true');
   here('rm .git/index.lock; git checkout -q main');
+  await next.end();
   await desk.run(['wait', job]);
-  await desk.run(['apply', job]);
   expect(here(COMMITTED)).toBe('job\njob\nnew\n');
 });
 
