@@ -77,7 +77,7 @@ function agreeOn({ store, pair }: RoundParts, renames: readonly Rename[]): void 
     map.flush();
   };
   rekey(pair.agreed, movedEntry);
-  for (const map of [pair.owed, pair.renewed, pair.arrived, store.made]) rekey<unknown>(map);
+  for (const map of [pair.doubted, pair.owed, pair.renewed, pair.arrived, store.made]) rekey<unknown>(map);
   pair.update({ renaming: undefined });
   pair.flush();
 }

@@ -334,10 +334,13 @@ export class FolderSide implements Side {
         for (const placing of placings) {
           const { content } = placing;
           const bytes = typeof content === 'number' ? body.subarray(used, (used += content)) : null;
+          this.receipts.at = placed.length;
+          // For a file with content, the placer knows the moment from which that is so.
+          if (content === undefined) this.receipts.mark('doubt');
           placed.push(
             placing.isUnchecked === true && !(await this.#hasItsHash(placing)) ? false : placer.place(placing, bytes),
           );
-          this.receipts.note(placed.at(-1) === true);
+          this.receipts.mark(placed.at(-1) === true ? 'placed' : 'unplaced');
           if (placed.length % FILES_PER_TURN_LOOK === 0 && turn.isOver()) await turn.pass();
         }
         if (placer.newestMs <= Date.now() + CLOCKS_APART_MS) {

@@ -172,6 +172,7 @@ export class Placer {
       return placed ?? this.place({ ...placing, entry: { ...entry, isRewritten: undefined } }, bytes);
     }
     if (bytes !== null && isQuiet) {
+      this.#options.receipts.mark('doubt');
       this.#makeRoom(spot, true);
       const fd = openSync(spot.where, CREATE, entry.mode);
       try {
@@ -244,17 +245,24 @@ export class Placer {
 
   /** Writes into the file that is there: its whole content, or what it has gained at its end. */
   #rewrite(spot: Spot, entry: FileEntry, { content, appends }: Placing, bytes: Uint8Array | null): Placed {
-    const { rewriter, staged } = this.#options;
+    const { rewriter, staged, receipts } = this.#options;
     const fresh = staged(typeof content === 'string' ? content : undefined);
     if (bytes !== null) writeFileWithHoles(fresh, bytes);
     const offset = appends === true ? (spot.stat?.size ?? 0) : 0;
     if (offset + statSync(fresh).size !== entry.size) return false;
     const finish = (fd: number): void => {
+      receipts.mark('placed');
       const stat = this.#stamp(fd, entry);
       // What somebody wrote in the same instant must show as an edit. Of a log, only the end has been seen.
       if (appends !== true && runAtOnce(hashing(fd)).hash === entry.hash) this.#note(spot.path, entry, stat);
     };
-    return rewriter.write(spot, { fresh, offset, kept: staged() }, (now) => this.#isOwn(now, spot), finish);
+    return rewriter.write(
+      spot,
+      { fresh, offset, kept: staged() },
+      (now) => this.#isOwn(now, spot),
+      () => receipts.mark('doubt'),
+      finish,
+    );
   }
 
   #setAttributes(spot: Spot, entry: FileEntry): Placed {

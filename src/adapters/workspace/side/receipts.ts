@@ -16,14 +16,13 @@ import { lookAt } from '../files/byte-files.ts';
 
 /**
  * A side's record of which placings of a call it has carried out. A receipt is a file with one character for each
- * placing, which is overwritten in place, so that a full disk does not keep it from being written.
+ * placing, at first `unplaced`. They are overwritten in place, so that a full disk does not keep them from being true.
  *
- * A process can die between a placing and its character. So before a finished file is linked or renamed into the
- * project, the receipt's second line names it as the witness: it is still as it was only if that has not happened.
- * What people do to the project's file afterwards does not matter. Without a witness, that one placing is in doubt.
+ * A process can die between a placing and its character. So a placing is marked `doubt` before it changes anything,
+ * unless it links or renames a finished file into the project. The receipt's second line names that file as a witness,
+ * which is as it was only if that has not happened. What people do to the project's file afterwards does not matter.
  */
 
-const NOT_YET = '-';
 const WITNESS = /^(\d+) (\S+) (".*")$/;
 
 /** A link and a rename both change this. @param path bytes */
@@ -33,45 +32,47 @@ function stateOf(path: string): string {
 }
 
 export class Receipts {
+  /** The index of the placing that the call is at. */
+  at = 0;
   readonly #folder: string;
-  /** A call may have been cut off, so that its receipt is not complete. */
+  /** A call may have been cut off while it had a witness. */
   #mayBeCut = true;
-  #open: { readonly fd: number; readonly count: number; done: number } | null = null;
+  #open: { readonly fd: number; readonly count: number } | null = null;
 
   constructor(folder: string) {
     this.#folder = folder;
   }
 
-  /** Runs a call that makes `count` placings, and tells `note` of each in turn. Without an id it gets no receipt. */
+  /** Runs a call that makes `count` placings. Without an id it gets no receipt. */
   async during<T>(id: string | undefined, count: number, call: () => Promise<T>): Promise<T> {
-    this.complete();
     if (id === undefined) return call();
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    const open = { fd: openSync(join(this.#folder, id), 'w', 0o600), count, done: 0 };
+    const fd = openSync(join(this.#folder, id), 'w', 0o600);
     try {
-      const begin = (): void => writeFileSync(open.fd, `${NOT_YET.repeat(count)}\n`);
+      const begin = (): void => writeFileSync(fd, `${RECEIPT.unplaced.repeat(count)}\n`);
       // Deletions must go on when the disk is full. A file of zeros takes no room, and says that all is in doubt.
-      if (ifThere(begin, ['ENOSPC', 'EDQUOT']) === null) for (const size of [0, count]) ftruncateSync(open.fd, size);
-      else this.#open = open;
+      if (ifThere(begin, ['ENOSPC', 'EDQUOT']) === null) for (const size of [0, count]) ftruncateSync(fd, size);
+      else this.#open = { fd, count };
       return await call();
+    } catch (error) {
+      this.#mayBeCut = true;
+      throw error;
     } finally {
-      [this.#open, this.#mayBeCut] = [null, open.done < count];
-      closeSync(open.fd);
+      this.#open = null;
+      closeSync(fd);
     }
   }
 
-  note(isPlaced: boolean): void {
-    if (this.#open === null) return;
-    writeSync(this.#open.fd, isPlaced ? RECEIPT.placed : RECEIPT.unplaced, this.#open.done);
-    this.#open.done += 1;
+  /** Says what holds for the present placing from now on. */
+  mark(state: keyof typeof RECEIPT): void {
+    if (this.#open !== null) writeSync(this.#open.fd, RECEIPT[state], this.at);
   }
 
   /** Runs the step that links or renames the file `ready` (bytes) into the project. */
   witnessed(ready: string, step: () => void): void {
     if (this.#open === null) return step();
-    const { fd, count, done } = this.#open;
-    const before = stateOf(ready);
-    writeSync(fd, `${done} ${before} ${JSON.stringify(ready)}\n`, count + 1);
+    const [{ fd, count }, before] = [this.#open, stateOf(ready)];
+    writeSync(fd, `${this.at} ${before} ${JSON.stringify(ready)}\n`, count + 1);
     try {
       step();
     } catch (error) {
@@ -81,17 +82,14 @@ export class Receipts {
     }
   }
 
-  /** Completes the receipts of calls that were cut off. Call it before any witness is tidied away. */
+  /** Writes down what the witnesses of calls that were cut off show. Call it before any is tidied away. */
   complete(): void {
     for (const id of this.#mayBeCut ? this.#ids() : []) {
-      const [marks = '', witness = ''] = this.#read(id).split('\n');
-      const cut = marks.indexOf(NOT_YET);
-      if (cut === -1) continue;
-      const [, at, before, path = ''] = WITNESS.exec(witness) ?? [];
-      const hasMoved = at === String(cut) ? stateOf(String(JSON.parse(path))) !== before : null;
-      const mark = hasMoved === null ? RECEIPT.doubt : hasMoved ? RECEIPT.placed : RECEIPT.unplaced;
-      const whole = (marks.slice(0, cut) + mark).padEnd(marks.length, RECEIPT.unplaced);
-      writeFileSync(join(this.#folder, id), whole, { flag: 'r+' });
+      const [marks = '', witness = ''] = this.#lines(id);
+      const [, at, before, path] = WITNESS.exec(witness) ?? [];
+      if (path === undefined) continue;
+      const mark = stateOf(String(JSON.parse(path))) === before ? RECEIPT.unplaced : RECEIPT.placed;
+      writeFileSync(join(this.#folder, id), `${marks.split('').with(Number(at), mark).join('')}\n\n`, { flag: 'r+' });
     }
     this.#mayBeCut = false;
   }
@@ -100,14 +98,14 @@ export class Receipts {
   keep(ids: readonly string[]): string[] {
     this.complete();
     for (const id of this.#ids()) if (!ids.includes(id)) rmSync(join(this.#folder, id));
-    return ids.map((id) => this.#read(id).split('\n', 1)[0] ?? '');
+    return ids.map((id) => this.#lines(id)[0] ?? '');
   }
 
   #ids(): string[] {
     return ifThere(() => readdirSync(this.#folder)) ?? [];
   }
 
-  #read(id: string): string {
-    return ifThere(() => readFileSync(join(this.#folder, id), 'utf8')) ?? '';
+  #lines(id: string): string[] {
+    return ifThere(() => readFileSync(join(this.#folder, id), 'utf8'))?.split('\n') ?? [];
   }
 }

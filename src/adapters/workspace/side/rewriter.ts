@@ -39,6 +39,7 @@ export class Rewriter {
 
   /**
    * @param isAsSeen is asked just before the first byte is written
+   * @param begin is called when the file is about to change
    * @param finish gets the written file
    * @returns false if the file was not as seen
    */
@@ -46,6 +47,7 @@ export class Rewriter {
     { path, where }: { readonly path: string; readonly where: Buffer },
     files: Pick<Note, 'fresh' | 'offset' | 'kept'>,
     isAsSeen: (stat: Stats) => boolean,
+    begin: () => void,
     finish: (fd: number) => void,
   ): boolean {
     return withOpen((open) => {
@@ -66,6 +68,7 @@ export class Rewriter {
       let isUntouched = false;
       try {
         this.#notes.flush();
+        begin();
         isUntouched = isAsSeen(fstatSync(fd));
         if (isUntouched) change({ fd, end, fresh }, note, size);
       } catch (error) {
