@@ -48,6 +48,8 @@ describe('a line is appended here, the link is cut during `place`, and the job e
     { isOldNode: true, isDelivered: true, edit: 'sed -i "1a there" f', words: 'one there here', held: [] },
     { isOldNode: true, isDelivered: true, edit: 'echo there >> f', words: 'one here there', held: [] },
     { isOldNode: true, isDelivered: false, edit: 'true', words: 'one here', held: [] },
+    // So a node leaves a file if it dies between making and writing it.
+    { isOldNode: true, isDelivered: false, edit: ': > f', words: 'one here', held: [] },
     { isOldNode: true, isDelivered: true, edit: 'sed -i s/here/there/ f', words: 'one here', held: ['f'] },
   ])('$edit (old node: $isOldNode, delivered: $isDelivered)', async ({ isDelivered, edit, words, held, ...node }) => {
     const { root, trips, job, cut } = await liveJob(node);

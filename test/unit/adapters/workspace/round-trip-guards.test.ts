@@ -278,20 +278,6 @@ describe('what changes under a round', () => {
     expect(sh(root, 'cat f1 f2').stdout).toBe('v0\n2\n');
   });
 
-  it('is no conflict if the node died between making a file and writing it', async () => {
-    const { root, mesh } = setUp();
-    const { tree } = await mesh.run(root, 'true');
-    sh(root, 'echo new > f1; echo new > g');
-    before(mesh, 'place', () => {
-      sh(tree, ': > f1; : > g');
-      mesh.link = (call, serve) => serve(call);
-      throw new Error('the link is down');
-    });
-    expect((await mesh.catchUp(root)).fault?.code).toBe('away');
-    const { filled } = await mesh.begin(root);
-    expect([filled.notices, sh(tree, 'cat f1 g').stdout]).toEqual([[], 'new\nnew\n']);
-  });
-
   it('is not deleted here when it has come back, after the answer to its deletion was lost', async () => {
     const { root, mesh } = setUp();
     const job = await mesh.begin(root);
