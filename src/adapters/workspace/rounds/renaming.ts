@@ -213,20 +213,25 @@ function renewBuilt({ pair }: RoundParts, states: Compared, on: SideName, made: 
 export async function moveRest(
   { store, scan, report, isUndo }: { store: ProjectStore; scan: ScanRequest; report: Report; isUndo: boolean },
   here: LookHere,
-  files: readonly ShelfFile[],
+  taken: readonly ShelfFile[],
 ): Promise<void> {
   const half = (isAfter: boolean): Entries =>
     new Map(
-      files.flatMap(({ path, before, after }) => [(isAfter ? after : before) ?? []].flat().map((one) => [path, one])),
+      taken.flatMap(({ path, before, after }) => [(isAfter ? after : before) ?? []].flat().map((one) => [path, one])),
     );
-  const [agreed, changed] = [half(isUndo), new Set(files.map(({ path }) => path))];
+  const [agreed, changed] = [half(isUndo), new Set(taken.map(({ path }) => path))];
   const states = { agreed, here: agreed, there: half(!isUndo), changed };
   const renames = renamedFolders(states, 'there', (entry) => fileOf(entry)?.hash ?? '');
   const isRest = ({ from }: Rename): boolean => !changed.has(from) && changed.has(folderOf(from));
   const unseen = movedBy(renames, here.out).filter(isRest);
   const rest = [...movedBy(renames, here.entries).filter(isRest), ...unseen];
   const exposed = new Set<Rename>(unseen.filter((one) => !staysOut(here, scan, one)));
-  const moving = rest.filter((one) => !exposed.has(one));
+  if (rest.length === 0) return;
+  // A file that conflicts keeps its folder where it is, and so all else in it.
+  const files = movedBy(renames, agreed).filter(({ value }) => value.kind !== 'folder');
+  const unmoved = await store.side.entriesAt(files.map(({ from }) => from));
+  const stuck = new Set(files.flatMap(({ from, by }) => (unmoved.has(from) ? by : [])));
+  const moving = rest.filter((one) => !exposed.has(one) && !stuck.has(one.by));
   const results = renameAll(store.project.root, null, 'theirs', store.looker, moving);
   const moved = new Set(moving.filter((_, at) => results[at]));
   const folders = moved.size === 0 ? [] : movedBy(renames, agreed).filter(({ value }) => value.kind === 'folder');

@@ -29,6 +29,7 @@ import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import { bringHere } from './bring.ts';
 import { settleHere } from './intentions.ts';
 import type { ProjectStore } from './project-store.ts';
+import { moveRest } from './renaming.ts';
 import { namesOfPaths, quoted, Report } from './report.ts';
 import { shownPaths } from './shelving.ts';
 import { spareByShelf } from './spare.ts';
@@ -65,6 +66,7 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
     if (set.jobs.length > 1 && set.batch !== job) report.tell(`${ran}, and their changes go together`);
     try {
       await takeSet(taking, id, set, files, looked.value.entries);
+      await moveRest(taking, looked.value, files);
     } finally {
       store.looker.flush();
       await store.side.finish();

@@ -16,6 +16,7 @@ function newProject(more = ''): string {
   return root;
 }
 
+const edit = (change: string, path: string): string => `f=$(ls ${path}); t=$(sed s/${change}/ $f); echo "$t" > $f`;
 const unseenIn = (root: string): string => sh(root, 'find . -name kept').stdout;
 const UNSEEN = 'mkdir app/runs; echo k > app/runs/kept';
 
@@ -43,8 +44,8 @@ it.each([
 
 it('merges an edit here with one in the folder that was renamed there, and lists only what the job did', async () => {
   const root = newProject();
-  const meanwhile = (): void => void sh(root, 'sed -i s/1/one/ app/a.txt; echo mine > app/mine');
-  const line = 'mv app web; sed -i s/5/five/ web/a.txt; rm web/b';
+  const meanwhile = (): void => void sh(root, `${edit('1/one', 'app/a.txt')}; echo mine > app/mine`);
+  const line = `mv app web; ${edit('5/five', 'web/a.txt')}; rm web/b`;
   const { applied } = await new RoundTrips(temporaryFolder()).run(root, line, { ignored, meanwhile });
   expect(sh(root, 'ls; cat web/a.txt web/mine').stdout).toBe('other\nweb\none\n2\n3\n4\nfive\nmine\n');
   expect(applied.changes).toMatchObject({
@@ -76,6 +77,18 @@ it.each([
   expect(sh(root, `ls -d ${staying}`).stdout).toBe(`${staying}\n`);
 });
 
+it('moves all in the folder back and forth with `undo` and `apply`', async () => {
+  const root = newProject(UNSEEN);
+  const mesh = new RoundTrips(temporaryFolder());
+  const before = seenIn(root);
+  const { job } = await mesh.run(root, 'mv app web; rm web/b; echo n > web/n', { ignored });
+  const after = seenIn(root);
+  await mesh.take(root, 'undo', job);
+  expect(seenIn(root)).toEqual(before);
+  await mesh.take(root, 'apply', job);
+  expect(seenIn(root)).toEqual(after);
+});
+
 it('holds back the rename of a command that was cut off', async () => {
   const root = newProject();
   const job = await new RoundTrips(temporaryFolder()).begin(root, { ignored });
@@ -101,8 +114,8 @@ it.each([
   expect((await job.tick()).fault?.code).toBe('away');
   mesh.link = (call, serve) => serve(call);
   mesh.restart('origin');
-  sh(root, `sed -i s/1/one/ ${path}`);
-  sh(job.tree, 'sed -i s/5/five/ */*.txt');
+  sh(root, edit('1/one', path));
+  sh(job.tree, edit('5/five', '*/*.txt'));
   await job.end();
   expect([sh(root, 'cat */*.txt').stdout, seenIn(job.tree)]).toEqual(['one\n2\n3\n4\nfive\n', seenIn(root)]);
 });
