@@ -16,7 +16,7 @@ const MAY_DESTROY: Record<string, string> = {
   'mirrors, which are copies of trees on older nodes': 'old-executors/*',
   'records, contents and staged files in MESHWORK_HOME': `origin-operations executor-operations files/stored-map
     look/hash-memory shelf/* trees/tree rounds/fetcher side/receipts rounds/texts rounds/project-store rounds/shelving
-    old-origins/arrival old-origins/pack-writer old-origins/ledger old-origins/earlier-records`,
+    trees/round-count old-origins/arrival old-origins/pack-writer old-origins/ledger old-origins/earlier-records`,
   'a file of their own, to learn about the disk': 'files/disk-clock look/disk-facts',
   'a file that their caller names, who is checked in turn': 'files/holes files/file-content',
 };

@@ -626,11 +626,11 @@ describe('faults', () => {
       const job = await p.start('n1');
       await job.line(`${eachFile('echo there >> d/$i')}; echo there > x`);
       await p.here.line(`${eachFile('echo here >> d/$i')}; echo here > y; rm c`);
-      const folder = join(killed === 'here' ? p.root : job.folder, 'd');
-      const before = statSync(folder).mtimeMs;
+      const first = join(killed === 'here' ? p.root : job.folder, 'd/1');
+      const before = statSync(first).size;
       const ended = job.end();
       // A look without a pause: `until` would let the round finish.
-      await expect.poll(() => statSync(folder).mtimeMs, { interval: 1 }).not.toBe(before);
+      await expect.poll(() => statSync(first).size, { interval: 1 }).not.toBe(before);
       await mesh.restart(killed, 'killed');
       await ended;
       await p.run('n1', eachFile('echo later >> d/$i'));
