@@ -114,16 +114,13 @@ describe('a job that commits and ends during a rebase here', () => {
 
 it('a commit on another branch keeps its files while git is locked here', async () => {
   newProject();
-  const { job, open } = await begin(COMMIT);
+  const { end } = await begin(COMMIT);
   here('git checkout -qb other; touch .git/index.lock');
-  open();
-  const facts = (): string => readFileSync(join(desk.home, 'workspaces/jobs', `${job}.1.json`), 'utf8');
-  await until('it has ended', () => !facts().includes('"stage":"running"'));
-  // The round of this start follows the one for that end.
+  // The round before a start is a full one, and is not repeated.
   const next = await begin('true');
-  here('rm .git/index.lock; git checkout -q main');
+  here('git symbolic-ref HEAD refs/heads/main; rm .git/index.lock');
+  await end();
   await next.end();
-  await desk.run(['wait', job]);
   expect(here(COMMITTED)).toBe('job\njob\nnew\n');
 });
 
