@@ -1,8 +1,10 @@
 import { dirname, join } from 'node:path';
 import { execa } from 'execa';
 import { MeshError, type ErrorCode } from '../../../base/errors.ts';
+import { filled } from '../../../base/shell-text.ts';
 import type { StatusReport } from '../../../node/api/types.ts';
 import { quote } from '../argument-bytes.ts';
+import INSTALL from './install.sh' with { type: 'text' };
 import type { MachineLook } from './machine-look.ts';
 import { addTerminals, copyPackage } from './own-package.ts';
 import type { SshSession } from './ssh-session.ts';
@@ -46,38 +48,21 @@ export class RemoteNode {
 
   /** Puts the copied package in place of an earlier one, which is kept until `forgetOld` or `restoreOld`. */
   async install(): Promise<void> {
-    const [lib, bin] = [quote(this.#lib), quote(this.#bin)];
-    await this.#each('installing', ({ now, old, none }) => [
-      `mkdir -p ${quote(dirname(this.#bin))} && rm -rf ${old} ${none} || exit 1`,
-      `if [ -e ${now} ] || [ -L ${now} ]; then mv ${now} ${old}; else mkdir ${none}; fi || exit 1`,
-    ]);
-    // Bash runs the launcher if it is installed, since dash would drop the functions that the caller has exported.
-    const shell = '"$([ -x /bin/bash ] && echo /bin/bash || echo /bin/sh)"';
-    const launcher = `printf '#!%s\\n%s' ${shell} ${quote(this.#launcher())} > ${bin} && chmod 755 ${bin}`;
-    await this.#ssh.must('installing', `mv ${lib}.new ${lib} && ${launcher}`);
+    await this.#step('installing', `put_in_place ${quote(this.#launcher())}`);
   }
 
   /** Undoes `install`, even if that stopped halfway. */
   async restoreOld(): Promise<void> {
-    await this.#each('removing what was installed', ({ now, old, none }) => [
-      `if [ -e ${old} ] || [ -L ${old} ]; then rm -rf ${now} && mv ${old} ${now}; fi || exit 1`,
-      `if [ -e ${none} ]; then rm -rf ${now} ${none}; fi`,
-    ]);
+    await this.#step('removing what was installed', 'restore_old');
   }
 
   async forgetOld(): Promise<void> {
-    await this.#each('removing the earlier version', ({ old, none }) => [`rm -rf ${old} ${none}`]);
+    await this.#step('removing the earlier version', 'forget_old');
   }
 
-  /** @param script lines for a path, the earlier file or folder there, and what says that there was none */
-  async #each(
-    what: string,
-    script: (path: { readonly now: string; readonly old: string; readonly none: string }) => readonly string[],
-  ): Promise<void> {
-    const lines = [this.#lib, this.#bin].flatMap((path) =>
-      script({ now: quote(path), old: quote(`${path}.old`), none: quote(`${path}.none`) }),
-    );
-    await this.#ssh.must(what, lines.join('\n'));
+  /** @param call of a function of install.sh */
+  async #step(what: string, call: string): Promise<void> {
+    await this.#ssh.must(what, `${filled(INSTALL, { lib: quote(this.#lib), bin: quote(this.#bin) })}\n${call}`);
   }
 
   async status(): Promise<StatusReport> {

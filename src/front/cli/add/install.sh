@@ -1,0 +1,20 @@
+# shellcheck shell=sh
+# Replaces the package and the program of another machine, and takes that back. PATH.old is what was there before, and
+# the folder PATH.none says that there was nothing.
+lib=@lib@ bin=@bin@
+put_in_place() {
+  for path in "$lib" "$bin"; do
+    mkdir -p "${bin%/*}" && rm -rf "$path.old" "$path.none" || return
+    if [ -e "$path" ] || [ -L "$path" ]; then mv "$path" "$path.old"; else mkdir "$path.none"; fi || return
+  done
+  # Bash runs the program if it is installed, since dash would drop the functions that the caller has exported.
+  if [ -x /bin/bash ]; then shell=/bin/bash; else shell=/bin/sh; fi
+  mv "$lib.new" "$lib" && printf '#!%s\n%s' "$shell" "$1" > "$bin" && chmod 755 "$bin"
+}
+restore_old() {
+  for path in "$lib" "$bin"; do
+    if [ -e "$path.old" ] || [ -L "$path.old" ]; then rm -rf "$path" && mv "$path.old" "$path"; fi || return
+    if [ -e "$path.none" ]; then rm -rf "$path" "$path.none"; fi
+  done
+}
+forget_old() { rm -rf "$lib.old" "$lib.none" "$bin.old" "$bin.none"; }
