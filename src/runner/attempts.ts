@@ -96,7 +96,8 @@ export class Attempts {
     if (this.#running.has(name) || this.#ended.has(name) || this.#lost.has(name)) return `it ordered ${name} twice`;
     if (this.#running.size >= ATTEMPTS_OPEN_MAX) return `it ordered more than ${ATTEMPTS_OPEN_MAX} attempts at once`;
     if (!mux.canOpen(streams)) return `it named streams that cannot be opened, for ${name}`;
-    const attempt = new Attempt(order, mux, {
+    const marked = { ...order, mark: path.join(this.#journal, name) };
+    const attempt = new Attempt(marked, mux, {
       ...this.#options,
       folder: this.#folderOf(name),
       onStarted: (pid) => this.#options.tell({ t: 'runner.started', ...key, pid }),

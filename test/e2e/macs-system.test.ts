@@ -77,7 +77,7 @@ describe.skipIf(lacks('cc'))(
     it('cancels all processes of a job, also those in a session of their own, without a blocking ps', async () => {
       machines.macs.laptop.takeCalls();
       const sleep = sleepWords();
-      const line = `(setsid ${sleep} &); ${sleep} & echo ready; wait`;
+      const line = `(setsid ${sleep} >/dev/null 2>&1 &); ${sleep} & echo ready; wait`;
       const { job_id: job } = await machines.on('laptop', root, line, { background: true });
       await until('the command runs', async () => (await outputOf(job)).includes('ready'));
       await ask('job_cancel', { job_id: job });

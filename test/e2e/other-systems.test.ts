@@ -2,7 +2,9 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { TestMesh } from '../fixtures/nodes.ts';
+import { ImitatedMac } from '../fixtures/imitated-mac.ts';
+import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { toolFolder } from '../fixtures/real-tools.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
@@ -66,4 +68,16 @@ describe.runIf(canImitate)('a node with the programs of another Linux', () => {
     expect(stdout.toString()).toContain('no command can enter one: nsenter: no entry');
     expect(await project.play(`mw 'cat sub/a.txt'`, ['--on', 'closed'])).toMatchObject({ code: 0, stdout: 'one\n' });
   });
+});
+
+const SHELLS = ['bash', 'zsh', 'fish'].filter((shell) => toolFolder(shell) !== null);
+
+it.each(SHELLS)("the shims of %s warn on a Mac that they lose the loader's variables", async (shell) => {
+  const lines = `'${process.execPath}' '${CLI}' --home '${folderOfRun('home-')}' shims ${shell}`;
+  const line = shell === 'fish' ? `${lines} | source` : `eval "$(${lines})"`;
+  const said = async (env: Record<string, string>): Promise<string> =>
+    (await startProgram(join(toolFolder(shell) ?? '', shell), ['-c', line], { env }).done).stderr.toString();
+  const [mac, loader] = [new ImitatedMac().env, { DYLD_LIBRARY_PATH: '/lib' }];
+  expect(await said({ ...mac, ...loader })).toContain('DYLD_*');
+  expect([await said(mac), await said(loader)]).toEqual(['', '']);
 });

@@ -1,19 +1,25 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { fchownSync } from 'node:fs';
+import { fchownSync, openSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
 import { closeQuietly, type Pipe } from './pipe-pool.ts';
 import { failed, findExecutable, type NotStarted, type Program } from './program-search.ts';
-import { COOKIE_NAME, cookieOf } from './tree.ts';
+import { COOKIE_NAME, cookieOf, MARK_DESCRIPTOR } from './tree.ts';
 import { messageOf, systemCodeOf } from '../../base/errors.ts';
 import type { JobId } from '../../base/ids.ts';
 import type { Logger } from '../../base/log.ts';
 import { droppedByShell, shellStart } from '../../base/shell-start.ts';
+import { ifThere } from '../../host/if-there.ts';
+import { system } from '../../host/system/system.ts';
 import type { TerminalSize } from '../../wire/job-spec.ts';
 import type { RunnerRun } from '../../wire/runner.ts';
 
 /** The order for one process. For an item of a group, it has that item's command and id. */
-export type ProcessOrder = RunnerRun & { readonly item?: JobId };
+export type ProcessOrder = RunnerRun & {
+  readonly item?: JobId;
+  /** A file that is named after the attempt, see MARK_DESCRIPTOR. */
+  readonly mark?: string;
+};
 
 export interface Exit {
   readonly code: number | null;
@@ -54,7 +60,7 @@ export async function spawnCommand(
   try {
     const identity = await prepareProgram(order, program, { hasSockets: pipes === null, idsBySetpriv: false });
     if ('kind' in identity) return identity;
-    const stdio = ends.childStdio();
+    const stdio = [...ends.childStdio(), ...ends.markStdio(order.mark)];
     // Not by execa, which takes 60 % longer (measured) and ends processes itself.
     const child = withUmask(order.umask, () =>
       inPlace(() =>
@@ -224,6 +230,14 @@ class StdioEnds {
     }
     const { stdout, stderr, stdin } = this.#pipes;
     return [stdin?.readFd ?? 'ignore', stdout.writeFd, (stderr ?? stdout).writeFd];
+  }
+
+  /** The descriptors after stderr. The file is missing if the disk was full, which the runner has logged. */
+  markStdio(mark: string | undefined): (number | 'ignore')[] {
+    const fd = system.protectsOwnPrograms && mark !== undefined ? ifThere(() => openSync(mark, 'r')) : null;
+    if (fd === null) return [];
+    this.#theirs.push(fd);
+    return [...Array<'ignore'>(MARK_DESCRIPTOR - 3).fill('ignore'), fd];
   }
 
   /** The started command with its streams: our ends of its pipes, or those of `child` if no pipes were given. */

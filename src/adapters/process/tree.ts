@@ -14,6 +14,11 @@ import { system } from '../../host/system/system.ts';
 export const COOKIE_NAME = 'MESHWORK_JOB_ID';
 /** Second and later attempts of a job also have this variable, since two attempts may run on nodes of one machine. */
 export const ATTEMPT_NAME = 'MW_ATTEMPT';
+/**
+ * macOS hides the environment of Apple's own programs. So a command there also inherits this descriptor, of a file that
+ * is named after its attempt. Scripts use none above 9 by themselves.
+ */
+export const MARK_DESCRIPTOR = 19;
 /** How long processes that outlive their command, as in `tee >(gzip)`, may write nothing before they get TERM. */
 export const LEFTOVER_SETTLE_MS = 200;
 /** How long they may compute what a pipe gave them, as in `> >(sort)`, without writing anything. */
@@ -108,10 +113,12 @@ export class TreeHunt {
   async look(fromPid?: number, toPid?: number): Promise<ProcessRow[]> {
     const grouped = new Set(this.#group?.pids());
     // The table comes last, so that it is new when its processes get signals.
-    const environmentOf = await system.environments();
+    const [environmentOf, marks] = await Promise.all([system.environments(), system.filesAt(MARK_DESCRIPTOR)]);
     this.#lastTable = withRowsOf((await system.processes(fromPid, toPid)).rows, grouped);
     const isOurs = (row: ProcessRow): boolean =>
-      grouped.has(row.pid) || carriesCookie(environmentOf(row.pid), this.#tree);
+      grouped.has(row.pid) ||
+      marks.get(row.pid)?.endsWith(`/${attemptName(this.#tree)}`) === true ||
+      carriesCookie(environmentOf(row.pid), this.#tree);
     const found = membersOf(this.#lastTable, this.#tree.leaderPid, this.#known, isOurs);
     const isSpared = (row: ProcessRow): boolean =>
       row.sid !== this.#tree.leaderPid && isServerOfView(row.pid, environmentOf(row.pid));

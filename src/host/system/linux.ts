@@ -88,6 +88,10 @@ export class Linux implements System {
     return environmentOf;
   }
 
+  async filesAt(): Promise<ReadonlyMap<number, string>> {
+    return new Map();
+  }
+
   commandLineOf(pid: number): string {
     return readProc(`/proc/${pid}/cmdline`).replaceAll('\0', ' ');
   }

@@ -96,6 +96,11 @@ export class Macos implements System {
     };
   }
 
+  async filesAt(descriptor: number): Promise<ReadonlyMap<number, string>> {
+    const said = (await this.#ask(LSOF, '-w', '-n', '-P', '-d', String(descriptor), '-F', 'fn')) ?? '';
+    return new Map([...said.matchAll(/^p(\d+)\nf.*\nn(.*)$/gm)].map(([, pid, path = '']) => [Number(pid), path]));
+  }
+
   commandLineOf(pid: number): string {
     return this.#askNow(PS, '-ww', '-p', String(pid), '-o', 'command=');
   }

@@ -75,6 +75,8 @@ export interface System {
   processes(fromPid?: number, toPid?: number): Promise<ProcessTable>;
   /** Tells the environment with which a process was started, with a NUL around each entry; '' if it is unknown. */
   environments(): Promise<(pid: number) => string>;
+  /** The path of the file that each process has open as this descriptor. It is empty where `environments` tells all. */
+  filesAt(descriptor: number): Promise<ReadonlyMap<number, string>>;
   /** The words of a process, with blanks between them. '' if it is gone. */
   commandLineOf(pid: number): string;
   ownCommandLines(): { readonly pid: number; readonly line: string }[];

@@ -44,7 +44,9 @@ describe.each([
   });
 
   it('tells the variables of a process from its words', async () => {
-    const child = spawn('sh', ['-c', 'echo; read line', 'WORD=1'], { env: { FIRST: 'a', LAST: 'b' } });
+    const child = spawn(process.execPath, ['-e', 'console.log(); process.stdin.resume()', 'WORD=1'], {
+      env: { FIRST: 'a', LAST: 'b' },
+    });
     onTestFinished(() => void child.kill('SIGKILL'));
     // Linux shows no variables until it has loaded the program.
     await once(child.stdout, 'data');
