@@ -64,12 +64,10 @@ export function loopbackMuxes(): { readonly origin: StreamMux; readonly executor
   const origin: StreamMux = new StreamMux(
     deliverTo(() => executor),
     'first',
-    { copies: true },
   );
   const executor: StreamMux = new StreamMux(
     deliverTo(() => origin),
     'second',
-    { copies: true },
   );
   return { origin, executor };
 }

@@ -123,7 +123,6 @@ export class LocalProjects implements ProjectCarrier {
       origin: link,
       holdsLease,
       post: postLease,
-      expect: () => options.runner()?.expect(),
     });
   }
 

@@ -40,8 +40,6 @@ export interface Runner {
   readonly mux: StreamMux;
   /** Starts an attempt. Its streams are open on `mux`: outputs with `window_bytes` granted, stdin with none. */
   run(request: RunRequest, handlers: RunHandlers): void;
-  /** Tells the runner that an attempt will probably follow within some 10 ms, so that it can prepare. */
-  expect(): void;
   /** Takes over a kept attempt. `onEnded` is called at once if it has ended. */
   adopt(name: AttemptKey, handlers: RunHandlers): void;
   /** Ends the process tree: SIGTERM, after 5 s SIGKILL. Unknown attempts are ignored. */

@@ -299,8 +299,7 @@ export class Attempt {
     const inPlace: ForkPlace = (fork) =>
       group === null ? fork() : groups.around(group, fork, () => (this.#group = null));
     if (this.#size !== null) return spawnTerminal(this.#order, program, this.#size, inPlace, log);
-    const count = pipesNeeded(this.#order);
-    const pipes = pool.takeNow(count) ?? (await pool.take(count));
+    const pipes = await pool.take(pipesNeeded(this.#order));
     if (this.#cause !== null) {
       for (const pipe of pipes ?? []) {
         closeQuietly(pipe.readFd, log);

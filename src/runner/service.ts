@@ -158,7 +158,6 @@ export class Service {
       case 'runner.run':
         return attempts.run(order, mux);
       case 'runner.expect':
-        this.#options.groups.expect();
         return null;
       case 'runner.cancel':
         attempt?.end('cancelled', order.signal);

@@ -29,12 +29,6 @@ export class FrameDecoder {
   /** The frame whose prefix has come, and how much of its body. */
   #open: SocketFrame | null = null;
   #bodyBytes = 0;
-  readonly #allocate: (bytes: number) => Uint8Array;
-
-  /** @param allocate gives memory for a body that comes in several chunks; one `push` calls it at most once */
-  constructor(allocate = (bytes: number): Uint8Array => new Uint8Array(bytes)) {
-    this.#allocate = allocate;
-  }
 
   /** @returns the frames that `chunk` completed, or what is malformed */
   push(chunk: Uint8Array): SocketFrame[] | string {
@@ -58,7 +52,7 @@ export class FrameDecoder {
           at += bodyBytes;
           continue;
         }
-        this.#open = { channel, body: this.#allocate(bodyBytes) };
+        this.#open = { channel, body: new Uint8Array(bodyBytes) };
         this.#bodyBytes = 0;
       }
       const { body } = this.#open;

@@ -45,6 +45,7 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
       .object({ folder: z.string().min(1), command: commandSchema, env: z.record(z.string(), z.string()) })
       .optional(),
   }),
+  /** Daemons of earlier releases send this before a job. It has no effect. */
   z.object({ t: z.literal('runner.expect') }),
   /** Ends the process tree: SIGTERM, after 5 s SIGKILL. Unknown attempts are ignored. */
   z.object({ t: z.literal('runner.cancel'), ...attemptShape, signal: stopSignalSchema.optional() }),

@@ -26,12 +26,6 @@ export const WIDENS_AFTER_BYTES = 4 * STREAM_WINDOW_BYTES;
 /** Writes one frame to the socket. It must not throw; a closed socket drops the frame. */
 export type SendFrame = (header: Uint8Array, payload: Uint8Array | null) => void;
 
-interface FrameSink {
-  readonly send: SendFrame;
-  /** Whether `send` is done with the payload when it returns. */
-  readonly copies: boolean;
-}
-
 export interface OutgoingHandlers {
   /** So many written bytes were handed to the socket, so the source may produce as many again. */
   readonly onSent?: (bytes: number) => void;
@@ -42,10 +36,8 @@ export interface OutgoingHandlers {
 }
 
 export interface IncomingHandlers {
-  /** Call `consumed` when done. `isLent` is true only for a stream that `borrows`. */
-  readonly onData: (bytes: Uint8Array, isLent: boolean) => void;
-  /** Whether `onData` accepts lent bytes, which are overwritten once it has returned. Otherwise it gets a copy. */
-  readonly borrows?: boolean;
+  /** Call `consumed` when done. */
+  readonly onData: (bytes: Uint8Array) => void;
   /** Whether the stream gets large frames and a second window once it has carried much. */
   readonly widens?: boolean;
   readonly onEnd: () => void;
@@ -64,13 +56,11 @@ export class OutgoingStream {
   readonly #send: SendFrame;
   readonly #handlers: OutgoingHandlers;
   readonly #onClosed: () => void;
-  readonly #sendCopies: boolean;
 
-  constructor(id: number, credit: number, to: FrameSink, handlers: OutgoingHandlers, onClosed: () => void) {
+  constructor(id: number, credit: number, send: SendFrame, handlers: OutgoingHandlers, onClosed: () => void) {
     this.id = id;
     this.#credit = credit;
-    this.#send = to.send;
-    this.#sendCopies = to.copies;
+    this.#send = send;
     this.#handlers = handlers;
     this.#onClosed = onClosed;
   }
@@ -83,13 +73,12 @@ export class OutgoingStream {
     return this.#closed;
   }
 
-  /** @param isLent whether `bytes` are overwritten after this call; otherwise they must never change */
-  write(bytes: Uint8Array, isLent = false): void {
+  /** `bytes` must never change afterwards. */
+  write(bytes: Uint8Array): void {
     if (this.#closed) return;
     assert(!this.#ending, 'write after end');
     if (bytes.byteLength === 0) return;
-    const goesAtOnce = this.#sendCopies && this.#queuedBytes + bytes.byteLength <= this.#credit;
-    this.#queue.push(isLent && !goesAtOnce ? new Uint8Array(bytes) : bytes);
+    this.#queue.push(bytes);
     this.#queuedBytes += bytes.byteLength;
     this.#flush();
   }
@@ -205,12 +194,11 @@ export class IncomingStream {
   }
 
   /** @internal @returns false if the sender exceeded its credit */
-  receive(bytes: Uint8Array, isLent: boolean): boolean {
+  receive(bytes: Uint8Array): boolean {
     if (bytes.byteLength > this.#granted) return false;
     this.#granted -= bytes.byteLength;
     this.#unreadBytes += bytes.byteLength;
-    if (isLent && this.#handlers.borrows !== true) this.#handlers.onData(new Uint8Array(bytes), false);
-    else this.#handlers.onData(bytes, isLent);
+    this.#handlers.onData(bytes);
     return true;
   }
 
@@ -249,16 +237,13 @@ export class IncomingStream {
 export class StreamMux {
   readonly #outgoing = new Map<number, OutgoingStream>();
   readonly #incoming = new Map<number, IncomingStream>();
-  readonly #sink: FrameSink;
+  readonly #send: SendFrame;
   #lastId: number;
   #dead = false;
 
-  /**
-   * @param side `first` uses odd ids, `second` even ones; the two ends of a socket must differ
-   * @param copies whether `send` is done with a payload when it returns
-   */
-  constructor(send: SendFrame, side: 'first' | 'second', { copies = false } = {}) {
-    this.#sink = { send, copies };
+  /** @param side `first` uses odd ids, `second` even ones; the two ends of a socket must differ */
+  constructor(send: SendFrame, side: 'first' | 'second') {
+    this.#send = send;
     this.#lastId = side === 'first' ? -1 : 0;
   }
 
@@ -281,7 +266,7 @@ export class StreamMux {
   /** @param creditBytes credit that the receiver gave in advance; with 0 the stream waits for a grant */
   openOutgoing(id: number, creditBytes: number, handlers: OutgoingHandlers): OutgoingStream {
     this.#assertFree(id);
-    const stream = new OutgoingStream(id, creditBytes, this.#sink, handlers, () => this.#outgoing.delete(id));
+    const stream = new OutgoingStream(id, creditBytes, this.#send, handlers, () => this.#outgoing.delete(id));
     this.#outgoing.set(id, stream);
     if (this.#dead) stream.aborted();
     return stream;
@@ -290,7 +275,7 @@ export class StreamMux {
   /** @param grantedBytes credit that the sender got in a control message */
   openIncoming(id: number, grantedBytes: number, handlers: IncomingHandlers): IncomingStream {
     this.#assertFree(id);
-    const stream = new IncomingStream(id, grantedBytes, this.#sink.send, handlers, () => this.#incoming.delete(id));
+    const stream = new IncomingStream(id, grantedBytes, this.#send, handlers, () => this.#incoming.delete(id));
     this.#incoming.set(id, stream);
     if (this.#dead) stream.aborted();
     return stream;
@@ -303,18 +288,17 @@ export class StreamMux {
   }
 
   /**
-   * Handles a frame from the socket. @param isLent whether `bytes` are overwritten after this call
+   * Handles a frame from the socket.
    * @returns null, or the sender's fault, after which the socket should be closed
    */
-  receive(bytes: Uint8Array, isLent = false): string | null {
+  receive(bytes: Uint8Array): string | null {
     const frame = decodeStreamFrame(bytes);
     if (typeof frame === 'string') return frame;
     const { kind, streamId, payload } = frame;
     switch (kind) {
       case FRAME_DATA: {
         const stream = this.#incoming.get(streamId);
-        if (stream !== undefined && !stream.receive(payload, isLent))
-          return `stream ${streamId} sent more than its credit`;
+        if (stream !== undefined && !stream.receive(payload)) return `stream ${streamId} sent more than its credit`;
         return null;
       }
       case FRAME_END:
@@ -367,9 +351,8 @@ export function joinStreams(
     onClosed(how);
   };
   const incoming = from.mux.openIncoming(from.id, from.grantedBytes, {
-    borrows: true,
     widens: from.grantedBytes > 0,
-    onData: (data, isLent) => sink?.write(data, isLent),
+    onData: (data) => sink?.write(data),
     onEnd: () => sink?.end(),
     onAbort: () => {
       sourceLost = true;

@@ -59,18 +59,6 @@ export class ControlGroups {
     }
   }
 
-  /** Moves this process into its own group, since the first move after a pause takes 10 ms. The next ones are fast. */
-  expect(): void {
-    const isNew = this.#state.kind === 'unopened';
-    const state = this.#openAtFirstCall();
-    if (isNew || state.kind !== 'open') return;
-    try {
-      enterGroup(state.own);
-    } catch (error) {
-      this.#log.debug('no group is got ready', { error: messageOf(error) });
-    }
-  }
-
   /** Removes all groups that are empty. */
   close(): void {
     if (this.#state.kind !== 'open') return;

@@ -2,7 +2,9 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import { filled } from '../../base/shell-text.ts';
 import { system } from '../../host/system/system.ts';
+import MAKE_PIPES from './make-pipes.sh' with { type: 'text' };
 
 /**
  * A real pipe for the stdio of commands. Node.js uses socket pairs, which `> /dev/stderr` can't open on Linux. It has
@@ -20,48 +22,17 @@ const FAILURES_MAX = 3;
 
 interface Recipe {
   readonly file: string;
-  readonly args: readonly string[];
-  readonly firstFd: number;
-  readonly count: number;
+  readonly way: 'document' | 'process';
+  readonly fds: readonly number[];
 }
 
-const fds = (first: number, count: number): number[] => Array.from({ length: count }, (_, index) => first + index);
+const fdsFrom = (first: number, count: number): number[] => Array.from({ length: count }, (_, index) => first + index);
 
-/** Shells make pipes for a short `<<<` or `<<`: bash since 5.1 (earlier ones use files), dash and busybox. */
+/** A short here-document is a pipe in bash since 5.1 (earlier ones use files), and in dash and BusyBox. */
 const RECIPES: readonly Recipe[] = [
-  {
-    file: 'bash',
-    args: [
-      '--norc',
-      '-c',
-      `exec ${fds(10, 32)
-        .map((fd) => `${fd}<<<x`)
-        .join(' ')}; echo; read -r x`,
-    ],
-    firstFd: 10,
-    count: 32,
-  },
-  {
-    file: 'sh',
-    args: [
-      '-c',
-      `exec ${fds(3, 7)
-        .map((fd) => `${fd}<<E`)
-        .join(' ')}\n${'x\nE\n'.repeat(7)}echo; read -r x`,
-    ],
-    firstFd: 3,
-    count: 7,
-  },
-  {
-    file: 'bash',
-    args: [
-      '--norc',
-      '-c',
-      `for i in ${fds(10, 16).join(' ')}; do eval "exec $i< <(echo x)"; done; wait; echo; read -r x`,
-    ],
-    firstFd: 10,
-    count: 16,
-  },
+  { file: 'bash', way: 'document', fds: fdsFrom(10, 32) },
+  { file: 'sh', way: 'document', fds: fdsFrom(3, 7) },
+  { file: 'bash', way: 'process', fds: fdsFrom(10, 16) },
 ];
 
 export function closeQuietly(fd: number, log: Logger): void {
@@ -93,20 +64,11 @@ export class PipePool {
 
   /** @returns pipes that the caller now owns; null if this system can't make any */
   async take(count: number): Promise<Pipe[] | null> {
-    const ready = this.takeNow(count);
-    if (ready !== null || this.#recipe >= RECIPES.length) return ready;
+    if (this.#recipe >= RECIPES.length) return null;
     return new Promise((give) => {
       this.#waiting.push({ count, give });
-      this.#refill();
+      this.#handOut();
     });
-  }
-
-  /** Like `take`, but does not wait: null if there are too few pipes, or others are waiting for them. */
-  takeNow(count: number): Pipe[] | null {
-    if (this.#waiting.length > 0 || this.#pipes.length < count) return null;
-    const pipes = this.#pipes.splice(0, count);
-    this.#refill();
-    return pipes;
   }
 
   #refill(): void {
@@ -115,7 +77,8 @@ export class PipePool {
     for (;;) {
       const recipe = RECIPES[this.#recipe];
       if (recipe === undefined) return this.#giveUp();
-      if (this.#pipes.length + this.#making * recipe.count >= wanted || this.#making >= BATCHES_AT_ONCE_MAX) return;
+      if (this.#pipes.length + this.#making * recipe.fds.length >= wanted || this.#making >= BATCHES_AT_ONCE_MAX)
+        return;
       this.#making++;
       makeBatch(recipe).then(
         (pipes) => this.#made(pipes),
@@ -128,6 +91,10 @@ export class PipePool {
     this.#making--;
     this.#failures = 0;
     this.#pipes.push(...pipes);
+    this.#handOut();
+  }
+
+  #handOut(): void {
     for (;;) {
       const first = this.#waiting[0];
       if (first === undefined || this.#pipes.length < first.count) break;
@@ -154,7 +121,11 @@ export class PipePool {
 }
 
 async function makeBatch(recipe: Recipe): Promise<Pipe[]> {
-  const shell = spawn(recipe.file, recipe.args, { stdio: ['pipe', 'pipe', 'ignore'], timeout: BATCH_TIMEOUT_MS });
+  const args = [...(recipe.file === 'bash' ? ['--norc'] : []), '-c', filled(MAKE_PIPES), 'sh', recipe.way];
+  const shell = spawn(recipe.file, [...args, ...recipe.fds.map(String)], {
+    stdio: ['pipe', 'pipe', 'ignore'],
+    timeout: BATCH_TIMEOUT_MS,
+  });
   try {
     await whenPipesMade(shell);
     if (shell.pid === undefined) throw new Error('it has no pid');
@@ -177,7 +148,7 @@ function whenPipesMade(shell: ChildProcess): Promise<void> {
 
 /** Opens the pipes that a shell has made, and empties them. */
 function openBatch(pid: number, recipe: Recipe): Pipe[] {
-  const pipes = openEnds(fds(recipe.firstFd, recipe.count).map((fd) => `/proc/${pid}/fd/${fd}`));
+  const pipes = openEnds(recipe.fds.map((fd) => `/proc/${pid}/fd/${fd}`));
   // Removes the texts of the here-documents.
   for (const { readFd } of pipes) readSync(readFd, Buffer.alloc(16));
   return pipes;

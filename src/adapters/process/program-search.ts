@@ -1,7 +1,6 @@
 import { constants } from 'node:fs';
 import path from 'node:path';
 import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import { RecentMap } from '../../base/recent-map.ts';
 import { userFiles } from '../../host/user-files.ts';
 import type { RunnerRun } from '../../wire/runner.ts';
 
@@ -63,10 +62,6 @@ async function cwdTrouble(cwd: string): Promise<string | null> {
 /** Where execvp(3) searches if PATH is not set. */
 const DEFAULT_PATH = '/usr/local/bin:/usr/bin:/bin';
 const ANY_EXECUTE_BIT = 0o111;
-const SEARCHES_KEPT_MAX = 64;
-
-/** By program and PATH: how many folders the last search had to look into. */
-const looksNeeded = new RecentMap<string, number>(SEARCHES_KEPT_MAX);
 
 export type Lookup =
   | { readonly kind: 'found'; readonly file: string }
@@ -86,15 +81,9 @@ export async function findExecutable(name: string, searchPath: string | undefine
   }
   let denied: string | null = null;
   const files = (searchPath ?? DEFAULT_PATH).split(':').map((folder) => path.resolve(cwd, folder, name));
-  const key = `${name} ${searchPath}`;
-  // Each check is a trip to another thread, so the checks that the last search needed are all begun at once.
-  const begun = files.slice(0, looksNeeded.get(key) ?? 0).map(inspect);
-  for (const [at, file] of files.entries()) {
-    const state = await (begun[at] ?? inspect(file));
-    if (state === 'executable') {
-      looksNeeded.set(key, at + 1);
-      return { kind: 'found', file };
-    }
+  for (const file of files) {
+    const state = await inspect(file);
+    if (state === 'executable') return { kind: 'found', file };
     if (state === 'Permission denied') denied ??= state;
   }
   return denied === null

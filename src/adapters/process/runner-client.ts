@@ -160,10 +160,6 @@ export class RunnerClient implements RunnerProcess {
     this.#send({ t: 'runner.read', ...request });
   }
 
-  expect(): void {
-    if (this.#options.contain) this.#send({ t: 'runner.expect' });
-  }
-
   park(name: AttemptKey): void {
     this.#send({ t: 'runner.park', ...attemptKey(name) });
   }

@@ -1,10 +1,9 @@
 import { spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs';
-import type { Socket } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import path from 'node:path';
 import { MeshError, messageOf, systemCodeOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import { connectLending } from '../../host/lent-reads.ts';
 import { pause, within } from '../../host/pause.ts';
 import { DEFAULT_PATIENCE, type Patience } from '../../core/timings.ts';
 import { groupsLeft } from './control-groups.ts';
@@ -151,7 +150,7 @@ async function connectOnceReady(socketPath: string, runner: WatchedProcess, dead
 
 function tryConnect(socketPath: string): Promise<Socket | Error> {
   return new Promise((resolve) => {
-    const socket = connectLending(socketPath);
+    const socket = connect(socketPath);
     socket.once('connect', () => {
       socket.removeListener('error', resolve);
       resolve(socket);

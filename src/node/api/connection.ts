@@ -1,7 +1,7 @@
+import { connect } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
 import { withoutShims } from '../../base/shim-folders.ts';
-import { connectLending } from '../../host/lent-reads.ts';
 import { FrameSocket } from '../../adapters/process/frame-socket.ts';
 import { MeshError, messageOf, systemCodeOf, type ErrorCode } from '../../base/errors.ts';
 import { ownCommand } from '../../base/own-command.ts';
@@ -221,7 +221,7 @@ class Wire {
 export function openConnection(controlSocket: string, client: ApiHello['client']): Promise<ApiConnection> {
   const wire = new Wire();
   return new Promise((resolve, reject) => {
-    const socket = connectLending(socketAddress(controlSocket));
+    const socket = connect(socketAddress(controlSocket));
     const timer = setTimeout(() => {
       reject(new MeshError('timeout', noAnswerText()));
       channel.close('no hello');

@@ -323,16 +323,12 @@ class ControlSession {
 
   /** Sends a message. If an answer is too large for a frame, only its request fails. */
   #send(message: ApiDaemonMessage): void {
-    if (this.#channel.closed || this.#channel.sendControl(message, mayWait(message))) return;
+    if (this.#channel.closed || this.#channel.sendControl(message)) return;
     this.#log.error('an answer is larger than a frame', { kind: message.t });
     if (!('id' in message)) return this.#channel.close('a message larger than a frame');
     this.#answerError(message.id, { code: 'limit', message: `the answer is larger than ${FRAME_BYTES_MAX} bytes` });
   }
 }
-
-/** Whether a message may wait some milliseconds, to be written with the next one, which mostly follows at once. */
-const mayWait = (message: ApiDaemonMessage): boolean =>
-  message.t === 'event' && (message.event.kind !== 'state' || message.event.state === 'queued');
 
 export interface NestingBook {
   /** How many jobs a job is inside of. Null unless the job runs here, or was submitted here and is unfinished. */

@@ -197,7 +197,6 @@ export class LinkTable {
     const mux = new StreamMux(
       (header, payload) => link.sendBulk(header, payload),
       link.dialledByUs ? 'first' : 'second',
-      { copies: true },
     );
     const { protocol, ownPaths, peerIncarnation: instance, remoteAddress } = link;
     const send = (message: object): boolean => link.sendControl(JSON.stringify(messageFor(protocol, message)));

@@ -49,8 +49,6 @@ export interface SessionOptions {
   readonly visible: readonly string[];
   /** The home of the account that runs commands. */
   readonly accountHome: string;
-  /** Called when the job is likely to start within moments, so that the runner can get ready. */
-  readonly expect: () => void;
   readonly post: (input: LeaseInput) => void;
   readonly filler: (from: NodeId, open: WsOpen, link: WorkspaceLink) => Filler;
 }
@@ -166,7 +164,6 @@ export class WorkspaceSession {
     const programs = await programsOf(wish.t === 'ws.tree' ? (wish.programs ?? []) : [], this.#options);
     if (this.#isOver) return null;
     const filling = this.#fill(workspace, early, programs);
-    if (wish.prepare.length === 0) this.#options.expect();
     const filled = await filling;
     if (!filled.ok) return filled.error;
     if (this.#isOver) return null;

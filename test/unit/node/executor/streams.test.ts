@@ -75,7 +75,6 @@ function rig(windowBytes = STREAM_WINDOW_BYTES) {
       heardAtMs: 0,
       mux: runnerWire.first,
       run: (request, handlers) => Object.assign(run, { request, handlers }),
-      expect: () => undefined,
       cancel: () => undefined,
       kept: [],
       adopt: () => undefined,
