@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type ProjectConfig, type TestSpecification } from 'vitest/node';
+import { noteSkipped, remedyFor } from './test/fixtures/machine-needs.ts';
 
 /** What takes longest begins first, since it would run on alone: tests of real machines, then of real daemons. */
 const FIRST = ['netns', 'e2e/cli-ending', 'e2e', 'mesh', 'contract'];
@@ -17,17 +18,20 @@ class LongestFirst extends BaseSequencer {
 
 const RUN_FOLDER = 'test/fixtures/run-folder.ts';
 
-/** Test files, by what they need of Linux. Other systems skip them, and scripts/test says so. */
-const NEEDS_LINUX = JSON.parse(readFileSync(new URL('test/needs-linux.json', import.meta.url), 'utf8')) as Record<
-  string,
-  string[]
->;
-const SKIPPED = process.platform === 'linux' ? [] : Object.values(NEEDS_LINUX).flat();
+/** Test files, by what all their tests need. Where the machine lacks that, they are left out, and scripts/test says so. */
+const NEEDS = JSON.parse(readFileSync(new URL('test/needs.json', import.meta.url), 'utf8')) as Record<string, string[]>;
+const SKIPPED = Object.entries(NEEDS).flatMap(([need, files]) => {
+  const remedy = remedyFor(need);
+  if (remedy === null) return [];
+  noteSkipped(need, remedy, files);
+  return files;
+});
 
 /** Vite does not know `with { type: 'text' }`, by which the sources import shell code. */
 const shellFiles = {
   name: 'shell-files',
-  load: (id: string) => (/\.(sh|zsh|fish)$/.test(id) ? `export default ${JSON.stringify(readFileSync(id, 'utf8'))}` : null),
+  load: (id: string) =>
+    /\.(sh|zsh|fish)$/.test(id) ? `export default ${JSON.stringify(readFileSync(id, 'utf8'))}` : null,
 };
 
 /** One project per suite, so that `vitest run --project unit` runs that suite alone. */
@@ -37,6 +41,7 @@ const suite = (name: string, timeoutMs: number, more: Partial<ProjectConfig>) =>
     name,
     include: [`test/${name}/**/*.test.ts`],
     globalSetup: [RUN_FOLDER],
+    setupFiles: ['test/fixtures/worker-title.ts'],
     testTimeout: timeoutMs,
     hookTimeout: timeoutMs,
     // One second, as it is usual, is short on a busy machine.

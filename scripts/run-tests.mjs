@@ -1,6 +1,15 @@
 // Runs the checks and the test suites, and closes with "N passed, N failed". Called by scripts/test.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import {
+  appendFileSync,
+  chmodSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suitesTouchedBy } from './touched-suites.mjs';
@@ -49,6 +58,10 @@ if (process.platform === 'darwin') environment.TMPDIR = realpathSync('/tmp');
 const work = mkdtempSync(join(tmpdir(), 'meshwork-test-'));
 // Some suites run what is installed there as other users.
 chmodSync(work, 0o755);
+/** Has a line of JSON for each need of a test file that this machine does not meet: see test/fixtures/machine-needs.ts. */
+const skippedList = join(work, 'skipped.jsonl');
+writeFileSync(skippedList, '');
+environment.TEST_SKIPPED_LIST = skippedList;
 const failures = [];
 let passed = 0;
 let failed = 0;
@@ -171,7 +184,12 @@ function changedFiles() {
 
 async function checkShellFiles() {
   if (spawnSync('shellcheck', ['--version']).status !== 0) {
-    console.log('\nSkipped the check of shell scripts: install shellcheck, as by apt or brew.');
+    const skipped = {
+      need: 'shellcheck',
+      remedy: 'install the package shellcheck',
+      files: ['the check of shell scripts'],
+    };
+    appendFileSync(skippedList, `${JSON.stringify(skipped)}\n`);
     return;
   }
   const files = readdirSync('src', { recursive: true }).filter((file) => file.endsWith('.sh'));
@@ -215,18 +233,26 @@ async function testChanged(node) {
   if (suites.length > 0) await test('tests of the built product', node, suites);
 }
 
+function printSkipped() {
+  const filesByNeed = new Map();
+  for (const line of readFileSync(skippedList, 'utf8').split('\n').filter(Boolean)) {
+    const { need, remedy, files } = JSON.parse(line);
+    const title = `Skipped for lack of ${need}: ${remedy}.`;
+    filesByNeed.set(title, new Set([...(filesByNeed.get(title) ?? []), ...files]));
+  }
+  for (const title of [...filesByNeed.keys()].toSorted())
+    console.log(`\n${title}\n  ${[...filesByNeed.get(title)].toSorted().join(' ')}`);
+}
+
 try {
   const node = process.execPath;
   await check('build', node, ['scripts/build.mjs']);
   if (agents) await testAgents(node);
   else if (arm64) await testArm64(node);
   else await testAll(node);
+  printSkipped();
 } finally {
   rmSync(work, { recursive: true, force: true });
-}
-if (process.platform !== 'linux' && !agents) {
-  for (const [what, files] of Object.entries(JSON.parse(readFileSync('test/needs-linux.json', 'utf8'))))
-    console.log(`\nSkipped, since they need ${what}: ${files.join(' ')}`);
 }
 if (failures.length > 0) console.log(`\nFailed: ${failures.join('; ')}`);
 console.log(`\n${passed} passed, ${failed} failed`);

@@ -15,8 +15,8 @@ const patternOf = (glob: string): RegExp =>
       .replace(/!(\(.*\))/, '(?!$1\\.)[^/]*')}$`,
   );
 
-it('the suites that macOS runs need no program of Linux: else list them in test/needs-linux.json', () => {
-  const listed = JSON.parse(readFileSync('test/needs-linux.json', 'utf8')) as Record<string, string[]>;
+it('the suites that macOS runs need no program of Linux: else list them in test/needs.json', () => {
+  const listed = JSON.parse(readFileSync('test/needs.json', 'utf8')) as Record<string, string[]>;
   const skipped = [RUNS_NO_LINES, ...Object.values(listed).flat().map(patternOf)];
   const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
     .map((file) => `test/${file}`)

@@ -5,9 +5,10 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { copyPackage } from '../../src/front/cli/add/own-package.ts';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { CLI, isAlive, startProgram, TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
 import { soak, sized } from '../fixtures/soak.ts';
-import { SshMachine, withoutNetwork, withoutSshd } from '../fixtures/ssh-machine.ts';
+import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 const SETTINGS = { MESHWORK_LISTEN: '127.0.0.1:0', MESHWORK_MDNS: 'off', MESHWORK_SLOTS: '2' };
@@ -34,7 +35,7 @@ function machineAndNode(alone: boolean) {
   return made;
 }
 
-describe.skipIf(withoutSshd !== '')(`add, where the port is open${withoutSshd}`, () => {
+describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
   const made = machineAndNode(false);
 
   it.each(['-oProxyCommand=touch /tmp/x', 'a b', 'ada@-l', '\u001B[2J'])('refuses %j as a host', async (host) => {
@@ -179,9 +180,7 @@ describe.skipIf(withoutSshd !== '')(`add, where the port is open${withoutSshd}`,
   });
 });
 
-const lacks = withoutNetwork();
-
-describe.skipIf(lacks !== '')(`add, where only ssh reaches the machine${lacks}`, () => {
+describe.skipIf(lacks('sshd', 'network namespaces'))('add, where only ssh reaches the machine', () => {
   let agent: ChildProcess | null = null;
   afterAll(() => void agent?.kill());
   const made = machineAndNode(true);

@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,6 +12,7 @@ import {
   type TestFacts,
   type TestNode,
 } from '../fixtures/nodes.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { soak } from '../fixtures/soak.ts';
 
 /** Where commands go in a mesh of real daemons, as told by `run --json` and `explain --json`. */
@@ -269,11 +269,8 @@ describe('the same platform', () => {
 });
 
 /** Another machine has other files at the same paths: here, a daemon in a mount namespace of its own. */
-const unshared = spawnSync('bash', ['-c', 'unshare --mount mount -t tmpfs none /mnt']);
-const whyNot = unshared.status === 0 ? '' : ` (skipped: no mount namespace here: ${String(unshared.stderr).trim()})`;
-if (whyNot !== '') process.stderr.write(`other files at the same path${whyNot}\n`);
 
-describe.skipIf(whyNot !== '')(`other files at the same path${whyNot}`, () => {
+describe.skipIf(lacks('mount namespaces'))('other files at the same path', () => {
   let base = '';
   let checkout = '';
   let plain = '';

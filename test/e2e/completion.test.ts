@@ -1,7 +1,7 @@
-import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { lacks } from '../fixtures/needs.ts';
 import { CLI, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
 
 /** Each shell completes a line with the script that `meshwork completion` prints for it. */
@@ -24,9 +24,6 @@ beforeAll(async () => {
   }
 });
 afterAll(() => mesh.stop());
-
-const lacks = (shell: string): boolean => spawnSync(shell, ['--version']).error !== undefined;
-const titleOf = (shell: string): string => (lacks(shell) ? `${shell} (which this machine lacks)` : shell);
 
 const quoted = (word: string): string => `'${word}'`;
 
@@ -51,8 +48,8 @@ const LINES: readonly [line: string, found: readonly string[], not: string][] = 
   ['meshwork run ech', ['echo'], 'deep.txt'],
 ];
 
-describe.each(Object.entries(ASK).map(([shell, wordsFor]) => ({ shell, wordsFor, title: titleOf(shell) })))(
-  '$title',
+describe.each(Object.entries(ASK).map(([shell, wordsFor]) => ({ shell, wordsFor })))(
+  '$shell',
   ({ shell, wordsFor }) => {
     it.skipIf(lacks(shell)).each(LINES)('completes %j', async (line, found, not) => {
       const ran = await startProgram(shell, wordsFor(line.split(' ')), { cwd: folder, env }).done;
@@ -66,7 +63,7 @@ describe.each(Object.entries(ASK).map(([shell, wordsFor]) => ({ shell, wordsFor,
   },
 );
 
-it.skipIf(lacks('zsh'))(`${titleOf('zsh')} completes at a terminal`, async () => {
+it.skipIf(lacks('zsh'))('zsh completes at a terminal', async () => {
   const typed = startProgram('script', ['-qec', 'zsh -f -i', '/dev/null'], { cwd: folder, env, input: 'pipe' });
   typed.child.stdin?.write('PS1="> "; autoload -U compinit; compinit -D -u; source ./zsh; echo rea""dy\n');
   const shows = (text: string) =>

@@ -13,6 +13,7 @@ import {
   until,
   type RunOptions,
 } from '../fixtures/nodes.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 
 interface Check {
@@ -215,7 +216,7 @@ test('a start that failed is told until a later one succeeds', async () => {
   expect(await daemonFault()).toBe('does not run');
 });
 
-test('a full disk is named with what is free and what should be', async () => {
+test.skipIf(lacks('mount namespaces'))('a full disk is named with what is free and what should be', async () => {
   const home = mesh.folder('small-disk');
   const script = 'mount -t tmpfs -o mode=700,size=20m tmpfs "$0" && head -c 19m /dev/zero > "$0/fill"; exec "$@"';
   const words = [process.execPath, CLI, '--home', home, '--json', 'doctor'];

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
+import { isLacking } from '../fixtures/needs.ts';
 import { TestMesh } from '../fixtures/nodes.ts';
 import { secluded, TypedLine } from '../fixtures/same-line.ts';
 import { someOf } from '../fixtures/soak.ts';
@@ -113,6 +114,7 @@ describe.each(someOf(Object.entries(CASES), 2))('%s', (name, { files, prepare, m
         return new TypedLine(mesh, name.replaceAll(/\W+/g, '-').slice(0, 10), files, prepare);
       } catch (error) {
         if (mayLack === undefined) throw error;
+        isLacking(mayLack, 'connect this machine to one');
         return skip(mayLack);
       }
     })();

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, chownSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { lacks } from '../fixtures/needs.ts';
 import { CLI, run } from '../fixtures/nodes.ts';
 import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 
@@ -89,7 +90,7 @@ vm.Script = class extends vm.Script {
     expect(start()).toBe('none');
   });
 
-  it.runIf(process.geteuid?.() === 0)('is not used if its folder belongs to another account', () => {
+  it.skipIf(lacks('root'))('is not used if its folder belongs to another account', () => {
     const { folder, start } = filled();
     chownSync(folder, 1, 1);
     expect(start()).toBe('none');

@@ -16,9 +16,10 @@ import {
   startProgram,
   until,
 } from '../fixtures/nodes.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
-import { lacks, ranOn, UnlikeMachines } from '../fixtures/unlike-machines.ts';
+import { ranOn, UnlikeMachines } from '../fixtures/unlike-machines.ts';
 
 const flagOf = (mac: ImitatedMac): string => join(mac.folder, 'is-holding');
 

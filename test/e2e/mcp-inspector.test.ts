@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { isLacking } from '../fixtures/needs.ts';
 import { CLI, run, startProgram } from '../fixtures/nodes.ts';
 import { soak } from '../fixtures/soak.ts';
 
@@ -31,7 +32,7 @@ beforeAll(async () => {
   } catch (error) {
     missing = String(error);
   }
-  if (missing !== null) console.warn(`not tested with MCP Inspector: ${missing}`);
+  isLacking('MCP Inspector', missing);
 });
 
 afterAll(async () => {

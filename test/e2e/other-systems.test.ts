@@ -1,8 +1,9 @@
-import { execFileSync, spawnSync } from 'node:child_process';
-import { copyFileSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
@@ -10,8 +11,6 @@ import { TypedLine } from '../fixtures/same-line.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 
 const BUSYBOX = '/usr/bin/busybox';
-const canImitate = existsSync(BUSYBOX) && process.getuid?.() === 0 && spawnSync('unshare', ['-m', 'true']).status === 0;
-if (!canImitate) console.warn('Tests of Alpine and NixOS are skipped, since they need root and the package busybox.');
 
 /** The words that start a daemon for which /usr/bin has only BusyBox's `programs`, git and Node.js, and /usr/sbin nothing. */
 function withOnly(folder: string, programs: readonly string[], path = '/usr/bin'): string[] {
@@ -40,7 +39,7 @@ function launchers(root: string): Record<string, string[]> {
   };
 }
 
-describe.runIf(canImitate)('a node with the programs of another Linux', () => {
+describe.skipIf(lacks('busybox'))('a node with the programs of another Linux', () => {
   let mesh: TestMesh;
   let project: TypedLine;
   beforeAll(async () => {

@@ -2,6 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { isLacking } from '../fixtures/needs.ts';
 import { cleanEnv, TestMesh, TREE_GONE_MS_MAX, until, type StatusJson } from '../fixtures/nodes.ts';
 import { soak } from '../fixtures/soak.ts';
 
@@ -129,38 +130,41 @@ describe('a new work tree', () => {
 
 /** Not what rustup puts on the PATH: that looks for its toolchains in the user's home. */
 const rust = spawnSync('rustc', ['--print', 'sysroot'], { encoding: 'utf8' }).stdout?.trim() ?? '';
-describe.runIf(rust !== '')('a new work tree of a Rust project (where cargo is installed)', () => {
-  it('gets what another one has built there, and builds from its own sources', async () => {
-    const root = mesh.folder('rust');
-    const crates = mesh.folder('crates');
-    put(crates, {
-      'word/Cargo.toml': '[package]\nname = "word"\nversion = "1.0.0"\nedition = "2021"\n',
-      'word/src/lib.rs': 'pub fn word() -> u8 { 1 }\n',
-      'word/.cargo-checksum.json': { files: {}, package: null },
+describe.skipIf(isLacking('Rust', rust === '' ? 'install the package cargo' : null))(
+  'a new work tree of a Rust project',
+  () => {
+    it('gets what another one has built there, and builds from its own sources', async () => {
+      const root = mesh.folder('rust');
+      const crates = mesh.folder('crates');
+      put(crates, {
+        'word/Cargo.toml': '[package]\nname = "word"\nversion = "1.0.0"\nedition = "2021"\n',
+        'word/src/lib.rs': 'pub fn word() -> u8 { 1 }\n',
+        'word/.cargo-checksum.json': { files: {}, package: null },
+      });
+      put(root, {
+        '.gitignore': 'target\n',
+        '.cargo/config.toml': `[source.crates-io]\nreplace-with = "here"\n[source.here]\ndirectory = "${crates}"\n`,
+        'Cargo.toml': '[package]\nname = "app"\nversion = "0.1.0"\nedition = "2021"\n[dependencies]\nword = "1"\n',
+        'src/main.rs': 'fn main() { println!("{} main", word::word()); }\n',
+      });
+      const git = (...words: readonly string[]): string =>
+        here(root, 'git', '-c', 'user.name=t', '-c', 'user.email=t@example.org', ...words);
+      git('init', '-q');
+      const build = (cwd: string): Promise<Answer> => onPeer(cwd, `PATH=${rust}/bin:$PATH cargo run --offline 2>&1`);
+      const first = await build(root);
+      expect(first).toMatchObject({ return_code: 0, stdout: expect.stringMatching(/Compiling word.*1 main/s) });
+      git('add', '-A');
+      git('commit', '-q', '-m', 'first');
+      const linked = join(mesh.folder('rust-linked'), 'feature');
+      git('worktree', 'add', '-q', '-b', 'feature', linked);
+      put(linked, { 'src/main.rs': 'fn main() { println!("{} edit", word::word()); }\n' });
+      const second = await build(linked);
+      expect(second.notices).toContainEqual(expect.stringMatching(/^copied there from another work tree: target \(/));
+      expect(second.stdout).toMatch(/Compiling app.*1 edit/s);
+      expect(second.stdout).not.toContain('Compiling word');
     });
-    put(root, {
-      '.gitignore': 'target\n',
-      '.cargo/config.toml': `[source.crates-io]\nreplace-with = "here"\n[source.here]\ndirectory = "${crates}"\n`,
-      'Cargo.toml': '[package]\nname = "app"\nversion = "0.1.0"\nedition = "2021"\n[dependencies]\nword = "1"\n',
-      'src/main.rs': 'fn main() { println!("{} main", word::word()); }\n',
-    });
-    const git = (...words: readonly string[]): string =>
-      here(root, 'git', '-c', 'user.name=t', '-c', 'user.email=t@example.org', ...words);
-    git('init', '-q');
-    const build = (cwd: string): Promise<Answer> => onPeer(cwd, `PATH=${rust}/bin:$PATH cargo run --offline 2>&1`);
-    const first = await build(root);
-    expect(first).toMatchObject({ return_code: 0, stdout: expect.stringMatching(/Compiling word.*1 main/s) });
-    git('add', '-A');
-    git('commit', '-q', '-m', 'first');
-    const linked = join(mesh.folder('rust-linked'), 'feature');
-    git('worktree', 'add', '-q', '-b', 'feature', linked);
-    put(linked, { 'src/main.rs': 'fn main() { println!("{} edit", word::word()); }\n' });
-    const second = await build(linked);
-    expect(second.notices).toContainEqual(expect.stringMatching(/^copied there from another work tree: target \(/));
-    expect(second.stdout).toMatch(/Compiling app.*1 edit/s);
-    expect(second.stdout).not.toContain('Compiling word');
-  });
-});
+  },
+);
 
 describe('what cannot be prepared', () => {
   it('is refused, with the output of what failed; nothing of the command has run', async () => {

@@ -7,8 +7,9 @@ import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { NodeId } from '../../src/base/ids.ts';
-import { caselessDisk, whyNoCaselessDisk } from '../fixtures/caseless-disk.ts';
+import { caselessDisk, lacksCaselessDisk } from '../fixtures/caseless-disk.ts';
 import { filesOf, namesIn } from '../fixtures/folder-state.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { sleepWords, startProgram, until } from '../fixtures/nodes.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 import type { PlayedProject, ProjectFiles } from '../fixtures/played-project.ts';
@@ -35,9 +36,6 @@ build/%.o: %.c
 };
 const NEW_VERSION = "echo 'int version = 2;' > version.c";
 
-const lacks = (...programs: string[]): boolean =>
-  programs.some((program) => spawnSync('sh', ['-c', `command -v ${program}`]).status !== 0);
-
 describe('builds', () => {
   it('take in a source that was changed there before a test run, although `make` ran here meanwhile', async () => {
     const p = await mesh.project(C);
@@ -63,10 +61,7 @@ describe('builds', () => {
   it.for(['here', 'mac'] as const)(
     'of two platforms stay apart and warm, if %s builds first',
     async (first, { skip }) => {
-      skip(
-        lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'),
-        'foreign machine code needs gcc-aarch64-linux-gnu and qemu-user',
-      );
+      skip(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'));
       const p = await mesh.project(C);
       const build = {
         here: (): Promise<string> => p.here.only('make -s; build/app'),
@@ -104,7 +99,7 @@ describe('builds', () => {
   });
 
   it('of cargo on such a node do not make `cargo run` here use the other path', async ({ skip }) => {
-    skip(lacks('cargo'), 'cargo is not installed');
+    skip(lacks('cargo'));
     const p = await mesh.project({
       'Cargo.toml': '[package]\nname="app"\nversion="0.1.0"\nedition="2021"\n',
       'Cargo.lock': 'version = 3\n[[package]]\nname = "app"\nversion = "0.1.0"\n',
@@ -243,17 +238,16 @@ describe('hard links', () => {
 
 describe('a disk here that ignores case', () => {
   const BOOT = { 'boot.c': 'c\n', 'boot.S': 'source\n', '.gitignore': '*.log\n' };
-  const why = whyNoCaselessDisk();
-  if (why !== null) console.warn(`Skipped: ${why}.`);
+  const isSkipped = lacksCaselessDisk();
 
-  it.skipIf(why !== null)('takes a change of spelling there as a rename', async () => {
+  it.skipIf(isSkipped)('takes a change of spelling there as a rename', async () => {
     const p = await mesh.project(BOOT, join(await caselessDisk(), 'project'));
     const { changes } = await p.run('n1', 'mv boot.c Boot.c');
     expect([namesIn(p.root).filter((name) => name.endsWith('.c')), changes.conflicts]).toEqual([['Boot.c'], []]);
     expect((await p.run('n1', 'ls *.c; cat Boot.c')).stdout).toBe('Boot.c\nc\n');
   });
 
-  it.skipIf(why !== null)('leaves boot.s beside boot.S there, names it, and deletes neither', async () => {
+  it.skipIf(isSkipped)('leaves boot.s beside boot.S there, names it, and deletes neither', async () => {
     const p = await mesh.project(BOOT, join(await caselessDisk(), 'project'));
     expect((await p.run('n1', 'echo made > boot.s')).notices.join('\n')).toContain('boot.s');
     expect([(await p.run('n1', 'cat boot.S boot.s')).stdout, p.text('boot.S')]).toEqual(['source\nmade\n', 'source\n']);

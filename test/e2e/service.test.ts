@@ -10,13 +10,14 @@ import {
   type ServiceAccount,
 } from '../fixtures/service-managers.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
+import { isLacking } from '../fixtures/needs.ts';
 import { CLI, until, type StatusJson } from '../fixtures/nodes.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 import { soak } from '../fixtures/soak.ts';
 
 /** A node that starts with its machine, from `service install` to `leave --purge`: each test goes on where the last one ended. */
 const isReal = await canRunManager();
-const whyNot = isReal ? '' : ' (skipped: no user manager can be run here, which takes root, systemd and cgroup v2)';
+isLacking('a real systemd', isReal ? null : 'run scripts/test as root on a Linux with systemd and cgroup v2');
 
 /** Opened before the tests of a group, and closed after them with its node. */
 function accountFor(open: () => Promise<ServiceAccount | null>) {
@@ -58,7 +59,7 @@ function accountFor(open: () => Promise<ServiceAccount | null>) {
 
 describe.each([
   { manager: 'a stand-in for systemd', open: mockedAccount, isSkipped: isReal && !soak },
-  { manager: `a real systemd${whyNot}`, open: realAccount, isSkipped: !isReal },
+  { manager: 'a real systemd', open: realAccount, isSkipped: !isReal },
 ])('with $manager', ({ open, isSkipped }) => {
   if (isSkipped) {
     it.skip(isReal ? 'runs under --soak, since a real systemd is tried' : 'needs a systemd that runs', () => undefined);

@@ -3,14 +3,15 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, symlinkSy
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { CLI, run, type RunOptions, startProgram, TestMesh, TestNode, until } from '../fixtures/nodes.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
-import { hasSlurm, TestSlurm } from '../fixtures/slurm.ts';
+import { TestSlurm } from '../fixtures/slurm.ts';
 
 const ON = ['--on', 'hpc'];
 const FILES = { 'a.txt': 'one\n', 'sub/b.txt': 'two\n' };
 
-describe.runIf(hasSlurm())('a Slurm cluster as one node', () => {
+describe.skipIf(lacks('Slurm'))('a Slurm cluster as one node', () => {
   let slurm: TestSlurm;
   let mesh: TestMesh;
   let project: TypedLine;

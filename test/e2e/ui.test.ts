@@ -14,6 +14,7 @@ import { CHROMIUM, startBrowser } from '../fixtures/browser.ts';
 import { FIREFOX, firefoxTab } from '../fixtures/firefox.ts';
 import { jobRecord } from '../fixtures/job-record.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { CLI, type Running, type RunOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -110,7 +111,7 @@ describe('the server', () => {
     await expect.poll(() => existsSync(dirname(file))).toBe(false);
   });
 
-  it.skipIf(FIREFOX === undefined)('lets Firefox reload the page to which that file has led it', async () => {
+  it.skipIf(lacks('firefox-esr'))('lets Firefox reload the page to which that file has led it', async () => {
     const told = join(mesh.root, 'firefox.args');
     const BROWSER = writeScript(join(mesh.root, 'opener'), `printf %s "$*" > ${told}.new; mv ${told}.new ${told}`);
     await serve(desk, [], { env: { BROWSER } });
@@ -129,7 +130,7 @@ describe('the server', () => {
   });
 });
 
-describe.skipIf(CHROMIUM === undefined)('the page', () => {
+describe.skipIf(lacks('chromium'))('the page', () => {
   let browser: Browser;
   let page: Page;
   const faults: string[] = [];

@@ -4,12 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { MIB } from '../../src/base/units.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { CLI, processesAt, startProgram, TestMesh, until, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
 import { sized } from '../fixtures/soak.ts';
-import { SshMachine, withoutNetwork } from '../fixtures/ssh-machine.ts';
+import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
-
-const lacks = withoutNetwork();
 
 const isLinkedTo =
   (peer: string) =>
@@ -18,7 +17,7 @@ const isLinkedTo =
 
 const sha = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
-describe.skipIf(lacks !== '')(`a node whose port only ssh reaches${lacks}`, () => {
+describe.skipIf(lacks('sshd', 'network namespaces'))('a node whose port only ssh reaches', () => {
   let mesh: TestMesh;
   let box: SshMachine;
   let desk: TestNode;

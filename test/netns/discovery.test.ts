@@ -6,16 +6,15 @@ import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
-import { createLan, netnsUnavailable, type Lan, type LanHost } from '../fixtures/netns.ts';
-import { startAvahi } from '../fixtures/avahi.ts';
+import { isLacking } from '../fixtures/needs.ts';
+import { createLan, type Lan, type LanHost } from '../fixtures/netns.ts';
+import { lacksAvahi, startAvahi } from '../fixtures/avahi.ts';
 import { soak } from '../fixtures/soak.ts';
 
 const PORT = 47_470;
 const FORGED_NAMES = 5000;
 const BUSY_MS_MAX = 250;
 const WORKER_URL = pathToFileURL('dist/mdns-worker.js').href;
-const unavailable = netnsUnavailable();
-if (unavailable !== null) console.log(`skipped: discovery between network namespaces: ${unavailable}`);
 
 const folder = mkdtempSync(join(tmpdir(), 'meshwork-netns-'));
 const program = join(folder, 'discovery-probe.mjs');
@@ -73,7 +72,7 @@ class Probe {
 
 const hintOf = (host: LanHost): string => `${idOf(host).slice(0, 1)} ${host.address}:${PORT}`;
 
-describe.skipIf(unavailable !== null)('discovery between network namespaces', () => {
+describe('discovery between network namespaces', () => {
   let lan: Lan;
 
   beforeAll(async () => {
@@ -100,8 +99,8 @@ describe.skipIf(unavailable !== null)('discovery between network namespaces', ()
       await until(() => expect(probe.state?.kind).toBe('running'));
     }
 
+    context.skip(lacksAvahi());
     const avahi = await startAvahi(lan.host(3), folder);
-    if (typeof avahi === 'string') return context.skip(`avahi: ${avahi}`);
     let text = '';
     const resolved = async (): Promise<string[]> => {
       text = await avahi.browse('_meshwork._tcp');
@@ -197,8 +196,7 @@ describe.skipIf(unavailable !== null)('discovery between network namespaces', ()
     lan.setCable(b, true);
     await until(() => expect(unplugged.state?.kind).toBe('running'));
 
-    const reason = lan.blockMulticastAt(a);
-    if (reason !== null) return context.skip(`firewall: ${reason}`);
+    context.skip(isLacking('a firewall', lan.blockMulticastAt(a)));
     const probe = new Probe(a);
     await until(() => expect(probe.state?.message).toMatch(/eth0: (cannot send multicast|multicast seems)/));
     expect(probe.hints).toEqual([]);

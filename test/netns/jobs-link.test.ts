@@ -18,8 +18,8 @@ const LINES_SOAK = 23_500_000;
 const LINES = 6_000_000;
 const ROUNDS = soak ? 20 : 1;
 
-const pair = new LanPair('jobs across a link that is cut');
-const { unavailable, set } = pair;
+const pair = new LanPair();
+const { set } = pair;
 if (!soak) console.log('once with 46 MB, cut for 5 s; 20 times with 200 MB, and a cut of 30 s, under --soak');
 
 /** Resident memory of the daemons: the most that each grew since this was called. */
@@ -42,7 +42,7 @@ function watchMemory(): { readonly grown: () => number; readonly stop: () => voi
   };
 }
 
-describe.skipIf(unavailable !== null)('the link is cut for 5 s in the middle of much output', () => {
+describe('the link is cut for 5 s in the middle of much output', () => {
   it.each(Array.from({ length: ROUNDS }, (_, i) => i + 1))(
     'what the reader gets is identical, it ran once, the daemons stay small (%i)',
     async (round) => {
@@ -84,7 +84,7 @@ describe.skipIf(unavailable !== null)('the link is cut for 5 s in the middle of 
   );
 });
 
-describe.skipIf(unavailable !== null)('the link is cut for so long that each holds the other dead', () => {
+describe('the link is cut for so long that each holds the other dead', () => {
   it.each(soak ? [12_000, LONG_CUT_MS] : [12_000])('jobs that end meanwhile and after %i ms', async (cutMs) => {
     const { a, b, nodes } = pair;
     const [shown, kept, after] = [1, 2, 3].map(() => new GatedCommand(set.folder));

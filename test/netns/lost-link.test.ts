@@ -3,11 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
-import { netnsUnavailable } from '../fixtures/netns.ts';
 import { until } from '../fixtures/nodes.ts';
-
-const unavailable = netnsUnavailable();
-if (unavailable !== null) console.log(`skipped: lost links: ${unavailable}`);
 
 const AWAY = /tower is out of reach; if it stays so, its foreground commands end in (\d+) s/;
 
@@ -31,7 +27,7 @@ function machines(env: Readonly<Record<string, string>> = {}) {
 const commandsIn = (text: string): string[] => [...text.matchAll(/`([^`]+)`/g)].map(([, command = '']) => command);
 const lastLineOf = (text: string): string => text.trimEnd().split('\n').at(-1) ?? '';
 
-describe.skipIf(unavailable !== null)('a link that is cut for ten seconds', () => {
+describe('a link that is cut for ten seconds', () => {
   const { peer, begin, cut } = machines();
 
   it('is told by run, jobs and status, and loses no output, input, change or exit code', async () => {
@@ -67,7 +63,7 @@ describe.skipIf(unavailable !== null)('a link that is cut for ten seconds', () =
   });
 });
 
-describe.skipIf(unavailable !== null)('a link that is cut for good', () => {
+describe('a link that is cut for good', () => {
   const { peer, begin, cut } = machines({ MESHWORK_JOBS_RECONNECT_S: '20' });
 
   it('ends with the one command that helps, and the late result is told once', async () => {

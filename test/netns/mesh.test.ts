@@ -1,9 +1,9 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { startAvahi } from '../fixtures/avahi.ts';
+import { lacksAvahi, startAvahi } from '../fixtures/avahi.ts';
 import { fullMesh, NodeSet, processesWith, until, type TestNode } from '../fixtures/mesh-nodes.ts';
-import { createLan, netnsUnavailable, type Lan, type LanHost } from '../fixtures/netns.ts';
+import { createLan, type Lan, type LanHost } from '../fixtures/netns.ts';
 import { soak } from '../fixtures/soak.ts';
 
 const PORT = 47_470;
@@ -15,9 +15,6 @@ const PARTITION_MS = 12_000;
 const DEAD_AFTER_SUSPECT_MS = 4_000;
 /** A late timer, or one that was armed by an earlier word of it. */
 const EARLY_MS_MAX = 500;
-
-const unavailable = netnsUnavailable();
-if (unavailable !== null) console.log(`skipped: the mesh between network namespaces: ${unavailable}`);
 
 let lan: Lan;
 let set: NodeSet;
@@ -63,7 +60,7 @@ afterEach(async () => {
   await lan.close();
 }, 90_000);
 
-describe.skipIf(unavailable !== null)('three machines on one LAN', () => {
+describe('three machines on one LAN', () => {
   it('started with no addresses they see each other nearby, link once paired, and find each other again', async (context) => {
     lan = createLan(4);
     set = new NodeSet();
@@ -89,8 +86,8 @@ describe.skipIf(unavailable !== null)('three machines on one LAN', () => {
     await forgetAddresses(nodes);
     await fullMesh(nodes);
 
+    context.skip(lacksAvahi());
     const avahi = await startAvahi(lan.host(3), set.folder);
-    if (typeof avahi === 'string') return context.skip(`avahi: ${avahi}`);
     await until('avahi resolves all three', END_MS_MAX, async () => {
       const lines = (await avahi.browse('_meshwork._tcp')).split('\n').filter((line) => line.startsWith('='));
       const found = new Set(lines.map((line) => line.split(';')).map((fields) => `${fields[7]}:${fields[8]}`));
@@ -157,7 +154,7 @@ describe.skipIf(unavailable !== null)('three machines on one LAN', () => {
   });
 });
 
-describe.skipIf(unavailable !== null)('a LAN that breaks and heals', () => {
+describe('a LAN that breaks and heals', () => {
   it('a partition: each side holds the other dead, and after it the views agree', async () => {
     lan = createLan(3);
     set = new NodeSet();

@@ -33,9 +33,9 @@ const GOES_ON_BYTES = MIB;
 
 const seed = Math.floor(Math.random() * 2 ** 31);
 
-const pair = new LanPair('a project across a link that is cut');
-const { unavailable, set } = pair;
-if (unavailable === null) console.log(`cuts of a transfer: seed ${seed}`);
+const pair = new LanPair();
+const { set } = pair;
+console.log(`cuts of a transfer: seed ${seed}`);
 if (!soak) console.log('no cut is so long that the link is given up; two of ten are under --soak');
 
 /** Connections reset at both ends · silence that TCP gets over · silence until the link is given up. */
@@ -121,7 +121,7 @@ async function cutTenTimes({ sender, receiver, bytes, random, isUnderWay }: Tran
   return crossed;
 }
 
-describe.skipIf(unavailable !== null)('cut at ten random points', () => {
+describe('cut at ten random points', () => {
   it('a project on its way there arrives whole, little of it is sent twice, and the command runs once', async () => {
     const random = seededRandom(seed);
     const root = join(set.folder, 'project');

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { currentUser, type ExecUser, parsePasswd, resolveExecUser } from '../../../../src/adapters/os/exec-user.ts';
 import { captureLoginEnvironment, joinPaths } from '../../../../src/adapters/os/login-environment.ts';
+import { lacks } from '../../../fixtures/needs.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -137,7 +138,7 @@ describe('exec.user', () => {
     else await expect(asked).rejects.toThrow('needs a daemon that runs as root');
   });
 
-  it.runIf(process.getuid?.() === 0)('needs setpriv for the groups of an account, as macOS has none', async () => {
+  it.skipIf(lacks('root'))('needs setpriv for the groups of an account, as macOS has none', async () => {
     const { gid } = await resolveExecUser('nobody', {});
     const inOneGroup = resolveExecUser('nobody', {}, () => Promise.resolve(`${gid}\n`));
     await expect(inOneGroup).resolves.toMatchObject({ groups: [gid] });

@@ -6,6 +6,7 @@ import { type PathView, PathViews } from '../../../../src/adapters/process/path-
 import { silentLogger } from '../../../../src/base/log.ts';
 import { keptFolderOf, VIEW_VARIABLE } from '../../../../src/base/view-servers.ts';
 import type { Command } from '../../../../src/wire/job-spec.ts';
+import { lacks, lacksViews } from '../../../fixtures/needs.ts';
 import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
@@ -40,7 +41,7 @@ function saidIn(view: PathView | null, command: Command, cwd: string, path = pro
 }
 
 const { trouble } = await madeFor(null);
-describe.skipIf(trouble !== null)(`a view${trouble === null ? '' : ` (none here: ${trouble})`}`, () => {
+describe.skipIf(lacksViews(trouble))('a view', () => {
   it('ends when the node goes down, which would wait for it', async () => {
     const views = await madeFor(null);
     const path = temporaryFolder();
@@ -64,7 +65,7 @@ describe.skipIf(trouble !== null)(`a view${trouble === null ? '' : ` (none here:
     expect(existsSync(join(folder, 'made'))).toBe(false);
   });
 
-  it.runIf(process.getuid?.() === 0)(
+  it.skipIf(lacks('root'))(
     'shows an ordinary user the tree in the home, too, unless no folder can be there',
     async () => {
       const views = await madeFor(NOBODY);
@@ -128,10 +129,8 @@ describe.skipIf(trouble !== null)(`a view${trouble === null ? '' : ` (none here:
   });
 });
 
-const isRoot = process.geteuid?.() === 0;
-const ofNobody = isRoot ? (await madeFor(NOBODY)).trouble : 'these tests do not run as root';
-const whyNone = ofNobody === null ? '' : ` (none here: ${ofNobody})`;
-describe.skipIf(ofNobody !== null)(`a view for an account that may not make the path of the project${whyNone}`, () => {
+const isSkipped = lacks('root') || lacksViews((await madeFor(NOBODY)).trouble);
+describe.skipIf(isSkipped)('a view for an account that may not make the path of the project', () => {
   const isLeft = (name: string): boolean =>
     name.startsWith('tmp.') && lstatSync(`/tmp/${name}`, { throwIfNoEntry: false })?.uid === NOBODY.uid;
 

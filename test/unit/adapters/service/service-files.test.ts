@@ -5,13 +5,10 @@ import { describe, expect, it } from 'vitest';
 import { launchdPlist } from '../../../../src/adapters/service/launchd-plist.ts';
 import type { ServiceCommand, ServiceScope } from '../../../../src/adapters/service/service-host.ts';
 import { systemdUnit } from '../../../../src/adapters/service/systemd-unit.ts';
+import { lacks } from '../../../fixtures/needs.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
-
-const has = (program: string, ...args: readonly string[]): boolean => spawnSync(program, args).status === 0;
-const hasAnalyze = has('systemd-analyze', '--version');
-const hasPython = has('python3', '-c', 'import plistlib');
 
 /** Programs and folders as people have them, and names that mean something to a service manager. */
 const SETUPS: readonly (readonly [string, ServiceCommand])[] = [
@@ -58,7 +55,7 @@ describe('a systemd unit', () => {
     expect(values('Delegate')).toEqual(['yes']);
   });
 
-  it.runIf(hasAnalyze).each(cases)(
+  it.skipIf(lacks('systemd-analyze')).each(cases)(
     `with %s, for the %s, is what systemd accepts${hasAnalyze ? '' : ' (skipped: there is no systemd-analyze)'}`,
     (_what, scope, of) => {
       const file = join(folder(), 'meshwork.service');
@@ -73,7 +70,7 @@ describe('a systemd unit', () => {
 });
 
 describe('a property list of launchd', () => {
-  it.runIf(hasPython).each(cases)(
+  it.skipIf(lacks('python3')).each(cases)(
     `with %s, for the %s, holds just this command and environment${hasPython ? '' : ' (skipped: there is no python3)'}`,
     (_what, scope, of) => {
       const script = 'import json, plistlib, sys; print(json.dumps(plistlib.loads(sys.stdin.buffer.read())))';

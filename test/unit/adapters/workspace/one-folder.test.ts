@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process';
 import { afterEach, describe, expect, it } from 'vitest';
 import { PathViews } from '../../../../src/adapters/process/path-views.ts';
 import { silentLogger } from '../../../../src/base/log.ts';
@@ -12,6 +11,7 @@ import {
   MAKEFILE,
   ninja,
 } from '../../../fixtures/build-projects.ts';
+import { lacks, lacksViews } from '../../../fixtures/needs.ts';
 import { differences, SharedProject } from '../../../fixtures/shared-project.ts';
 import { soak, someOf } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
@@ -407,9 +407,7 @@ const CASES: readonly (readonly [string, BuildProject, Sequence])[] = [
 
 const views = new PathViews({ user: null, madeList: '/dev/null', log: silentLogger });
 await views.look();
-const TOOLS = [...new Set(CASES.flatMap(([, { tools }]) => tools))];
-const there = spawnSync('sh', ['-c', `for tool in ${TOOLS.join(' ')}; do command -v $tool; done`]).stdout.toString();
-const hasTool = (tool: string): boolean => there.includes(`/${tool}\n`);
+const hasNoViews = lacksViews(views.trouble);
 const temporaryFolder = temporaryFolders();
 
 describe('a project in several folders is as one folder', () => {
@@ -427,14 +425,9 @@ describe('a project in several folders is as one folder', () => {
   const drawn = someOf(quick, 20);
   for (const sequence of CASES) {
     const [name, project, play] = sequence;
-    const missing = project.tools.filter((tool) => !hasTool(tool));
-    const lacking = missing.length > 0 ? `${missing.join(', ')} missing` : null;
-    const why =
-      views.trouble ??
-      lacking ??
-      (drawn.includes(sequence) || soak ? null : 'others have their turn; all run in `scripts/test --soak`');
+    const isSkipped = !(soak || drawn.includes(sequence)) || hasNoViews || lacks(...project.tools);
     const title = `${project.name}: ${name}`;
-    it.skipIf(why !== null)(`${title}${why === null ? '' : ` (${why})`}`, async () => {
+    it.skipIf(isSkipped)(title, async () => {
       const one = await played('one folder', project, play);
       const several = await played('several', project, play);
       const spare = SPARE[title] ?? [];
@@ -442,7 +435,7 @@ describe('a project in several folders is as one folder', () => {
     });
   }
 
-  it.skipIf(views.trouble !== null)('keeps what changed on both sides, and names it', async () => {
+  it.skipIf(hasNoViews)('keeps what changed on both sides, and names it', async () => {
     const world = await played('several', make, async (several) => {
       await several.here('echo here > out.o');
       const job = await several.begin('"$HOLD" x; echo there > out.o', ['x']);
@@ -452,7 +445,7 @@ describe('a project in several folders is as one folder', () => {
     expect([world.read('out.o'), world.conflicts]).toEqual(['later\n', ['out.o']]);
   });
 
-  it.skipIf(views.trouble !== null)('brings home what is still written to when that command ends', async () => {
+  it.skipIf(hasNoViews)('brings home what is still written to when that command ends', async () => {
     await played('several', make, async (world) => {
       const job = await world.begin('exec 3> app; echo a >&3; "$HOLD" x; echo b >&3', ['x']);
       await world.there('echo c > c.o');
@@ -463,21 +456,18 @@ describe('a project in several folders is as one folder', () => {
     });
   });
 
-  it.skipIf(views.trouble !== null)(
-    'takes of a cancelled command what git ignores, and builds by the sources here',
-    async () => {
-      const world = await played('several', make, async (several, { build, show }) => {
-        await several.here(build);
-        const job = await several.begin('echo a9 > a.c; make -s a.o; "$HOLD" x', ['x']);
-        await job.cancel();
-        await several.here(show);
-        await several.here(`${build}; ${show}`);
-        await several.there(`${build}; ${show}`);
-      });
-      expect(world.held).toEqual(['a.c']);
-      const app = 'a1\nh1\nb1\nh1\n';
-      // A source that is withdrawn gets a new time, and newer ones, here the header, move along with it.
-      expect(world.said.slice(1).map(({ text }) => text)).toEqual([app, `CC a\nCC b\nLINK\n${app}`, app]);
-    },
-  );
+  it.skipIf(hasNoViews)('takes of a cancelled command what git ignores, and builds by the sources here', async () => {
+    const world = await played('several', make, async (several, { build, show }) => {
+      await several.here(build);
+      const job = await several.begin('echo a9 > a.c; make -s a.o; "$HOLD" x', ['x']);
+      await job.cancel();
+      await several.here(show);
+      await several.here(`${build}; ${show}`);
+      await several.there(`${build}; ${show}`);
+    });
+    expect(world.held).toEqual(['a.c']);
+    const app = 'a1\nh1\nb1\nh1\n';
+    // A source that is withdrawn gets a new time, and newer ones, here the header, move along with it.
+    expect(world.said.slice(1).map(({ text }) => text)).toEqual([app, `CC a\nCC b\nLINK\n${app}`, app]);
+  });
 });

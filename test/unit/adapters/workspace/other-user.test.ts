@@ -2,12 +2,11 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { lacks } from '../../../fixtures/needs.ts';
 import { RoundTrips, sh } from '../../../fixtures/round-trips.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const NOBODY = { uid: 65_534, gid: 65_534 };
-const isRoot = process.getuid?.() === 0;
-if (!isRoot) process.stderr.write('trees of another user: left out, since only root can give files away\n');
 
 const temporaryFolder = temporaryFolders();
 const asNobody = (command: string, cwd: string): { status: number | null; stdout: string } =>
@@ -23,7 +22,7 @@ function setUp(homeMode = 0o711): { root: string; home: string; mesh: RoundTrips
   return { root, home, mesh: new RoundTrips(join(home, 'below'), NOBODY) };
 }
 
-describe.runIf(isRoot)('trees of another user', () => {
+describe.skipIf(lacks('root'))('trees of another user', () => {
   it('belong to that user, who passes through the folders above and cannot list them', async () => {
     const { root, home, mesh } = setUp();
     const { tree, end } = await mesh.begin(root);

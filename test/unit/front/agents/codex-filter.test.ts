@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { array, constantFrom, sample } from 'fast-check';
 import { expect, it } from 'vitest';
@@ -7,6 +7,7 @@ import { SAME_AS } from '../../../../src/core/policy/command-pattern.ts';
 import { defaultClassPatterns } from '../../../../src/core/policy/default-class-patterns.ts';
 import { codexFilter } from '../../../../src/front/agents/codex-filter.ts';
 import { rewriteLine } from '../../../../src/front/agents/rewrite-line.ts';
+import { lacks } from '../../../fixtures/needs.ts';
 import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folder.ts';
 import { COMMAND_TABLE } from '../../core/policy/command-table.ts';
 
@@ -36,7 +37,7 @@ function missed(lines: readonly string[]): string[] {
   return rewritten.filter((line) => !found.has(line));
 }
 
-it.runIf(existsSync('/usr/bin/busybox'))('works under BusyBox', () => {
+it.skipIf(lacks('busybox'))('works under BusyBox', () => {
   const heavy = ['cd x && make', 'gcc-12 a.c', 'npm test'];
   expect(asked([...heavy, 'ls', 'echo make'], ['busybox', 'sh'])).toEqual(heavy);
 });

@@ -3,11 +3,10 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { homeNotice } from '../../../../src/node/runtime/home-risk.ts';
 import { ensureHome, homeAt } from '../../../../src/node/runtime/home.ts';
+import { isLacking, lacks } from '../../../fixtures/needs.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
-const isRoot = process.getuid?.() === 0;
-const unlessRoot = isRoot ? '' : ' (skipped: only root can give a folder away)';
 /** An account that no machine has, and a group that nobody here is in alone. */
 const STRANGER = 54_321;
 
@@ -23,7 +22,6 @@ const lonelyGroup =
   process.platform === 'linux'
     ? fieldsOf('/etc/group').find(([, , id, members]) => members === '' && !primaryGroups.has(id))?.[2]
     : undefined;
-const whyNoGroup = ' (skipped: it takes root, and a group in /etc/group without members)';
 
 /** A folder with `mode` and `owner`, in which MESHWORK_HOME is to be. */
 function above(mode: number, owner?: number): string {
@@ -64,7 +62,7 @@ describe('a new MESHWORK_HOME', () => {
     expectRefused(join(link, 'home'), /every account may write to .*above/);
   });
 
-  it.runIf(isRoot)(`is refused below a folder of another account or group, a sticky one too${unlessRoot}`, () => {
+  it.skipIf(lacks('root'))('is refused below a folder of another account or group, a sticky one too', () => {
     expectRefused(join(above(0o755, STRANGER), 'home'), /account 54321 owns .*above/);
     expectRefused(join(above(0o1777, STRANGER), 'home'), /account 54321 owns .*above/);
     const path = above(0o775);
@@ -72,8 +70,8 @@ describe('a new MESHWORK_HOME', () => {
     expectRefused(join(path, 'home'), /group 54321 may write to .*above/);
   });
 
-  const canGive = isRoot && lonelyGroup !== undefined;
-  it.runIf(canGive)(`is made where only a group that nobody else is in writes${canGive ? '' : whyNoGroup}`, () => {
+  const lacksGroup = isLacking('a group without members', lonelyGroup === undefined ? 'add one to /etc/group' : null);
+  it.skipIf(lacks('root') || lacksGroup)('is made where only a group that nobody else is in writes', () => {
     const open = above(0o775);
     chownSync(open, 0, Number(lonelyGroup));
     ensureHome(homeAt(join(open, 'home')));
@@ -92,7 +90,7 @@ describe('a MESHWORK_HOME that exists', () => {
     expect(homeNotice(path)).toBeNull();
   });
 
-  it.runIf(isRoot)(`gets one, too, where another account owns it${unlessRoot}`, () => {
+  it.skipIf(lacks('root'))('gets one, too, where another account owns it', () => {
     const path = above(0o700, STRANGER);
     expect(homeNotice(path)).toContain(`run \`sudo chown -R 0 '${path}'\``);
     mkdirSync(join(path, 'home'));

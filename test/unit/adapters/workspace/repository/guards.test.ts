@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { GitDelta } from '../../../../../src/core/workspace/git-state.ts';
 import { gitMarksSchema } from '../../../../../src/wire/git-calls.ts';
+import { lacks } from '../../../../fixtures/needs.ts';
 import { toolFolder } from '../../../../fixtures/real-tools.ts';
 import { START, TwoFolders } from './two-folders.ts';
 
@@ -167,7 +168,7 @@ describe("a job's tree", () => {
     expect([two.sh('outside', 'ls'), two.told]).toEqual(['file\n', [expect.stringContaining('through a link')]]);
   });
 
-  it.runIf(process.getuid?.() === 0)('keeps its owner', async () => {
+  it.skipIf(lacks('root'))('keeps its owner', async () => {
     const two = new TwoFolders();
     two.here(`${START}; git gc -q; echo 2 > b; git stash -q; chmod 755 ..; chown ${NOBODY}:${NOBODY} ../there`);
     const handOver = (): string => two.there(`chown ${NOBODY} a b`);
