@@ -108,6 +108,8 @@ describe('MESHWORK_HOME is restored from a backup that was made during a live jo
     expect(texts()).toEqual(['one here there', 'old', null]);
     expect(said).toMatch(/restored from a backup.*edited, list, made/);
     await p.expectAlike();
+    // The backup knows the job as running, and its daemon first waits for the job's client.
+    await p.cli('wait', job.id);
     await p.must('apply', /apply (\w+)/.exec(said)?.[1] ?? '');
     expect(texts()).toEqual(['one there', 'new', 'made']);
     await p.run('n1', 'echo again > edited');

@@ -107,7 +107,7 @@ export class Shelving {
     const texts: Record<WaitReason, string> = {
       'cut off': `what it changed on ${node} (${named}) is held, since ${whyCut}: ${apply} applies it here`,
       'no job': `the project's tree on ${node} was changed while no command ran in it for this folder (${named}); it is like here again, and ${apply} brings those changes here`,
-      restored: `this machine and ${node} count their rounds differently, as after one of them was restored from a backup, so nothing was merged or changed here; what differed there (${named}) is held, and ${apply} puts it in the place of what is here`,
+      restored: `this machine and ${node} count their rounds differently, as after one of them was restored from a backup, so nothing was merged or changed here; what differed there (${named}) is held, and once that job has ended, ${apply} puts it in the place of what is here`,
       'in doubt': `an earlier round with ${node} was cut off, and it is not known whether ${named} changed there or only here; the version here stayed, the other is held, and ${apply} takes that instead`,
       'another branch': `what it changed on ${node} and did not commit (${named}) is held, since you are on another branch now: go back to that branch, and ${apply} applies it`,
       rebase: `what it changed on ${node} (${named}) is held, since a rebase or the like is under way here: when that has ended, ${apply} applies it`,
