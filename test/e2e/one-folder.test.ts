@@ -4,8 +4,9 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { diskClockMovedOn } from '../fixtures/disk-clock.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { cleanEnv, type Ran, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
-import { hasSlurm, TestSlurm } from '../fixtures/slurm.ts';
+import { TestSlurm } from '../fixtures/slurm.ts';
 import { someOf } from '../fixtures/soak.ts';
 
 /** One line after the other, each in a local shell or on the other node; the project looks the same to all of them. */
@@ -68,6 +69,11 @@ build app: link a.o g.o
   'inc.h': 'h1\n',
   '.gitignore': '*.o\n*.d\napp\ng.c\n.ninja*\n',
 };
+const TOOL_OF = new Map<object, string>([
+  [CMAKE, 'cmake'],
+  [CARGO, 'cargo'],
+  [NINJA, 'ninja'],
+]);
 const BUILD = 'cmake --build build | sed -n "s/.*Building C.*/CC/p;s/.*Re-running.*/CONFIGURE/p"';
 const COMPILE = 'cargo build --offline 2>&1 | grep -o "Compiling app\\|error.*"';
 
@@ -175,7 +181,7 @@ const CASES: readonly (readonly [string, Readonly<Record<string, string>>, reado
   ],
 ];
 
-describe.each(['a machine', ...(hasSlurm() ? ['a cluster'] : [])])(
+describe.each(['a machine', ...(lacks('root', 'Slurm') ? [] : ['a cluster'])])(
   'a project is one folder here and on %s',
   (place) => {
     let mesh: TestMesh;
@@ -222,7 +228,8 @@ describe.each(['a machine', ...(hasSlurm() ? ['a cluster'] : [])])(
       return [...said, readdirSync(root).sort().join(' ')];
     }
 
-    it.each(someOf(CASES, 3))('%s', async (name, files, steps) => {
+    it.for(someOf(CASES, 3))('%s', async ([name, files, steps], { skip }) => {
+      skip(lacks(TOOL_OF.get(files) ?? 'make'));
       const root = join(mesh.folder(name.replaceAll(/\W+/g, '-')), 'project');
       const plays: string[][] = [];
       for (const isShared of [false, true]) {

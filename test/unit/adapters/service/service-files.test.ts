@@ -56,7 +56,7 @@ describe('a systemd unit', () => {
   });
 
   it.skipIf(lacks('systemd-analyze')).each(cases)(
-    `with %s, for the %s, is what systemd accepts${hasAnalyze ? '' : ' (skipped: there is no systemd-analyze)'}`,
+    'with %s, for the %s, is what systemd accepts',
     (_what, scope, of) => {
       const file = join(folder(), 'meshwork.service');
       writeFileSync(file, systemdUnit(of, scope, 'meshwork.service'));
@@ -71,7 +71,7 @@ describe('a systemd unit', () => {
 
 describe('a property list of launchd', () => {
   it.skipIf(lacks('python3')).each(cases)(
-    `with %s, for the %s, holds just this command and environment${hasPython ? '' : ' (skipped: there is no python3)'}`,
+    'with %s, for the %s, holds just this command and environment',
     (_what, scope, of) => {
       const script = 'import json, plistlib, sys; print(json.dumps(plistlib.loads(sys.stdin.buffer.read())))';
       const ran = spawnSync('python3', ['-c', script], {
