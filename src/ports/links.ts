@@ -23,7 +23,7 @@ export interface PeerLink {
   ping(): void;
   /** Returns false if the link is closed, or had to be closed because too many control bytes were queued. */
   sendControl(json: string): boolean;
-  /** Sends one stream frame on the bulk socket, copied. Credit limits how much is under way. A closed link drops it. */
+  /** Sends one stream frame on the bulk socket; its bytes must not change afterwards. A closed link drops it. */
   sendBulk(header: Uint8Array, payload: Uint8Array | null): void;
   /**
    * Sets the receiver, once. It first gets the messages that came before. `onClose` is called exactly once, never

@@ -4,6 +4,7 @@ import { chmodSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { TUNNEL_WINDOW_BYTES } from '../../src/wire/tunnels.ts';
 import { CHROMIUM, startBrowser } from '../fixtures/browser.ts';
 import { ForeignPeer, type Machine } from '../fixtures/foreign-peer.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
@@ -19,6 +20,10 @@ const POSTGRES = existsSync('/usr/lib/postgresql')
   : null;
 if (CHROMIUM === undefined) console.log('skipped: a page from another node, since chromium is not installed');
 if (POSTGRES === null) console.log('skipped: a database for another node, since PostgreSQL is not installed');
+
+/** How much a daemon may grow for all connections through ports, and how much of that may stay: see docs/measurements.md. */
+const [PORTS_MIB_MAX, KEPT_MIB_MAX] = [400, 150];
+const LOAD_MS_MAX = 150_000;
 
 describe.skipIf(unavailable !== null)('ports', () => {
   const peer = new ForeignPeer({ hasLan: true });
@@ -102,6 +107,43 @@ describe.skipIf(unavailable !== null)('ports', () => {
     expect(await said('node p.mjs pump 5010 127.0.0.1 500')).toBe('500000003 same');
     writeFileSync(gate, '');
     await slow.says('50000003 same');
+  });
+
+  it('a hundred downloads, and 512 stalled ones, take bounded memory that comes back', async () => {
+    // Else the system itself would buffer gigabytes for the stalled ones.
+    const smallBuffers = 'for way in r w; do echo 4096 65536 65536 > /proc/sys/net/ipv4/tcp_${way}mem; done';
+    const { lan } = peer;
+    for (const host of lan.hosts) {
+      const usual = (
+        await lan.execOk(host, ['cat', '/proc/sys/net/ipv4/tcp_rmem', '/proc/sys/net/ipv4/tcp_wmem'])
+      ).split('\n');
+      const restore = 'echo $1 > /proc/sys/net/ipv4/tcp_rmem; echo $2 > /proc/sys/net/ipv4/tcp_wmem';
+      onTestFinished(async () => void (await lan.execOk(host, ['sh', '-c', restore, 'sh', ...usual])));
+      await lan.execOk(host, ['sh', '-c', smallBuffers]);
+    }
+    const mibOf = (machine: Machine): number =>
+      Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${peer.node(machine).pid}/status`, 'utf8'))?.[1]) / 1024;
+    await keep('meshwork run --on tower -- node p.mjs files 5015 127.0.0.1 10', { timeoutMs: 2 * LOAD_MS_MAX }).says(
+      'localhost:5015 leads to tower',
+    );
+    const [desk, tower] = [mibOf('desk'), mibOf('tower')];
+    const grownMib = (): number => Math.max(mibOf('desk') - desk, mibOf('tower') - tower);
+    let peakMib = 0;
+    const watch = setInterval(() => (peakMib = Math.max(peakMib, grownMib())), 100);
+    onTestFinished(() => clearInterval(watch));
+
+    const downloads = await keep('node p.mjs download 5015 127.0.0.1 100', { timeoutMs: LOAD_MS_MAX }).done;
+    expect(downloads.stdout.toString()).toBe('1000000000\n');
+    const receivedBefore = lan.receivedBytes(lan.host(0));
+    const stalled = keep('node p.mjs stall 5015 127.0.0.1 512', { input: 'pipe', timeoutMs: LOAD_MS_MAX });
+    await until('all have begun', () => stalled.stdoutSoFar().includes('stalls'), LOAD_MS_MAX);
+    const received = (): number => lan.receivedBytes(lan.host(0)) - receivedBefore;
+    await until('all have used their credit', () => received() > 512 * 1.25 * TUNNEL_WINDOW_BYTES, LOAD_MS_MAX);
+    stalled.child.stdin?.end();
+    await stalled.done;
+    onTestFinished(() => clearInterval(dbg));
+    await until('the memory has come back', () => grownMib() < KEPT_MIB_MAX, LOAD_MS_MAX);
+    expect(peakMib).toBeLessThan(PORTS_MIB_MAX);
   });
 
   it('a connection loses nothing when its link is lost and made anew', async () => {

@@ -19,6 +19,8 @@ import {
 const CONTROL_QUEUED_BYTES_MAX = 4 * MIB;
 /** Credit normally keeps the bulk socket far below this. Only a peer that grants credit but does not read gets here. */
 const BULK_QUEUED_BYTES_MAX = 256 * MIB;
+/** The socket gets further frames only while less than this waits in it, since it keeps several copies of each. */
+const BULK_WRITTEN_BYTES_MAX = MIB;
 const UNATTACHED_MESSAGES_MAX = 1024;
 const UNATTACHED_BYTES_MAX = 8 * MIB;
 
@@ -64,6 +66,9 @@ export class PeerSocketLink implements PeerLink {
   readonly #facts: LinkFacts;
   readonly #control: WebSocket;
   #bulk: WebSocket | null = null;
+  /** Frames that wait for the bulk socket, each in its parts. */
+  readonly #unsent: (readonly Uint8Array[])[] = [];
+  #unsentBytes = 0;
   #handlers: PeerLinkHandlers | null = null;
   #waiting: LinkMessage[] = [];
   #waitingBytes = 0;
@@ -121,11 +126,22 @@ export class PeerSocketLink implements PeerLink {
 
   /** Drops the frame if the link has ended or lacks its bulk socket. */
   sendBulk(header: Uint8Array, payload: Uint8Array | null): void {
-    const bulk = this.#bulk;
-    if (this.#endReason !== null || bulk === null) return;
-    bulk.send(Buffer.concat(payload === null ? [header] : [header, payload]));
-    if (bulk.bufferedAmount > BULK_QUEUED_BYTES_MAX) {
-      this.#end(CLOSE_OVERFLOW, 'the peer grants credit but does not read');
+    if (this.#endReason !== null || this.#bulk === null) return;
+    this.#unsent.push(payload === null ? [header] : [header, payload]);
+    this.#unsentBytes += header.byteLength + (payload?.byteLength ?? 0);
+    if (this.#unsentBytes <= BULK_QUEUED_BYTES_MAX) return this.#writeBulk();
+    this.#unsent.length = 0;
+    this.#end(CLOSE_OVERFLOW, 'the peer grants credit but does not read');
+  }
+
+  #writeBulk(bytesMax = BULK_WRITTEN_BYTES_MAX): void {
+    while (this.#bulk !== null && this.#bulk.bufferedAmount < bytesMax) {
+      const parts = this.#unsent.shift();
+      if (parts === undefined) return;
+      const frame = Buffer.concat(parts);
+      this.#unsentBytes -= frame.byteLength;
+      // Also called if the frame could not be sent. The socket's own events report its end.
+      this.#bulk.send(frame, () => this.#writeBulk());
     }
   }
 
@@ -208,6 +224,7 @@ export class PeerSocketLink implements PeerLink {
     if (this.#endReason !== null) return;
     this.#endReason = reason;
     this.#stopLooking();
+    this.#writeBulk(Number.POSITIVE_INFINITY);
     closeSocket(this.#control, code, reason);
     if (this.#bulk !== null) closeSocket(this.#bulk, code, reason);
     this.#facts.books.links.delete(this);

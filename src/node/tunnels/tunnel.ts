@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { IncomingStream, OutgoingStream, StreamMux } from '../../wire/stream-mux.ts';
 import { TUNNEL_WINDOW_BYTES } from '../../wire/tunnels.ts';
+import { ByteRing } from './byte-ring.ts';
 
 const OFFSET_BYTES = 8;
 /** How long a connection waits for a new link before it is reset. */
@@ -19,6 +20,7 @@ interface TunnelEvents {
 export class Tunnel {
   readonly #socket: Socket;
   readonly #events: TunnelEvents;
+  readonly #rings = { read: new ByteRing(), received: new ByteRing() };
   #streams: { readonly out: OutgoingStream; readonly in: IncomingStream } | null = null;
   /** Set once the other node has said where to go on over the present link. */
   #isSending = false;
@@ -48,7 +50,7 @@ export class Tunnel {
     this.#socket = socket;
     this.#events = events;
     socket.setNoDelay(true).pause();
-    socket.on('data', (chunk: Buffer) => this.#onRead(chunk));
+    socket.on('data', (chunk: Buffer) => this.#onRead(this.#rings.read.copyOf(chunk)));
     socket.on('end', () => {
       this.#isReadWhole = true;
       if (this.#isSending) this.#streams?.out.end();
@@ -105,7 +107,7 @@ export class Tunnel {
     };
     const out = mux.openOutgoing(outId, TUNNEL_WINDOW_BYTES, { onSent, onAbort });
     const incoming: IncomingStream = mux.openIncoming(inId, TUNNEL_WINDOW_BYTES, {
-      onData: (bytes) => this.#onReceived(Buffer.from(bytes), incoming),
+      onData: (bytes) => this.#onReceived(this.#rings.received.copyOf(bytes), incoming),
       onEnd: () => this.#onArrived('end'),
       onAbort,
     });
@@ -157,7 +159,8 @@ export class Tunnel {
     const from = this.#streams?.in;
     this.#isWriting = true;
     this.#receivedBytes += piece.byteLength;
-    this.#socket.write(piece, () => {
+    // A new link brings new credit, and so may overwrite the ring while this piece waits.
+    this.#socket.write(Buffer.from(piece), () => {
       this.#isWriting = false;
       from?.consumed(piece.byteLength);
       this.#writeNext();

@@ -8,7 +8,7 @@ import type { Peer } from '../mesh/links.ts';
 import { dialLoopback, type LoopbackHost } from './loopback.ts';
 import { Tunnel } from './tunnel.ts';
 
-/** The limit for connections with one other node. With two windows each, they hold at most 256 MiB here. */
+/** The limit for connections with one other node. Their rings take at most 224 MiB for each direction. */
 const TUNNELS_MAX = 512;
 /** How long connections through a port that leads back may go on after the last job of that port has ended. */
 export const LAST_BYTES_MS = 5000;
