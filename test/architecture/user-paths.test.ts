@@ -13,7 +13,7 @@ const MAY_TOUCH: Record<string, string> = {
     node/old-origins/change-packs node/api/client node/control/server node/daemon node/drain-control node/mesh/node-state
     node/origin/history-store node/origin/job-values node/projects/book node/projects/secret-decisions
     node/projects/tree-jobs adapters/process/instance-lock adapters/process/runner-start adapters/process/made-paths
-    host/disk-room host/file-fault host/plain-path host/replace-file host/ssh`,
+    adapters/workspace/workspace-thread host/disk-room host/file-fault host/plain-path host/replace-file host/ssh`,
   'the trees in MESHWORK_HOME': `adapters/workspace/files/* adapters/process/path-views node/workspaces/place
     node/workspaces/prepare-stamps node/workspaces/sessions`,
   'descriptors, terminals and control groups': `adapters/process/control-groups adapters/process/pipe-pool
