@@ -141,7 +141,6 @@ describe.skipIf(unavailable !== null)('ports', () => {
     await until('all have used their credit', () => received() > 512 * 1.25 * TUNNEL_WINDOW_BYTES, LOAD_MS_MAX);
     stalled.child.stdin?.end();
     await stalled.done;
-    onTestFinished(() => clearInterval(dbg));
     await until('the memory has come back', () => grownMib() < KEPT_MIB_MAX, LOAD_MS_MAX);
     expect(peakMib).toBeLessThan(PORTS_MIB_MAX);
   });
