@@ -51,8 +51,8 @@ async function withProject<T>(round: CutRound, work: (project: CutProject) => Pr
 
 async function editBothSides(project: CutProject, edit: Edit | null): Promise<void> {
   const editAll = (editor: Editor, isHere: boolean): void => {
-    editor.append(isHere ? 'x-here' : 'x-there');
-    for (const path of editor.files) if (!BYSTANDERS.includes(path)) edit?.(editor, path, isHere);
+    if (edit === null) editor.append(isHere ? 'x-here' : 'x-there');
+    else for (const path of editor.files) if (!BYSTANDERS.includes(path)) edit(editor, path, isHere);
   };
   editAll(project.here, true);
   if (project.job === null) await project.begin();

@@ -10,7 +10,7 @@ import { pick, type Random, seededRandom } from '../../../../src/base/random.ts'
 import { CutProject } from '../../../fixtures/cut-project.ts';
 import type { Failure } from '../../../fixtures/failing-nodes.ts';
 import { seedsOf, sized } from '../../../fixtures/soak.ts';
-import type { Editor } from '../../../fixtures/written-lines.ts';
+import { type Editor, LARGE } from '../../../fixtures/written-lines.ts';
 
 const STEPS = 40;
 const FOLDERS = ['', '', 'src', 'src/deep', 'docs', 'out'];
@@ -40,7 +40,7 @@ class Sequence {
   async run(): Promise<string[]> {
     const { project } = this;
     for (let count = 0; count < 6; count++) project.here.create(this.#newPath());
-    await project.begin();
+    await this.#cut();
     for (let step = 0; step < STEPS; step++) await this.#step();
     return project.faults();
   }
@@ -50,13 +50,16 @@ class Sequence {
     const draw = this.#below(100);
     const side = this.#one(['here', 'there'] as const);
     if (draw < 60) this.#edit(project.job === null ? project.here : project[side]);
-    else if (draw < 80) {
-      const [failure, points] = this.#one(FAILURES);
-      await project.cut({ failure, at: this.#below(points) }, this.#round());
-    } else if (draw < 90) await this.#round()();
+    else if (draw < 80) await this.#cut();
+    else if (draw < 90) await this.#round()();
     else if (draw < 93) project.restart(side);
     else if (project.hasBackup(side)) await project.restore(side, this.#one(['in place', 'as new folders'] as const));
     else project.backUp(side);
+  }
+
+  #cut(): Promise<void> {
+    const [failure, points] = this.#one(FAILURES);
+    return this.project.cut({ failure, at: this.#below(points) }, this.#round());
   }
 
   #round(): () => Promise<void> {
@@ -69,6 +72,8 @@ class Sequence {
   #edit(editor: Editor): void {
     const draw = this.#below(100);
     const path = pick(this.#random, editor.files);
+    if (draw < 1) return editor.create(this.#newPath(), 12, LARGE);
+    if (draw < 4) return editor.create(`build/f${++this.#names}`, 3, { isProgram: true });
     if (path === undefined || draw < 15) return editor.create(this.#newPath(), 1 + this.#below(12));
     if (draw < 35) return editor.append(path);
     if (draw < 75) return editor.change(path, this.#below(12), this.#one(['insert', 'overwrite', 'save'] as const));
