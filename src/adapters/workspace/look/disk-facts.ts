@@ -50,6 +50,10 @@ const otherSpelling = (name: string): string =>
 /** Whether the disk folds names. It asks for a name by another spelling. Only if no name has a letter is a file made for that. */
 export function foldsNamesIn(folder: string): boolean {
   const names = listNames(folder);
+  const probe = temporaryName('spelling', folder);
+  const file = nativePath(`${folder}/${probe}`);
+  // A process that was killed has left it.
+  if (names.includes(probe)) ifThere(() => rmSync(file), [...UNREADABLE, 'EROFS']);
   const has = (name: string): boolean => lookAt(`${folder}/${name}`) !== null;
   for (const name of names) {
     const other = otherSpelling(name);
@@ -57,8 +61,6 @@ export function foldsNamesIn(folder: string): boolean {
     const isFound = has(other);
     if (has(name)) return isFound && !names.includes(other);
   }
-  const probe = temporaryName('spelling', folder);
-  const file = nativePath(`${folder}/${probe}`);
   const made = ifThere(() => writeFileSync(file, '', { flag: 'wx' }), [...UNREADABLE, 'EROFS', 'ENOSPC', 'EDQUOT']);
   if (made === null) return system.foldsNames;
   const isFound = has(otherSpelling(probe));
