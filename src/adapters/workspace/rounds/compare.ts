@@ -121,7 +121,11 @@ export async function lookAtBoth(parts: RoundParts): Promise<Looks> {
  * Looks at the tree, counts the round on both sides, and settles what earlier ones left open there. The next count is
  * stored before the tree hears it. So after a cut the tree has the last count or the next; any other shows a restore.
  */
-async function lookThere(parts: RoundParts, call: Parameters<TreeClient['look']>[0]): Promise<LookThere> {
+async function lookThere(
+  parts: RoundParts,
+  call: Parameters<TreeClient['look']>[0],
+  isAgain = false,
+): Promise<LookThere> {
   const { store, pair, tree } = parts;
   const { count: last = null, nextCount: unconfirmed } = pair.facts;
   const number = String(Number.parseInt(last ?? '0', 10) + 1).padStart(COUNT_DIGITS, '0');
@@ -136,8 +140,9 @@ async function lookThere(parts: RoundParts, call: Parameters<TreeClient['look']>
   const isRestored = pair.facts.isRestored === true || (count !== null && last !== null && (isOtherCount || isCopy));
   pair.update({ count, nextCount: undefined, isRestored });
   await settle(store, pair, { side: tree, entries, receipts });
-  // A backup may hold the count that was left unconfirmed, and would then not notice this round.
-  return unconfirmed === undefined ? seen : lookThere(parts, call);
+  // A backup may hold the count that was left unconfirmed or taken over, and would then not notice this round.
+  const isCounted = unconfirmed === undefined && (count === null || !isOtherCount);
+  return isCounted || isAgain ? seen : lookThere(parts, call, true);
 }
 
 /** A mirror stands for a node that knows no modes of folders, so none are compared or placed. */
