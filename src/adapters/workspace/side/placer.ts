@@ -209,11 +209,10 @@ export class Placer {
 
   /** Moves a finished file to the spot. @returns how it was before anybody could write to it; null after a race */
   #moveIn(ready: string, spot: Spot, entry: FileEntry, made: Stats): Stats | null {
-    const swapIn = (file: string | Buffer, to: Spot): void =>
-      this.#options.receipts.witnessed(Buffer.from(file).toString('latin1'), () => this.#swapIn(file, to, entry));
+    const swapIn = (): void => this.#options.receipts.witnessed(ready, () => this.#swapIn(ready, spot, entry));
     // Where another disk shows beforehand, the file's place is not left empty while the new one is copied.
     const isSameDisk = spot.stat === undefined || spot.stat.dev === made.dev;
-    if (isSameDisk && ifThere(() => swapIn(ready, spot), [OTHER_DISK]) !== null) return made;
+    if (isSameDisk && ifThere(swapIn, [OTHER_DISK]) !== null) return made;
     const near = this.#options.displaced.temporaryBeside(spot.path, spot.where);
     copyWithHoles(ready, near, constants.COPYFILE_EXCL);
     rmSync(ready);
@@ -221,7 +220,9 @@ export class Placer {
     // Somebody may have saved the file while the copy was made.
     const now = { ...spot, stat: freshStat(spot.where) };
     if (now.stat !== undefined && !this.#isAsSeen(now, entry)) return null;
-    swapIn(near, now);
+    // A file in the project is no witness, since people may move or remove it.
+    this.#options.receipts.mark('doubt');
+    this.#swapIn(near, now, entry);
     return copied;
   }
 

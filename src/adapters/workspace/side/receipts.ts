@@ -10,25 +10,28 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { bytesOfText } from '../../../base/byte-text.ts';
 import { ifThere } from '../../../host/if-there.ts';
 import { RECEIPT } from '../../../wire/tree-calls.ts';
 import { lookAt } from '../files/byte-files.ts';
+import { writeWhole } from '../files/file-content.ts';
+import { identityOf } from '../look/disk-facts.ts';
 
 /**
  * A side's record of which placings of a call it has carried out. A receipt is a file with one character for each
  * placing, at first `unplaced`. They are overwritten in place, so that a full disk does not keep them from being true.
  *
  * A process can die between a placing and its character. So a placing is marked `doubt` before it changes anything,
- * unless it links or renames a finished file into the project. The receipt's second line names that file as a witness,
+ * unless it links or renames a staged file into the project. The receipt's second line names that file as a witness,
  * which is as it was only if that has not happened. What people do to the project's file afterwards does not matter.
  */
 
 const WITNESS = /^(\d+) (\S+) (".*")$/;
 
-/** A link and a rename both change this. @param path bytes */
+/** A link and a rename both change this. A copy from a backup has another part before the first slash. */
 function stateOf(path: string): string {
-  const stat = lookAt(path);
-  return stat === null ? 'gone' : `${stat.nlink}/${stat.ctimeMs}`;
+  const stat = lookAt(bytesOfText(path));
+  return stat === null ? 'gone' : `${identityOf(stat)}/${stat.nlink}/${stat.ctimeMs}`;
 }
 
 export class Receipts {
@@ -68,11 +71,11 @@ export class Receipts {
     if (this.#open !== null) writeSync(this.#open.fd, RECEIPT[state], this.at);
   }
 
-  /** Runs the step that links or renames the file `ready` (bytes) into the project. */
+  /** Runs the step that links or renames the staged file `ready` into the project. */
   witnessed(ready: string, step: () => void): void {
     if (this.#open === null) return step();
     const [{ fd, count }, before] = [this.#open, stateOf(ready)];
-    writeSync(fd, `${this.at} ${before} ${JSON.stringify(ready)}\n`, count + 1);
+    writeWhole(fd, Buffer.from(`${this.at} ${before} ${JSON.stringify(ready)}\n`), count + 1);
     try {
       step();
     } catch (error) {
@@ -88,7 +91,9 @@ export class Receipts {
       const [marks = '', witness = ''] = this.#lines(id);
       const [, at, before, path] = WITNESS.exec(witness) ?? [];
       if (path === undefined) continue;
-      const mark = stateOf(String(JSON.parse(path))) === before ? RECEIPT.unplaced : RECEIPT.placed;
+      const now = stateOf(String(JSON.parse(path)));
+      const isItself = now === 'gone' || now.split('/')[0] === before?.split('/')[0];
+      const mark = !isItself ? RECEIPT.doubt : now === before ? RECEIPT.unplaced : RECEIPT.placed;
       writeFileSync(join(this.#folder, id), `${marks.split('').with(Number(at), mark).join('')}\n\n`, { flag: 'r+' });
     }
     this.#mayBeCut = false;
