@@ -25,7 +25,7 @@ const FIRST_RELEASE = {
   ws: '33a80d4814b57c9f',
 };
 
-/** Later fields between fronts, daemon and runner, each optional: `message:way.to.the.field`. */
+/** Later fields between fronts, daemon and runner, each optional: `message:way.to.the.field`, or `method:…`. */
 const LATER_HERE: readonly string[] = [
   'request:params.stdin_stream',
   'request:params.force',
@@ -34,6 +34,7 @@ const LATER_HERE: readonly string[] = [
   'request:params.name',
   'request:params.passing_peers',
   'request:params.paths',
+  'apply:params.cwd',
   'request:params.spec.sync.live',
   'request:params.spec.batch',
   'request:params.spec.named_env',
@@ -106,7 +107,7 @@ function shapeOf(schemas: readonly z.ZodType[]): string {
 }
 
 /** @param message the `t` of the message that `shape` lies in, with the way to it */
-function withoutLater(shape: unknown, message: string): unknown {
+function withoutLater(shape: unknown, message: string, request: unknown = null): unknown {
   if (Array.isArray(shape)) {
     const known = shape.filter((item: { properties?: Record<string, { const?: unknown }> } | null) => {
       const { method, kind, t } = item?.properties ?? {};
@@ -121,10 +122,12 @@ function withoutLater(shape: unknown, message: string): unknown {
   if (properties === undefined) return others;
   const type = properties['t']?.const;
   const at = typeof type === 'string' ? `${type}:` : message;
-  const kept = Object.entries(properties).filter(([name]) => !LATER.has(`${at}${name}`));
+  const called = properties['method']?.const ?? request;
+  const ways = [at, at.replace('request', String(called))];
+  const kept = Object.entries(properties).filter(([name]) => !ways.some((way) => LATER.has(way + name)));
   return {
     ...others,
-    properties: Object.fromEntries(kept.map(([name, value]) => [name, withoutLater(value, `${at}${name}.`)])),
+    properties: Object.fromEntries(kept.map(([name, value]) => [name, withoutLater(value, `${at}${name}.`, called)])),
   };
 }
 
