@@ -8,12 +8,9 @@ import { TUNNEL_WINDOW_BYTES } from '../../src/wire/tunnels.ts';
 import { CHROMIUM, startBrowser } from '../fixtures/browser.ts';
 import { ForeignPeer, type Machine } from '../fixtures/foreign-peer.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
-import { netnsUnavailable } from '../fixtures/netns.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { type RunOptions, until } from '../fixtures/nodes.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
-
-const unavailable = netnsUnavailable();
-if (unavailable !== null) console.log(`skipped: ports between two machines: ${unavailable}`);
 
 const POSTGRES = existsSync('/usr/lib/postgresql')
   ? `/usr/lib/postgresql/${readdirSync('/usr/lib/postgresql')[0]}/bin`
@@ -25,7 +22,7 @@ if (POSTGRES === null) console.log('skipped: a database for another node, since 
 const [PORTS_MIB_MAX, KEPT_MIB_MAX] = [400, 150];
 const LOAD_MS_MAX = 150_000;
 
-describe.skipIf(unavailable !== null)('ports', () => {
+describe('ports', () => {
   const peer = new ForeignPeer({ hasLan: true });
   let shared: string | undefined;
   const root = (): string =>
@@ -244,7 +241,7 @@ describe.skipIf(unavailable !== null)('ports', () => {
     });
   });
 
-  it.skipIf(POSTGRES === null)('tests there use the PostgreSQL of this machine', async () => {
+  it.skipIf(lacks('PostgreSQL'))('tests there use the PostgreSQL of this machine', async () => {
     const data = mkdtempSync(join(tmpdir(), 'mw-pg-'));
     onTestFinished(() => rmSync(data, { recursive: true }));
     chmodSync(data, 0o777);
@@ -259,7 +256,7 @@ describe.skipIf(unavailable !== null)('ports', () => {
     expect((await peer.type('desk', app, `psql -tA $DATABASE_URL -c 'table t'`, { env })).stdout).toBe('42\n');
   });
 
-  it.skipIf(CHROMIUM === undefined)(
+  it.skipIf(lacks('chromium'))(
     'a page of `npx vite` there changes in the browser here when its source does',
     async () => {
       const source = (word: string): string => `document.body.textContent = '${word}';\nimport.meta.hot.accept();\n`;

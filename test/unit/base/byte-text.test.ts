@@ -1,6 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { bytesOfText, isUtf8, textOfBytes } from '../../../src/base/byte-text.ts';
+import { anyCharacter } from '../../fixtures/any-text.ts';
 
 describe('byte strings', () => {
   it('are decoded as the platform decodes UTF-8, damage included', () => {
@@ -15,7 +16,7 @@ describe('byte strings', () => {
 
   it('are encoded as the platform encodes UTF-8', () => {
     fc.assert(
-      fc.property(fc.string({ unit: 'binary', maxLength: 40 }), (text) => {
+      fc.property(fc.string({ unit: anyCharacter, maxLength: 40 }), (text) => {
         const bytes = bytesOfText(text);
         expect(bytes).toBe(Buffer.from(text, 'utf8').toString('latin1'));
         expect(textOfBytes(bytes)).toBe(Buffer.from(text, 'utf8').toString('utf8'));

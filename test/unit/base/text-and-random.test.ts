@@ -4,6 +4,7 @@ import { assert, AssertionError, unreachable } from '../../../src/base/assert.ts
 import { MeshError, messageOf, systemCodeOf } from '../../../src/base/errors.ts';
 import { escapeControls } from '../../../src/base/escape.ts';
 import { pick, seededRandom } from '../../../src/base/random.ts';
+import { anyCharacter } from '../../fixtures/any-text.ts';
 
 describe('escapeControls', () => {
   test.each([
@@ -24,7 +25,7 @@ describe('escapeControls', () => {
 
   test('leaves no control in any text, and shows a text without them as it is', () => {
     fc.assert(
-      fc.property(fc.string({ unit: 'binary' }), (text) => {
+      fc.property(fc.string({ unit: anyCharacter }), (text) => {
         const shown = escapeControls(text);
         // oxlint-disable-next-line no-control-regex -- they are what is looked for
         expect(shown).not.toMatch(/[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/);

@@ -11,6 +11,7 @@ import { decodeManifest, encodeManifest, objectsOf, sortEntries } from '../../..
 import { applyDifference, isDifference } from '../../../src/wire/packs/manifest-difference.ts';
 import type { Manifest, ManifestEntry, ManifestHash, ObjectHash, TreePath } from '../../../src/wire/manifest.ts';
 import { parsePack } from '../../../src/wire/packs/object-pack.ts';
+import { anyCharacter } from '../../fixtures/any-text.ts';
 import { compareManifests, encodeDifference } from '../../fixtures/old-encoders.ts';
 import { sized, soak } from '../../fixtures/soak.ts';
 
@@ -62,7 +63,7 @@ const PARTS = [
 ];
 const anyPath = fc.oneof(
   fc.array(fc.constantFrom(...PARTS), { minLength: 1, maxLength: 4 }).map((parts) => parts.join('/')),
-  fc.string({ unit: 'binary', maxLength: 8 }),
+  fc.string({ unit: anyCharacter, maxLength: 8 }),
 );
 const anyEntry: fc.Arbitrary<ManifestEntry> = fc.oneof(
   fc

@@ -8,6 +8,7 @@ import {
   type ClassContext,
 } from '../../../../src/core/policy/classify.ts';
 import { REQUIRED_TOOLS_MAX } from '../../../../src/core/policy/needed-tools.ts';
+import { anyCharacter } from '../../../fixtures/any-text.ts';
 import { COMMAND_TABLE, TABLE_SCRIPTS } from './command-table.ts';
 import { soak } from '../../../fixtures/soak.ts';
 
@@ -285,7 +286,7 @@ describe('any command at all', () => {
   };
 
   it('has a class, as text', () => {
-    fc.assert(fc.property(fc.string({ unit: 'binary', maxLength: 300 }), total));
+    fc.assert(fc.property(fc.string({ unit: anyCharacter, maxLength: 300 }), total));
   });
 
   it('has a class, as words', () => {
@@ -303,7 +304,7 @@ describe('any command at all', () => {
 
   it('that is quoted is data', () => {
     fc.assert(
-      fc.property(fc.string({ unit: 'binary', maxLength: 100 }), (text) => {
+      fc.property(fc.string({ unit: anyCharacter, maxLength: 100 }), (text) => {
         expect(ofLine(`echo '${text.replaceAll("'", "'\\''")}'`).class).toBe('light');
       }),
     );

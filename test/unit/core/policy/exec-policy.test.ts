@@ -2,6 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { patternFaults } from '../../../../src/core/policy/command-pattern.ts';
 import { judge, type ExecPolicy } from '../../../../src/core/policy/exec-policy.ts';
+import { anyCharacter } from '../../../fixtures/any-text.ts';
 
 const line = (text: string, policy: ExecPolicy): string => {
   const result = judge({ kind: 'line', line: text }, policy);
@@ -149,9 +150,13 @@ describe('exec.deny, a guard rail', () => {
 
   it('never throws', () => {
     fc.assert(
-      fc.property(fc.string({ unit: 'binary', maxLength: 200 }), fc.constantFrom('shell', 'commands'), (text, mode) => {
-        line(text, { ...policy, mode });
-      }),
+      fc.property(
+        fc.string({ unit: anyCharacter, maxLength: 200 }),
+        fc.constantFrom('shell', 'commands'),
+        (text, mode) => {
+          line(text, { ...policy, mode });
+        },
+      ),
     );
   });
 });

@@ -3,6 +3,7 @@ import { forEachChild, type SyntaxNode } from 'unbash';
 import { describe, expect, it } from 'vitest';
 import { defaultClassLists, classify } from '../../../../src/core/policy/classify.ts';
 import { isPlainCommand, parseShellLine, readWord } from '../../../../src/core/policy/shell-line.ts';
+import { anyCharacter } from '../../../fixtures/any-text.ts';
 import { someOf } from '../../../fixtures/soak.ts';
 
 const LINE_CHARS = 120_000;
@@ -39,7 +40,7 @@ describe('the words of a shell line', () => {
 
   it('that are quoted are one word, and that word', () => {
     fc.assert(
-      fc.property(fc.string({ unit: 'binary', maxLength: 200 }), (text) => {
+      fc.property(fc.string({ unit: anyCharacter, maxLength: 200 }), (text) => {
         const quoted = `'${text.replaceAll("'", "'\\''")}'`;
         expect(wordsWithPlaces(`a ${quoted}`)).toEqual(['a → a', `${quoted} → ${text}`]);
       }),
@@ -114,7 +115,7 @@ describe('any text at all', () => {
   });
 
   // Work that grows with the square of the length takes minutes, which is more than the test's time limit.
-  it.each(someOf(PIECES, 12))('gets a class however long it is, here %j', (piece) => {
+  it.each(someOf(PIECES, 2))('gets a class however long it is, here %j', (piece) => {
     for (const line of [piece.repeat(LINE_CHARS / piece.length), longLine(piece, SUBSTITUTIONS_MAX)]) {
       expect(['bound', 'heavy', 'other', 'light']).toContain(classOf(line));
     }

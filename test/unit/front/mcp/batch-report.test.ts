@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { batchDocument } from '../../../../src/front/mcp/batch-report.ts';
 import { OutputFiles } from '../../../../src/front/mcp/output-files.ts';
 import { RESULT_CHARS_MAX, type BatchEntry } from '../../../../src/front/mcp/run-report.ts';
+import { anyCharacter } from '../../../fixtures/any-text.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { RUN_KEYS } from '../../../fixtures/job-record.ts';
 import { outcomeOf } from './fixtures.ts';
@@ -95,7 +96,7 @@ describe('the document of a batch', () => {
   });
 
   it('is bounded whatever the commands print', () => {
-    const text = fc.string({ unit: 'binary', maxLength: 200 });
+    const text = fc.string({ unit: anyCharacter, maxLength: 200 });
     const output = fc.tuple(text, fc.integer({ min: 0, max: 100 })).map(([part, times]) => part.repeat(times));
     const entry = fc.record({ command: text, stdout: output, stderr: output, ok: fc.boolean() });
     fc.assert(

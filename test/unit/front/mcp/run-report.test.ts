@@ -6,6 +6,7 @@ import { OutputFiles } from '../../../../src/front/mcp/output-files.ts';
 import { meshworkFailed, RESULT_CHARS_MAX, runDocument } from '../../../../src/front/mcp/run-report.ts';
 import { shownDeep } from '../../../../src/front/mcp/shown-text.ts';
 import { MeshError } from '../../../../src/base/errors.ts';
+import { anyCharacter } from '../../../fixtures/any-text.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { RUN_KEYS } from '../../../fixtures/job-record.ts';
 import { outcomeOf } from './fixtures.ts';
@@ -57,7 +58,7 @@ describe('the run object of a tool', () => {
   });
 
   it('is bounded whatever the output and whatever other nodes say', () => {
-    const text = fc.string({ unit: 'binary', maxLength: 3000 });
+    const text = fc.string({ unit: anyCharacter, maxLength: 3000 });
     const long = fc.tuple(text, fc.integer({ min: 1, max: 60 })).map(([part, times]) => part.repeat(times));
     fc.assert(
       fc.property(long, long, fc.array(long, { maxLength: 20 }), long, (stdout, stderr, notices, message) => {

@@ -9,8 +9,9 @@ import {
   shownDeep,
   textChars,
 } from '../../../../src/front/mcp/shown-text.ts';
+import { anyCharacter } from '../../../fixtures/any-text.ts';
 
-const anyText = fc.string({ unit: 'binary', maxLength: 400 });
+const anyText = fc.string({ unit: anyCharacter, maxLength: 400 });
 
 describe('what a model reads', () => {
   it('shows control characters and escape sequences, and keeps lines and columns', () => {

@@ -1,6 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { bytesOfText, textSlice } from '../../../../src/front/mcp/shown-text.ts';
+import { anyCharacter } from '../../../fixtures/any-text.ts';
 
 const utf8 = (text: string): Uint8Array => Buffer.from(text);
 const decoded = (bytes: Uint8Array): string => new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
@@ -8,7 +9,7 @@ const decoded = (bytes: Uint8Array): string => new TextDecoder('utf-8', { ignore
 const anyBytes = fc
   .array(
     fc.oneof(
-      fc.string({ unit: 'binary', maxLength: 6 }).map(utf8),
+      fc.string({ unit: anyCharacter, maxLength: 6 }).map(utf8),
       fc.uint8Array({ maxLength: 4 }),
       fc.constantFrom(utf8('é').subarray(0, 1), utf8('€').subarray(0, 2), utf8('😀').subarray(0, 3)),
     ),

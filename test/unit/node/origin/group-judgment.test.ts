@@ -8,12 +8,15 @@ import { asSubmitted } from '../../../../src/node/origin/groups.ts';
 import { type PreparationContext, prepareJob } from '../../../../src/node/origin/job-preparation.ts';
 import type { Command, JobSpec } from '../../../../src/wire/job-spec.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
+import { someOf } from '../../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { COMMAND_TABLE } from '../../core/policy/command-table.ts';
 import { LINE_TABLE, SCRIPTS, VARIABLES } from '../../core/policy/line-table.ts';
 import { FACTS } from '../../core/scheduling/nodes.ts';
 
 const folder = temporaryFolders();
+/** A row takes 10 ms, and the tables have more than a thousand. */
+const ROWS_USUALLY = 120;
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
 const line = (text: string): Command => ({ kind: 'line', line: text });
 const many = (count: number, textOf: (at: number) => string): Command[] =>
@@ -82,7 +85,7 @@ describe('a group goes where each of its items would go alone, or is refused', (
     const root = project();
     const harmless = [line('cd sub; OUT=x; ./tool a'), line('./tool b')];
     const taken: boolean[] = [];
-    for (const row of [...LINE_TABLE, ...COMMAND_TABLE.filter((_, at) => at % 4 === 0)])
+    for (const row of someOf([...LINE_TABLE, ...COMMAND_TABLE], ROWS_USUALLY))
       taken.push(await expectAsAlone(root, harmless, line(row.line)));
     expect(taken).toContain(true);
   });
