@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { bytesOfText, textOfBytes } from '../../base/byte-text.ts';
 import { ok, type Result } from '../../base/result.ts';
@@ -13,6 +13,7 @@ import { identityOf } from './look/disk-facts.ts';
 import { findProject, homeFolders } from './look/project-root.ts';
 import { mirrorsIn } from './old-executors/mirror.ts';
 import { diffOf } from './rounds/diff.ts';
+import { settleHere } from './rounds/intentions.ts';
 import { identitiesIn, PROJECT_FILE, ProjectStore, SHELF_FILE } from './rounds/project-store.ts';
 import { quoted } from './rounds/report.ts';
 import { runRound } from './rounds/round.ts';
@@ -125,8 +126,9 @@ export class OriginOperations implements ProjectFiles {
     let bytes = 0;
     for (const project of this.#projects().filter((one) => names?.includes(nameOf(one)) !== false)) {
       const bytesBefore = await this.#bytesOf(project);
-      await this.inTurn(project, (store) => {
+      await this.inTurn(project, async (store) => {
         const { shelf, contents } = store;
+        if (existsSync(project.root)) await settleHere(store);
         const going = shelf.all.filter(([, set]) => set.isGone !== true && (names !== null || !isWaiting(set)));
         for (const [id] of going) shelf.letGo(id);
         for (const [, set] of going) removeCopies(shelf, set, conflicts);

@@ -39,6 +39,8 @@ export async function keepWithinLimit<Outcome extends { readonly notices: readon
 async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   const { shelf, contents } = store;
   const { shelfBytesMax: bytesMax, jobs = [] } = terms;
+  // What a placing has replaced may be named by nothing but its intention.
+  if (store.intentions.all.size > 0) return [];
   const hasNews = shelf.takeNews();
   const hasEnded = jobs.some(({ stage }) => stage !== 'running');
   if (!hasNews && !(hasEnded && contents.bytes > bytesMax)) return [];
