@@ -1,7 +1,7 @@
 /**
  * Fails each call of a round in turn, as SQLite's tests do. Then both sides edit, rounds go on, and no line may be lost,
  * doubled, torn or stale. The ways to go on take turns; under --soak each follows each failure.
- * MESHWORK_CUT='kill here 12' runs only that failure, with all of them.
+ * MESHWORK_CUT='kill here' runs only such failures, and 'kill here 12' only that one, with all ways to go on.
  */
 import { lstatSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,11 +13,12 @@ import { CUT_ROUNDS, type CutRound } from '../../../fixtures/cut-rounds.ts';
 import type { Failure, Point } from '../../../fixtures/failing-nodes.ts';
 import { contentsOf } from '../../../fixtures/folder-state.ts';
 import { sh } from '../../../fixtures/round-trips.ts';
-import { soak } from '../../../fixtures/soak.ts';
+import { soak, someOf } from '../../../fixtures/soak.ts';
 import type { Editor } from '../../../fixtures/written-lines.ts';
 
 const FAILURES: readonly Failure[] = ['kill here', 'kill there', 'full disk here', 'full disk there', 'cut link'];
-const ONLY = process.env['MESHWORK_CUT'];
+const ONLY = process.env['MESHWORK_CUT'] ?? '';
+const IS_ONE = /\d$/.test(ONLY);
 /** Files that no round under test changes. They also keep its deletions from being most of the project. */
 const BYSTANDERS = ['x-here', 'x-there'];
 /** Rounds wait for the disk's clock and for git, and others can go on meanwhile. */
@@ -108,7 +109,7 @@ function tryCut(round: CutRound, whole: Awaited<ReturnType<typeof rehearse>>, po
   });
 }
 
-describe.runIf(ONLY !== undefined)('no line is lost, doubled or stale, at whichever call a round fails', () => {
+describe('no line is lost, doubled or stale, at whichever call a round fails', () => {
   it.each(Object.entries(CUT_ROUNDS))(
     '%s',
     async (_, round) => {
@@ -118,9 +119,12 @@ describe.runIf(ONLY !== undefined)('no line is lost, doubled or stale, at whiche
       );
       expect(points.length).toBeGreaterThan(10);
       const turns = Array.from({ length: 2 * Object.keys(SEQUELS).length }, (__, turn) => turn);
-      const trials = points
-        .filter(({ failure, at }) => `${failure} ${at}.`.startsWith(/\d$/.test(ONLY ?? '') ? `${ONLY}.` : (ONLY ?? '')))
-        .flatMap((point, at) => (soak || /\d$/.test(ONLY ?? '') ? turns : [at]).map((turn) => ({ point, turn })))
+      const named = points.filter(({ failure, at }) =>
+        IS_ONE ? `${failure} ${at}` === ONLY : failure.startsWith(ONLY),
+      );
+      const tried = someOf(named, ONLY === '' ? (round.sample ?? Infinity) : Infinity);
+      const trials = tried
+        .flatMap((point, at) => (soak || IS_ONE ? turns : [at]).map((turn) => ({ point, turn })))
         .values();
       const broken: { title: string; story: string }[] = [];
       const work = async (): Promise<void> => {

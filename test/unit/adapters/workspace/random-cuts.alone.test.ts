@@ -100,15 +100,12 @@ class Sequence {
   }
 }
 
-describe.runIf(process.env['MESHWORK_SEEDS'] !== undefined)(
-  'no line is lost, doubled or stale after random cuts, restores and renames',
-  () => {
-    it.each(seedsOf({ first: 1, fixed: sized(250, 16), fresh: sized(250, 4) }))('MESHWORK_SEED=%i', async (seed) => {
-      const sequence = new Sequence(seed);
-      const { project } = sequence;
-      const faults = await sequence.run().catch((error: unknown) => [`a round fails by itself: ${messageOf(error)}`]);
-      project.close();
-      expect(faults, [`MESHWORK_SEED=${seed}`, ...project.steps, ''].join('\n  ')).toEqual([]);
-    });
-  },
-);
+describe('no line is lost, doubled or stale after random cuts, restores and renames', () => {
+  it.each(seedsOf({ first: 1, fixed: sized(250, 16), fresh: sized(250, 4) }))('MESHWORK_SEED=%i', async (seed) => {
+    const sequence = new Sequence(seed);
+    const { project } = sequence;
+    const faults = await sequence.run().catch((error: unknown) => [`a round fails by itself: ${messageOf(error)}`]);
+    project.close();
+    expect(faults, [`MESHWORK_SEED=${seed}`, ...project.steps, ''].join('\n  ')).toEqual([]);
+  });
+});
