@@ -125,6 +125,7 @@ const making = {
   daemon: main('daemon', partWith(DAEMON)),
   mcp: main('mcp', partWith(MCP)),
   hooks: main('hooks', (path) => HOOKS.test(path), loadsLate),
+  map: main('map', (path) => path.endsWith('/map-command.ts'), loadsLate),
   rest: main('rest', (path) => !/\/(node\/daemon|mcp\/server)\.ts$/.test(path)),
   codex: bundled('hook', 'src/front/agents/codex-command.ts', [loadsLate, hasLists], { minifyIdentifiers: true }),
   runner: started('runner', 'src/runner/main.ts'),

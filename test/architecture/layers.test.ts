@@ -21,10 +21,10 @@ const MAY_IMPORT: Record<string, (target: string, from: string) => boolean> = {
     (from.startsWith('adapters/workspace/') && under(target, 'core/workspace')),
   node: (target) => under(target, 'base', 'host', 'wire', 'core', 'ports', 'adapters'),
   // The engine of batches and the hooks of agents are shared by the fronts, which don't know each other. A hook reads
-  // shell lines by itself, since it must answer at once and without a daemon.
+  // shell lines by itself, since it must answer at once and without a daemon. So does `map`, to quote arguments.
   front: (target, from) =>
     under(target, 'base', 'host', 'node/api', 'front/batch', 'front/agents') ||
-    (from.startsWith('front/agents/') && under(target, 'core/policy')),
+    (under(from, 'front/agents', 'front/cli/map') && under(target, 'core/policy')),
   runner: (target) => under(target, 'base', 'host', 'wire', 'adapters/process', TIMINGS),
   'main.ts': () => true,
   'cli.ts': (target) => under(target, 'host', 'main.ts', 'front/cli/first-word.ts'),

@@ -38,7 +38,10 @@ it('the build for the quick commands lacks only what other commands import late'
   const text = builtText('front-').replaceAll('\\\n', '');
   const leftOut = Array.from(text.matchAll(/require\(\s*"(\.[^"]*\.ts)"/g), ([, path = '']) => path);
   const ofMain = readFileSync(new URL('../../src/main.ts', import.meta.url), 'utf8');
-  expect(leftOut.filter((path) => !ofMain.includes(`import('${path}')`))).toEqual(['./other-commands.ts']);
+  expect(leftOut.filter((path) => !ofMain.includes(`import('${path}')`))).toEqual([
+    './other-commands.ts',
+    './map/map-command.ts',
+  ]);
 });
 
 it('the build has no compiled code', () => {

@@ -17,7 +17,7 @@ import { usageFault } from './shell/usage-fault.ts';
 import { addJobOptions, type JobOptions } from './job-options.ts';
 import { cancelCommand, jobsCommand, waitCommand } from './jobs-command.ts';
 import { logsCommand, type LogsOptions } from './logs-command.ts';
-import { mapCommand, type MapOptions } from './map/map-command.ts';
+import type { MapOptions } from './map/map-command.ts';
 import { printError, printText } from './output.ts';
 import { ringing } from './run/notify.ts';
 import { runCommand } from './run/run-command.ts';
@@ -218,8 +218,8 @@ function addJobCommands(program: Command, { context, act, open, words }: Wiring)
   );
   addJobOptions(map, 'map').action(
     act((options: MapOptions) =>
-      ringing({ connect: open, words: words(), notify: options.notify }, () =>
-        mapCommand(open, words(), options, context().json),
+      ringing({ connect: open, words: words(), notify: options.notify }, async () =>
+        (await import('./map/map-command.ts')).mapCommand(open, words(), options, context().json),
       ),
     ),
   );

@@ -1,5 +1,5 @@
-import { basename, dirname } from 'node:path';
 import type { Readable } from 'node:stream';
+import { TextDecoder } from 'node:util';
 import { escapedText } from '../../../base/byte-text.ts';
 import { KIB } from '../../../base/units.ts';
 import { isUtf8, quote } from '../argument-bytes.ts';
@@ -9,47 +9,45 @@ export const ARGUMENT_BYTES_MAX = 128 * KIB;
 
 /**
  * Reads arguments from a stream, no faster than they are needed. One that is too long is cut to a byte more than
- * ARGUMENT_BYTES_MAX, and the caller has to refuse it.
+ * ARGUMENT_BYTES_MAX, and the caller has to refuse it. Lines are read as text, and blank ones are skipped.
  */
 export async function* argumentsIn(stream: Readable, end: '\n' | '\0'): AsyncGenerator<string, void, undefined> {
-  const argumentOf = (line: string): string => {
-    const bytes = end === '\n' && line.endsWith('\r') ? line.slice(0, -1) : line;
-    // A line that is too long is not decoded, because that could make it short enough.
-    return bytes.length > ARGUMENT_BYTES_MAX ? bytes.slice(0, ARGUMENT_BYTES_MAX + 1) : escapedText(bytes);
-  };
+  // If there are LFs, a CR may belong to a name. So CRs end lines only in an input whose beginning has no LF.
+  let ends: string | RegExp | null = end === '\0' ? end : null;
   let rest = '';
-  for await (const chunk of stream) {
-    const bytes = rest + Buffer.from(chunk as Uint8Array).toString('latin1');
-    let from = 0;
-    for (let to = bytes.indexOf(end); to >= 0; to = bytes.indexOf(end, from)) {
-      yield argumentOf(bytes.slice(from, to));
-      from = to + 1;
+  function* argumentsOf(parts: readonly string[]): Generator<string, void, undefined> {
+    for (const part of parts) {
+      // A line that is too long is not decoded, because that could make it short enough.
+      const bytes = end === '\0' ? part : part.replace(/\r$/, '');
+      if (bytes.length > ARGUMENT_BYTES_MAX) yield bytes.slice(0, ARGUMENT_BYTES_MAX + 1);
+      else if (end === '\0') yield escapedText(bytes);
+      else if (!/^(\xef\xbb\xbf)?[ \t\r]*$/.test(bytes)) yield escapedText(bytes).replace(/^\uFEFF/, '');
     }
-    rest = bytes.slice(from, from + ARGUMENT_BYTES_MAX + 1);
   }
-  if (rest !== '') yield argumentOf(rest);
+  for await (const chunk of end === '\0' ? stream : asUtf8(stream)) {
+    rest += Buffer.from(chunk as Uint8Array).toString('latin1');
+    if (rest.slice(0, ARGUMENT_BYTES_MAX).includes('\n')) ends ??= '\n';
+    if (rest.length > ARGUMENT_BYTES_MAX) ends ??= /[\r\n]/;
+    const parts = ends === null ? [rest] : rest.split(ends);
+    rest = (parts.pop() ?? '').slice(0, ARGUMENT_BYTES_MAX + 1);
+    yield* argumentsOf(parts);
+  }
+  if (rest !== '') yield* argumentsOf(rest.split(ends ?? '\r'));
 }
 
-const withoutExtension = (path: string): string => path.replace(/\.[^/.]*$/, '');
+/** UTF-16 begins with a byte-order mark, or has a null byte beside each character of its first line. */
+const UTF16 = { 'utf-16le': /^(\xff\xfe|([^\0]\0)*[\r\n]\0)/, 'utf-16be': /^(\xfe\xff|(\0[^\0])*\0[\r\n])/ };
 
-/** What replaces each placeholder in a command, as with GNU parallel. */
-const PLACEHOLDERS: Readonly<Record<string, (arg: string) => string>> = {
-  '{}': (arg) => arg,
-  '{.}': withoutExtension,
-  '{/}': (arg) => basename(arg),
-  '{//}': (arg) => dirname(arg),
-  '{/.}': (arg) => withoutExtension(basename(arg)),
-};
-const PLACEHOLDER = /\{(?:\.|\/|\/\/|\/\.)?\}/g;
-
-/** Puts the argument in place of the placeholders, or at the end if there are none. In a shell line it is quoted. */
-export function substitute(command: readonly string[], arg: string): string[] {
-  const written = command.length === 1 ? quote : (text: string): string => text;
-  const filled = command.map((word) =>
-    word.replace(PLACEHOLDER, (place) => written(PLACEHOLDERS[place]?.(arg) ?? place)),
-  );
-  if (command.some((word) => word.search(PLACEHOLDER) >= 0)) return filled;
-  return command.length === 1 ? [`${command[0]} ${quote(arg)}`] : [...command, arg];
+/** Converts UTF-16, which PowerShell writes, to UTF-8. Other input stays as it is. */
+async function* asUtf8(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
+  let decoder: TextDecoder | null | undefined;
+  for await (const chunk of stream) {
+    if (decoder === undefined) {
+      const [name] = Object.entries(UTF16).find(([, start]) => start.test(chunk.toString('latin1'))) ?? [];
+      decoder = name === undefined ? null : new TextDecoder(name);
+    }
+    yield decoder === null ? chunk : Buffer.from(decoder.decode(chunk, { stream: true }));
+  }
 }
 
 /** The words of a job as one line for a shell: several are quoted, a single one stays as it is if it is UTF-8. */

@@ -6,13 +6,15 @@ import type { Halt } from '../../batch/halt.ts';
 import type { BatchApi, Job, JobOutput } from '../../batch/job.ts';
 import { bytesOfArgument, wellFormed } from '../argument-bytes.ts';
 import { mapExitCode, signalExitCode } from '../run/exit-code.ts';
+import type { CommandTemplate } from './command-template.ts';
 import type { Joblog } from './joblog.ts';
-import { ARGUMENT_BYTES_MAX, commandText, substitute } from './map-arguments.ts';
+import { ARGUMENT_BYTES_MAX, commandText } from './map-arguments.ts';
 import { JsonOutput, printDimError, printError, printJson, withOutput, writeTo, type OutStream } from '../output.ts';
 import { progressLine, type ProgressBar } from '../progress-bar.ts';
 import { ReachLine } from '../reach-line.ts';
 import { HeldOutput, type Spool } from './spool.ts';
 
+export const WIDTH_MAX = 1024;
 const PROGRESS_MS = 250;
 /** How much of its argument a job's message shows. */
 const NAME_CHARS_MAX = 200;
@@ -20,7 +22,7 @@ const NAME_CHARS_MAX = 200;
 const NOTICES_COUNTED_MAX = 100;
 
 export interface MapPlan {
-  readonly words: readonly string[];
+  readonly command: CommandTemplate;
   readonly specOf: (words: readonly string[]) => JobSpec;
   readonly arguments: AsyncIterable<string> | Iterable<string>;
   readonly width: number;
@@ -39,6 +41,8 @@ interface Argument {
   /** From 1: the number of the job in the joblog. */
   readonly seq: number;
   readonly arg: string;
+  /** What `{%}` stands for. It is chosen when the job starts. */
+  slot: number;
 }
 
 /** The output of one execution until its turn comes. */
@@ -81,21 +85,23 @@ export class MapBatch {
   #neverRan = 0;
   /** For each notice, how many further jobs had it after the first. */
   readonly #repeated = new Map<string, number>();
+  readonly #takenSlots = new Set<number>();
   #signal: string | null = null;
 
   constructor(api: BatchApi, plan: MapPlan, spool: Spool) {
-    const { words, width, halt, cwd, bar } = plan;
+    const { command, width, halt, cwd, bar } = plan;
     this.#plan = plan;
     this.#spool = spool;
     this.#batch = new Batch<Argument, HeldJob>(api, {
       items: this.#arguments(),
-      commandOf: ({ arg }) => commandText(substitute(words, arg)),
-      specOf: ({ arg }) => this.#specOf(arg),
+      commandOf: (item) => commandText(command.wordsFor(item)),
+      specOf: (item) => this.#specOf(item),
       outputOf: () => new HeldJob(spool, (notice) => this.#announce(notice), this.#reach),
       cwd,
       estimates: width > 1 || bar !== null,
       width,
-      groups: plan.groups === true,
+      // With groups, more items are under way than there are numbers for `{%}`.
+      groups: plan.groups === true && !command.hasSlot,
       halt,
       onHalt: (failed, finished) => {
         const what = halt?.when === 'now' ? 'what still ran is ended' : 'what runs still finishes';
@@ -133,43 +139,50 @@ export class MapBatch {
 
   /** All arguments except those whose jobs succeeded in an earlier run. */
   async *#arguments(): AsyncGenerator<Argument, void, undefined> {
-    const { joblog, words } = this.#plan;
+    const { joblog, command } = this.#plan;
+    const slots = Array.from({ length: command.hasSlot ? WIDTH_MAX : 1 }, (_, at) => at + 1);
     let seq = 0;
     for await (const arg of this.#plan.arguments) {
       seq += 1;
       this.#isEmpty = false;
       const earlier = joblog?.earlier.get(seq);
-      const command = earlier === undefined ? null : commandText(substitute(words, arg));
-      if (earlier !== undefined && earlier.command !== command) {
-        const what = `job ${seq} was \`${earlier.command}\`, and would now be \`${command}\``;
+      const lineIn = (slot: number): string => commandText(command.wordsFor({ seq, arg, slot }));
+      if (earlier !== undefined && !slots.some((slot) => lineIn(slot) === earlier.command)) {
+        const what = `job ${seq} was \`${earlier.command}\`, and would now be \`${lineIn(1)}\``;
         const state = this.#hasStarted ? 'no more jobs are started' : 'nothing was run';
         throw new MeshError(
           'bad_argument',
           `the joblog is of another batch: ${what}; ${state}. Give the same command and arguments, or another --joblog`,
         );
       }
-      if (earlier?.succeeded !== true) yield { seq, arg };
+      if (earlier?.succeeded !== true) yield { seq, arg, slot: 1 };
     }
   }
 
-  #specOf(arg: string): JobSpec {
+  #specOf(item: Argument): JobSpec {
+    const { arg } = item;
     this.#hasStarted = true;
+    while (this.#plan.command.hasSlot && this.#takenSlots.has(item.slot)) item.slot += 1;
+    this.#takenSlots.add(item.slot);
     if (arg.length > ARGUMENT_BYTES_MAX)
       throw new MeshError('limit', `the argument is longer than ${ARGUMENT_BYTES_MAX} bytes; it was not run`);
     if (arg.includes('\0'))
       throw new MeshError('bad_argument', 'the arguments end with null bytes: give `-0`; nothing was run');
+    const fault = this.#plan.command.faultOf(item);
+    if (fault !== null) throw new MeshError('bad_argument', `${fault}; it was not run`);
     // Ports of these jobs are not opened here, since one that runs here may need to listen on the same port.
-    return { ports: 'back', ...this.#plan.specOf(substitute(this.#plan.words, arg)) };
+    return { ports: 'back', ...this.#plan.specOf(this.#plan.command.wordsFor(item)) };
   }
 
   /** Adds a job that has ended to the joblog, unless it was cancelled before it ran. */
   #onEnd({ item, output, startedMs, hasBegun }: Job<Argument, HeldJob>, run: RunReport): void {
+    this.#takenSlots.delete(item.slot);
     output.stdout.seal();
     output.stderr.seal();
     this.#plan.onResult?.(run);
     if (run.reason === 'cancelled' && !hasBegun) return void (this.#neverRan += 1);
     const tookMs = run.job_id === null ? performance.now() - startedMs : run.duration_ms;
-    const command = commandText(substitute(this.#plan.words, item.arg));
+    const command = commandText(this.#plan.command.wordsFor(item));
     this.#plan.joblog?.append({ seq: item.seq, command, startMs: Date.now() - tookMs, runtimeMs: tookMs, run });
   }
 

@@ -5,9 +5,11 @@ import { onSignal } from '../run/exit-code.ts';
 import { namedOpenFiles, openFilesRefusal } from '../run/open-files.ts';
 import { addChanges, NOTHING_SEEN, printChanges } from '../run/changes-view.ts';
 import { jobCommandOf, jobSpecOf, wholeNumber, type JobOptions } from '../job-options.ts';
+import { CommandTemplate } from './command-template.ts';
 import { Joblog } from './joblog.ts';
 import { argumentsIn } from './map-arguments.ts';
-import { MapBatch } from './map-batch.ts';
+import { MapBatch, WIDTH_MAX } from './map-batch.ts';
+import { printError } from '../output.ts';
 import { ProgressBar } from '../progress-bar.ts';
 import { Spool } from './spool.ts';
 
@@ -23,7 +25,6 @@ export interface MapOptions extends JobOptions {
 
 /** Jobs under way at once without `-j`: more than any small mesh has slots; the origin's queue places them late. */
 const WIDTH_DEFAULT = 64;
-const WIDTH_MAX = 1024;
 
 /** Runs `map`. @param words the command, `:::` and its arguments; without `:::`, each line of stdin is an argument */
 export async function mapCommand(
@@ -47,6 +48,8 @@ export async function mapCommand(
     throw new MeshError('bad_argument', 'no arguments: give them after `:::` or as lines on stdin; nothing was run');
   const open = namedOpenFiles(words);
   if (open.length > 0) throw openFilesRefusal(open, 'the jobs of `map`');
+  const given = separator < 0 ? null : words.slice(separator + 1);
+  const checked = checkedCommand(command, given ?? []);
   const api = await connect();
   let joblog: Joblog | null = null;
   let seen = NOTHING_SEEN;
@@ -55,10 +58,9 @@ export async function mapCommand(
     const batch = new MapBatch(
       api,
       {
-        words: command,
+        command: checked,
         specOf: (filled) => ({ ...template, command: jobCommandOf(filled, options) }),
-        arguments:
-          separator < 0 ? argumentsIn(process.stdin, options.null === true ? '\0' : '\n') : words.slice(separator + 1),
+        arguments: given ?? argumentsIn(process.stdin, options.null === true ? '\0' : '\n'),
         width,
         groups: true,
         halt,
@@ -85,6 +87,17 @@ export async function mapCommand(
     // An open stdin would keep this process alive.
     if (separator < 0) process.stdin.destroy();
   }
+}
+
+/** Reads the command. @throws MeshError if it can't take one of the arguments that are known already */
+function checkedCommand(words: readonly string[], given: readonly string[]): CommandTemplate {
+  const command = new CommandTemplate(words);
+  for (const [at, arg] of given.entries()) {
+    const fault = command.faultOf({ arg, seq: at + 1, slot: 1 });
+    if (fault !== null) throw new MeshError('bad_argument', `argument ${at + 1}: ${fault}; nothing was run`);
+  }
+  for (const word of command.unserved) printError(`${word} stays as it is: map replaces {} {.} {/} {//} {/.} {#} {%}`);
+  return command;
 }
 
 function haltOf(text: string | undefined): Halt | null {

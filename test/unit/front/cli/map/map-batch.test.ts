@@ -5,6 +5,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { MeshError } from '../../../../../src/base/errors.ts';
 import { parseHalt } from '../../../../../src/front/batch/halt.ts';
 import { jobSpecOf } from '../../../../../src/front/cli/job-options.ts';
+import { CommandTemplate } from '../../../../../src/front/cli/map/command-template.ts';
 import { Joblog } from '../../../../../src/front/cli/map/joblog.ts';
 import { MapBatch, type MapPlan } from '../../../../../src/front/cli/map/map-batch.ts';
 import { Spool } from '../../../../../src/front/cli/map/spool.ts';
@@ -44,13 +45,13 @@ async function* from(args: Iterable<string>): AsyncGenerator<string, void, undef
 }
 
 const numbers = (count: number): string[] => Array.from({ length: count }, (_, index) => String(index + 1));
-const argOf = (job: FakeJob): string => job.line.replace('do ', '');
+const argOf = (job: FakeJob): string => job.line.replace('work ', '');
 
 function batchOf(args: Iterable<string>, plan: Partial<MapPlan> = {}, spool = new Spool()): MapBatch {
   return new MapBatch(
     api,
     {
-      words: ['do {}'],
+      command: new CommandTemplate(['work {}']),
       specOf: (words) => jobSpecOf(words, {}, false),
       arguments: from(args),
       width: 4,
@@ -132,7 +133,7 @@ describe('the order of a batch', () => {
       ['5', 50],
       ['6', 6],
     ] as const)
-      api.estimates.set(`do ${arg}`, seconds);
+      api.estimates.set(`work ${arg}`, seconds);
     api.onSubmit = (job) => {
       job.run();
       job.stdout(argOf(job));
@@ -145,7 +146,7 @@ describe('the order of a batch', () => {
   });
 
   test('-j 1 keeps to the order given', async () => {
-    for (const [index, arg] of numbers(5).entries()) api.estimates.set(`do ${arg}`, index);
+    for (const [index, arg] of numbers(5).entries()) api.estimates.set(`work ${arg}`, index);
     api.onSubmit = (job) => job.end();
     await batchOf(numbers(5), { width: 1 }).run();
     expect(api.jobs.map(argOf)).toEqual(numbers(5));
@@ -293,7 +294,7 @@ describe('--joblog and --resume-failed', () => {
     first.close();
     const [header, ...lines] = readFileSync(path(), 'utf8').trimEnd().split('\n');
     expect(header).toBe('Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand');
-    expect(lines[1]).toMatch(/^2\tdesk\t\d{10}\.\d{3}\t {5}1\.234\t0\t7\t3\t0\tdo 2$/);
+    expect(lines[1]).toMatch(/^2\tdesk\t\d{10}\.\d{3}\t {5}1\.234\t0\t7\t3\t0\twork 2$/);
     // A line that was cut short when its writer was killed counts for nothing.
     writeFileSync(path(), `${[header, ...lines].join('\n')}\n4\tdesk\t12`);
     api = new FakeBatchApi();
@@ -339,7 +340,7 @@ describe('--joblog and --resume-failed', () => {
     api = new FakeBatchApi();
     const second = Joblog.open(path(), true);
     await expect(batchOf(['a', 'c'], { joblog: second }).run()).rejects.toThrow(
-      /job 2 was `do b`.*`do c`.*nothing was run/,
+      /job 2 was `work b`.*`work c`.*nothing was run/,
     );
     second.close();
     expect(api.jobs).toEqual([]);

@@ -2,6 +2,7 @@ import * as fs from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { parseHalt } from '../../../../../src/front/batch/halt.ts';
 import { jobSpecOf } from '../../../../../src/front/cli/job-options.ts';
+import { CommandTemplate } from '../../../../../src/front/cli/map/command-template.ts';
 import { MapBatch } from '../../../../../src/front/cli/map/map-batch.ts';
 import { Spool } from '../../../../../src/front/cli/map/spool.ts';
 import { FakeBatchApi, type FakeJob } from '../../../../fixtures/fake-batch-api.ts';
@@ -20,9 +21,17 @@ async function said(
     return (bytes as Buffer).length;
   });
   const api = new FakeBatchApi();
-  api.onSubmit = (job) => onSubmit(job, job.line.replace('do ', ''));
+  api.onSubmit = (job) => onSubmit(job, job.line.replace('work ', ''));
   const parsed = parseHalt(halt);
-  const plan = { joblog: null, tag: false, json: false, bar: null, cwd: '/', width: 3, words: ['do {}'] };
+  const plan = {
+    joblog: null,
+    tag: false,
+    json: false,
+    bar: null,
+    cwd: '/',
+    width: 3,
+    command: new CommandTemplate(['work {}']),
+  };
   const specOf = (words: readonly string[]) => jobSpecOf(words, {}, false);
   await new MapBatch(
     api,

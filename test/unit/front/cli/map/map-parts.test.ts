@@ -58,11 +58,15 @@ describe('arguments', () => {
     expect(await linesIn('a\nb', 'c\r\n\n', umlaut.subarray(0, 1), umlaut.subarray(1), '\nlast')).toEqual([
       'a',
       'bc',
-      '',
       'ü',
       'last',
     ]);
     expect(await linesIn('')).toEqual([]);
+  });
+
+  test('that end with CR alone are read in bounded memory, too', async () => {
+    const lines = await linesIn(...Array.from({ length: 5 }, () => `${'x'.repeat(99)}\r`.repeat(600)), 'last\n');
+    expect([lines.length, new Set(lines)]).toEqual([3001, new Set(['x'.repeat(99), 'last'])]);
   });
 
   test('of any length cost bounded memory', async () => {

@@ -1,0 +1,80 @@
+import { forEachChild, type SyntaxNode } from 'unbash';
+import { parseShellLine } from './shell-line.ts';
+
+/** How a shell reads the place in a line where a text is to be put. */
+export interface TextPlace {
+  /** The quotes that are open there, or what else surrounds the place. */
+  readonly within: '' | "'" | '"' | "$'" | 'document' | 'quoted document' | 'arithmetic' | 'comment';
+  /** It lies in backquotes, a here-document or `${…}`, which read quotes and newlines by rules of their own. */
+  readonly isNested: boolean;
+  /** Whether letters without quotes may mean something there, as a keyword, an operator or a part of a pattern. */
+  readonly isSyntax: boolean;
+  /** In a quoted here-document: its text, and the line that ends it. */
+  readonly document?: { readonly text: string; readonly delimiter: string };
+}
+
+/** While a line is parsed, each place holds one character of Unicode's private use area. */
+const FIRST_MARK = 0xe000;
+export const MARKS = /[\uE000-\uF8FF]/g;
+export const markOf = (index: number): string => String.fromCharCode(FIRST_MARK + index);
+export const indexOfMark = (mark: string): number => mark.charCodeAt(0) - FIRST_MARK;
+
+const IN_LINE: TextPlace = { within: '', isNested: false, isSyntax: true };
+const QUOTES: Partial<Record<SyntaxNode['type'], TextPlace['within']>> = {
+  SingleQuoted: "'",
+  AnsiCQuoted: "$'",
+  DoubleQuoted: '"',
+  LocaleString: '"',
+};
+const IN_COMMENT = /(?:^|[\s;&|(])#[^\n]*$/;
+
+/**
+ * Finds the place of each of `count` marks in a line, by its index. A place that is not known here has no entry.
+ * @returns null if the line can't be parsed
+ */
+export function textPlaces(line: string, count: number): (TextPlace | undefined)[] | null {
+  const places = Array.from({ length: count }, (_, index): TextPlace | undefined =>
+    IN_COMMENT.test(line.slice(0, line.indexOf(markOf(index)))) ? { ...IN_LINE, within: 'comment' } : undefined,
+  );
+  const script = parseShellLine(line);
+  let isSound = script !== null;
+  const visit = (node: SyntaxNode, place: TextPlace): void => {
+    if (node.type === 'Script' && node.errors !== undefined) isSound = false;
+    const text = plainTextOf(node);
+    for (const mark of text.match(MARKS) ?? []) places[indexOfMark(mark)] = place;
+    forEachChild(node, (child) => visit(child, placeOf(child, node, place)));
+  };
+  if (script !== null) visit(script, IN_LINE);
+  return isSound ? places : null;
+}
+
+/** The text of a node that holds no further syntax; else ''. */
+function plainTextOf(node: SyntaxNode): string {
+  if (node.type === 'Literal' || node.type === 'SingleQuoted' || node.type === 'AnsiCQuoted') return node.text;
+  if (node.type === 'ArithmeticWord') return node.parts === undefined ? node.value : '';
+  const mayHaveParts = ['Word', 'HereDocBody', 'BraceExpansion', 'ExtendedGlob'].includes(node.type);
+  return mayHaveParts && 'text' in node && !('parts' in node && node.parts !== undefined) ? node.text : '';
+}
+
+function placeOf(node: SyntaxNode, parent: SyntaxNode, outer: TextPlace): TextPlace {
+  if (node.type === 'Script')
+    return { ...IN_LINE, isNested: outer.isNested || ('text' in parent && parent.text.startsWith('`')) };
+  if (outer.within === 'arithmetic' || isEvaluated(node, parent)) return { ...outer, within: 'arithmetic' };
+  if (node.type === 'ParameterExpansion') return { ...IN_LINE, isNested: true };
+  if (node.type === 'HereDocBody' && parent.type === 'HereDoc') {
+    if (parent.delimiter?.quoted !== true) return { ...IN_LINE, within: 'document', isNested: true };
+    return { ...outer, within: 'quoted document', document: { text: node.text, delimiter: parent.delimiter.value } };
+  }
+  if (node.type !== 'Word') return { ...outer, within: QUOTES[node.type] ?? outer.within };
+  const isOperand = parent.type === 'Command' ? node !== parent.name : /^(Redirect|Assignment|For)$/.test(parent.type);
+  return { ...outer, isSyntax: !isOperand || /[[{(]/.test(node.text) };
+}
+
+/** Whether bash evaluates the node once more after it has removed the quotes, and so runs a `$(…)` in them. */
+function isEvaluated(node: SyntaxNode, parent: SyntaxNode): boolean {
+  if (node.type.startsWith('Arithmetic')) return node.type !== 'ArithmeticFor';
+  if (parent.type === 'TestBinary' || parent.type === 'TestUnary') return /^-(eq|ne|[lg][te]|v)$/.test(parent.operator);
+  if (parent.type === 'Redirect') return parent.operator === '>&';
+  if (parent.type === 'ArrayValue') return 'text' in node && /^\[[^\]]*[\uE000-\uF8FF]/.test(node.text);
+  return parent.type === 'Slice' || ('index' in parent && parent.index === node);
+}

@@ -1,0 +1,136 @@
+import { basename, dirname } from 'node:path';
+import { MeshError } from '../../../base/errors.ts';
+import { indexOfMark, markOf, MARKS, type TextPlace, textPlaces } from '../../../core/policy/text-places.ts';
+import { quote } from '../argument-bytes.ts';
+
+export interface Item {
+  readonly arg: string;
+  /** From 1, in the order of the arguments. */
+  readonly seq: number;
+  /** From 1 to `-j`. No two jobs that are under way have the same. */
+  readonly slot: number;
+}
+
+const withoutExtension = (path: string): string => path.replace(/\.[^/.]*$/, '');
+
+/** GNU parallel's replacement strings. Unlike there, the name of `dir/` is `dir`: `rm -r out/{/}` must spare `out`. */
+const VALUES: Readonly<Record<string, (item: Item) => string>> = {
+  '{}': ({ arg }) => arg,
+  '{.}': ({ arg }) => withoutExtension(arg),
+  '{/}': ({ arg }) => basename(arg),
+  '{//}': ({ arg }) => dirname(arg.replace(/\/+(?=[^/]*\/*$)/, '/')),
+  '{/.}': ({ arg }) => withoutExtension(basename(arg)),
+  '{#}': ({ seq }) => String(seq),
+  '{%}': ({ slot }) => String(slot),
+};
+/** `{}` anywhere, and the others outside of `${…}`, where they are the shell's. */
+const PLACEHOLDER = /(\{\}|(?<!\$|\$\{(?:[^{}]|\{[^{}]*\})*)\{(?:[.#%]|\/[./]?)\})/;
+/** Further replacement strings of GNU parallel as words of their own: `{1}`, `{2/.}`, `{= perl =}`, those of `--plus`. */
+const UNSERVED = /(?<=^|[\s;&|<>(])(["']?)(\{(?:-?\d+[./]*|\d*=.*?=|[+#./]{2,})\})\1(?=$|[\s;&|<>)])/g;
+
+/** The command of `map`. Each placeholder in it is replaced so that the program gets its value, byte for byte. */
+export class CommandTemplate {
+  /** Words that look like placeholders, and stay as they are. */
+  readonly unserved: readonly string[];
+  readonly hasSlot: boolean;
+  /** Each word, split: text at the even indexes, placeholders at the odd ones. */
+  readonly #words: readonly (readonly string[])[];
+  /** For a shell line, the place of each placeholder. */
+  readonly #places: readonly TextPlace[] | null;
+
+  /** @throws MeshError if a placeholder stands where no value can be put */
+  constructor(command: readonly string[]) {
+    const line = command.length === 1 ? command[0] : undefined;
+    const isAdded = !command.some((word) => PLACEHOLDER.test(word));
+    // After a last newline the argument would be a command.
+    const words = !isAdded ? command : line === undefined ? [...command, '{}'] : [`${line.replace(/\n\s*$/, '')} {}`];
+    this.#words = words.map((word) => word.split(PLACEHOLDER));
+    this.#places = line === undefined ? null : placesIn(this.#words[0] ?? [], isAdded);
+    this.hasSlot = this.#words.some((parts) => parts.includes('{%}'));
+    const found = command.flatMap((word) => [...word.matchAll(UNSERVED)].map((match) => match[2] ?? ''));
+    this.unserved = [...new Set(found)].filter((word) => !(word in VALUES) && (line ?? command).includes(word));
+  }
+
+  /** Why no quoting makes the item's values safe at their places; null if they are. */
+  faultOf(item: Item): string | null {
+    const values = (this.#words[0] ?? []).filter((_, at) => at % 2 === 1).map((name) => VALUES[name]?.(item) ?? '');
+    return this.#places?.map((place, at) => faultAt(place, values, at)).find((fault) => fault !== null) ?? null;
+  }
+
+  /** The words of an item's job. They must not be run if it has a fault. */
+  wordsFor(item: Item): string[] {
+    let variables = '';
+    const words = this.#words.map(([first = '', ...rest]) => {
+      let word = first;
+      for (let at = 0; at < rest.length; at += 2) {
+        const [value, after] = [VALUES[rest[at] ?? '']?.(item) ?? '', rest[at + 1] ?? ''];
+        const place = this.#places?.[at / 2];
+        if (place === undefined || !needsQuotes(place, value, word, after)) word += value;
+        else if (place.within === 'comment') word += rest[at];
+        else {
+          // The shell never reads the value of a variable as code, whatever surrounds it.
+          const name = `mw_arg_${at / 2}`;
+          if (place.isNested) variables += `${name}=${quote(value)}; `;
+          word = appended(word, place, place.isNested ? `"\${${name}}"` : inQuotes(value));
+        }
+        word += after;
+      }
+      return word;
+    });
+    return words.map((word) => variables + word);
+  }
+}
+
+/** The last character of a text, unless it is escaped or the end of `$$`. */
+const lastActive = (text: string): string | undefined => text.replaceAll(/\\[^]|\$\$/g, '_').at(-1);
+
+function placesIn(parts: readonly string[], isAdded: boolean): TextPlace[] {
+  const marked = parts.map((part, at) => (at % 2 === 0 ? part.replaceAll(MARKS, '§') : markOf((at - 1) / 2)));
+  const places = textPlaces(marked.join(''), (parts.length - 1) / 2);
+  const refuse = (why: string): never => {
+    throw new MeshError('bad_command', `${why}; nothing was run`);
+  };
+  if (places === null)
+    return refuse('the shell line has a syntax error or is too long to read, so no argument can be quoted for it');
+  return places.map((place, at) => {
+    if (isAdded && place?.within !== '' && place?.within !== 'comment')
+      return refuse('the argument cannot be added at the end of this line: put {} where it belongs');
+    const last = /^('|\$'|quoted document|comment)$/.test(place?.within ?? '') ? '' : lastActive(parts[2 * at] ?? '');
+    if (place !== undefined && last !== '$' && !(last === '\\' && place.isNested)) return place;
+    return refuse(`${parts[2 * at + 1]} stands where the shell takes no quoted text: put it into a word of a command`);
+  });
+}
+
+const WHOLE_NUMBER = /^-?\d+$/;
+const isPlain = (value: string): boolean => quote(value) === value;
+const inQuotes = (value: string): string => (isPlain(value) ? `'${value}'` : quote(value));
+
+function faultAt({ within, isNested, document }: TextPlace, values: readonly string[], at: number): string | null {
+  const value = values[at] ?? '';
+  if (within === 'arithmetic' && !WHOLE_NUMBER.test(value))
+    return 'it is no whole number, and stands in arithmetic or after `>&`, where the shell runs even quoted text';
+  if (document === undefined) return null;
+  const lines = (document.text.match(/^.*[\uE000-\uF8FF].*$/gm) ?? [])
+    .flatMap((line) => line.replaceAll(MARKS, (mark) => values[indexOfMark(mark)] ?? '').split('\n'))
+    .map((line) => line.replace(/^\t+/, ''));
+  const isUnsafe = isNested ? !isPlain(value) : /^\t/m.test(value);
+  if (!isUnsafe && !lines.some((line) => line.startsWith(document.delimiter))) return null;
+  return 'a here-document with a quoted delimiter cannot hold it: take the quotes from the delimiter';
+}
+
+function needsQuotes({ within, isSyntax }: TextPlace, value: string, before: string, after: string): boolean {
+  if (within === 'arithmetic' || within === 'quoted document') return false;
+  // Even plain text could end a here-document, or join an escape, a variable's name or a redirection.
+  if (within === 'document' || within === "$'" || !isPlain(value)) return true;
+  if (within !== "'" && (/(?:[$~]\w*|\\)$/.test(before) || /^[<>]/.test(after))) return true;
+  return within === '' && isSyntax && !WHOLE_NUMBER.test(value);
+}
+
+/** Adds a quoted word to the beginning of a line. Quotes that are open there are closed around it. */
+function appended(before: string, { within }: TextPlace, word: string): string {
+  if (within === 'document') return before + word.slice(1, -1);
+  // A backslash would escape the quote that follows. Outside of quotes it has only escaped the placeholder's brace.
+  const isEscaping = within !== "'" && /(?<!\\)(?:\\\\)*\\$/.test(before);
+  if (within === '') return (isEscaping ? before.slice(0, -1) : before) + word;
+  return `${before}${isEscaping ? '\\' : ''}${within.at(-1)}${word}${within}`;
+}
