@@ -29,7 +29,7 @@ const EXPORTED = /^(?:BASH_FUNC_(.+)(?:%%|\(\))|__BASH_FUNC<(.+)>\(\))$/;
 export const variableOfFunction = (name: string): string => `BASH_FUNC_${name}%%`;
 
 /** The name of the function that a variable holds; '' if it holds none. */
-function functionIn(variable: string): string {
+export function functionIn(variable: string): string {
   const [, usual, ofApple] = EXPORTED.exec(variable) ?? [];
   return usual ?? ofApple ?? '';
 }

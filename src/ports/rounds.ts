@@ -73,6 +73,8 @@ export interface Survey extends ProjectFacts {
   readonly ignoredFolders: readonly string[];
   /** The build folders, which pass to no other place, as text. */
   readonly builds: readonly string[];
+  /** The absolute paths of sent files that may hold addresses of servers: settings, then tests, the topmost first. */
+  readonly settings: readonly string[];
   /** Whether the project has a build folder, or sources from which machine code is made. */
   readonly compiles: boolean;
   /** Those of the dependencies that can be sent as they are. */

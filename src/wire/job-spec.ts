@@ -24,6 +24,8 @@ export const TERMINAL_CELLS_MAX = 10_000;
 export const NESTING_MAX = 3;
 export const PATH_FIRST_MAX = 64;
 export const ENV_NAME = /^[A-Za-z_][A-Za-z0-9_]{0,254}$/;
+/** Also allows the names that no shell can assign to, such as `app.mode`. */
+export const ANY_ENV_NAME = /^[^=\0]{1,255}$/;
 
 const noNul = (text: string): boolean => !text.includes('\0');
 const NO_NUL = { message: 'holds a NUL byte, which no command can' };
@@ -67,9 +69,11 @@ export const targetSchema = z.discriminatedUnion('kind', [
 ]);
 export type Target = z.infer<typeof targetSchema>;
 
-export const envSchema = z
-  .record(z.string().regex(ENV_NAME), z.string().max(ENV_VALUE_CHARS_MAX).refine(noNul, NO_NUL))
-  .refine((env) => Object.keys(env).length <= ENV_NAMES_MAX, { message: `more than ${ENV_NAMES_MAX} variables` });
+const variablesSchema = (name: RegExp) =>
+  z
+    .record(z.string().regex(name), z.string().max(ENV_VALUE_CHARS_MAX).refine(noNul, NO_NUL))
+    .refine((env) => Object.keys(env).length <= ENV_NAMES_MAX, { message: `more than ${ENV_NAMES_MAX} variables` });
+export const envSchema = variablesSchema(ENV_NAME);
 
 /** A client's whole environment without meshwork's own variables. Bash may export functions, whose names are odd. */
 export const clientEnvironmentSchema = z.record(z.string().min(1), z.string().refine(noNul, NO_NUL));
@@ -217,6 +221,8 @@ export const attemptSpecSchema = z.object({
   nesting: z.int().min(0).max(NESTING_MAX),
   /** Entries to put before the PATH of the executor's login environment: relative, or paths at the executor. */
   path_first: z.array(path).max(PATH_FIRST_MAX).optional(),
+  /** The variables whose names `env` does not allow. */
+  odd_env: variablesSchema(ANY_ENV_NAME).optional(),
   /** Variables whose locale `--env` gave. The executor keeps these even if it lacks the locale. */
   named_locales: z.array(z.string().regex(ENV_NAME)).max(ENV_NAMES_MAX).optional(),
 });

@@ -16,6 +16,8 @@ export interface ProtocolRange {
  * - 4: a tree counts its rounds and records what it places; renames and writes in place arrive as such.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 4 };
+/** The first version whose nodes take `odd_env`. */
+export const ODD_ENV_PROTOCOL = 4;
 const FIRST_RELEASE: ProtocolRange = { oldest: 1, newest: 1 };
 
 export const PROTOCOLS_HEADER = 'x-meshwork-protocols';
@@ -89,7 +91,7 @@ export const LATER_FIELDS: LaterFields = {
     'ws.failed': ['differs'],
     'ws.gone': ['for_good'],
   },
-  4: {},
+  4: { 'job.start': ['spec.odd_env'] },
 };
 
 /** The message without fields that a node of that version does not know. */

@@ -1,9 +1,10 @@
 import type { ClientEnvironment } from '../../wire/job-spec.ts';
 import { describesMachine } from './variable-tables.ts';
 
-/** A port of this machine that a variable names. On another node something else listens there, or nothing. */
+/** A port of this machine that a command names. On another node something else listens there, or nothing. */
 export interface NamedPort {
-  readonly variable: string;
+  /** The variable, program or file that names it. */
+  readonly by: string;
   readonly port: number;
   /** False for an address such as 127.0.0.2, at which a port that is opened on localhost can't be reached. */
   readonly isUsual: boolean;
@@ -11,7 +12,10 @@ export interface NamedPort {
 
 const FOUND_MAX = 64;
 const LOCALHOST = String.raw`(?:localhost|127(?:\.\d{1,3}){3}|0\.0\.0\.0|\[::1?\])`;
-const WITH_PORT = new RegExp(String.raw`(?<![\w.-])${LOCALHOST}:(\d{1,5})(?!\d)`, 'gi');
+/** As in `localhost:80`, `localhost 80`, `-h localhost -p 80`, `host=localhost port=80` and `"localhost", "port": 80`. */
+const BEFORE_PORT = String.raw`(?::| (?:-p ?)?|["',; -]{1,4}port["' =:]{1,4})`;
+const WITH_PORT = new RegExp(String.raw`(?<![\w-])${LOCALHOST}${BEFORE_PORT}(\d{1,5})(?!\d)`, 'gi');
+const MENTION = new RegExp(`${LOCALHOST}|::1`, 'i');
 /** Each part has a limit, because matching a long value would otherwise take time that grows with its square. */
 const WITH_SCHEME = new RegExp(
   String.raw`(?<![a-z0-9])([a-z][a-z0-9]{0,15})(?:\+[a-z0-9]{1,15})?:\/\/(?:[^\s/@]{0,256}@)?${LOCALHOST}(?![\w.:-])`,
@@ -34,22 +38,54 @@ const USUAL_PORTS: readonly (readonly [RegExp, number])[] = [
   [/^http/i, 80],
 ];
 
-/** A proxy on this machine is no use to another node, which reaches the network in its own way. */
-const PROXY = /^(?:https?|ftp|all|no)_proxy$/i;
+export const isProxy = (name: string): boolean => /^(?:https?|ftp|all)_proxy$/i.test(name);
 
+/** Such a proxy is no use to another node, which reaches the network in its own way. */
 export const isProxyOnThisMachine = (name: string, value: string): boolean =>
-  PROXY.test(name) && localPortsIn(value).length > 0;
+  isProxy(name) && localPortsIn(value).length > 0;
 
 /** Ports of this machine in variables such as `PGHOST=localhost`, where a service may listen that the job needs. */
 export function localPortsNamedBy(variables: ClientEnvironment): NamedPort[] {
-  const found: NamedPort[] = [];
-  for (const [variable, value] of Object.entries(variables)) {
-    if (found.length >= FOUND_MAX) break;
-    if (describesMachine(variable) || PROXY.test(variable)) continue;
-    const ports = ONLY_HOST.test(value) ? portOfHost(variable, variables) : localPortsIn(value);
-    found.push(...ports.map((port) => ({ variable, port, isUsual: !UNUSUAL.test(value) })));
-  }
+  const found = Object.entries(variables).flatMap(([name, value]) => {
+    if (describesMachine(name) || isProxy(name) || /^no_proxy$/i.test(name)) return [];
+    return namedBy(name, value, ONLY_HOST.test(value) ? portOfHost(name, variables) : localPortsIn(value));
+  });
   return found.slice(0, FOUND_MAX);
+}
+
+/** A word that says where a program is to listen. */
+const TO_LISTEN = /(?:^| )(?:--?(?:bind|listen)[\w-]{0,16}[ =]\S+|(?:--\w+=)?0\.0\.0\.0\b)/g;
+
+/** The same in a program's words. @param serves the command is a server, whose bare addresses are its own */
+export function localPortsInWords(program: string, words: readonly string[], serves: boolean): NamedPort[] {
+  const text = words
+    .filter((word) => !serves || word.includes('://'))
+    .join(' ')
+    .replaceAll(TO_LISTEN, '');
+  return namedBy(program, text, localPortsIn(text));
+}
+
+/** `NAME=value`, `name: value` and `"name": "value",`. */
+const SETTING = /^\s*(?:export |- )?["']?([\w.-]+)["']?\s*[=:]\s*["']?([^\s"',]*)/;
+
+/** The same in a file, whose lines count like variables. A host goes with the port that is set next to it. */
+export function localPortsInFile(file: string, text: string): NamedPort[] {
+  const lines = MENTION.test(text) ? text.split('\n').filter((line) => !/^\s*(?:#|\/\/|;|$)/.test(line)) : [];
+  const settings = lines.map((line) => SETTING.exec(line)?.slice(1) ?? []);
+  const valuesOf = (some: string[][]): ClientEnvironment => Object.fromEntries(some);
+  const all = valuesOf(settings);
+  const found = lines.flatMap((line, at) => {
+    const [name = '', value = ''] = settings[at] ?? [];
+    if (!ONLY_HOST.test(value) || localPortsIn(line).length > 0) return localPortsNamedBy({ [name]: line });
+    const near = [settings[at - 1] ?? [], settings[at + 1] ?? []];
+    return namedBy(file, value, portOfHost(name, { ...all, ...valuesOf(near) }));
+  });
+  return found.slice(0, FOUND_MAX).map((one) => ({ ...one, by: file }));
+}
+
+function namedBy(by: string, text: string, ports: readonly number[]): NamedPort[] {
+  const isUsual = ports.length === 0 || !UNUSUAL.test(text);
+  return [...new Set(ports)].map((port) => ({ by, port, isUsual }));
 }
 
 const usualPort = (name: string): number[] =>
@@ -65,6 +101,6 @@ function localPortsIn(value: string): number[] {
 /** For `DB_HOST=localhost` the port in `DB_PORT`, else the usual one of the service. Empty for names without HOST. */
 function portOfHost(variable: string, variables: ClientEnvironment): number[] {
   if (!/host$/i.test(variable)) return [];
-  const given = variables[variable.replace(/HOST$/, 'PORT').replace(/host$/, 'port')];
+  const given = variables[variable.replace(/HOST$/, 'PORT').replace(/host$/, 'port').replace(/Host$/, 'Port')];
   return given !== undefined && /^\d{1,5}$/.test(given) ? [Number(given)] : usualPort(variable);
 }

@@ -1,7 +1,10 @@
-import { escapeControls } from '../../base/escape.ts';
+import { namesOf } from '../../base/names.ts';
 import { ownCommand } from '../../base/own-command.ts';
+import { functionIn } from '../../base/submitter-env.ts';
 import { withoutServers } from '../../base/view-servers.ts';
 import {
+  ANY_ENV_NAME,
+  type AttemptSpec,
   type ClientEnvironment,
   ENV_NAME,
   ENV_NAMES_MAX,
@@ -11,9 +14,9 @@ import {
 } from '../../wire/job-spec.ts';
 import { isSystemPath } from '../policy/system-paths.ts';
 import type { SecretDecision } from '../workspace/secret-files.ts';
-import { isProxyOnThisMachine } from './local-ports.ts';
+import { isProxy, isProxyOnThisMachine } from './local-ports.ts';
 import { type Ground, findOutsidePath, translated } from './named-paths.ts';
-import { describesMachine, fitsOnePlatform, keepsTools, looksSecret } from './variable-tables.ts';
+import { describesMachine, fitsOnePlatform, keepsTools, looksSecret, mayBeChosen } from './variable-tables.ts';
 
 /** Limit for names and values together, in characters. They share a message with the command. */
 export const PASSED_CHARS_MAX = 256 * 1024;
@@ -42,6 +45,8 @@ export interface PassedOn {
   /** Not sent, because they are named like secrets and nobody has decided about them. */
   readonly secrets: readonly string[];
   readonly tooMuch: readonly string[];
+  /** Not sent, because each node has its own, although the user seems to have set them for this command. */
+  readonly ofMachine: readonly string[];
   /** Not sent, because they are right only for the submitter's platform. */
   readonly ofPlatform: readonly string[];
 }
@@ -53,21 +58,28 @@ export function passOn(submitter: Submitter): PassedOn {
   const everywhere: Record<string, string> = { ...named };
   const inProject: Record<string, string> = {};
   const outside: { name: string; path: string }[] = [];
-  const [secrets, tooMuch, ofPlatform]: [string[], string[], string[]] = [[], [], []];
+  const [secrets, tooMuch, ofPlatform, ofMachine]: [string[], string[], string[], string[]] = [[], [], [], []];
+  const hasOwnProxy = Object.entries({ ...variables, ...named }).some(
+    ([name, value]) => isProxy(name) && login[name] !== value && !isProxyOnThisMachine(name, value),
+  );
   let namesLeft = ENV_NAMES_MAX - Object.keys(named).length;
   let charsLeft = PASSED_CHARS_MAX;
   for (const name of Object.keys(variables).toSorted()) {
     const value = variables[name] ?? '';
-    if (name === 'PATH' || Object.hasOwn(named, name) || !ENV_NAME.test(name)) continue;
+    if (name === 'PATH' || Object.hasOwn(named, name) || functionIn(name) !== '') continue;
     const decision = Object.hasOwn(decisions, name) ? decisions[name] : undefined;
-    if (decision !== 'send' && login[name] === value) continue;
-    const staysHere = describesMachine(name) || isProxyOnThisMachine(name, value);
-    if (decision === 'skip' || (decision === undefined && staysHere)) continue;
+    // A proxy that goes along takes its exceptions with it, whoever has set those.
+    const isOfLogin = login[name] === value && !(hasOwnProxy && /^no_proxy$/i.test(name));
+    if (decision === 'skip' || (decision === undefined && isOfLogin)) continue;
+    if (decision === undefined && (describesMachine(name) || isProxyOnThisMachine(name, value))) {
+      if (isProxy(name) || (mayBeChosen(name) && findOutsidePath(value, submitter).isInProject)) ofMachine.push(name);
+      continue;
+    }
     if (decision === undefined && looksSecret(name, value)) {
       secrets.push(name);
       continue;
     }
-    if (value.length > ENV_VALUE_CHARS_MAX) {
+    if (value.length > ENV_VALUE_CHARS_MAX || !ANY_ENV_NAME.test(name)) {
       tooMuch.push(name);
       continue;
     }
@@ -88,7 +100,7 @@ export function passOn(submitter: Submitter): PassedOn {
     (sent.isInProject ? inProject : everywhere)[name] = sent.value;
   }
   const path = Object.hasOwn(named, 'PATH') ? [] : pathFirst(submitter);
-  return { roots, everywhere, inProject, path, outside, secrets, tooMuch, ofPlatform };
+  return { roots, everywhere, inProject, path, outside, secrets, tooMuch, ofPlatform, ofMachine };
 }
 
 interface SentValue {
@@ -136,53 +148,57 @@ function pathFirst({ variables, login, isOtherPlatform, ...ground }: Submitter):
 export function variablesThere(
   { roots, everywhere, inProject, path }: PassedOn,
   tree: string | null,
-): { readonly env: Record<string, string>; readonly path_first?: string[] } {
+): Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first'> {
   const there = (value: string): string => (tree === null ? value : translated(value, roots, tree));
   const moved = Object.entries(inProject).map(([name, value]) => [name, there(value)]);
-  const env = { ...everywhere, ...Object.fromEntries(moved) };
-  return path.length === 0 ? { env } : { env, path_first: path.map(there) };
+  const variables = byKindOfName({ ...everywhere, ...Object.fromEntries(moved) });
+  return path.length === 0 ? variables : { ...variables, path_first: path.map(there) };
+}
+
+/** Sets the variables apart whose names only `odd_env` allows. */
+export function byKindOfName(variables: ClientEnvironment): Pick<AttemptSpec, 'env' | 'odd_env'> {
+  const all = Object.entries(variables);
+  const odd = all.filter(([name]) => !ENV_NAME.test(name));
+  const env = Object.fromEntries(all.filter(([name]) => ENV_NAME.test(name)));
+  return odd.length === 0 ? { env } : { env, odd_env: Object.fromEntries(odd) };
 }
 
 const NAMES_SHOWN_MAX = 5;
 const TOOLCHAIN_NAMES_SHOWN_MAX = 20;
 
 /** Notices about variables that were not sent, or not whole: some for every result, others only if the command fails. */
-export function noticesOf({ everywhere, inProject, outside, tooMuch, secrets, ofPlatform }: PassedOn): {
+export function noticesOf({ everywhere, inProject, outside, tooMuch, secrets, ofPlatform, ofMachine }: PassedOn): {
   readonly notices: readonly string[];
   readonly onFailure: readonly string[];
 } {
   const isSent = (name: string): boolean => Object.hasOwn(everywhere, name) || Object.hasOwn(inProject, name);
   const placesOf = (ofSent: boolean): string[] =>
     outside.filter(({ name }) => isSent(name) === ofSent).map(({ name, path }) => `${name} (${path})`);
-  const [unsent, shortened] = [placesOf(false), placesOf(true)];
-  const notices = [
-    ...(unsent.length === 0
-      ? []
-      : [
-          `variables not sent, since they name places outside the project: ${brief(unsent)}; \`--env NAME\` sends one all the same`,
-        ]),
-    ...(shortened.length === 0
-      ? []
-      : [
-          `variables sent without their entries outside the project: ${brief(shortened)}; \`--env NAME\` sends one whole`,
-        ]),
-    ...(tooMuch.length === 0 ? [] : [`variables not sent, since they are too long or too many: ${brief(tooMuch)}`]),
-  ];
-  const remedy = `\`${ownCommand(`secrets send ${secrets.slice(0, NAMES_SHOWN_MAX).join(' ')}`)}\` lets them go along with this project, \`--env NAME\` with one command`;
-  const hidden = `variables not sent, since they are named like secrets: ${brief(secrets)}; ${remedy}`;
-  const foreign = `variables not sent, since they are for the toolchain of this platform and the command ran on another: ${brief(ofPlatform, TOOLCHAIN_NAMES_SHOWN_MAX)}; \`--env NAME\` sends one all the same`;
+  const isPlain = [...outside.map(({ name }) => name), ...secrets, ...ofPlatform].every((name) => ENV_NAME.test(name));
+  const option = isPlain ? '`--env NAME`' : '`--env NAME` (for a name such as a.b: `env a.b=VALUE` in the command)';
+  const notSent = (
+    why: string,
+    names: readonly string[],
+    remedy = `; ${option} sends one all the same`,
+    shownMax?: number,
+  ): string[] => (names.length === 0 ? [] : [`variables not sent, since ${why}: ${brief(names, shownMax)}${remedy}`]);
+  const shortened = `variables sent without their entries outside the project: ${brief(placesOf(true))}; ${option} sends one whole`;
+  const plain = secrets.filter((name) => ENV_NAME.test(name)).slice(0, NAMES_SHOWN_MAX);
+  const consent = `; \`${ownCommand(`secrets send ${plain.join(' ')}`)}\` lets them go along with this project, ${option} with one command`;
+  const foreign = 'they are for the toolchain of this platform and the command ran on another';
   return {
-    notices,
-    onFailure: [...(secrets.length === 0 ? [] : [hidden]), ...(ofPlatform.length === 0 ? [] : [foreign])],
+    notices: [
+      ...notSent('they name places outside the project', placesOf(false)),
+      ...(placesOf(true).length === 0 ? [] : [shortened]),
+      ...notSent('they are too long or too many', tooMuch, ''),
+      ...notSent('each node has its own', ofMachine.filter(mayBeChosen)),
+    ],
+    onFailure: [
+      ...notSent('they are named like secrets', secrets, plain.length === 0 ? undefined : consent),
+      ...notSent(foreign, ofPlatform, undefined, TOOLCHAIN_NAMES_SHOWN_MAX),
+      ...notSent('they name a proxy on this machine', ofMachine.filter(isProxy)),
+    ],
   };
 }
 
-const brief = (names: readonly string[], shownMax = NAMES_SHOWN_MAX): string => {
-  const more = names.length - shownMax;
-  return (
-    names
-      .slice(0, shownMax)
-      .map((name) => escapeControls(name))
-      .join(', ') + (more > 0 ? ` and ${more} more` : '')
-  );
-};
+const brief = (names: readonly string[], shownMax = NAMES_SHOWN_MAX): string => namesOf(names, names.length, shownMax);

@@ -1,12 +1,12 @@
-/** These describe one machine, login or terminal, so they would be wrong on another node. No notice mentions them. */
+/** These describe one machine, login or terminal, so they would be wrong on another node. */
 const MACHINE_OR_SESSION = [
   'HOME USER USERNAME LOGNAME MAIL SHELL SHLVL PWD OLDPWD _ HOSTNAME HOSTTYPE OSTYPE MACHTYPE INIT_CWD',
   'TMPDIR TMP TEMP XDG_* LESSOPEN LESSCLOSE PS1 PS2 PS3 PS4 PROMPT_COMMAND HISTFILE HISTSIZE HISTFILESIZE HISTCONTROL',
   'XONSH* SHELL_TYPE THREAD_SUBPROCS NU_VERSION LAST_EXIT_CODE CMD_DURATION_MS',
   'ZDOTDIR ZSH ZSH_* STARSHIP_* ATUIN_* P9K_* _P9K_* DIRENV_*',
-  'DISPLAY WAYLAND_* XAUTHORITY ICEAUTHORITY SESSION_MANAGER DESKTOP_SESSION GDMSESSION GNOME_* KDE_* GIO_* DBUS_* BROWSER',
-  'CHROME_DESKTOP ORIGINAL_XDG_* SNAP SNAP_* APPDIR APPIMAGE PAM_KWALLET* SSH_* GPG_AGENT_INFO GPG_TTY GNUPGHOME SUDO_*',
-  'KRB5CCNAME WSL_* WSLENV',
+  'DISPLAY WAYLAND_* XAUTHORITY ICEAUTHORITY SESSION_MANAGER DESKTOP_SESSION GDMSESSION GNOME_* KDE_* GIO_* DBUS_*',
+  'CHROME_DESKTOP ORIGINAL_XDG_* SNAP SNAP_* APPDIR APPIMAGE PAM_KWALLET* SSH_* GPG_AGENT_INFO GPG_TTY GNUPGHOME',
+  'SUDO_USER SUDO_UID SUDO_GID SUDO_HOME SUDO_TTY SUDO_COMMAND SUDO_PS1 KRB5CCNAME WSL_* WSLENV',
   'INVOCATION_ID JOURNAL_STREAM NOTIFY_SOCKET LISTEN_FDS LISTEN_PID LISTEN_FDNAMES MANAGERPID SYSTEMD_* MEMORY_PRESSURE_*',
   'CREDENTIALS_DIRECTORY XPC_* __CF* SECURITYSESSIONID LaunchInstanceID COMMAND_MODE',
   'TTY WINDOWID TERM_PROGRAM TERM_PROGRAM_VERSION TERM_SESSION_ID TERMINFO VTE_VERSION TMUX TMUX_* STY ZELLIJ ZELLIJ_*',
@@ -23,7 +23,7 @@ const MACHINE_OR_SESSION = [
 const TOOL_PLACES = [
   'NVM_DIR NVM_BIN NVM_INC FNM_* VOLTA_HOME PYENV_* _PYENV_* RBENV_* ASDF_* MISE_* __MISE_* SDKMAN_* HOMEBREW_*',
   'CARGO_HOME RUSTUP_HOME GOPATH GOROOT GOBIN PNPM_HOME BUN_INSTALL DENO_INSTALL CONDA_EXE CONDA_PYTHON_EXE _CE_CONDA',
-  'NODE npm_execpath npm_node_execpath npm_config_* MANPATH INFOPATH',
+  'NODE npm_execpath npm_node_execpath npm_config_* MANPATH INFOPATH BROWSER',
   // A job that calls meshwork may have got these from its node. The git identity in them is sent separately.
   'GIT_CONFIG_SYSTEM GIT_CONFIG_GLOBAL',
 ].join(' ');
@@ -58,6 +58,8 @@ const matcherOf = (names: string, flags = ''): ((name: string) => boolean) => {
 };
 
 export const describesMachine = matcherOf(MACHINE_OR_SESSION);
+/** Of those, the ones that people set for a command. They have done so if one names a place in the project. */
+export const mayBeChosen = matcherOf('*_ASKPASS GNUPGHOME XDG_*_HOME TMPDIR TMP TEMP ZDOTDIR KRB5CCNAME');
 export const keepsTools = matcherOf(TOOL_PLACES);
 
 /** Rust's targets for WebAssembly and bare hardware. Without one, a node would build for itself, and say nothing. */
@@ -71,4 +73,5 @@ const isNamedLikeSecret = matcherOf(SECRET, 'i');
 /** An empty value, a digit or a word such as `true` is a switch, not a secret. */
 const SWITCH = /^(?:\d?|true|false|yes|no|on|off)$/i;
 
-export const looksSecret = (name: string, value: string): boolean => isNamedLikeSecret(name) && !SWITCH.test(value);
+export const looksSecret = (name: string, value: string): boolean =>
+  isNamedLikeSecret(name.replaceAll(/\W/g, '_')) && !SWITCH.test(value);

@@ -1,3 +1,13 @@
+import {
+  CARGO_SETTINGS,
+  GO_SETTINGS,
+  GRADLE_SETTINGS,
+  MAVEN_SETTINGS,
+  NPM_SETTINGS,
+  OTHER_SETTINGS,
+  type UserSettings,
+} from './tool-settings.ts';
+
 /** What tools read, write and run besides what their words name (docs/placement.md, "What tools read besides"). */
 export interface ToolReads {
   /** Programs by their canonical names. `cargo:fmt` is cargo with that first operand. */
@@ -71,16 +81,6 @@ export interface Manifest {
   readonly ssh?: RegExp;
 }
 
-/** A file in the user's home. Every node has its own, so they are compared. */
-export interface UserSettings {
-  /** Where it may lie. The first is its name for people and other nodes. Those with a variable that is set win. */
-  readonly places: readonly [string, ...string[]];
-  /** `toml`, or what finds each setting in a text: the first group of a match is its key, the second its value. */
-  readonly form: 'toml' | ((text: string) => Iterable<RegExpMatchArray>);
-  /** Whether a setting can change a result. @param words of the command, and the machine's own target of Rust */
-  readonly counts: (key: string, words: readonly string[]) => boolean;
-}
-
 const ANY = /^/;
 const named = (names: string): Files => Object.fromEntries(names.split(/\s+/).map((name) => [name, ANY]));
 const nearest = (names: string, more: Files = {}): Search => ({ finds: { ...named(names), ...more } });
@@ -90,50 +90,16 @@ const SCRIPTS = 'js mjs cjs ts mts cts';
 const SSH = String.raw`(?:(?:git\+)?ssh:\/\/|[\w.-]+@[\w.-]+:[\w~/])`;
 export const SSH_ADDRESS = new RegExp(`^${SSH}`);
 const sshAfter = (before: RegExp): RegExp => new RegExp(`${before.source}${SSH}`, 'm');
-export const withoutComments = (xml: string): string => xml.replaceAll(/<!--[^]*?(?:-->|$)/g, '');
-const assignments: UserSettings['form'] = (text) => text.matchAll(/^[ \t]*([\w.-]+)[ \t]*=(.*)$/gm);
-const mavenProperties: UserSettings['form'] = (text) =>
-  (withoutComments(text).match(/<properties>[^]*?(?:<\/properties>|$)/g) ?? [])
-    .join('')
-    .matchAll(/<([\w.-]+)>([^<]*)<\/\1>/g);
-const OF_A_LOGIN = /(?:user(?:name)?|login|key)$/i;
 const TOML_PATH = /^[^#\n]*\bpath[ \t]*=[ \t]*["']([^"'\n]+)["']/gm;
 const TOML_MEMBERS = /^members[ \t]*=[ \t]*\[([^[\]]*)\]/gm;
 const TOML_SSH = sshAfter(/^[^#\n]*(?:\bgit[ \t]*=[ \t]*["']|@ *(?=git\+))/);
 
-const CARGO_SETTINGS: UserSettings = {
-  places: ['~/.cargo/config.toml', '~/.cargo/config', '$CARGO_HOME/config.toml', '$CARGO_HOME/config'],
-  form: 'toml',
-  counts: (key, words) => {
-    const [section = '', name = ''] = key.split('.');
-    if (section === 'alias' || section === 'target') return name.startsWith('cfg(') || words.includes(name);
-    // A mirror has the same crates. A folder that replaces a source has what its owner put there.
-    if (section === 'source') return /\.(?:directory|local-registry)$/.test(key);
-    if (section === 'build') return /^(?:rust(?:c|doc|flags|docflags)|target|target-dir|build-dir)$/.test(name);
-    return /^(?:env|profile|patch|paths|unstable|resolver|include)$/.test(section);
-  },
-};
 const CARGO_CONFIG: Manifest = {
   paths: [
     TOML_PATH,
     /^paths[ \t]*=[ \t]*\[([^[\]]*)\]/gm,
     /^(?:directory|local-registry)[ \t]*=[ \t]*["']([^"'\n]+)/gm,
   ],
-};
-const NPM_SETTINGS: UserSettings = {
-  places: ['~/.npmrc', '$NPM_CONFIG_USERCONFIG'],
-  form: assignments,
-  counts: (key) => /^(?:script-shell|node-options|shell-emulator|enable-pre-post-scripts)$/.test(key),
-};
-const GO_SETTINGS: UserSettings = {
-  places: ['~/.config/go/env', '~/Library/Application Support/go/env', '$GOENV', '$XDG_CONFIG_HOME/go/env'],
-  form: assignments,
-  counts: (key) => !/CACHE|PROXY|SUM|^GO(?:PATH|BIN|ROOT|TMPDIR|PRIVATE|INSECURE|VCS|AUTH|TOOLCHAIN)$/.test(key),
-};
-const GRADLE_SETTINGS: UserSettings = {
-  places: ['~/.gradle/gradle.properties', '$GRADLE_USER_HOME/gradle.properties'],
-  form: assignments,
-  counts: (key) => !/^(?:org\.gradle|systemProp\.https?|signing|kotlin\.daemon)/.test(key) && !OF_A_LOGIN.test(key),
 };
 const MAKEFILE: Manifest = {
   // Recipes may hold `-I..` after a `cd`, or `tar -C /tmp`, so these options count only with a name above the file.
@@ -236,6 +202,7 @@ const TSC_FILES: Choice = {
 };
 
 export const TOOL_READS: readonly ToolReads[] = [
+  ...Object.entries(OTHER_SETTINGS).map(([readBy, settings]) => ({ readBy, settings })),
   {
     readBy: 'cargo',
     above: [
@@ -443,7 +410,7 @@ export const TOOL_READS: readonly ToolReads[] = [
     readBy: 'mvn',
     above: [nearest('.mvn/maven.config .mvn/jvm.config .mvn/extensions.xml .mvn/wrapper/maven-wrapper.properties')],
     manifests: { 'pom.xml': { paths: [/<(?:module|relativePath|systemPath)>\s*([^<\s]+)/g], namesFiles: true } },
-    settings: [{ places: ['~/.m2/settings.xml'], form: mavenProperties, counts: (key) => !OF_A_LOGIN.test(key) }],
+    settings: [MAVEN_SETTINGS],
     store: 'maven',
     outputs: [
       {

@@ -7,7 +7,7 @@ import { RecentMap } from '../../base/recent-map.ts';
 import { namedFunctions } from '../../core/environment/functions.ts';
 import type { AttemptPlace, JobResult, OriginEffect, OriginInput } from '../../core/scheduling/origin-job.ts';
 import type { JobRecord } from '../../wire/job-record.ts';
-import { executionOf } from '../../wire/job-spec.ts';
+import { executionOf, type JobContext } from '../../wire/job-spec.ts';
 import { type ItemEnd, type JobMessage, type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../wire/jobs.ts';
 import { STREAM_WINDOW_BYTES } from '../../wire/stream-mux.ts';
 import { awayText, backText, endedByDown } from '../api/node-down.ts';
@@ -37,6 +37,7 @@ import {
 import { OriginStreams, type ClientStreams, type PassedOn } from './streams.ts';
 import type { Returned } from '../projects/job-ends.ts';
 import { StandingNotices } from '../projects/standing-notices.ts';
+import { oddNamesLost } from './environment-passing.ts';
 import { knowsContext, withoutContext } from '../runtime/job-context.ts';
 import { nowMs } from '../runtime/core-loop.ts';
 
@@ -363,10 +364,13 @@ export class OriginEffects {
     }
     const passed = this.#options.environments?.to(place.node, kept) ?? null;
     kept.stage.passed = passed;
-    const { context } = kept.stage;
+    const variables = passed?.at(place.cwd);
+    const context = this.#contextAt(place.node, kept.stage.context);
     const older = context === undefined || knowsContext(executor) ? null : withoutContext(context, kept.spec.command);
     kept.stage.syncNotices = kept.stage.syncNotices.concat(
-      [...(place.differs ?? []), ...(older?.notices ?? [])].map((text) => `${place.name} ${text}`),
+      [...(place.differs ?? []), ...(older?.notices ?? []), ...oddNamesLost(executor, variables?.odd_env)].map(
+        (text) => `${place.name} ${text}`,
+      ),
     );
     const view = origin.view(job, nowMs());
     const queueMs = view === null ? 0 : Math.max(0, place.reservedAtMs - view.submittedAtMs);
@@ -377,7 +381,7 @@ export class OriginEffects {
     const send = (): void => {
       const streams = kept.streams?.open(executor.mux) ?? null;
       const stdin = (streams?.stdin ?? null) !== null;
-      const spec = { ...executionOf(kept.spec), ...passed?.at(place.cwd), stdin, nesting: kept.entry.nesting };
+      const spec = { ...executionOf(kept.spec), ...variables, stdin, nesting: kept.entry.nesting };
       const isSent = executor.send({
         t: 'job.start',
         job,
@@ -433,7 +437,7 @@ export class OriginEffects {
       node,
       name,
       comeHere: spec.ports === undefined,
-      back: stage.context?.ports?.back ?? [],
+      back: this.#contextAt(node, stage.context)?.ports?.back ?? [],
       tell: (notice) => kept.client?.onEvent({ kind: 'state', state: 'running', node: name, detail: notice, notice }),
     });
   }
@@ -549,6 +553,13 @@ export class OriginEffects {
     this.#sendIfLinked(node, { t: 'job.ack', job, attempt });
   }
 
+  /** A port here that leads to a job on that very node need not lead back: the command finds the server there. */
+  #contextAt(node: NodeId, context: JobContext | undefined): JobContext | undefined {
+    if (context?.ports === undefined) return context;
+    const back = context.ports.back.filter((port) => this.#options.ports?.leadsTo(node, port) !== true);
+    return { ...context, ports: { ...context.ports, back } };
+  }
+
   /** A message that cancels a job gets the signal that the job's client has chosen; others stay as they are. */
   #completed({ to, message }: EffectOf<'send'>): JobMessage {
     if (message.t === 'job.reserve' && message.context !== undefined && !knowsContext(this.#options.executor(to))) {
@@ -557,6 +568,8 @@ export class OriginEffects {
       const tools = [...message.tools, ...named.map((name) => name.slice(0, TOOL_CHARS_MAX))];
       return { ...message, tools: tools.slice(0, TOOLS_WANTED_MAX) };
     }
+    if (message.t === 'job.reserve' && message.context?.ports !== undefined)
+      return { ...message, context: this.#contextAt(to, message.context) };
     const signal = message.t === 'job.cancel' ? this.#options.jobs.get(message.job)?.stopSignal : null;
     return message.t === 'job.cancel' && signal != null ? { ...message, signal } : message;
   }

@@ -1,11 +1,20 @@
 import { readdirSync } from 'node:fs';
 import { MeshError } from '../../base/errors.ts';
 import type { JobId, NodeId } from '../../base/ids.ts';
+import { namesOf } from '../../base/names.ts';
 import { isLocaleVariable } from '../../core/environment/locales.ts';
-import { noticesOf, type PassedOn, passOn, type Submitter, variablesThere } from '../../core/environment/passed-on.ts';
+import {
+  byKindOfName,
+  noticesOf,
+  type PassedOn,
+  passOn,
+  type Submitter,
+  variablesThere,
+} from '../../core/environment/passed-on.ts';
 import type { SecretDecision } from '../../core/workspace/secret-files.ts';
 import type { LoginEnvironment } from '../../ports/system.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../wire/job-spec.ts';
+import { ODD_ENV_PROTOCOL } from '../../wire/version.ts';
 import type { SecretDecisions } from '../projects/secret-decisions.ts';
 import type { ProjectService } from '../projects/service.ts';
 import { StandingNotices } from '../projects/standing-notices.ts';
@@ -37,7 +46,14 @@ export interface PassedEnvironment {
   /** The variables that name no path in the project, and so are the same on every node. */
   readonly everywhere: Readonly<Record<string, string>>;
   /** All variables for a given directory. @param cwd the job's directory on its executor */
-  readonly at: (cwd: string) => Pick<AttemptSpec, 'env' | 'path_first' | 'named_locales'>;
+  readonly at: (cwd: string) => Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first' | 'named_locales'>;
+}
+
+/** What to say of a node whose release takes no variables with such names. */
+export function oddNamesLost(link: { readonly protocol?: number }, odd: AttemptSpec['odd_env']): string[] {
+  if (odd === undefined || (link.protocol ?? ODD_ENV_PROTOCOL) >= ODD_ENV_PROTOCOL) return [];
+  const names = namesOf(Object.keys(odd));
+  return [`runs an older meshwork, so the command did not get your ${names}: install the newest there`];
 }
 
 /** Decides which variables of a submitter go to another node: no secrets without consent, and none right only here. */
@@ -74,7 +90,7 @@ export class EnvironmentPassing {
     return {
       notices: this.#standing.dueFor(job, spec.command, root, notices, nowMs()),
       onFailure: [...notices, ...onFailure],
-      everywhere: passed.everywhere,
+      everywhere: byKindOfName(passed.everywhere).env,
       at: (cwd) => ({
         ...variablesThere(passed, rootOf(cwd)),
         ...(named.length === 0 ? {} : { named_locales: named }),

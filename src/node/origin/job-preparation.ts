@@ -39,7 +39,7 @@ import { NOT_SERVED, type ServerAccess, withServers } from './served-here.ts';
 import { callsOf, directoryFrom } from './tool-calls.ts';
 import { programsChosen, whatToolsChange } from './tool-choices.ts';
 import { viewNeedsOf } from './view-needs.ts';
-import { type Caller, toolSettings, whatIsOutside } from './tool-needs.ts';
+import { type Caller, toolSettings, whatIsOutside, whatLocks } from './tool-needs.ts';
 import { VARIABLES_MAX, VARIABLE_CHARS_MAX } from '../../wire/jobs.ts';
 
 /** Linux takes at most 128 KiB in one argument (MAX_ARG_STRLEN, execve(2)), including the closing NUL. */
@@ -131,7 +131,8 @@ export async function prepareJob(
   const view = viewNeedsOf(requiredTools(requires), classified.invocations, all);
   const judged = { ...classified, mustLeave, view };
   const terms = (await context.projects?.terms(job, spec, judged, outside)) ?? null;
-  const leaving = { job, spec, environment, variables, invocations, terms, isNamed };
+  const sent = context.projects?.placeOf(job) ?? null;
+  const leaving = { job, spec, environment, variables, calls: caller.calls, classified, sent, terms, isNamed };
   const { workspace, served, ports } =
     mayLeave || isNamed ? await withServers(leaving, context.servers) : { ...NOT_SERVED, workspace: terms };
   const isLeaving = context.projects?.mayLeave(spec, judged) ?? mayLeave;
@@ -144,8 +145,7 @@ export async function prepareJob(
     (workspace === null && (mayLeave || isNamed) ? await whatGitHolds(caller, null, environment) : null) ??
     (isGuarded ? found.tie?.reason : null) ??
     (isGuarded && (spec.sync === null || mustLeave !== undefined) ? served : null);
-  const root = context.projects?.placeOf(job)?.root ?? null;
-  const asked = { ...context, root, mustLeave, isOfCaller: environment !== null };
+  const asked = { ...context, root: sent?.root ?? null, mustLeave, isOfCaller: environment !== null };
   const called = await toolTerms(spec, classified, mayLeave || isNamed ? caller : null, asked);
   context.projects?.noteVersions(job, called.versionsHere);
   const memoryPeakBytes = requires.memory_bytes === null ? context.history?.memoryOf(spec.cwd, command) : null;
@@ -170,7 +170,7 @@ export async function prepareJob(
   const missed = { ...judged, ...(found.tie === null ? {} : { class: 'bound' as const }) };
   const here = isNamed && isLeaving ? null : (context.projects?.missedHere(spec, missed) ?? null);
   const notices = isNamed && isLeaving ? noticesThere(found.tie, classified, node) : [here ?? []].flat();
-  const carried = await carriedBy(spec, caller, root, { ...context, ports }, mayLeave || isNamed);
+  const carried = await carriedBy(spec, caller, asked.root, { ...context, ports }, mayLeave || isNamed);
   return withGroup({ job, command, cwd, placement, ...carried, ...(notices.length > 0 && { notices }) }, spec, view);
 }
 
@@ -273,6 +273,7 @@ async function tieInProject(
     lacking(await whatGitHolds(caller, roots, environment)) ??
     (await whatItChanges(place, classified)) ??
     (await whatToolsChange(place, caller)) ??
+    whatLocks(caller) ??
     lacking(await whatIsOutside(place, read, caller))
   );
 }
@@ -280,7 +281,7 @@ async function tieInProject(
 /** The same for a command whose files are not sent. */
 async function tieUnsent({ files }: Classification, caller: Caller & { readonly cwd: string }): Promise<Tie | null> {
   const place = { roots: [caller.cwd], cwd: caller.cwd };
-  return (await whatItSurelyChanges(place, files)) ?? whatToolsChange(place, caller);
+  return (await whatItSurelyChanges(place, files)) ?? (await whatToolsChange(place, caller)) ?? whatLocks(caller);
 }
 
 interface ToolsAsked extends Pick<PreparationContext, 'probe' | 'login'> {

@@ -50,7 +50,7 @@ export interface OriginServiceOptions {
   readonly projects?: ProjectCarrier;
   /** If missing, other nodes get only the variables that a job's spec names. */
   readonly environments?: Pick<EnvironmentPassing, 'to'>;
-  readonly ports?: Pick<OriginPorts, 'watch' | 'forget' | 'of'>;
+  readonly ports?: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'leadsTo'>;
   /** How long a foreground job waits for its client after the daemon has started again, in ms. */
   readonly clientGraceMs: number;
 }

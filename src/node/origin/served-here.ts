@@ -1,14 +1,28 @@
+import { relative, resolve } from 'node:path';
+import { escapeControls } from '../../base/escape.ts';
 import type { JobId, NodeId } from '../../base/ids.ts';
-import { localPortsNamedBy, type NamedPort } from '../../core/environment/local-ports.ts';
-import type { Invocation } from '../../core/policy/command-walk.ts';
+import { isAtOrBelow } from '../../base/path-below.ts';
+import { KIB } from '../../base/units.ts';
+import {
+  localPortsInFile,
+  localPortsInWords,
+  localPortsNamedBy,
+  type NamedPort,
+} from '../../core/environment/local-ports.ts';
 import type { StaysHere, WorkspaceTerms } from '../../core/scheduling/placement-request.ts';
+import { judgeSecret } from '../../core/workspace/secret-files.ts';
 import { system } from '../../host/system/system.ts';
 import { type ClientEnvironment, type JobContext, type JobSpec, PORTS_MAX } from '../../wire/job-spec.ts';
+import { FileLook } from '../runtime/file-look.ts';
+import type { ToolCall } from './tool-calls.ts';
 
 /** A command may need servers of this machine, such as a database. It leaves only if their ports can lead back here. */
 
-/** Caches the ports that an environment names. The jobs of a batch share one environment, and searching it is slow. */
-const PORTS = new WeakMap<ClientEnvironment, NamedPort[]>();
+/** Caches the ports that an environment or a list of files names. The jobs of a batch share both. */
+const PORTS = new WeakMap<object, NamedPort[]>();
+/** Larger files hold data, not addresses that a command connects to. */
+const FILE_BYTES_MAX = 64 * KIB;
+const NAMED_FILES_MAX = 16;
 
 interface Leaving {
   readonly job: JobId;
@@ -16,7 +30,10 @@ interface Leaving {
   readonly environment: ClientEnvironment | null;
   /** The submitter's environment with the variables of `--env`. */
   readonly variables: ClientEnvironment;
-  readonly invocations: readonly Invocation[];
+  readonly calls: readonly ToolCall[];
+  readonly classified: { readonly servesOrWatches: boolean };
+  /** Null if no files are sent. `settings` are those of the survey. */
+  readonly sent: { readonly root: string; readonly settings: readonly string[] } | null;
   readonly terms: WorkspaceTerms | null;
   readonly isNamed: boolean;
 }
@@ -38,15 +55,40 @@ interface Served {
 
 export const NOT_SERVED = { served: null, ports: undefined } as const;
 
-const servedText = ({ variable, port }: NamedPort): string =>
-  `${variable} names port ${port} of localhost, where something listens`;
+const servedText = ({ by, port }: NamedPort): string =>
+  `${escapeControls(by)} names port ${port} of localhost, where something listens`;
 
-/** Finds the servers on localhost that a command's variables name, and decides which of their ports lead back here. */
+/** The ports in the project's settings, and in the files of the project that the command's words name. */
+async function portsInFiles({ calls, sent }: Leaving): Promise<NamedPort[]> {
+  if (sent === null) return [];
+  const { root, settings } = sent;
+  const look = new FileLook();
+  const portsIn = async (paths: readonly string[]): Promise<NamedPort[]> => {
+    const texts = await Promise.all(paths.map((path) => look.text(path, FILE_BYTES_MAX)));
+    return paths.flatMap((path, at) => localPortsInFile(relative(root, path), texts[at] ?? ''));
+  };
+  const named = calls.flatMap(({ invocation: { argv }, folder }) =>
+    argv.flatMap(({ text }) => (/\.\w+$/.test(text) ? resolve(folder, text.replace(/^-[\w-]+=/, '')) : [])),
+  );
+  // A secret that is sent is among the settings.
+  const plain = [...new Set(named)].filter((path) => isAtOrBelow(root, path) && judgeSecret(path, true) === 'plain');
+  const ofSettings = PORTS.get(settings) ?? (await portsIn(settings));
+  PORTS.set(settings, ofSettings);
+  return [...ofSettings, ...(await portsIn(plain.slice(0, NAMED_FILES_MAX)))];
+}
+
+/** Finds the servers on localhost that a command's variables, words or files name, and decides which of their ports lead back here. */
 export async function withServers(leaving: Leaving, access: ServerAccess | undefined): Promise<Served> {
-  const { spec, variables, invocations, terms, isNamed } = leaving;
+  const { spec, variables, calls, classified, terms, isNamed } = leaving;
   const inherited = PORTS.get(variables) ?? localPortsNamedBy(variables);
   PORTS.set(variables, inherited);
-  const ofLine = [...new Set(invocations.map(({ assigned }) => assigned))].flatMap((one) => localPortsNamedBy(one));
+  const ofLine = [
+    ...calls.flatMap((call) => localPortsNamedBy(call.variables)),
+    ...calls.flatMap(({ name, words, invocation }) =>
+      localPortsInWords(name, [...words, invocation.hereDoc ?? ''], classified.servesOrWatches),
+    ),
+    ...(await portsInFiles(leaving)),
+  ];
   const listening = inherited.length + ofLine.length === 0 ? new Set() : await system.listeningPorts();
   const needed = [...inherited, ...ofLine].filter(({ port }) => listening.has(port));
   const [first] = needed;
@@ -58,7 +100,7 @@ export async function withServers(leaving: Leaving, access: ServerAccess | undef
   const back = [...new Set(usable.map(({ port }) => port))].slice(0, PORTS_MAX);
   const left = needed.find(({ port }) => !back.includes(port));
   const isUnsent = mayLead && !knownThere.some(({ port }) => port === left?.port);
-  const remedy = isUnsent ? `, and it is not sent along: \`--env ${left?.variable}\` sends it` : '';
+  const remedy = isUnsent ? `, and it is not sent along: \`--env ${left?.by}\` sends it` : '';
   const served = left === undefined ? null : ({ code: 'files', text: `${servedText(left)}${remedy}` } as const);
   const ofOlder = `runs an older meshwork, which leads no port back here, and ${servedText(first)}`;
   return {

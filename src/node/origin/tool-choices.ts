@@ -4,14 +4,8 @@ import { isAtOrBelow } from '../../base/path-below.ts';
 import { fitsOnePlatform } from '../../core/environment/variable-tables.ts';
 import { walkCommand } from '../../core/policy/command-walk.ts';
 import { toolsOf } from '../../core/policy/needed-tools.ts';
-import {
-  type Choice,
-  COMPILERS,
-  OWN_FOLDER,
-  readsOf,
-  valuesIn,
-  withoutComments,
-} from '../../core/policy/tool-reads.ts';
+import { type Choice, COMPILERS, OWN_FOLDER, readsOf, valuesIn } from '../../core/policy/tool-reads.ts';
+import { withoutComments } from '../../core/policy/tool-settings.ts';
 import { withParents } from '../../host/with-parents.ts';
 import { type FileLook, realPlace } from '../runtime/file-look.ts';
 import { placesOf } from '../runtime/user-settings.ts';

@@ -16,7 +16,7 @@ import type { StaysHere } from '../../core/scheduling/placement-request.ts';
 import { withParents } from '../../host/with-parents.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../wire/jobs.ts';
 import { placesOf, readSettings, settingsIn } from '../runtime/user-settings.ts';
-import { filesOutside, type Place } from './outside-files.ts';
+import { filesOutside, type Place, type Tie } from './outside-files.ts';
 import type { ToolCall } from './tool-calls.ts';
 import { STORES, type Surroundings } from './tool-stores.ts';
 
@@ -41,6 +41,20 @@ export async function whatIsOutside(
   texts.push(...(await toolNeeds(place, caller)));
   if (texts.length === 0) texts.push(...(await foldersOutside(place, caller)));
   return texts.length === 0 ? null : { code: 'files', text: texts.join('; ') };
+}
+
+const LOCKERS =
+  /^(?:flock|lockf|lockfile(?:-create)?|dotlockfile|setlock|shlock|lockrun|lckdo|with-lock-ex|run-(?:this-)?one|sem)$/;
+/** Options of other programs that take a lock, and calls in the text after `python -c` and the like. */
+const LOCKING =
+  /^chpst (?:.* )?-[lL]|^parallel (?:.* )?--(?:semaphore|id)|^(?:python|perl|ruby|php|node) [^]*\b(?:flock|lockf|FileLock)[ (]/;
+
+/** A lock is kept by one machine's system, so on another node it would exclude nobody who holds it here. */
+export function whatLocks({ calls }: Caller): Tie | null {
+  const call = calls.find(({ program, words }) => LOCKERS.test(program) || LOCKING.test([program, ...words].join(' ')));
+  if (call === undefined) return null;
+  const text = `${escapeControls(call.name)} takes a lock, which holds only on one machine`;
+  return { reason: { code: 'files', text }, there: (node) => `on ${node} it excludes no command that runs here` };
 }
 
 /** A recipe or a script may go to another folder, and run a tool there. */

@@ -1,6 +1,7 @@
 import { userInfo } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { type ToolReads, withoutComments } from '../../core/policy/tool-reads.ts';
+import type { ToolReads } from '../../core/policy/tool-reads.ts';
+import { withoutComments } from '../../core/policy/tool-settings.ts';
 import { withParents } from '../../host/with-parents.ts';
 import type { FileLook } from '../runtime/file-look.ts';
 import type { Reader } from '../runtime/user-settings.ts';

@@ -228,11 +228,12 @@ export class ProjectService {
   }
 
   /** The project's root, and the job's directory relative to it. Returns null if no files are sent. */
-  placeOf(job: JobId): { readonly root: string; readonly folder: string } | null {
+  placeOf(job: JobId): { readonly root: string; readonly folder: string; readonly settings: readonly string[] } | null {
     const known = this.#jobs.get(job);
     if (known === undefined) return null;
     const [root = known.project.root] = rootsOf(known.project);
-    return { root, folder: relative(root, join(known.project.root, textOfBytes(known.folder))) };
+    const folder = relative(root, join(known.project.root, textOfBytes(known.folder)));
+    return { root, folder, settings: known.survey.settings };
   }
 
   /** @param ranHere if true, the job may have made its project's newest products here */

@@ -1,5 +1,5 @@
 import type { JobId } from '../../base/ids.ts';
-import { isInheritedVariable, withoutWrappers } from '../../base/submitter-env.ts';
+import { functionIn, isInheritedVariable, withoutWrappers } from '../../base/submitter-env.ts';
 import { withUsableLocales } from '../../core/environment/locales.ts';
 import type { LoginEnvironment } from '../../ports/system.ts';
 import type { AttemptSpec, ClientEnvironment } from '../../wire/job-spec.ts';
@@ -23,7 +23,7 @@ interface JobPlace {
  */
 export function jobEnvironment(
   login: Pick<LoginEnvironment, 'env' | 'locales'>,
-  spec: Pick<AttemptSpec, 'env' | 'path_first' | 'named_locales'>,
+  spec: Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first' | 'named_locales'>,
   place: JobPlace,
   rules: EnvironmentRules,
 ): Record<string, string> {
@@ -31,8 +31,9 @@ export function jobEnvironment(
   if (spec.path_first !== undefined && maySet('PATH', rules)) {
     env['PATH'] = [...new Set([...spec.path_first, ...(env['PATH'] ?? '').split(':')])].join(':');
   }
-  for (const [name, value] of Object.entries(spec.env)) {
-    if (!isOfMeshwork(name) && maySet(name, rules)) env[name] = value;
+  for (const [name, value] of Object.entries({ ...spec.odd_env, ...spec.env })) {
+    // Functions come only with the context of a job, where `exec.deny` is held against them.
+    if (!isOfMeshwork(name) && functionIn(name) === '' && maySet(name, rules)) env[name] = value;
   }
   return { ...withUsableLocales(env, login.locales ?? [], spec.named_locales), ...meshworkVariables(place) };
 }

@@ -2,7 +2,8 @@ import { createHash } from 'node:crypto';
 import { parse as parseToml, TomlError } from 'smol-toml';
 import { namesOf } from '../../base/names.ts';
 import { looksSecret } from '../../core/environment/variable-tables.ts';
-import { TOOL_READS, type UserSettings } from '../../core/policy/tool-reads.ts';
+import { TOOL_READS } from '../../core/policy/tool-reads.ts';
+import type { UserSettings } from '../../core/policy/tool-settings.ts';
 import type { Facts } from '../../wire/facts.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../wire/jobs.ts';
 import { FileLook } from './file-look.ts';
@@ -15,6 +16,8 @@ const HASH_CHARS = 16;
 const KEYS_SHOWN_MAX = 3;
 /** Stands for all settings of a file that can't be read whole. No other file counts as the same. */
 const UNREAD = 'too large to be compared';
+/** Stands for the settings for which a message has no room. */
+const FURTHER = 'further settings';
 
 /** Whose settings are read, and for which words of a command. */
 export interface Reader {
@@ -42,19 +45,17 @@ export function placesOf({ places }: UserSettings, env: Environment): string[] {
 
 /** The settings in a text that can change the result of a command with these words, each with a hash of its value. */
 export function settingsIn({ form, counts }: UserSettings, text: string, reader: Reader): Map<string, string> {
-  const entries =
-    form === 'toml'
-      ? tomlEntries(text)
-      : [...form(text)].map(([, key = '', value = '']) => [key, value.trim()] as const);
   const hashes = new Map<string, string>();
-  for (const [whole, value] of entries) {
+  for (const [whole, value] of form === 'toml' ? tomlEntries(text) : form(text)) {
     const key = whole.slice(0, SETTING_CHARS_MAX);
     // Secrets are told by the names of variables, so `nexusPass` and `env.A_TOKEN.value` are written like those.
     const name = whole.replace(/\.value$/, '').replaceAll(/[.-]|(?<=[a-z])(?=[A-Z])/g, '_');
-    if (!counts(key, withTarget(reader)) || looksSecret(name.slice(-SETTING_CHARS_MAX), value)) continue;
+    if (!counts(key, withTarget(reader), value) || looksSecret(name.slice(-SETTING_CHARS_MAX), value)) continue;
     // A key may come several times, as the properties of Maven's profiles do.
-    const hash = createHash('sha256').update(`${hashes.get(key) ?? ''}${value}`);
-    if (hashes.size < SETTINGS_MAX) hashes.set(key, hash.digest('hex').slice(0, HASH_CHARS));
+    const [kept, told] = hashes.has(key) || hashes.size < SETTINGS_MAX - 1 ? [key, value] : [FURTHER, key + value];
+    // The login in an address is a secret, too.
+    const hash = createHash('sha256').update((hashes.get(kept) ?? '') + told.replaceAll(/\/\/[^\s/@]*@/g, '//'));
+    hashes.set(kept, hash.digest('hex').slice(0, HASH_CHARS));
   }
   return hashes;
 }

@@ -115,6 +115,11 @@ export class OriginPorts {
     };
   }
 
+  /** Whether this port here leads to the same port of that node. */
+  leadsTo(node: NodeId, port: number): boolean {
+    return [...this.#jobs.values()].some((one) => one.node === node && one.opened.get(port)?.port === port);
+  }
+
   /** Answers the request `ports`. @throws MeshError `bad_argument` if the port to close is not open */
   report(close: number | undefined, commandOf: (job: JobId) => string): ApiResults['ports'] {
     const list = (): (ListedPort & { readonly job: JobId })[] =>

@@ -27,12 +27,20 @@ const NOTHING: Entries = new Map();
 const FILE_COST_BYTES = 4 * KIB;
 /** `bin/python` of a virtual environment leads to its interpreter by at most so many links within it. */
 const INTERPRETER_LINKS_MAX = 4;
+/** Files that tell programs where their servers are, and tests. Templates and lockfiles are read by no such program. */
+const SETTINGS =
+  /(?:^|\/)\.env[^/]*$|\.(?:env|json|ya?ml|toml|ini|cfg|conf|properties)$|(?:config|settings|conftest)\.\w+$/;
+const TEST = /(?:^|\/)test_[^/]*$|[._](?:test|spec)\.\w+$/;
+const NO_SETTINGS = /\.(?:example|sample|template|md)\b|(?:^|\/)(?:package\.json$|\.git|\.vscode\/)|lock\.\w+$/;
+/** Each of these files is looked at before every job. */
+const SETTINGS_MAX = 64;
 /** What is known of a look's files, which a batch asks for again and again. */
 const summaries = new WeakMap<Entries, Summary>();
 
 interface Summary {
   readonly builds: ReadonlySet<string>;
   readonly ignoredFolders: readonly string[];
+  readonly settings: readonly string[];
   readonly compiles: boolean;
   readonly installed: readonly Installed[];
   /** What a node with this agreed state lacked when it was last asked for. */
@@ -47,7 +55,10 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
   if (!looked.ok) return looked;
   const look = looked.value;
   store.repositories = look.repositories;
-  const { builds, ignoredFolders, compiles, installed, last } = summaryOf(look, bytesOfText(scan.project.root));
+  const { builds, ignoredFolders, settings, compiles, installed, last } = summaryOf(
+    look,
+    bytesOfText(scan.project.root),
+  );
   const lacksOf = (agreed: Entries, revision: number, rests: string | null): Lacks => {
     const [inputs, known] = [JSON.stringify([budget, revision, rests]), last.get(agreed)];
     if (known?.inputs === inputs) return known.lacks;
@@ -78,6 +89,7 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
     home: homeOf(scan.project.root),
     workTrees: workTreesIn(look),
     ignoredFolders,
+    settings,
     compiles,
     installed,
     builds: [...builds].map(textOfBytes),
@@ -110,13 +122,14 @@ function summaryOf(look: LookHere, root: string): Summary {
   const { entries } = look;
   const known = summaries.get(entries);
   if (known !== undefined) return known;
-  const [builds, ignoredFolders] = [new Set<string>(), new Array<string>()];
+  const [builds, ignoredFolders, read] = [new Set<string>(), new Array<string>(), new Array<string>()];
   let compiles = false;
   const folders = look.facts.dependencies.map(({ folder }) => bytesOfText(folder));
   const [tops, linked] = [new Set(folders.filter((top) => look.isInstalled(top))), new Set<string>()];
   entries.forEach((entry, path) => {
     const top = entry.top ?? path;
     compiles ||= !tops.has(top) && isCompiledSource(path);
+    if (entry.kind !== 'folder' && top === path && (SETTINGS.test(path) || TEST.test(path))) read.push(path);
     if (entry.kind === 'file' && entry.isBuilt === true) builds.add(top);
     else if (entry.kind === 'folder' && entry.top === path) ignoredFolders.push(path);
     else if (entry.kind === 'link' && entry.target.startsWith(`${root}/`)) linked.add(top);
@@ -127,7 +140,20 @@ function summaryOf(look: LookHere, root: string): Summary {
     needsOwnPath: isEnvironment(folder) || linked.has(folder),
     interpreter: isEnvironment(folder) ? interpreterOf(root, folder, entries) : null,
   }));
-  const summary = { builds, ignoredFolders, installed, compiles: compiles || builds.size > 0, last: new WeakMap() };
+  const settings = read
+    .filter((path) => !NO_SETTINGS.test(path))
+    .map((path) => ({ path, isTest: Number(TEST.test(path)), depth: path.split('/').length }))
+    .toSorted((one, other) => one.isTest - other.isTest || one.depth - other.depth)
+    .slice(0, SETTINGS_MAX)
+    .map(({ path }) => textOfBytes(`${root}/${path}`));
+  const summary = {
+    builds,
+    ignoredFolders,
+    settings,
+    installed,
+    compiles: compiles || builds.size > 0,
+    last: new WeakMap(),
+  };
   summaries.set(entries, summary);
   return summary;
 }

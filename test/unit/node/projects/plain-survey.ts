@@ -20,6 +20,7 @@ export const SURVEY: Survey = {
   lockfiles: [],
   home: '/home/ann',
   workTrees: [],
+  settings: [],
   buildTree: null,
   notices: [],
   standing: [],

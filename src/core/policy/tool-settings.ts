@@ -1,0 +1,122 @@
+/** The settings that tools have in a user's home. A setting counts unless it is known to change no result. */
+
+/** A file in the user's home. Every node has its own, so they are compared. */
+export interface UserSettings {
+  /** Where it may lie. The first is its name for people and other nodes. Those with a variable that is set win. */
+  readonly places: readonly [string, ...string[]];
+  /** `toml`, or what finds the keys and values in a text. */
+  readonly form: 'toml' | ((text: string) => (readonly [string, string])[]);
+  /**
+   * Whether a setting can change a result.
+   * @param words of the command, and the machine's own target of Rust
+   * @param value absent where only hashes are compared
+   */
+  readonly counts: (key: string, words: readonly string[], value?: string) => boolean;
+}
+
+const pairs = (pattern: RegExp) => (text: string) =>
+  [...text.matchAll(pattern)].map(({ groups: { key = '', value = '' } = {} }) => [key, value.trim()] as const);
+/** `key=value`. To npm, a key alone means true. */
+const assignments = pairs(/^[ \t]*(?<key>[^\s#;!=]+(?=[ \t]*=)|[a-z-]+$)[ \t]*=?(?<value>.*)$/gm);
+/** `key: value`, `key = value` or `key value`, with the lines that are indented below it. */
+const blocks = pairs(/^([ \t]*)"?(?<key>[\w@/.-]+)[ \t"]*[=:]?(?<value>.*(?:\n\1[ \t]+\S.*)*)/gm);
+const sections: UserSettings['form'] = (text) =>
+  text.split(/^\[/m).flatMap((section) => {
+    const [head = '', name = ''] = /^(.*)\].*/.exec(section) ?? [];
+    return blocks(section.slice(head.length)).map(
+      ([key, value]) => [`${name}.${key.replaceAll('_', '-')}`, value] as const,
+    );
+  });
+export const withoutComments = (xml: string): string => xml.replaceAll(/<!--[^]*?(?:-->|$)/g, '');
+
+/** Words in the keys of all tools for mirrors, the network, logins, caches, folders of the machine, and chatter. */
+const NO_RESULT = new RegExp(
+  `(?:^|[^a-z])(?:${`registry registries mirror proxy noproxy timeout retry retries maxsockets concurrency concurrent jobs
+    ssl tls ca cafile cert certfile keyfile keyring trusted auth username login email author cache store
+    nodedir tmp color colors progress loglevel logs fund notifier telemetry`.replaceAll(/\s+/g, '|')})(?![a-z])`,
+);
+/** Makes the rule that all keys count, but for those and the given ones. */
+const allBut =
+  (harmless: RegExp) =>
+  (key: string): boolean => {
+    const spelled = key.replaceAll(/(?<=[a-z])(?=[A-Z])|_/g, '-').toLowerCase();
+    return !NO_RESULT.test(spelled) && !harmless.test(spelled);
+  };
+const OF_A_LOGIN = /(?:user(?:name)?|login|key)$/i;
+
+export const CARGO_SETTINGS: UserSettings = {
+  places: ['~/.cargo/config.toml', '~/.cargo/config', '$CARGO_HOME/config.toml', '$CARGO_HOME/config'],
+  form: 'toml',
+  counts: (key, words) => {
+    const [section = '', name = ''] = key.split('.');
+    if (section === 'alias' || section === 'target') return name.startsWith('cfg(') || words.includes(name);
+    // A mirror has the same crates. A folder that replaces a source has what its owner put there.
+    if (section === 'source') return /\.(?:directory|local-registry)$/.test(key);
+    if (section === 'build') return !/^(?:jobs|incremental|pipelining|rustc(?:-workspace)?-wrapper)$/.test(name);
+    return !/^(?:net|http|registr\w+|credential-alias|term|cache|gc|cargo-new|install|doc|future-.*)$/.test(section);
+  },
+};
+
+const npmCounts = allBut(
+  /^(?:\/\/|init[.-]|scope$|prefix$|audit$|key$|yes$|browser$|editor$|prefer-o\w+line$|npm-scopes$|last-update-check$)/,
+);
+/** These say what an install writes into package.json and the lockfile. */
+const OF_SAVING = /^(?:save|omit-lockfile-)/;
+export const NPM_SETTINGS: UserSettings = {
+  places: ['~/.npmrc', '$NPM_CONFIG_USERCONFIG', '$npm_config_userconfig'],
+  form: assignments,
+  counts: (key, words) =>
+    OF_SAVING.test(key) ? words.some((word) => /^(?:i|install|add|up\w*)$/.test(word)) : npmCounts(key),
+};
+export const GO_SETTINGS: UserSettings = {
+  places: ['~/.config/go/env', '~/Library/Application Support/go/env', '$GOENV', '$XDG_CONFIG_HOME/go/env'],
+  form: assignments,
+  counts: (key) => !/CACHE|PROXY|SUM|^GO(?:PATH|BIN|ROOT|TMPDIR|PRIVATE|INSECURE|VCS|AUTH|TOOLCHAIN)$/.test(key),
+};
+const GRADLE_HARMLESS =
+  /^(?:org\.gradle\.(?:daemon|parallel|caching|workers|console|priority|vfs|logging|warning|welcome|configur|java\.)|systemProp\.https?|signing)/;
+export const GRADLE_SETTINGS: UserSettings = {
+  places: ['~/.gradle/gradle.properties', '$GRADLE_USER_HOME/gradle.properties'],
+  form: assignments,
+  // The arguments of a daemon's JVM mostly give it memory, but may set properties.
+  counts: (key, _, value = '-D') =>
+    key.endsWith('.jvmargs')
+      ? /-D(?!file\.encoding=UTF-8)/.test(value)
+      : !GRADLE_HARMLESS.test(key) && !OF_A_LOGIN.test(key),
+};
+const MAVEN_HARMLESS =
+  /<(servers|mirrors|proxies|repositories|pluginRepositories|localRepository|id)>[^]*?(?:<\/\1>|$)/g;
+export const MAVEN_SETTINGS: UserSettings = {
+  places: ['~/.m2/settings.xml'],
+  form: (text) =>
+    pairs(/<(?<key>[\w.-]+)>(?<value>[^<]*)<\/\1>/g)(withoutComments(text).replaceAll(MAVEN_HARMLESS, '')),
+  counts: (key) => key !== 'interactiveMode' && !OF_A_LOGIN.test(key),
+};
+
+const inConfig = (file: string, ofMac: string): UserSettings['places'] => [
+  `~/.config/${file}`,
+  `~/Library/${ofMac}/${file}`,
+  `$XDG_CONFIG_HOME/${file}`,
+];
+const PIP = { form: sections, counts: allBut(/\.(?:index(?:-url)?|disable-pip-version-check|root-.*-action)$/) };
+
+/** The files of further tools, by the programs that read them. */
+export const OTHER_SETTINGS: Readonly<Record<string, readonly UserSettings[]>> = {
+  'pip pip-compile pip-sync pipx pipenv tox nox': [
+    { ...PIP, places: inConfig('pip/pip.conf', 'Application Support') },
+    { ...PIP, places: ['~/.pip/pip.conf'] },
+    { ...PIP, places: ['$PIP_CONFIG_FILE'] },
+  ],
+  'uv uvx': [
+    {
+      places: ['~/.config/uv/uv.toml', '$XDG_CONFIG_HOME/uv/uv.toml'],
+      form: 'toml',
+      counts: allBut(/^(?:index-url|link-mode)$/),
+    },
+  ],
+  pnpm: [{ ...NPM_SETTINGS, places: inConfig('pnpm/rc', 'Preferences') }],
+  yarn: [
+    { ...NPM_SETTINGS, places: ['~/.yarnrc'], form: blocks },
+    { ...NPM_SETTINGS, places: ['~/.yarnrc.yml'], form: blocks },
+  ],
+};
