@@ -4,6 +4,7 @@ import { messageOf } from '../../base/errors.ts';
 import { attemptKey, type AttemptKey, attemptName, type JobId } from '../../base/ids.ts';
 import type { Logger } from '../../base/log.ts';
 import { within } from '../../host/pause.ts';
+import { Pending } from '../../host/pending.ts';
 import type { KeptAttempt, ReadRequest, Runner, RunHandlers, RunRequest, SteerEnd } from '../../ports/runner.ts';
 import { emptyResult, type RunResult, runResultSchema, type StopSignal } from '../../wire/jobs.ts';
 import type { TerminalSize } from '../../wire/job-spec.ts';
@@ -66,14 +67,15 @@ export class RunnerClient implements RunnerProcess {
   readonly #process: WatchedProcess;
   readonly #options: ClientOptions;
   readonly #open = new Map<string, OpenAttempt>();
-  readonly #reads = new Map<number, (end: ReadEnd) => void>();
-  readonly #stdins = new Map<number, (bytes: number | null) => void>();
-  readonly #steers = new Map<number, (end: SteerEnd) => void>();
+  readonly #reads = new Pending<number, ReadEnd>();
+  readonly #stdins = new Pending<number, number | null>();
+  readonly #steers = new Pending<number, SteerEnd>();
   #lastSteer = 0;
   readonly #refused = new Set<string>();
   readonly #onReady: (trouble: string | null) => void;
   #hello: FromRunnerOf<'runner.hello'> | null = null;
   #isReady = false;
+  #isReleased = false;
   #state: 'alive' | 'closing' | 'closed' | 'dying' | 'dead' = 'alive';
   #deathMessage = '';
   #onDied: ((message: string) => void)[] = [];
@@ -156,7 +158,7 @@ export class RunnerClient implements RunnerProcess {
       });
       return;
     }
-    this.#reads.set(streamId, onEnd);
+    this.#reads.add(streamId, null, (end) => this.#isReleased || onEnd(end));
     this.#send({ t: 'runner.read', ...request });
   }
 
@@ -174,7 +176,7 @@ export class RunnerClient implements RunnerProcess {
       setImmediate(() => onOffset(null));
       return;
     }
-    this.#stdins.set(streamId, onOffset);
+    this.#stdins.add(streamId, null, (bytes) => this.#isReleased || onOffset(bytes));
     this.#send({ t: 'runner.resume_stdin', ...attemptKey(name), stream_id: streamId });
   }
 
@@ -184,17 +186,16 @@ export class RunnerClient implements RunnerProcess {
 
   steer(name: AttemptKey, steering: Steering): Promise<SteerEnd> {
     if (this.#state !== 'alive') return Promise.resolve('ended');
-    this.#lastSteer += 1;
-    const id = this.#lastSteer;
-    return new Promise((resolve) => {
-      this.#steers.set(id, resolve);
-      this.#send({ t: 'runner.steer', ...attemptKey(name), id, steering });
-    });
+    const id = ++this.#lastSteer;
+    this.#send({ t: 'runner.steer', ...attemptKey(name), id, steering });
+    return this.#steers.wait(id, null);
   }
 
-  #endSteers(end: SteerEnd): void {
-    for (const told of this.#steers.values()) told(end);
-    this.#steers.clear();
+  /** Answers all requests that the runner will not answer any more. */
+  #settleRequests(): void {
+    this.#reads.settleAll(NO_RUNNER_READ);
+    this.#stdins.settleAll(null);
+    this.#steers.settleAll('ended');
   }
 
   /** Lets the runner forget the result. It keeps the output until `drop`. */
@@ -218,9 +219,8 @@ export class RunnerClient implements RunnerProcess {
     if (this.#state !== 'alive') return;
     this.#state = 'closed';
     this.#open.clear();
-    this.#reads.clear();
-    this.#stdins.clear();
-    this.#endSteers('ended');
+    this.#isReleased = true;
+    this.#settleRequests();
     this.#frames.leave();
   }
 
@@ -308,16 +308,13 @@ export class RunnerClient implements RunnerProcess {
       case 'runner.ended':
         return this.#onAttemptEnded(message);
       case 'runner.read_end':
-        return this.#onReadEnd(message.stream_id, message.end);
-      case 'runner.stdin_at': {
-        const told = this.#stdins.get(message.stream_id);
-        this.#stdins.delete(message.stream_id);
-        told?.(message.bytes);
+        this.#reads.settle(message.stream_id, message.end);
         return null;
-      }
+      case 'runner.stdin_at':
+        this.#stdins.settle(message.stream_id, message.bytes);
+        return null;
       case 'runner.steered':
-        this.#steers.get(message.id)?.(message.steered ?? 'ended');
-        this.#steers.delete(message.id);
+        this.#steers.settle(message.id, message.steered ?? 'ended');
         return null;
       case 'runner.refused':
         return this.#onRefused(message);
@@ -343,13 +340,6 @@ export class RunnerClient implements RunnerProcess {
     return null;
   }
 
-  #onReadEnd(id: number, end: ReadEnd): null {
-    const told = this.#reads.get(id);
-    this.#reads.delete(id);
-    told?.(end);
-    return null;
-  }
-
   /** A runner of another version ignored an order that it doesn't know. Callers that wait for an answer get one. */
   #onRefused({ order, job, attempt, stream_id: id }: RunnerRefused): null {
     if (!this.#refused.has(order) && this.#refused.size < REFUSED_KNOWN_MAX) {
@@ -361,14 +351,11 @@ export class RunnerClient implements RunnerProcess {
       this.#open.delete(attemptName({ job, attempt }));
       open?.notRun?.(`${NOT_UNDERSTOOD}. Nothing was run.`);
     }
-    if (order === 'runner.steer') this.#endSteers('older');
+    if (order === 'runner.steer') this.#steers.settleAll('older');
     if (id === null) return null;
-    if (this.#reads.has(id)) {
-      this.mux.receive(encodeStreamHeader(FRAME_ABORT, id));
-      this.#onReadEnd(id, readFailed(NOT_UNDERSTOOD));
-    }
-    this.#stdins.get(id)?.(null);
-    this.#stdins.delete(id);
+    if (this.#reads.aboutOf(id) !== undefined) this.mux.receive(encodeStreamHeader(FRAME_ABORT, id));
+    this.#reads.settle(id, readFailed(NOT_UNDERSTOOD));
+    this.#stdins.settle(id, null);
     return null;
   }
 
@@ -395,11 +382,7 @@ export class RunnerClient implements RunnerProcess {
   async #endAttempts(message: string): Promise<void> {
     const running = this.#running;
     this.#open.clear();
-    const [reads, stdins] = [[...this.#reads.values()], [...this.#stdins.values()]];
-    this.#reads.clear();
-    this.#stdins.clear();
-    for (const told of reads) told(NO_RUNNER_READ);
-    for (const told of stdins) told(null);
+    this.#settleRequests();
     try {
       if (running.length > 0) {
         await killTrees(

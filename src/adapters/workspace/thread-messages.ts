@@ -1,4 +1,6 @@
 import { MeshError, messageOf, systemCodeOf, type ErrorCode } from '../../base/errors.ts';
+import { err, ok, type Result } from '../../base/result.ts';
+import { Pending } from '../../host/pending.ts';
 
 /** Both ends are of one build, so shapes are not checked. */
 export type ThreadMessage =
@@ -14,12 +16,6 @@ export type ThreadMessage =
   | { readonly t: 'done'; readonly id: number; readonly value: unknown }
   | { readonly t: 'failed'; readonly id: number; readonly code: ErrorCode; readonly message: string };
 
-interface OpenCall {
-  readonly resolve: (value: unknown) => void;
-  readonly reject: (error: MeshError) => void;
-  readonly callback: unknown;
-}
-
 type Post = (message: ThreadMessage, transfer: ArrayBuffer[]) => void;
 type Run = (op: string, args: readonly unknown[]) => Promise<unknown>;
 
@@ -27,7 +23,8 @@ type Run = (op: string, args: readonly unknown[]) => Promise<unknown>;
 export class ThreadCalls {
   readonly #post: Post;
   readonly #run: Run | undefined;
-  readonly #open = new Map<number, OpenCall>();
+  /** With each call, the function among its arguments is noted. */
+  readonly #open = new Pending<number, Result<unknown, MeshError>, unknown>();
   #lastId = 0;
 
   /** @param run carries out the operations that the other end calls by name */
@@ -42,33 +39,30 @@ export class ThreadCalls {
   }
 
   /** Byte arrays with a buffer to themselves are transferred, not copied, and so lost to the caller. */
-  call(op: string | number, given: readonly unknown[]): Promise<unknown> {
+  async call(op: string | number, given: readonly unknown[]): Promise<unknown> {
     const id = ++this.#lastId;
     const callback = given.findIndex((arg) => typeof arg === 'function');
     const transfer: ArrayBuffer[] = [];
     const args = given.map((arg, at) => (at === callback ? null : detachable(arg, transfer)));
-    return new Promise((resolve, reject) => {
-      this.#post({ t: 'call', id, op, args, callback }, transfer);
-      this.#open.set(id, { resolve, reject, callback: given[callback] });
-    });
+    this.#post({ t: 'call', id, op, args, callback }, transfer);
+    const answer = await this.#open.wait(id, given[callback]);
+    if (!answer.ok) throw answer.error;
+    return answer.value;
   }
 
   receive(message: ThreadMessage): void {
-    if (message.t === 'call') return void this.#answer(message);
-    const call = this.#open.get(message.id);
-    this.#open.delete(message.id);
-    if (message.t === 'failed') return call?.reject(new MeshError(message.code, message.message));
-    call?.resolve(message.value);
+    if (message.t === 'call') void this.#answer(message);
+    else if (message.t === 'done') this.#open.settle(message.id, ok(message.value));
+    else this.#open.settle(message.id, err(new MeshError(message.code, message.message)));
   }
 
   rejectAll(error: MeshError): void {
-    for (const { reject } of this.#open.values()) reject(error);
-    this.#open.clear();
+    this.#open.settleAll(err(error));
   }
 
   async #answer({ id, op, args: plain, callback }: Extract<ThreadMessage, { t: 'call' }>): Promise<void> {
     const args = plain.map((arg, at) => (at === callback ? (...given: unknown[]) => this.call(id, given) : arg));
-    const called = typeof op === 'string' ? this.#run : this.#open.get(op)?.callback;
+    const called = typeof op === 'string' ? this.#run : this.#open.aboutOf(op);
     if (typeof called !== 'function') return;
     try {
       const value: unknown = await Reflect.apply(called, null, typeof op === 'string' ? [op, args] : args);

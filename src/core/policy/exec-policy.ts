@@ -10,6 +10,7 @@ import {
   type CommandArg,
   type CommandPattern,
 } from './command-pattern.ts';
+import { asksForHelpOrVersion, lookThrough, SHELLS } from './command-insight.ts';
 import { walkCommand, type Invocation, type Walk } from './command-walk.ts';
 import { goalsOf } from './goals.ts';
 import { isPlainCommand } from './shell-line.ts';
@@ -31,6 +32,8 @@ export interface ExecPolicy {
 }
 
 const REASON_TEXT_CHARS_MAX = 300;
+const STDIN = /^\/(?:dev\/stdin|(?:dev|proc\/self)\/fd\/0)$/;
+const PIPED_SHELL = 'commands that a shell reads from a pipe cannot be held against exec.deny: put them into the line';
 
 export function judge(command: Command, policy: ExecPolicy): Result<null, Reason> {
   if (policy.mode === 'off') return refuse('exec_off', 'this node runs no commands of others (exec.mode is off)');
@@ -45,6 +48,19 @@ export function judge(command: Command, policy: ExecPolicy): Result<null, Reason
     default:
       return unreachable(policy.mode);
   }
+}
+
+/** Why a command must not get piped input on a node with this `exec.deny`; null if it may. */
+export function whyNoInput(command: Command, deny: readonly string[]): string | null {
+  if (deny.length === 0) return null;
+  return walkCommand(command, { scripts: () => null }).invocations.some(mayRunItsInput) ? PIPED_SHELL : null;
+}
+
+/** Whether this is a shell that takes commands from stdin. A program that a variable names may be a shell. */
+function mayRunItsInput({ name, argv, args, hereDoc }: Invocation): boolean {
+  if (STDIN.test((name === '.' || name === 'source' ? args : argv)[0]?.text ?? '')) return true;
+  if ((!SHELLS.has(canonicalName(name)) && argv[0]?.dynamic !== true) || asksForHelpOrVersion(args)) return false;
+  return lookThrough('sh', args, { piped: true, hereDoc }).verdict !== null;
 }
 
 const refuse = (code: Reason['code'], text: string): Result<never, Reason> =>
@@ -68,6 +84,8 @@ function deniedBy(walk: Walk, deny: readonly string[]): Result<never, Reason> | 
     const found = patterns.find((pattern) => forms.some((form) => patternMatches(pattern, form)));
     if (found !== undefined) return refuse('denied', `\`${found.source}\` is on exec.deny of this node`);
   }
+  if (walk.invocations.some((one) => one.verdict !== null && mayRunItsInput(one) && SHELLS.has(one.name)))
+    return refuse('denied', PIPED_SHELL);
   // The parser may have stopped before the end of such a line, so a denied command could follow.
   return walk.incomplete
     ? refuse('denied', 'a shell would refuse the line, so it cannot be held against exec.deny')

@@ -2,7 +2,7 @@ import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { MeshError, messageOf } from '../../base/errors.ts';
@@ -11,7 +11,9 @@ import type { Answer } from './answers.ts';
 const HOST = '127.0.0.1';
 const SECRET_BYTES = 24;
 const QUESTION_BYTES_MAX = 4096;
-const CONNECTIONS_MAX = 256;
+const CONNECTIONS_MAX = 512;
+/** Connections that have not shown the cookie. Any account can open them, so the oldest makes room for a new one. */
+const STRANGERS_MAX = 256;
 
 const HEADERS = {
   'content-security-policy':
@@ -54,6 +56,7 @@ export class PageServer {
   readonly #files: ReadonlyMap<string, { readonly type: string; readonly bytes: Buffer }>;
   readonly #cookie = newSecret();
   readonly #key = newSecret();
+  readonly #strangers = new Set<Socket>();
   #token: string | null = newSecret();
 
   /** @param folder has the files of the page, as the build has made them */
@@ -64,6 +67,11 @@ export class PageServer {
     );
     this.#server = createServer((request, response) => void this.#serve(request, response));
     this.#server.maxConnections = CONNECTIONS_MAX;
+    this.#server.on('connection', (socket: Socket) => {
+      this.#strangers.add(socket.once('close', () => this.#strangers.delete(socket)));
+      const [oldest = socket] = this.#strangers;
+      if (this.#strangers.size > STRANGERS_MAX) this.#strangers.delete(oldest.destroy());
+    });
     this.whenEntered = new Promise((resolve) => this.#server.once('entered', resolve));
   }
 
@@ -109,6 +117,7 @@ export class PageServer {
     }
     const cookies = headers.cookie?.split(/; */).filter((one) => one.startsWith(`${name}=`)) ?? [];
     if (!cookies.some((one) => isSecret(one.slice(name.length + 1), this.#cookie))) return refuse(403, NOT_LET_IN);
+    this.#strangers.delete(request.socket);
     const [file, answer] = [this.#files.get(path), this.#answers.get(path)];
     if (method === 'GET' && path === '/') return send(200, 'text/html; charset=utf-8', pageWith(''));
     if (method === 'GET' && file !== undefined) return send(200, file.type, file.bytes);

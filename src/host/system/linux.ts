@@ -139,6 +139,12 @@ export class Linux implements System {
     });
   }
 
+  /** A socket that no process holds any more has the inode 0, and may seem to be root's. */
+  async ownConnections(): Promise<ReadonlySet<string>> {
+    const own = tcpRows(await tcpTables()).filter(({ uid, inode }) => uid === process.getuid?.() && inode !== '0');
+    return new Set(own.map(({ local, remote }) => `${endText(local)}->${endText(remote)}`));
+  }
+
   async isOnBattery(folder = '/sys/class/power_supply'): Promise<boolean> {
     let isDischarging = false;
     for (const supply of (await whenThere(promises.readdir(folder), UNREADABLE)) ?? []) {
@@ -162,12 +168,24 @@ const textOf = async (path: string): Promise<string> =>
 
 const tcpTables = async (): Promise<string> => `${await textOf('/proc/net/tcp')}\n${await textOf('/proc/net/tcp6')}`;
 
-const listeningRows = (table: string): { address: string; port: number; inode: string }[] =>
-  table.split('\n').flatMap((line) => {
-    const { 1: local = '', 3: state, 9: inode = '' } = line.trim().split(/\s+/);
-    const [address = '', port = ''] = local.split(':');
-    return state === LISTENS ? [{ address, port: Number.parseInt(port, 16), inode }] : [];
+function endIn(text: string): { address: string; port: number } {
+  const [address = '', port = ''] = text.split(':');
+  return { address, port: Number.parseInt(port, 16) };
+}
+
+function endText({ address, port }: ReturnType<typeof endIn>): string {
+  const on = LOCAL_ADDRESSES.get(address);
+  return `${on === 'ipv4' ? '127.0.0.1' : on === 'ipv6' ? '[::1]' : address}:${port}`;
+}
+
+const tcpRows = (table: string) =>
+  table.split('\n').map((line) => {
+    const { 1: local = '', 2: remote = '', 3: state, 7: uid, 9: inode = '' } = line.trim().split(/\s+/);
+    return { local: endIn(local), remote: endIn(remote), state, uid: Number(uid), inode };
   });
+
+const listeningRows = (table: string): { address: string; port: number; inode: string }[] =>
+  tcpRows(table).flatMap(({ local, state, inode }) => (state === LISTENS ? [{ ...local, inode }] : []));
 
 export const openPortsInProc = (table: string): number[] => listeningRows(table).map(({ port }) => port);
 

@@ -153,6 +153,11 @@ export class Macos implements System {
     return listenersInLsof(said ?? '').filter(({ pid }) => pids.includes(pid));
   }
 
+  async ownConnections(): Promise<ReadonlySet<string>> {
+    const said = await this.#ask(LSOF, '-w', '-n', '-P', '-a', '-u', String(process.getuid?.()), '-iTCP', '-F', 'n');
+    return new Set(said?.replaceAll(/\[::(?:ffff:)?127\.0\.0\.1\]/g, '127.0.0.1').match(/(?<=^n).*->.*/gm));
+  }
+
   /** A healthy Mac keeps its memory full and compresses what rests, so only the pressure says whether it is short. */
   readonly askMemory = async (): Promise<MemoryReading> => {
     const level = await this.#ask(SYSCTL, '-n', 'kern.memorystatus_vm_pressure_level');

@@ -96,6 +96,8 @@ export interface System {
   /** A cheap text that nearly always changes when a program starts or stops listening; '' if it is unknown. */
   listenersMark(): Promise<string>;
   listenersOf(pids: readonly number[]): Promise<Listener[]>;
+  /** The TCP connections within localhost that this account has open, each as `127.0.0.1:OWN->127.0.0.1:OTHER`. */
+  ownConnections(): Promise<ReadonlySet<string>>;
   /** Null where /proc tells it at each sample of the load. */
   readonly askMemory: (() => Promise<MemoryReading>) | null;
   /** False if that is unknown. */

@@ -9,6 +9,7 @@ import { isKnownReason } from '../../core/scheduling/reason.ts';
 import type { Expectation } from '../../core/scheduling/score.ts';
 import { reserveMessage } from '../../core/scheduling/slot-search.ts';
 import { pause } from '../../host/pause.ts';
+import { Pending } from '../../host/pending.ts';
 import type { ExplainReport } from '../../wire/api.ts';
 import type { JobMessage, Reason } from '../../wire/jobs.ts';
 import { clusterNotices } from '../cluster/notices.ts';
@@ -35,7 +36,7 @@ export class ExplainService {
   readonly #origin: Origin;
   readonly #basis: ExplainBasis;
   readonly #send: (to: NodeId, message: JobMessage) => boolean;
-  readonly #asked = new Map<string, (reasons: readonly Reason[]) => void>();
+  readonly #asked = new Pending<string, readonly Reason[]>();
 
   constructor(origin: Origin, basis: ExplainBasis, send: (to: NodeId, message: JobMessage) => boolean) {
     this.#origin = origin;
@@ -46,9 +47,9 @@ export class ExplainService {
   /** @returns true if the message, maybe of this node itself, answers a dry run of this service */
   receive(from: NodeId, message: JobMessage): boolean {
     if (message.t !== 'job.reserved' && message.t !== 'job.refused') return false;
-    const answer = this.#asked.get(`${message.job} ${from}`);
-    if (answer === undefined) return false;
-    answer(message.t === 'job.refused' && !message.full ? message.reasons : []);
+    const key = `${message.job} ${from}`;
+    if (this.#asked.aboutOf(key) === undefined) return false;
+    this.#asked.settle(key, message.t === 'job.refused' && !message.full ? message.reasons : []);
     return true;
   }
 
@@ -118,25 +119,19 @@ export class ExplainService {
   }
 
   /** Asks a node by a dry run. @returns its reasons against the job, or its silence; empty if it would run the job */
-  #ask(
+  async #ask(
     node: NodeId,
     submission: Submission,
     { installed, spared }: Partial<RankedCandidate> = {},
   ): Promise<readonly Reason[]> {
+    if (this.#asked.size >= ASKED_MAX) return [{ code: 'other', text: 'too many questions at once' }];
     const key = `${submission.job} ${node}`;
-    return new Promise((resolve) => {
-      const settle = (reasons: readonly Reason[]): void => {
-        clearTimeout(timer);
-        this.#asked.delete(key);
-        resolve(reasons);
-      };
-      const timer = setTimeout(() => settle([{ code: 'unreachable', text: 'did not answer in time' }]), ANSWER_MS_MAX);
-      if (this.#asked.size >= ASKED_MAX) return settle([{ code: 'other', text: 'too many questions at once' }]);
-      this.#asked.set(key, settle);
-      const isSelf = this.#origin.candidates().some(({ id, isSelf: own }) => own && id === node);
-      if (!this.#send(node, reserveMessage(submission, { attempt: 1, dryRun: true, isSelf, installed, spared })))
-        settle([{ code: 'unreachable', text: 'has no link to this node' }]);
-    });
+    const giveUp = (): Reason[] => [{ code: 'unreachable', text: 'did not answer in time' }];
+    const answer = this.#asked.wait(key, null, { waitMs: ANSWER_MS_MAX, giveUp });
+    const isSelf = this.#origin.candidates().some(({ id, isSelf: own }) => own && id === node);
+    if (!this.#send(node, reserveMessage(submission, { attempt: 1, dryRun: true, isSelf, installed, spared })))
+      this.#asked.settle(key, [{ code: 'unreachable', text: 'has no link to this node' }]);
+    return answer;
   }
 }
 

@@ -20,6 +20,8 @@ import type { OriginJobs } from '../origin/service.ts';
 
 /** How long a member may take to end jobs, and to remove files. */
 const FORGET_MS_MAX = 20_000;
+/** Members with one of these roles may list, read and cancel the jobs here. */
+const MAY_ASK = ['submit', 'admin'] as const;
 
 export interface MeshJobsOptions {
   readonly log: Logger;
@@ -64,10 +66,7 @@ export class MeshJobs {
     this.#answers = new JobAnswers({
       log,
       jobs: new OwnJobs({ ...jobs, only: () => mesh().id }),
-      mayAsk: (node) =>
-        mesh()
-          .trust.members.get(node)
-          ?.roles.some((role) => role !== 'run') === true,
+      mayAsk: (node) => MAY_ASK.some((role) => mesh().trust.members.get(node)?.roles.includes(role)),
       forget: options.forget,
       drain: options.drain,
       steer: (from, question) => ownSteering.answer(from, question),

@@ -1,4 +1,5 @@
 import type { NodeId } from '../../base/ids.ts';
+import { Pending } from '../../host/pending.ts';
 import type { JobAnswer, JobQuestion, QueryMessage } from '../../wire/job-query.ts';
 
 /** Unanswered questions of this node to all members together. */
@@ -16,7 +17,6 @@ export interface JobQuestionsOptions {
 interface Asked {
   readonly node: NodeId;
   readonly question: JobQuestion;
-  readonly settle: (answer: JobAnswer) => void;
 }
 
 const unreachable = (message: string): JobAnswer => ({ kind: 'error', code: 'job_unreachable', message });
@@ -28,7 +28,7 @@ const unreachable = (message: string): JobAnswer => ({ kind: 'error', code: 'job
  */
 export class JobQuestions {
   readonly #options: JobQuestionsOptions;
-  readonly #open = new Map<number, Asked>();
+  readonly #open = new Pending<number, JobAnswer, Asked>();
   /** Members whose next link is expected within a moment, with the timer that ends the wait. */
   readonly #awaitedLinks = new Map<NodeId, NodeJS.Timeout>();
   #lastId = 0;
@@ -45,34 +45,16 @@ export class JobQuestions {
       const message = `more than ${OPEN_MAX} questions to other nodes at once; ask again`;
       return Promise.resolve({ kind: 'error', code: 'limit', message });
     }
-    this.#lastId += 1;
-    const id = this.#lastId;
-    return new Promise((resolve) => {
-      const giveUp = (message: string): void => {
-        send(node, { t: 'query.drop', id });
-        asked.settle(unreachable(message));
-      };
-      const timer =
-        waitMs === null
-          ? null
-          : setTimeout(() => giveUp(`${nameOf(node)} did not answer within ${waitMs / 1000} s`), waitMs);
-      const onAbort = (): void => giveUp('nobody waits for the answer');
-      const asked: Asked = {
-        node,
-        question,
-        settle: (answer) => {
-          if (!this.#open.delete(id)) return;
-          if (timer !== null) clearTimeout(timer);
-          signal?.removeEventListener('abort', onAbort);
-          resolve(answer);
-        },
-      };
-      this.#open.set(id, asked);
-      signal?.addEventListener('abort', onAbort);
-      if (!send(node, { t: 'query.ask', id, question }) && !this.#mayWait(asked)) {
-        asked.settle(unreachable(`${nameOf(node)} is not reachable`));
-      }
-    });
+    const id = ++this.#lastId;
+    const giveUp = (why: 'timeout' | 'abort'): JobAnswer => {
+      send(node, { t: 'query.drop', id });
+      const late = `${nameOf(node)} did not answer within ${(waitMs ?? 0) / 1000} s`;
+      return unreachable(why === 'timeout' ? late : 'nobody waits for the answer');
+    };
+    const answer = this.#open.wait(id, { node, question }, { waitMs, signal, giveUp });
+    if (!send(node, { t: 'query.ask', id, question }) && !this.#mayWait({ node, question }))
+      this.#open.settle(id, unreachable(`${nameOf(node)} is not reachable`));
+    return answer;
   }
 
   isLinkAwaited(node: NodeId): boolean {
@@ -81,8 +63,7 @@ export class JobQuestions {
 
   /** Ignores answers from a node that was not asked, and answers to questions that were given up. */
   receive(from: NodeId, id: number, answer: JobAnswer): void {
-    const asked = this.#open.get(id);
-    if (asked?.node === from) asked.settle(answer);
+    if (this.#open.aboutOf(id)?.node === from) this.#open.settle(id, answer);
   }
 
   /** Called after this node's start: questions to the member wait for its first link as they would after a lost one. */
@@ -93,13 +74,13 @@ export class JobQuestions {
   linkDown(node: NodeId): void {
     const text = `${this.#options.nameOf(node)} is not reachable: the link to it was lost`;
     this.#awaitLink(node, text);
-    for (const asked of this.#openAt(node)) if (!this.#mayWait(asked)) asked.settle(unreachable(text));
+    this.#open.settleAll(unreachable(text), (asked) => asked.node === node && !this.#mayWait(asked));
   }
 
   /** Called when a member is linked again: sends it the questions that it has not answered yet. */
   linkUp(node: NodeId): void {
     this.#stopAwaitingLink(node);
-    for (const [id, { node: of, question }] of this.#open) {
+    for (const [id, { node: of, question }] of this.#open.entries()) {
       // If this link is gone again already, `linkDown` follows and settles the question.
       if (of === node) this.#options.send(node, { t: 'query.ask', id, question });
     }
@@ -110,7 +91,7 @@ export class JobQuestions {
     this.#stopAwaitingLink(node);
     const giveUp = (): void => {
       this.#awaitedLinks.delete(node);
-      for (const asked of this.#openAt(node)) asked.settle(unreachable(text));
+      this.#open.settleAll(unreachable(text), (asked) => asked.node === node);
     };
     // This timer must not keep the daemon alive when it ends.
     this.#awaitedLinks.set(node, setTimeout(giveUp, this.#options.relinkMs ?? RELINK_MS_MAX).unref());
@@ -119,10 +100,6 @@ export class JobQuestions {
   #mayWait({ node, question }: Asked): boolean {
     // The next link may be one of an earlier release, which must not get `steer`.
     return question.kind !== 'read' && question.kind !== 'steer' && this.#awaitedLinks.has(node);
-  }
-
-  #openAt(node: NodeId): Asked[] {
-    return [...this.#open.values()].filter((asked) => asked.node === node);
   }
 
   #stopAwaitingLink(node: NodeId): void {

@@ -6,6 +6,7 @@ import { MS_PER_SECOND } from '../../base/units.ts';
 import { endedEntry, startedEntry, type AttemptFacts } from '../../core/jobs/attempt-book.ts';
 import { RUNNER_SILENT } from '../../core/jobs/admission.ts';
 import type { AttemptResult, ExecutorEffect, ExecutorInput, LeaseInput } from '../../core/jobs/executor-state.ts';
+import { whyNoInput } from '../../core/policy/exec-policy.ts';
 import { reasonOf } from '../../core/scheduling/reason.ts';
 import { RESERVE_TIMEOUT_MS } from '../../core/scheduling/slot-search.ts';
 import { pause } from '../../host/pause.ts';
@@ -347,7 +348,21 @@ export class ExecutorService implements ExecutorJobs {
     applied: Required<Applied>,
   ): string | null {
     const { job, attempt, spec, streams } = start;
-    const { workspaces } = this.#options;
+    const { workspaces, login, exec, launcher, self } = this.#options;
+    const input = spec.terminal !== null ? 'terminal' : spec.stdin ? 'stdin' : null;
+    // Only the start tells whether a command has input.
+    const denied = input === 'stdin' && from !== self().self ? whyNoInput(spec.command, exec.deny) : null;
+    if (denied !== null) {
+      this.#refusals.append(from, {
+        event: 'refused',
+        job,
+        attempt,
+        by: from,
+        command: textOf(spec.command),
+        outcome: denied,
+      });
+      return denied;
+    }
     if (isShipped && workspaces?.begin(from, { job, attempt }) !== true) return 'its workspace is gone';
     const runner = this.#options.runner();
     if (link === null || link.mux.isDead) return 'the link to the origin is down';
@@ -356,7 +371,6 @@ export class ExecutorService implements ExecutorJobs {
       return 'the streams of the request are in use or too many';
     }
     const { durable, nesting } = spec;
-    const { login, exec, launcher } = this.#options;
     const timeoutMaxMs = exec.timeout_max_s === 0 ? Infinity : exec.timeout_max_s * MS_PER_SECOND;
     const timeoutMs = Math.min(spec.timeout_ms ?? Infinity, timeoutMaxMs);
     const command = textOf(spec.command);
@@ -404,7 +418,7 @@ export class ExecutorService implements ExecutorJobs {
       onEnded: (result) => this.#onRunnerEnded(by, result),
     });
     // Written while the runner is at work already.
-    this.#options.audit.append({ event: 'start', ...by, command, cwd, user: login.user });
+    this.#options.audit.append({ event: 'start', ...by, command, cwd, user: login.user, ...(input && { input }) });
     return null;
   }
 

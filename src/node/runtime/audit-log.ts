@@ -22,6 +22,8 @@ export interface AuditEntry {
   readonly command?: string;
   readonly cwd?: string;
   readonly user?: string;
+  /** Where a command that starts gets input from, if it does. The input itself is not logged. */
+  readonly input?: 'stdin' | 'terminal';
   readonly outcome?: string;
   readonly duration_ms?: number;
   /** How many earlier refusals of this origin were left out, see RefusalTrail. */

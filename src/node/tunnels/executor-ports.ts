@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import type { JobTree } from '../../adapters/process/tree.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { JobId, NodeId } from '../../base/ids.ts';
@@ -9,6 +10,7 @@ import type { TunnelMessageOf } from '../../wire/tunnels.ts';
 import type { Config } from '../runtime/config-schema.ts';
 import { JobListeners } from './job-listeners.ts';
 import { listenOnLoopback, type LoopbackHost } from './loopback.ts';
+import { isOfOwnAccount } from './own-connections.ts';
 import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
 
 /** Origins ask at least once a second. If none has asked for this long, the executor checks the ports by itself. */
@@ -133,19 +135,22 @@ export class ExecutorPorts {
 
   async #open(origin: NodeId, port: number): Promise<BackPort | null> {
     const jobs = new Set<JobId>();
-    const close = await listenOnLoopback(
-      port,
-      (socket) => {
-        const job = [...jobs].at(-1);
-        if (job === undefined) socket.destroy();
-        else this.#tunnels.lead(socket, { node: origin, job, port });
-      },
-      this.#options.log,
-    );
+    const onSocket = (socket: Socket): void => void this.#leadIfOwn(socket, origin, port, jobs);
+    const close = await listenOnLoopback(port, onSocket, this.#options.log);
     if (close === null) return null;
     const back = { origin, jobs, close };
     this.#back.set(port, back);
     return back;
+  }
+
+  /** Ports lead back only for commands that run as the daemon's account, so no other account may connect. */
+  async #leadIfOwn(socket: Socket, node: NodeId, port: number, jobs: ReadonlySet<JobId>): Promise<void> {
+    const job = [...jobs].at(-1);
+    const isOwn = await isOfOwnAccount(socket.on('error', () => socket.destroy())).catch(this.#warn);
+    if (isOwn === true && job !== undefined && !socket.destroyed)
+      return this.#tunnels.lead(socket, { node, job, port });
+    socket.resetAndDestroy();
+    if (isOwn === false) this.#options.log.warn("a connection was reset: the job's account does not hold it", { port });
   }
 
   #closeUnused(): void {

@@ -1,7 +1,7 @@
 import { unreachable } from '../../base/assert.ts';
 import { escapeControls } from '../../base/escape.ts';
 import { HeadTail } from '../../base/head-tail.ts';
-import { formatDuration, KIB } from '../../base/units.ts';
+import { formatDuration, KIB, MS_PER_SECOND } from '../../base/units.ts';
 import type { Runner, RunRequest } from '../../ports/runner.ts';
 import type { RunResult } from '../../wire/jobs.ts';
 import { STREAM_WINDOW_BYTES } from '../../wire/stream-mux.ts';
@@ -19,7 +19,6 @@ const PROGRESS_CHARS_MAX = 200;
 
 const AS_PREPARATION = {
   attempt: 1,
-  timeout_ms: STEP_MS_MAX,
   stdin_stream: null,
   stderr_stream: null,
   window_bytes: STREAM_WINDOW_BYTES,
@@ -29,30 +28,33 @@ const AS_PREPARATION = {
   durable: false,
 } as const;
 
+type Step = Pick<RunRequest, 'job' | 'command' | 'cwd' | 'env' | 'umask' | 'user'> & { readonly timeoutMaxS: number };
+
 /**
  * Runs a step as a job of its own, so that the next daemon can end its processes if this one is killed.
+ * @param run has as `timeoutMaxS` the node's `exec.timeout_max_s`
  * @param onProgress gets the last line of the output, made printable, a few times a second
  * @returns with `failure` how it failed and what it printed, or null if it succeeded
  */
 export async function runPreparation(
   runner: Runner,
-  run: Pick<RunRequest, 'job' | 'command' | 'cwd' | 'env' | 'umask' | 'user'>,
+  { timeoutMaxS, ...run }: Step,
   signal: AbortSignal,
   onProgress: (line: string) => void,
 ): Promise<{ readonly result: RunResult; readonly failure: string | null }> {
   const { job } = run;
   const streamId = runner.mux.nextId();
+  const timeoutMs = Math.min(STEP_MS_MAX, timeoutMaxS * MS_PER_SECOND || Infinity);
+  const request = { ...AS_PREPARATION, ...run, timeout_ms: timeoutMs, stdout_stream: streamId };
   const printed = readOutput(runner, streamId, onProgress);
-  const ended = new Promise<RunResult>((onEnded) =>
-    runner.run({ ...AS_PREPARATION, ...run, stdout_stream: streamId }, { onStarted: () => undefined, onEnded }),
-  );
+  const ended = new Promise<RunResult>((onEnded) => runner.run(request, { onStarted: () => undefined, onEnded }));
   const cancel = (): void => runner.cancel(job, 1);
   signal.addEventListener('abort', cancel, { once: true });
   if (signal.aborted) cancel();
   try {
     const [result, output] = await Promise.all([ended, printed]);
     const isGood = result.outcome.kind === 'exited' && result.outcome.code === 0;
-    return { result, failure: isGood ? null : [failureText(result), ...shownLines(output)].join('\n') };
+    return { result, failure: isGood ? null : [failureText(result, timeoutMs), ...shownLines(output)].join('\n') };
   } finally {
     signal.removeEventListener('abort', cancel);
     runner.acknowledge({ job, attempt: 1 });
@@ -60,7 +62,7 @@ export async function runPreparation(
   }
 }
 
-function failureText({ outcome, duration_ms: durationMs }: RunResult): string {
+function failureText({ outcome, duration_ms: durationMs }: RunResult, timeoutMs: number): string {
   const after = `after ${formatDuration(durationMs)}`;
   switch (outcome.kind) {
     case 'exited':
@@ -68,7 +70,7 @@ function failureText({ outcome, duration_ms: durationMs }: RunResult): string {
     case 'signaled':
       return `was killed by ${outcome.signal} ${after}`;
     case 'timeout':
-      return `took longer than ${formatDuration(STEP_MS_MAX)} and was ended`;
+      return `took longer than ${formatDuration(timeoutMs)}${timeoutMs < STEP_MS_MAX ? ' (exec.timeout_max_s)' : ''} and was ended`;
     case 'cancelled':
       return `was cancelled ${after}`;
     case 'spawn_failed':

@@ -56,7 +56,7 @@ export interface WorkspacePreparerOptions {
   readonly runner: () => Runner | null;
   readonly files: Pick<WorkspaceFiles, 'digest' | 'readNote' | 'writeNote' | 'siblings' | 'readInstall'>;
   readonly probe: Pick<NodeProbe, 'facts' | 'whenLooked' | 'hasTool'> & Partial<Pick<NodeProbe, 'managers'>>;
-  readonly exec: Pick<Config['exec'], 'mode' | 'allow' | 'deny' | 'env_allow'>;
+  readonly exec: Pick<Config['exec'], 'mode' | 'allow' | 'deny' | 'env_allow' | 'timeout_max_s'>;
   readonly login: LoginEnvironment;
   readonly user: RunRequest['user'];
   readonly audit: AuditLog;
@@ -332,6 +332,7 @@ class Preparation {
       env: { ...this.#env, PWD: cwd },
       umask: wish.umask,
       user,
+      timeoutMaxS: this.#context.exec.timeout_max_s,
     };
     this.hasRun = true;
     running.add(job);

@@ -27,7 +27,7 @@ import type { Turn } from './turn.ts';
 /** Owner of the files in a tree; null if that is this process's own user. */
 export type TreeOwner = { readonly uid: number; readonly gid: number } | null;
 
-const FOLDER_FLAGS = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
+export const FOLDER_FLAGS = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 const NEW_FOLDER_MODE = 0o755;
 const STEP_FILES = 64;
 /** System calls take up to PATH_MAX bytes: 4,096 on Linux, 1,024 on macOS. Longer paths are walked folder by folder. */
@@ -237,7 +237,7 @@ export function ownerFor(there: { readonly uid: number; readonly gid: number }):
   return process.geteuid?.() === 0 ? { uid: there.uid, gid: there.gid } : null;
 }
 
-function prefixOf(fd: number, where: Buffer): string {
+export function prefixOf(fd: number, where: Buffer): string {
   return HAS_PROC ? `/proc/self/fd/${fd}/` : `${where.toString('latin1')}/`;
 }
 

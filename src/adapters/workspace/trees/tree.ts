@@ -21,6 +21,8 @@ const recordSchema = z.looseObject({
   measuredMs: z.number(),
   /** Products stay in the tree, for their size or by a rule, and its origin has no copy of them. */
   holdsOnlyCopies: z.boolean().optional(),
+  /** `UID:GID` of the `exec.user` to whom the files were given. Absent: they are the daemon's, or it is unknown. */
+  account: z.string().optional(),
   /** The first release noted the tree's one command here. */
   lease: z.object({ job: z.string().refine(isJobId), attempt: z.number() }).nullish(),
 });

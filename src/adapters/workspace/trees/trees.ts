@@ -4,12 +4,14 @@ import { z } from 'zod';
 import { bytesOfText } from '../../../base/byte-text.ts';
 import { attemptName, isNodeId, type NodeId } from '../../../base/ids.ts';
 import { Turns } from '../../../base/turns.ts';
+import { keptFolderOf } from '../../../base/view-servers.ts';
 import { ifThere, UNSEEN } from '../../../host/if-there.ts';
 import { restorePlainPath } from '../../../host/plain-path.ts';
 import type { OpenRequest } from '../../../ports/workspace.ts';
 import { projectKeySchema, SHARED_TREE, treeNameSchema } from '../../../wire/workspace.ts';
 import { isLocked, OWNER_ALL } from '../files/folder-modes.ts';
-import { Remover, type TreeOwner } from '../files/tree-folders.ts';
+import { handOver } from '../files/hand-over.ts';
+import { ownerFor, Remover, type TreeOwner } from '../files/tree-folders.ts';
 import { Turn } from '../files/turn.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, Tree } from './tree.ts';
 
@@ -114,7 +116,8 @@ export class Trees {
   }
 
   /** Makes the tree's folder if it is missing. A job may have put a link or a file there, and nothing may go through that. */
-  makeRoot({ holder, root }: Tree): void {
+  makeRoot(tree: Tree): void {
+    const { holder, root } = tree;
     for (const folder of [holder, root]) {
       const stat = lstatSync(folder, { throwIfNoEntry: false });
       // The root's mode does not travel, so no round would ever unlock it.
@@ -123,9 +126,22 @@ export class Trees {
       if (stat !== undefined) rmSync(folder);
       mkdirSync(folder, { mode: PRIVATE_FOLDER_MODE });
     }
+    this.#followAccount(tree);
     if (this.owner === null) return;
     chmodSync(holder, TRAVERSABLE_FOLDER_MODE);
     chownSync(root, this.owner.uid, this.owner.gid);
+  }
+
+  /** After `exec.user` was set, changed or removed, gives the tree to the account that commands run as now. */
+  #followAccount(tree: Tree): void {
+    const account = this.owner === null ? undefined : `${this.owner.uid}:${this.owner.gid}`;
+    if (account === tree.record.account) return;
+    const to = this.owner ?? ownerFor(statSync(tree.holder));
+    if (to !== null) for (const folder of [keptFolderOf(tree.root), tree.root]) handOver(Buffer.from(folder), to);
+    // A command of the earlier account may still make files.
+    if (tree.running.length > 0) return;
+    tree.update({ account });
+    tree.save();
   }
 
   /** Finds a folder above the tree that its owner can't pass through. @returns null if the way is free. */

@@ -1,0 +1,59 @@
+/** When a request is given up, and what it is answered then. */
+interface Patience<Answer> {
+  /** Null: no time limit. */
+  readonly waitMs: number | null;
+  readonly signal?: AbortSignal | undefined;
+  readonly giveUp: (why: 'timeout' | 'abort') => Answer;
+}
+
+/**
+ * Requests that wait for their answers. Each is settled once: by its answer, by its time limit or signal, or by
+ * `settleAll`, which the owner calls when the other side is gone. `About` is what the owner notes of each.
+ */
+export class Pending<Key, Answer, About = null> {
+  readonly #open = new Map<Key, { readonly about: About; readonly told: (answer: Answer) => void }>();
+
+  get size(): number {
+    return this.#open.size;
+  }
+
+  aboutOf(key: Key): About | undefined {
+    return this.#open.get(key)?.about;
+  }
+
+  entries(): [Key, About][] {
+    return [...this.#open].map(([key, { about }]) => [key, about]);
+  }
+
+  /** For callers that must act on the answer before the next message is read, which a promise would not let them. */
+  add(key: Key, about: About, told: (answer: Answer) => void): void {
+    this.#open.set(key, { about, told });
+  }
+
+  wait(key: Key, about: About, patience?: Patience<Answer>): Promise<Answer> {
+    return new Promise((resolve) => {
+      if (patience === undefined) return this.add(key, about, resolve);
+      const { waitMs, signal, giveUp } = patience;
+      const timer = waitMs === null ? undefined : setTimeout(() => this.settle(key, giveUp('timeout')), waitMs);
+      const onAbort = (): void => this.settle(key, giveUp('abort'));
+      this.add(key, about, (answer) => {
+        clearTimeout(timer);
+        signal?.removeEventListener('abort', onAbort);
+        resolve(answer);
+      });
+      if (signal?.aborted === true) onAbort();
+      else signal?.addEventListener('abort', onAbort);
+    });
+  }
+
+  /** Does nothing if no such request waits. */
+  settle(key: Key, answer: Answer): void {
+    const request = this.#open.get(key);
+    this.#open.delete(key);
+    request?.told(answer);
+  }
+
+  settleAll(answer: Answer, isMeant: (about: About) => boolean = () => true): void {
+    for (const [key, about] of this.entries()) if (isMeant(about)) this.settle(key, answer);
+  }
+}
