@@ -13,9 +13,16 @@ import { pause } from '../../host/pause.ts';
 import { blockedPaths, blockedText, tellIfBlocked } from '../../host/user-files.ts';
 import type { Runner } from '../../ports/runner.ts';
 import { SHOWN_COMMAND_CHARS_MAX, type JobRecord } from '../../wire/job-record.ts';
-import { ok, type Result } from '../../base/result.ts';
+import { err, ok, type Result } from '../../base/result.ts';
 import { type AttemptSpec, type Command, executionOf } from '../../wire/job-spec.ts';
-import { emptyResult, type ItemEnd, type JobMessage, type JobMessageOf, type RunResult } from '../../wire/jobs.ts';
+import {
+  emptyResult,
+  type ItemEnd,
+  type JobMessage,
+  type JobMessageOf,
+  type Reason,
+  type RunResult,
+} from '../../wire/jobs.ts';
 import type { AttemptEntry } from '../../wire/journal-entries.ts';
 import { groupOrder, GroupItems, OUTCOME_CHARS_MAX, textOf } from './groups.ts';
 import { recordOfAttempts } from './job-end.ts';
@@ -292,20 +299,14 @@ export class ExecutorService implements ExecutorJobs {
   async #check(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<void> {
     if (!reserve.dry_run) this.#pulse.askAhead();
     const verdict = await this.#judge(from, reserve);
-    if (!verdict.ok && !reserve.dry_run) {
-      this.#refusals.append(from, {
-        event: 'refused',
-        job: reserve.job,
-        attempt: reserve.attempt,
-        by: from,
-        command: textOf(reserve.command),
-        outcome: verdict.reasons
-          .map(({ text }) => text)
-          .join('; ')
-          .slice(0, OUTCOME_CHARS_MAX),
-      });
-    }
+    if (!verdict.ok && !reserve.dry_run)
+      this.#auditRefusal(from, reserve, verdict.reasons.map(({ text }) => text).join('; '));
     this.#post({ kind: 'checked', job: reserve.job, attempt: reserve.attempt, from, verdict });
+  }
+
+  #auditRefusal(by: NodeId, { job, attempt, command }: AttemptKey & { readonly command: Command }, why: string): void {
+    const outcome = why.slice(0, OUTCOME_CHARS_MAX);
+    this.#refusals.append(by, { event: 'refused', job, attempt, by, command: textOf(command), outcome });
   }
 
   /** `from` may be this node. If the check itself fails, that counts as a refusal. */
@@ -326,17 +327,24 @@ export class ExecutorService implements ExecutorJobs {
     const link = this.#options.origin(from);
     const later: ExecutorEffect[] = [];
     this.#held.set(attemptName(start), later);
-    const run = (applied: Result<Required<Applied>, string>): void =>
+    const run = (applied: Result<Required<Applied>, string>, code: Reason['code'] = 'other'): void =>
       this.#pulse.whenAnswered((answers) => {
         this.#held.delete(attemptName(start));
         const obstacle = !applied.ok ? applied.error : answers ? this.#run(effect, link, applied.value) : RUNNER_SILENT;
         if (obstacle !== null) {
           this.#contexts.ended(start.job);
           if (isShipped) this.#options.workspaces?.release(attemptKey(start), true);
-          this.#post({ kind: 'not_run', ...attemptKey(start), reason: { code: 'other', text: obstacle } });
+          this.#post({ kind: 'not_run', ...attemptKey(start), reason: { code, text: obstacle } });
         }
         for (const each of later) this.#carryOut(each);
       });
+    // Only the start tells whether a command has input.
+    const isFed = inputOf(start.spec) === 'stdin' && from !== this.#options.self().self;
+    const denied = isFed ? whyNoInput(start.spec.command, this.#options.exec.deny) : null;
+    if (denied !== null) {
+      this.#auditRefusal(from, { ...start, ...start.spec }, denied);
+      return run(err(denied), 'denied');
+    }
     if (start.spec.context === undefined) return run(ok(NOTHING_APPLIED));
     void this.#contexts.apply(start, this.#environmentOf(from, start, effect.cwd), from).then(run);
   }
@@ -348,21 +356,7 @@ export class ExecutorService implements ExecutorJobs {
     applied: Required<Applied>,
   ): string | null {
     const { job, attempt, spec, streams } = start;
-    const { workspaces, login, exec, launcher, self } = this.#options;
-    const input = spec.terminal !== null ? 'terminal' : spec.stdin ? 'stdin' : null;
-    // Only the start tells whether a command has input.
-    const denied = input === 'stdin' && from !== self().self ? whyNoInput(spec.command, exec.deny) : null;
-    if (denied !== null) {
-      this.#refusals.append(from, {
-        event: 'refused',
-        job,
-        attempt,
-        by: from,
-        command: textOf(spec.command),
-        outcome: denied,
-      });
-      return denied;
-    }
+    const { workspaces, login, exec, launcher } = this.#options;
     if (isShipped && workspaces?.begin(from, { job, attempt }) !== true) return 'its workspace is gone';
     const runner = this.#options.runner();
     if (link === null || link.mux.isDead) return 'the link to the origin is down';
@@ -417,6 +411,7 @@ export class ExecutorService implements ExecutorJobs {
       onLastRuns: (ended, pid) => this.#onLastRuns(by, ended, pid),
       onEnded: (result) => this.#onRunnerEnded(by, result),
     });
+    const input = inputOf(spec);
     // Written while the runner is at work already.
     this.#options.audit.append({ event: 'start', ...by, command, cwd, user: login.user, ...(input && { input }) });
     return null;
@@ -551,6 +546,9 @@ function unlessBlocked(check: () => Promise<Verdict>, cwd: string): Promise<Verd
     tellIfBlocked(check, cwd, refuse, CHECK_BLOCKED_MS).then(resolve, reject);
   });
 }
+
+const inputOf = ({ terminal, stdin }: AttemptSpec): 'terminal' | 'stdin' | null =>
+  terminal !== null ? 'terminal' : stdin ? 'stdin' : null;
 
 type EndedBy = AttemptKey & { readonly by: NodeId };
 

@@ -26,6 +26,7 @@ import { executorDown, isAdviceOn } from '../api/node-down.ts';
 import { NO_RECORD } from '../api/run-object.ts';
 import { CANCELLED_CODE, endOfOutcome, type JobEnd } from '../executor/job-end.ts';
 import type { OutputBytes } from './streams.ts';
+import { isAboutWayBack } from '../runtime/job-context.ts';
 
 /** What the daemon knows of a job besides its scheduler. */
 export interface JobFacts {
@@ -339,7 +340,7 @@ const INSTALL_REMEDY =
 
 /** Leaves out what holds for every command of the project and was told lately. */
 function withoutRepeated(notices: readonly string[], place: AttemptPlace, { staysHere, due }: RecordContext): string[] {
-  const known = (place.differs ?? []).map((text) => `${place.name} ${text}`);
+  const known = (place.differs ?? []).filter((text) => !isAboutWayBack(text)).map((text) => `${place.name} ${text}`);
   if (staysHere?.code === 'sync') known.push(staysNotice(staysHere));
   const standing = notices.filter((one) => known.includes(one) || one.startsWith(DIFFERENCES_START));
   const told = due?.(standing) ?? standing;

@@ -156,8 +156,7 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
       const failed = await leadBack(back);
       if (required && failed.length > 0) return { refusals: [notLedBack(failed)] };
       const led = back.filter((port) => !failed.includes(port));
-      const notices =
-        led.length === 0 ? [] : [`leads its ${onLocalhost(led)} back to this machine while the command runs`];
+      const notices = led.length === 0 ? [] : [`leads its ${onLocalhost(led)} ${LED_BACK}`];
       return {
         notices: failed.length === 0 ? notices : [...notices, `${notLedBack(failed)}: the command misses your server`],
       };
@@ -190,6 +189,10 @@ function functionsToSend(command: Command, all: Functions, ofLogin: Functions): 
   }
   return sent.size === 0 ? undefined : Object.fromEntries(sent);
 }
+
+const LED_BACK = 'back to this machine while the command runs';
+/** Whether a node's notice says that it opens a way to a server here. Users must hear that before each command. */
+export const isAboutWayBack = (notice: string): boolean => notice.endsWith(LED_BACK);
 
 const onLocalhost = (ports: readonly number[]): string => namesOf(ports.map((port) => `localhost:${port}`));
 const notLedBack = (ports: readonly number[]): string =>

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync, statSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { basename, join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { Macos } from '../../../src/host/system/macos.ts';
@@ -76,6 +76,12 @@ describe.each([
     expect(await system.listeningPorts()).toContain(port);
     expect(await system.listenersOf([process.pid])).toContainEqual({ pid: process.pid, port, on: 'ipv4' });
     expect(await system.listenersOf([1])).not.toContainEqual(expect.objectContaining({ port }));
+    const client = connect(port, '127.0.0.1');
+    await once(client, 'connect');
+    const name = `127.0.0.1:${client.localPort}->127.0.0.1:${port}`;
+    await expect.poll(() => system.ownConnections()).toContain(name);
+    await once(client.destroy(), 'close');
+    expect(await system.ownConnections()).not.toContain(name);
     await once(server.close(), 'close');
     expect(await system.listeningPorts()).not.toContain(port);
   });

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { patternFaults } from '../../../../src/core/policy/command-pattern.ts';
-import { judge, type ExecPolicy } from '../../../../src/core/policy/exec-policy.ts';
+import { judge, type ExecPolicy, whyNoInput } from '../../../../src/core/policy/exec-policy.ts';
 import { anyCharacter } from '../../../fixtures/any-text.ts';
 
 const line = (text: string, policy: ExecPolicy): string => {
@@ -124,6 +124,7 @@ describe('exec.deny, a guard rail', () => {
     'parallel ::: "sudo ls"',
     './gradlew build :lib:publishToMavenLocal',
     'a() { sudo ls; }',
+    'echo reboot | sh',
     'if x; then reboot; fi',
     '('.repeat(500),
     'f() '.repeat(20_000),
@@ -140,6 +141,19 @@ describe('exec.deny, a guard rail', () => {
       expect(line(text, policy)).toBe('ok');
     },
   );
+
+  it.each([
+    ...['sh', 'bash -l', 'cat | zsh', 'sh /dev/stdin', 'source /dev/fd/0', 'exec "$SHELL"', 'sh -c "$(cat)"'].map(
+      (text) => [text, true] as const,
+    ),
+    ...['eval "$(cat)"', 'timeout 5 sh -s', 'sh -c sh'].map((text) => [text, true] as const),
+    ...['cat', 'sh a.sh', 'sh < a.sh', 'sh -c cat', 'bash --version', 'sh <<< ls', '$CC -c a.c'].map(
+      (text) => [text, false] as const,
+    ),
+  ])('piped input for `%s` is refused: %s', (text, isRefused) => {
+    expect(whyNoInput({ kind: 'line', line: text }, policy.deny) !== null).toBe(isRefused);
+    expect(whyNoInput({ kind: 'line', line: text }, [])).toBeNull();
+  });
 
   it('names the pattern, and no pattern is never a match', () => {
     const result = judge({ kind: 'line', line: 'git push' }, policy);

@@ -1,0 +1,170 @@
+/** What a node's settings promise its owner: `desk` submits, and `tower`, which has a disk of its own, is hardened. */
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, linkSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { processesAt, type RunOptions, sleepWords, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { secluded } from '../fixtures/same-line.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
+
+let mesh: TestMesh;
+let desk: TestNode;
+let tower: TestNode;
+let projects = 0;
+
+beforeAll(async () => {
+  mesh = await TestMesh.start(['desk', 'tower'], { launcherOf: secluded('tower') });
+  [desk, tower] = [mesh.node('desk'), mesh.node('tower')];
+});
+afterAll(() => mesh.stop());
+
+async function harden(settings: string): Promise<void> {
+  await tower.down();
+  writeFileSync(join(tower.home, 'config.toml'), `[exec]\n${settings}\n`);
+  await tower.up();
+  await mesh.linked();
+}
+
+function project(files: Record<string, string>): string {
+  const cwd = mesh.folder(`p${++projects}`);
+  writeTree(cwd, files);
+  const line =
+    'git init -q; git config user.name U; git config user.email u@example.invalid; git add -A; git commit -qm a';
+  execFileSync('sh', ['-ec', line], { cwd });
+  return cwd;
+}
+
+async function typed(words: readonly string[], options: RunOptions) {
+  const { code, stdout, stderr } = await desk.run(words, options);
+  return { code, stdout: stdout.toString(), stderr: stderr.toString() };
+}
+const there = (line: string, options: RunOptions) => typed(['run', '--on', 'tower', '--', line], options);
+
+const audited = (): unknown[] =>
+  readFileSync(join(tower.home, 'audit.log'), 'utf8')
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+
+describe('idle connections at the page', () => {
+  it.each([
+    [256, ''],
+    [600, ''],
+    [300, 'GET / HTTP/1.1\r\n'],
+    [300, 'GET / HTTP/1.1\r\nHost: localhost\r\n\r\n'],
+  ])('%i that have sent %j keep nobody out', async (count, sent) => {
+    const server = desk.start(['ui', '--print']);
+    const idle: Socket[] = [];
+    onTestFinished(async () => {
+      for (const socket of idle) socket.destroy();
+      server.child.kill('SIGTERM');
+      await server.done;
+    });
+    const address = await until('the address', () => /^http:\S+(?=\n$)/.exec(server.stdoutSoFar().toString())?.[0]);
+    while (idle.length < count) {
+      const socket = connect(Number(new URL(address).port), '127.0.0.1');
+      idle.push(socket);
+      await once(socket, 'connect');
+      socket.on('error', () => socket.destroy()).write(sent);
+    }
+    expect((await fetch(address)).status).toBe(200);
+  });
+});
+
+it('answers every request to steer a job when the runner dies, and `attach` ends', async () => {
+  const cwd = project({ a: '' });
+  const words = ['run', '--on', 'tower', '--background', '--tty', '--', `echo begun; ${sleepWords()}`];
+  const job = (await desk.must(words, { cwd })).trim();
+  const attached = desk.start(['attach', job], { cwd });
+  await until('it is attached', () => attached.stdoutSoFar().includes('begun'));
+  const { pid } = await until('the runner', () =>
+    processesAt(tower.home).find(({ args }) => args.includes('runner.js')),
+  );
+  const ends = await tower.ask(async (api) => {
+    await api.call('steer', { job, steering: { act: 'look' } });
+    process.kill(pid, 'SIGSTOP');
+    const typing = { act: 'type', typist: 'a', count: 1, keys: btoa('x') } as const;
+    const asked = [typing, { act: 'suspend' }, { act: 'leave' }] as const;
+    const steered = Promise.allSettled(asked.map((steering) => api.call('steer', { job, steering })));
+    await api.call('status', {}).finally(() => process.kill(pid, 'SIGKILL'));
+    return steered;
+  });
+  expect(ends).toMatchObject(Array.from({ length: 3 }, () => ({ reason: { code: 'job_finished' } })));
+  expect((await attached.done).code).toBe(125);
+});
+
+describe('exec.deny', () => {
+  let cwd: string;
+  beforeAll(async () => {
+    cwd = project({ 'steps.sh': 'cat\n' });
+    await harden('deny = ["uname"]');
+  });
+
+  it.each([
+    ['shell', 'tower'],
+    ['run', '--on', 'tower', '--', 'sh'],
+    ['run', '--on', 'tower', '--', 'env A=1 bash -s x'],
+    ['run', '--on', 'tower', '--', '. /dev/stdin'],
+    ['run', '--on', 'tower', '--', 'echo uname | sh'],
+  ])('refuses commands from a pipe: %s %s %s %s %s', async (...words) => {
+    const ran = await typed(words, { cwd, input: 'uname\n' });
+    expect(ran).toEqual({ code: 125, stdout: '', stderr: expect.stringContaining('exec.deny') });
+    expect(audited().at(-1)).toMatchObject({ event: 'refused', outcome: expect.stringContaining('exec.deny') });
+  });
+
+  it('lets data through, and the audit log says which commands had input', async () => {
+    expect(await there('sh steps.sh', { cwd, input: 'uname\n' })).toMatchObject({ code: 0, stdout: 'uname\n' });
+    expect(audited().at(-2)).toMatchObject({ event: 'start', input: 'stdin' });
+    expect(await there('sh', { cwd })).toMatchObject({ code: 0 });
+    expect(audited().at(-2)).not.toHaveProperty('input');
+    expect(audited()).toContainEqual(expect.objectContaining({ event: 'start', input: 'terminal' }));
+    await tower.must(['audit', 'verify']);
+  });
+});
+
+describe('exec.timeout_max_s', () => {
+  beforeAll(() => harden('timeout_max_s = 1'));
+
+  it.each([
+    ['', ['run']],
+    ['', ['run', '--timeout', '1h']],
+    ['setsid ', ['run']],
+    ['', ['map']],
+  ])('ends a preparation by `%ssleep` for %j', async (before, words) => {
+    const sleep = sleepWords();
+    const cwd = project({
+      '.meshwork.toml': `[prepare]\nrun = "${before}${sleep}; true"\n`,
+      Makefile: 'all:;@echo ran\n',
+    });
+    const ran = await typed([...words, '--on', 'tower', '--', 'make'], { cwd, input: 'all\n' });
+    expect(ran).toMatchObject({ stdout: '', stderr: expect.stringMatching(/longer than 1.*exec\.timeout_max_s/) });
+    expect(execFileSync('ps', ['-eo', 'args'], { encoding: 'utf8' })).not.toContain(sleep);
+  });
+});
+
+it.runIf(process.getuid?.() === 0)(
+  'gives trees to the account of `exec.user` when it is set, changed or removed',
+  async () => {
+    await harden('');
+    chmodSync(mesh.root, 0o711);
+    const cwd = project({ '.gitignore': 'build\n', 'src/a': '' });
+    const [cached, linked] = [join(tower.home, 'cached'), join(tower.home, 'linked')];
+    writeFileSync(cached, '');
+    writeFileSync(linked, '');
+    const made = 'mkdir -m 700 build; : > build/log; ln build/log build/same';
+    expect(await there(`${made}; ln -s ${linked} build/link`, { cwd })).toMatchObject({ code: 0 });
+    const build = execFileSync('find', [join(tower.home, 'workspaces'), '-name', 'build'], { encoding: 'utf8' }).trim();
+    linkSync(cached, join(build, 'cached'));
+    const line = 'id -un | tee -a src/a >> build/log && git commit -qam more && cat build/same';
+    let users = '';
+    for (const user of ['nobody', 'daemon', '']) {
+      await harden(`user = "${user}"`);
+      users += `${user || 'root'}\n`;
+      expect(await there(line, { cwd })).toMatchObject({ code: 0, stdout: users });
+      expect(execFileSync('git', ['show', 'HEAD:src/a'], { cwd, encoding: 'utf8' })).toBe(users);
+      expect([statSync(cached).uid, statSync(linked).uid]).toEqual([0, 0]);
+    }
+  },
+);
