@@ -221,6 +221,33 @@ describe('ports', () => {
     ).toBe('0 bye\n'.repeat(6).trim());
   });
 
+  it('a port that leads back is announced before each command, and lets only the account of the job in', async () => {
+    await keep('node p.mjs serve 6010').says('listens');
+    const env = { API: 'tcp://localhost:6010' };
+    const notice = 'meshwork: tower leads its localhost:6010 back to this machine while the command runs\n';
+    for (const words of [
+      'run -- echo ran',
+      'run -- echo ran',
+      'map -- echo ::: ran ran ran ran',
+      'shell <<< "echo ran"',
+    ]) {
+      const line = `meshwork ${words.replace(' ', words.startsWith('shell') ? ' tower ' : ' --on tower ')} 2>&1`;
+      expect((await peer.type('desk', root(), line, { env })).stdout).toMatch(new RegExp(`^${notice}(ran\n)+$`, 'm'));
+    }
+    expect((await peer.type('desk', root(), 'meshwork run --on tower --background -- true', { env })).stderr).toContain(
+      notice,
+    );
+    await keep(`meshwork run --on tower -- 'echo begun; sleep 600'`, { env }).says('begun');
+    const asked = async (account: string, words: string): Promise<string> => {
+      const line = `setpriv --reuid=${account} node --input-type=module - ask 6010 ${words}`;
+      return (await peer.type('tower', '/', line, { input: readFileSync('test/fixtures/port-programs.mjs') })).stdout;
+    };
+    for (const host of ['127.0.0.1', '::1', '::ffff:127.0.0.1']) {
+      expect(await asked('root', `${host} 50`)).toMatch(/^(\d+ bye\n){50}$/);
+      expect(await asked('nobody', host)).toMatch(/^E(CONNRESET|PIPE)\n$/);
+    }
+  });
+
   it('a command stays if its port is taken there, its variable is not sent, or it may have no ports', async () => {
     await keep('node p.mjs serve 6002').says('listens');
     const line = 'node p.mjs ask 6002';

@@ -38,7 +38,7 @@ import { OriginStreams, type ClientStreams, type PassedOn } from './streams.ts';
 import type { Returned } from '../projects/job-ends.ts';
 import { StandingNotices } from '../projects/standing-notices.ts';
 import { oddNamesLost } from './environment-passing.ts';
-import { knowsContext, withoutContext } from '../runtime/job-context.ts';
+import { isAboutWayBack, knowsContext, withoutContext } from '../runtime/job-context.ts';
 import { nowMs } from '../runtime/core-loop.ts';
 
 /** How many acknowledgements per node are repeated. Fewer than this can be lost with one link. */
@@ -377,7 +377,11 @@ export class OriginEffects {
     book.note({ e: 'started', job, attempt, place: placeEntryOf(place), queue_ms: queueMs });
     const sent: Sent = { node: place.node, attempt, mux: executor.mux, by: 'start' };
     kept.stage.sent = sent;
-    this.#watchPorts(kept, attempt, place);
+    // The user hears of a way to a server here before the command starts. Without that notice, none is opened.
+    const wayBack = place.differs?.find(isAboutWayBack);
+    const notice = wayBack && `${place.name} ${wayBack}`;
+    if (notice) kept.client?.onEvent({ kind: 'state', state: 'syncing', node: place.name, detail: notice, notice });
+    this.#watchPorts(kept, attempt, place, wayBack !== undefined);
     const send = (): void => {
       const streams = kept.streams?.open(executor.mux) ?? null;
       const stdin = (streams?.stdin ?? null) !== null;
@@ -428,7 +432,7 @@ export class OriginEffects {
     });
   }
 
-  #watchPorts(kept: KeptJob, attempt: number, { node, name }: AttemptPlace): void {
+  #watchPorts(kept: KeptJob, attempt: number, { node, name }: AttemptPlace, mayLeadBack = true): void {
     const { job, spec, stage } = kept;
     if (node === this.#options.self().id || stage.at !== 'scheduled') return;
     this.#options.ports?.watch({
@@ -437,7 +441,7 @@ export class OriginEffects {
       node,
       name,
       comeHere: spec.ports === undefined,
-      back: this.#contextAt(node, stage.context)?.ports?.back ?? [],
+      back: mayLeadBack ? (this.#contextAt(node, stage.context)?.ports?.back ?? []) : [],
       tell: (notice) => kept.client?.onEvent({ kind: 'state', state: 'running', node: name, detail: notice, notice }),
     });
   }

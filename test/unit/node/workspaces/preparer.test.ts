@@ -116,7 +116,7 @@ function run(steps: readonly PrepareStep[] = [STEP], asked: Asked = {}, deny: st
       siblings: () => Promise.resolve(siblings),
     },
     probe: { facts: () => facts, whenLooked: () => whenLooked(), hasTool: () => Promise.resolve(hasTool) },
-    exec: { mode: 'shell', allow: [], deny, env_allow: ['*'] },
+    exec: { mode: 'shell', allow: [], deny, env_allow: ['*'], timeout_max_s: 0 },
     login: { env: loginEnv, home: tree, user: 'me', warning: null },
     user: null,
     audit: { append: (entry) => audited.push(entry), close: () => undefined },
