@@ -42,7 +42,9 @@ class Sequence {
     for (let count = 0; count < 6; count++) project.here.create(this.#newPath());
     await this.#cut();
     for (let step = 0; step < STEPS; step++) await this.#step();
-    return project.faults();
+    // On another disk, temporary files lie in the project. A restore or a rename after a cut loses the note of one, and
+    // then it stays: nothing proves that it is not somebody's only copy.
+    return (await project.faults()).filter((fault) => !(project.isOnOtherDisk && fault.includes('.meshwork-tmp-')));
   }
 
   async #step(): Promise<void> {
