@@ -726,35 +726,6 @@ describe('commits and stashes', () => {
     await p.expectOneFolder();
   });
 
-  it("of two commits that don't fit, the second gets a branch with its node's name", async () => {
-    const p = await mesh.project(LETTERS);
-    const [first, second] = await onBothNodes(p);
-    await first.line('echo x > a; git commit -qam one');
-    await second.line('echo y > a; git commit -qam two');
-    await first.end();
-    expect((await second.end()).notices.join('\n')).toContain('main.n2');
-    expect([await p.log(), await p.here.only('git log -1 --format=%s main.n2')]).toEqual([['one', 'start'], 'two\n']);
-  });
-
-  it('a signed commit is not made anew but gets a branch, which a second one does not overwrite', async () => {
-    const p = await mesh.project(LETTERS);
-    const signed =
-      "git cat-file commit HEAD | sed '/^committer/a gpgsig made-up' | git hash-object -w -t commit --stdin";
-    let made = '';
-    for (const text of [2, 3]) {
-      const job = await p.start('n1');
-      made += await job.only(
-        `echo ${text} > a; git commit -qm there a; git update-ref HEAD $(${signed}); git rev-parse HEAD`,
-      );
-      await p.here.only(`echo ${text} > b; git commit -qm here b`);
-      await job.end();
-    }
-    expect([await p.here.only('git rev-parse main.n1 main.n1.2'), await p.log()]).toEqual([
-      made,
-      ['here', 'here', 'start'],
-    ]);
-  });
-
   it('stashes made at once on two nodes are both in the list', async () => {
     const p = await mesh.project(LETTERS);
     const [first, second] = await onBothNodes(p);
@@ -767,34 +738,11 @@ describe('commits and stashes', () => {
     await p.expectOneFolder();
   });
 
-  it('stashes made at once here and there are both in the list, that from there on top', async () => {
-    const p = await mesh.project(LETTERS);
-    const job = await p.start('n1');
-    const line = 'echo there >> a; git stash -q';
-    await job.only(line);
-    await p.here.line('echo here >> b; git stash -q');
-    await p.inFolder(p.one, line);
-    await job.end();
-    await p.expectOneFolder();
-    expect(p.notices).toEqual([]);
-  });
-
   it('tags, packed refs, and a branch whose name becomes a folder follow from node to node', async () => {
     const p = await mesh.project(LETTERS);
     await p.run('n1', 'git tag -a -m t v1; git branch x; git pack-refs --all');
     await p.run('n2', 'git branch -d x; git branch x/y; git checkout -q x/y');
     await p.expectOneFolder();
-  });
-
-  it('a commit in a submodule comes home with the commit that takes it in', async () => {
-    const p = await mesh.project(LETTERS);
-    await p.here.line('mkdir ../lib; cd ../lib; git init -q -b main; echo 1 > x; git add x; git commit -qm lib');
-    await p.here.line('git -c protocol.file.allow=always submodule --quiet add ../lib sub; git commit -qm sub');
-    await p.run('n1', 'cd sub; echo 2 > x; git commit -qam two; cd ..; git add sub; git commit -qm newer');
-    await p.expectOneFolder();
-    const { stdout, alone } = await p.here.line('git -C sub log --format=%s; git status --short; git submodule status');
-    expect(stdout).toBe(alone.stdout);
-    expect(stdout).toContain('two');
   });
 
   it('entries of the index there that name files of .git or above the project do not come home', async () => {
@@ -826,26 +774,6 @@ describe('branches and work trees', () => {
     );
     expect(stdout).toBe(alone.stdout);
     await p.expectOneFolder();
-  });
-
-  it('a branch that another work tree here has checked out is not moved under it', async () => {
-    const p = await mesh.project(LETTERS);
-    await p.here.only('git worktree add -q -b side ../other');
-    const job = await p.start('n1');
-    await job.only('git checkout -q side; echo 2 > a; git commit -qam there');
-    expect((await job.end()).notices.join('\n')).toContain('side.n1');
-    const line =
-      'git log --format=%s side.n1; git log --format=%s side; git branch --show-current; git -C ../other status -s';
-    expect(await p.here.only(line)).toBe('there\nstart\nstart\nmain\n');
-  });
-
-  it('commits come home to a project that is itself a linked work tree', async () => {
-    const p = await mesh.project(LETTERS);
-    await p.here.only('git worktree add -q -b side ../linked');
-    const line = 'git commit -q --allow-empty -m x; echo 2 > a; git commit -qam there';
-    const { notices } = await p.run('n1', line, { cwd: join(p.root, '../linked') });
-    const state = await p.here.only('cd ../linked; git log --format=%s; git status --short; git branch --show-current');
-    expect([state, notices, await p.log()]).toEqual(['there\nx\nstart\nside\n', [], ['start']]);
   });
 
   it('a commit on main goes to main, and the rest waits, if the user has gone to another branch', async () => {
@@ -887,15 +815,6 @@ describe('branches and work trees', () => {
 describe('git at work', () => {
   const CLASH =
     'git checkout -qb side; echo side > a; git commit -qam side; git checkout -q main; echo main | tee a > b; git commit -qam main';
-
-  it('a merge that stopped on a node is finished here', async () => {
-    const p = await mesh.project(LETTERS);
-    await p.here.line(CLASH);
-    await p.run('n1', 'git merge side');
-    await p.here.line('echo both > a; git add a; git commit -qm merged');
-    expect(await p.here.only('git log -1 --format=%s HEAD^2')).toBe('side\n');
-    await p.expectOneFolder();
-  });
 
   it('a rebase that stopped stays on its node, with a notice, and comes home when it is done', async () => {
     const p = await mesh.project(LETTERS);

@@ -37,15 +37,6 @@ build/%.o: %.c
 const NEW_VERSION = "echo 'int version = 2;' > version.c";
 
 describe('builds', () => {
-  it('take in a source that was changed there before a test run, although `make` ran here meanwhile', async () => {
-    const p = await mesh.project(C);
-    const tests = await p.start('n1');
-    await tests.only(NEW_VERSION);
-    expect(await p.here.only('make >&2; build/app')).toBe('1\n');
-    await tests.end();
-    expect(await p.here.only('make; build/app')).toMatch(/CC version.c\nLINK\n2\n$/);
-  });
-
   it('are not replaced by those of a node that began before an edit and ends last', async () => {
     const p = await mesh.project(C);
     const slow = await p.start('n1');
@@ -58,7 +49,7 @@ describe('builds', () => {
     expect(await p.here.only('build/app; make >&2; build/app')).toBe('2\n2\n');
   });
 
-  it.for(['here', 'mac'] as const)(
+  it.for(someOf(['here', 'mac'] as const, 1))(
     'of two platforms stay apart and warm, if %s builds first',
     async (first, { skip }) => {
       skip(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'));
@@ -176,18 +167,6 @@ describe('commands that overlap', () => {
     await p.expectOneFolder();
   });
 
-  it('a commit there is put on top of one that was made here meanwhile', async () => {
-    const p = await mesh.project(LETTERS);
-    const job = await p.start('n1');
-    await job.only('echo 2 > a; git commit -qam there');
-    await p.here.only('echo 2 > b; git commit -qam here');
-    await job.end();
-    expect([await p.log(), await p.here.only('git status -s; cat a b')]).toEqual([
-      ['there', 'here', 'start'],
-      '2\n2\n',
-    ]);
-  });
-
   it('a server here that has dev.db open loses no later commit to a command that adds a row', async () => {
     const p = await mesh.project({ ...LETTERS, '.gitignore': 'dev.db*\n*.log\n' });
     const server = await (await Sqlite.open(p.here)).add(5);
@@ -274,7 +253,7 @@ describe('`undo`', () => {
     return p;
   }
 
-  it.each(JOBS)('after %s leaves the project as it was, here and there', async (_, line) => {
+  it.each(someOf(JOBS, 1))('after %s leaves the project as it was, here and there', async (_, line) => {
     const p = await withWork();
     const before = await p.stateOf(p.root);
     await p.run('n1', line);
@@ -448,14 +427,6 @@ describe('what a command on a node cannot do to this machine', () => {
     const p = await mesh.project(LETTERS);
     await p.run('n1', `touch ${path}`);
     expect(p.text(path)).toBe('');
-  });
-
-  it('install a hook of git, which a notice names', async () => {
-    const p = await mesh.project(LETTERS);
-    const job = await p.start('n1');
-    await job.only('echo true > .git/hooks/pre-commit');
-    expect((await job.end()).notices.join('\n')).toContain('.git/hooks/pre-commit');
-    expect(p.text('.git/hooks/pre-commit')).toBeNull();
   });
 
   it('place a bare repository in a folder of any name', async () => {

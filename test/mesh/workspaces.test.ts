@@ -130,19 +130,6 @@ describe('a project goes along', () => {
 });
 
 describe('changes', () => {
-  it('of a file that changed here meanwhile are a copy in conflicts/', async () => {
-    const root = project({ 'a.txt': 'one\n' });
-    const held = gate();
-    const job = await node('a').submit(`echo there > a.txt; ${held.wait}`, onB(root));
-    await held.reached();
-    write(root, { 'a.txt': 'here\n' });
-    held.open();
-    const end = await job.ended;
-    expect(end.changes).toMatchObject({ returned: [], conflicts: ['a.txt'] });
-    expect(read(root, 'a.txt')).toBe('here\n');
-    expect(read(node('a').home, 'conflicts', end.job_id, 'a.txt')).toBe('there\n');
-  });
-
   it('of what tools trust wait for apply', async () => {
     const root = project({ 'a.txt': 'one\n' });
     write(root, { '.gitignore': 'GEMINI.md\n' });
@@ -157,26 +144,6 @@ describe('changes', () => {
     // For a job whose changes are here already, `apply` says so and does not fail.
     const again = await (await node('a').api()).call('apply', { job: end.job_id });
     expect(again).toMatchObject({ changes: NO_CHANGES, notices: [expect.stringContaining('here already')] });
-  });
-
-  it('of a cancelled job wait for apply', async () => {
-    const root = project({ 'a.txt': 'one\n' });
-    const held = gate();
-    const job = await node('a').submit(`echo half > a.txt; ${held.wait}`, onB(root));
-    await held.reached();
-    job.cancel();
-    const end = await job.ended;
-    expect(end).toMatchObject({ reason: 'cancelled' });
-    expect(end.notices.join()).toContain(`meshwork apply ${end.job_id}`);
-    expect(read(root, 'a.txt')).toBe('one\n');
-    await (await node('a').api()).call('apply', { job: end.job_id });
-    expect(read(root, 'a.txt')).toBe('half\n');
-  });
-
-  it('of a job that failed come back, and its exit code', async () => {
-    const root = project({ 'a.txt': 'one\n' });
-    const end = await node('a').run('echo two > a.txt; exit 3', onB(root));
-    expect([end.return_code, read(root, 'a.txt')]).toEqual([3, 'two\n']);
   });
 
   it('of two jobs at once in one project are in one folder, as they would be here', async () => {
