@@ -19,6 +19,8 @@ const NODE_NEWEST = '24.21.0';
 const WORKERS = 6;
 /** Suites that also run on the newest Node.js, because it could break them. With --soak, all do. */
 const ON_NEWEST = ['test/unit/runner/fidelity', 'test/unit/runner/terminal', 'test/unit/host/', 'test/e2e/mcp-stdio'];
+/** Each further thread of the compiler checks much of the same types again, and takes a core from the tests. */
+const TSC = ['node_modules/typescript/bin/tsc', '--singleThreaded', '-p'];
 const NODE_ARM64 = '20.20.2';
 const PNPM = '10.33.0';
 /** From version 12 on, npm skips install scripts that nobody has approved. */
@@ -203,9 +205,9 @@ async function checkShellFiles() {
 async function testAll(node) {
   // No test needs these. They use the cores while tools are fetched, and while the first suites wait for their networks.
   const checks = Promise.all([
-    check('types', node, ['node_modules/typescript/bin/tsc', '-p', 'tsconfig.json']),
-    check('types of the core', node, ['node_modules/typescript/bin/tsc', '-p', 'tsconfig.core.json']),
-    check('types of the page', node, ['node_modules/typescript/bin/tsc', '-p', 'src/front/web/page']),
+    check('types', node, [...TSC, 'tsconfig.json']),
+    check('types of the core', node, [...TSC, 'tsconfig.core.json']),
+    check('types of the page', node, [...TSC, 'src/front/web/page']),
     check('lint', 'npx', ['oxlint', '--deny-warnings', 'src', 'test', 'scripts']),
     check('format', 'npx', ['oxfmt', '--check', 'src', 'test', 'scripts']),
     check('unused code', 'npx', ['knip']),
