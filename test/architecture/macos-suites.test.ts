@@ -15,13 +15,23 @@ const patternOf = (glob: string): RegExp =>
       .replace(/!(\(.*\))/, '(?!$1\\.)[^/]*')}$`,
   );
 
-it('the suites that macOS runs need no program of Linux: else list them in test/needs.json', () => {
-  const listed = JSON.parse(readFileSync('test/needs.json', 'utf8')) as Record<string, string[]>;
-  const skipped = [RUNS_NO_LINES, ...Object.values(listed).flat().map(patternOf)];
+const listed = JSON.parse(readFileSync('test/needs.json', 'utf8')) as Record<string, string[]>;
+
+/** What `sign` finds in the test files that none of the globs names. */
+function foundOutside(globs: readonly string[], sign: RegExp): string[] {
+  const skipped = [RUNS_NO_LINES, ...globs.map(patternOf)];
   const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
     .map((file) => `test/${file}`)
     .filter((file) => file.endsWith('.test.ts') && !skipped.some((pattern) => pattern.test(file)));
   expect(files.length).toBeGreaterThan(100);
-  const found = files.flatMap((file) => OF_LINUX.exec(readFileSync(file, 'utf8'))?.[0].replace(/^/, `${file}: `) ?? []);
-  expect(found).toEqual([]);
+  return files.flatMap((file) => sign.exec(readFileSync(file, 'utf8'))?.[0].replace(/^/, `${file}: `) ?? []);
+}
+
+it('the suites that macOS runs need no program of Linux: else list them in test/needs.json', () => {
+  expect(foundOutside(Object.values(listed).flat(), OF_LINUX)).toEqual([]);
+});
+
+it('the suites that an ordinary user runs mount nothing: else list them in test/needs.json', () => {
+  const ofRoot = ['mount namespaces', 'network namespaces'].flatMap((need) => listed[need] ?? []);
+  expect(foundOutside(ofRoot, /fixtures\/(rounds-mesh|same-line|foreign-peer|netns|lan-pair)\.ts/)).toEqual([]);
 });

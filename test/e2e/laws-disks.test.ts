@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { MIB } from '../../src/base/units.ts';
 import type { RunObject, WorkspacesReport } from '../../src/wire/api.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { startProgram, TestMesh, until } from '../fixtures/nodes.ts';
 import { sh } from '../fixtures/round-trips.ts';
 
@@ -16,12 +17,6 @@ beforeAll(async () => {
   mesh = await TestMesh.start(['a', 'b'], { env });
 });
 afterAll(() => mesh.stop());
-
-function canMount(needs: string, what: string): boolean {
-  const can = spawnSync('sh', ['-c', `test "$(id -u)" = 0 && ${needs}`], { stdio: 'ignore' }).status === 0;
-  if (!can) console.warn(`Tests with ${what} are skipped: they need root, and \`${needs}\` must succeed.`);
-  return can;
-}
 
 function project(root: string, setUp: string): string {
   expect(sh('/', `mkdir -p ${root}; cd ${root}; git init -q; ${setUp}; git add -A; git commit -qm 1`).status).toBe(0);
@@ -34,40 +29,34 @@ async function run(cwd: string, line: string, ...flags: string[]): Promise<RunOb
 }
 
 describe('other disks', () => {
-  it.skipIf(!canMount('command -v bindfs && test -w /dev/fuse', 'a disk that caches attributes'))(
-    'see what another machine wrote, although lstat is stale',
-    async () => {
-      const [server, disk] = [mesh.folder('server'), mesh.folder('disk')];
-      const driver = startProgram('bindfs', ['-f', '-o', 'attr_timeout=600', server, disk]);
-      onTestFinished(async () => {
-        spawnSync('umount', ['--lazy', disk]);
-        driver.child.kill('SIGKILL');
-        await driver.done;
-      });
-      await until('the disk is mounted', () => statSync(disk).dev !== statSync(server).dev);
-      const root = project(join(disk, 'p'), 'echo old > result.csv; : > empty; echo old > replaced');
-      await run(root, 'true');
-      for (const name of ['result.csv', 'empty', 'replaced']) statSync(join(root, name));
-      sh(join(server, 'p'), 'echo new > result.csv; echo filled > empty; echo other > x; mv x replaced');
-      expect((await run(root, 'cat result.csv empty replaced')).stdout).toBe('new\nfilled\nother\n');
-    },
-  );
+  it.skipIf(lacks('FUSE', 'bindfs'))('see what another machine wrote, although lstat is stale', async () => {
+    const [server, disk] = [mesh.folder('server'), mesh.folder('disk')];
+    const driver = startProgram('bindfs', ['-f', '-o', 'attr_timeout=600', server, disk]);
+    onTestFinished(async () => {
+      spawnSync('umount', ['--lazy', disk]);
+      driver.child.kill('SIGKILL');
+      await driver.done;
+    });
+    await until('the disk is mounted', () => statSync(disk).dev !== statSync(server).dev);
+    const root = project(join(disk, 'p'), 'echo old > result.csv; : > empty; echo old > replaced');
+    await run(root, 'true');
+    for (const name of ['result.csv', 'empty', 'replaced']) statSync(join(root, name));
+    sh(join(server, 'p'), 'echo new > result.csv; echo filled > empty; echo other > x; mv x replaced');
+    expect((await run(root, 'cat result.csv empty replaced')).stdout).toBe('new\nfilled\nother\n');
+  });
 
-  it.skipIf(!canMount('command -v mkfs.ext2 && losetup -f', 'a disk that lists no file types'))(
-    'serve a project whose listings have no file types',
-    async () => {
-      const [image, disk] = [join(mesh.folder('image'), 'ext2'), mesh.folder('untyped')];
-      writeFileSync(image, '');
-      truncateSync(image, 16 * MIB);
-      execFileSync('mkfs.ext2', ['-q', '-O', '^filetype', image]);
-      execFileSync('mount', ['-o', 'loop', image, disk]);
-      onTestFinished(() => void spawnSync('umount', ['--lazy', disk]));
-      const root = project(join(disk, 'p'), 'mkdir d; echo 1 | tee a c d/é');
-      const ran = await run(root, 'cat d/é; rm -r d; echo 2 > b; git -c user.name=u -c user.email=u@x commit -qam 2');
-      expect([ran.error, ran.stdout, ran.notices]).toEqual([undefined, '1\n', []]);
-      expect(sh(root, 'ls; git log --format=%s').stdout).toBe('a\nb\nc\n2\n1\n');
-    },
-  );
+  it.skipIf(lacks('a loop device', 'mkfs.ext2'))('serve a project whose listings have no file types', async () => {
+    const [image, disk] = [join(mesh.folder('image'), 'ext2'), mesh.folder('untyped')];
+    writeFileSync(image, '');
+    truncateSync(image, 16 * MIB);
+    execFileSync('mkfs.ext2', ['-q', '-O', '^filetype', image]);
+    execFileSync('mount', ['-o', 'loop', image, disk]);
+    onTestFinished(() => void spawnSync('umount', ['--lazy', disk]));
+    const root = project(join(disk, 'p'), 'mkdir d; echo 1 | tee a c d/é');
+    const ran = await run(root, 'cat d/é; rm -r d; echo 2 > b; git -c user.name=u -c user.email=u@x commit -qam 2');
+    expect([ran.error, ran.stdout, ran.notices]).toEqual([undefined, '1\n', []]);
+    expect(sh(root, 'ls; git log --format=%s').stdout).toBe('a\nb\nc\n2\n1\n');
+  });
 });
 
 describe('the limit of the shelf', () => {

@@ -2,7 +2,7 @@
 import { existsSync, renameSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { caselessDisk, whyNoCaselessDisk } from '../fixtures/caseless-disk.ts';
+import { caselessDisk, lacksCaselessDisk } from '../fixtures/caseless-disk.ts';
 import { namesIn, textAt } from '../fixtures/folder-state.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 
@@ -80,8 +80,7 @@ describe('a renamed folder', () => {
     expect(await p.here.only('ls -d app 2>&- || ls web')).toBe('early\nlate\nmain.js\n');
   });
 
-  const why = whyNoCaselessDisk();
-  it.skipIf(why !== null)('keeps its new spelling on a disk that ignores case', async () => {
+  it.skipIf(lacksCaselessDisk())('keeps its new spelling on a disk that ignores case', async () => {
     const files = { ...API, 'api/util.py': 'util\n' };
     const p = await mesh.project(files, join(await caselessDisk(), 'project'));
     await p.here.only(`${DOWNLOAD}; echo SECRET=1 > api/.env`);

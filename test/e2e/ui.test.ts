@@ -10,16 +10,13 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { encodeEntry } from '../../src/adapters/journal/journal-lines.ts';
 import { makeJobId } from '../../src/base/ids.ts';
 import type { JobRecord } from '../../src/wire/job-record.ts';
-import { CHROMIUM, startBrowser } from '../fixtures/browser.ts';
-import { FIREFOX, firefoxTab } from '../fixtures/firefox.ts';
+import { startBrowser } from '../fixtures/browser.ts';
+import { firefoxTab } from '../fixtures/firefox.ts';
 import { jobRecord } from '../fixtures/job-record.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, type Running, type RunOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
-
-if (CHROMIUM === undefined) console.log('skipped: the page of `meshwork ui`, since chromium is not installed');
-if (FIREFOX === undefined) console.log('skipped: the page in Firefox, since firefox-esr is not installed');
 
 const MARKUP = '<img src=x onerror=alert(1)>';
 

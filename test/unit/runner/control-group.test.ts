@@ -4,13 +4,14 @@ import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { groupFolder, outsideJobs, ownGroup } from '../../../src/adapters/process/control-groups.ts';
 import { groupOf, isAlive, makeDaemon, makeRig, newJob, type Rig, run, until } from './rig.ts';
+import { isLacking } from '../../fixtures/needs.ts';
 import { soak } from '../../fixtures/soak.ts';
 
 const GONE_MS = 30_000;
 const trialHome = mkdtempSync(path.join(tmpdir(), 'mw-group-'));
 const trial = groupOf(trialHome);
 if ('folder' in trial) rmdirSync(trial.folder);
-else console.log(`skipped, what only control groups can do: ${trial.why}`);
+else isLacking('control groups', `run scripts/test as root on Linux, since ${trial.why}`);
 
 let rig: Rig;
 let folder: string;

@@ -4,7 +4,8 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { STREAM_WINDOW_BYTES } from '../../../src/wire/stream-mux.ts';
-import { BASE_ENV, has, makePlainRig, makeRig, type Rig, run, type RunOptions, until } from './rig.ts';
+import { BASE_ENV, makePlainRig, makeRig, type Rig, run, type RunOptions, until } from './rig.ts';
+import { lacks } from '../../fixtures/needs.ts';
 import { sized } from '../../fixtures/soak.ts';
 
 let rig: Rig;
@@ -288,22 +289,20 @@ describe('many commands', () => {
   });
 });
 
-const isRoot = process.getuid?.() === 0;
-if (!isRoot) console.log('skipped: dropping to another user needs root');
-describe.runIf(isRoot)('another user', () => {
+describe.skipIf(lacks('root'))('another user', () => {
   it('has its ids, and no group of root', async () => {
     const user = { uid: 65_534, gid: 65_534, groups: [65_534] };
     const { stdout } = await run(rig.runner, 'id -u; id -g; id -G; echo x > /dev/stderr', { user }).result;
     expect(stdout).toBe('65534\n65534\n65534\n');
   });
 
-  it.runIf(has('setpriv'))('has its supplementary groups', async () => {
+  it.skipIf(lacks('setpriv'))('has its supplementary groups', async () => {
     const user = { uid: 65_534, gid: 65_534, groups: [65_534, 12_345] };
     const job = run(rig.runner, 'id -G; echo $0; echo x > /dev/stderr', { user });
     expect(await job.result).toMatchObject({ stdout: '65534 12345\nbash\n', stderr: 'x\n' });
   });
 
-  it.runIf(has('setpriv'))('gets its loader variables, and nothing that is root still does', async () => {
+  it.skipIf(lacks('setpriv'))('gets its loader variables, and nothing that is root still does', async () => {
     const user = { uid: 65_534, gid: 65_534, groups: [65_534, 12_345] };
     const traces = mkdtempSync(path.join(tmpdir(), 'mw-loader-'));
     chmodSync(traces, 0o777);

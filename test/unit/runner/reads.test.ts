@@ -8,6 +8,7 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { OutputLog, removeOutputLog } from '../../../src/runner/output-log.ts';
 import { STREAM_WINDOW_BYTES } from '../../../src/wire/stream-mux.ts';
 import { alive, makeRig, newJob, read, type Reading, type Rig, run, until } from './rig.ts';
+import { lacks } from '../../fixtures/needs.ts';
 
 const MIB = 1024 * 1024;
 
@@ -268,9 +269,7 @@ describe('the attempt mark', () => {
   });
 });
 
-const canMount = process.platform === 'linux' && process.getuid?.() === 0;
-if (!canMount) process.stderr.write('a full disk: not tested, only root can mount a small one\n');
-describe.runIf(canMount)('a full disk', () => {
+describe.skipIf(lacks('mount namespaces'))('a full disk', () => {
   it('cuts the output of a command in the background, which is marked, and nothing else', async () => {
     const home = mkdtempSync(path.join(folder, 'home-'));
     const jobs = path.join(home, 'jobs');

@@ -6,6 +6,7 @@ import { silentLogger } from '../../../src/base/log.ts';
 import { ifThere } from '../../../src/host/if-there.ts';
 import { startRunner } from '../../../src/adapters/process/runner-start.ts';
 import { alive, BASE_ENV, makeRig, type Rig, run, until } from './rig.ts';
+import { lacks } from '../../fixtures/needs.ts';
 
 let rig: Rig;
 beforeAll(async () => {
@@ -105,9 +106,7 @@ describe('a command on a pseudo-terminal', () => {
     await until('all is closed', () => open().length <= before && !open().some((to) => to.startsWith('/dev/pt')));
   });
 
-  const isRoot = process.getuid?.() === 0;
-  if (!isRoot) process.stderr.write('a terminal of another user: not tested, only root can give it\n');
-  it.runIf(isRoot)('of another user has none of root’s groups, and may open it by its name', async () => {
+  it.skipIf(lacks('root'))('of another user has none of root’s groups, and may open it by its name', async () => {
     const user = { uid: 65_534, gid: 65_534, groups: [] };
     // It is given to the user in the moment after the start.
     const line = 'id -u; id -G; until [ -w "$(tty)" ]; do sleep 0.01; done; echo x > "$(tty)"';
