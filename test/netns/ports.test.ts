@@ -235,7 +235,7 @@ describe('ports', () => {
       expect((await peer.type('desk', root(), line, { env })).stdout).toMatch(new RegExp(`^${notice}(ran\n)+$`, 'm'));
     }
     expect((await peer.type('desk', root(), 'meshwork run --on tower --background -- true', { env })).stderr).toContain(
-      notice,
+      'leads its localhost:6010 back to this machine',
     );
     await keep(`meshwork run --on tower -- 'echo begun; sleep 600'`, { env }).says('begun');
     const asked = async (account: string, words: string): Promise<string> => {

@@ -38,6 +38,7 @@ import { OriginRestore } from './restore.ts';
 import { OriginStreams, type ClientStreams, type OutputBytes } from './streams.ts';
 import type { SentFiles } from '../projects/job-starts.ts';
 import { nowMs } from '../runtime/core-loop.ts';
+import { wayBackAhead } from '../runtime/job-context.ts';
 import { COMPACTION_MS } from '../runtime/state-journal.ts';
 
 const WAITS_MAX = 4096;
@@ -519,7 +520,10 @@ export class OriginService implements OriginJobs {
 
   /** Answers the client's `submit` with the job as it is now. The client hears no more of it. */
   #answerUnfinished(kept: KeptJob): void {
-    kept.client?.resolve(runObjectOf(this.#liveRecord(kept)));
+    const { stage } = kept;
+    const back = stage.at === 'scheduled' && stage.sent === null ? (stage.context?.ports?.back ?? []) : [];
+    const run = runObjectOf(this.#liveRecord(kept));
+    kept.client?.resolve(back.length === 0 ? run : { ...run, notices: [...run.notices, wayBackAhead(back)] });
     kept.client = null;
   }
 

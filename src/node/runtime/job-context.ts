@@ -193,6 +193,9 @@ function functionsToSend(command: Command, all: Functions, ofLogin: Functions): 
 const LED_BACK = 'back to this machine while the command runs';
 /** Whether a node's notice says that it opens a way to a server here. Users must hear that before each command. */
 export const isAboutWayBack = (notice: string): boolean => notice.endsWith(LED_BACK);
+/** The same for a client that leaves before its job starts. */
+export const wayBackAhead = (ports: readonly number[]): string =>
+  `another node that takes the job leads its ${onLocalhost(ports)} ${LED_BACK}`;
 
 const onLocalhost = (ports: readonly number[]): string => namesOf(ports.map((port) => `localhost:${port}`));
 const notLedBack = (ports: readonly number[]): string =>

@@ -1,6 +1,8 @@
 import { MeshError, messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
+import { err, ok, type Result } from '../../base/result.ts';
 import { formatDuration, MIB } from '../../base/units.ts';
+import { Pending } from '../../host/pending.ts';
 import { STREAM_LARGE_CHUNK_BYTES_MAX } from '../../wire/stream-frame.ts';
 import {
   type IncomingStream,
@@ -72,8 +74,6 @@ class FrameReader {
 }
 
 interface OpenCall {
-  readonly resolve: (answer: Uint8Array) => void;
-  readonly reject: (error: MeshError) => void;
   readonly sentAtMs: number;
   readonly patienceMs: number;
   /** The call has left once the stream has sent so many bytes. */
@@ -82,7 +82,7 @@ interface OpenCall {
 
 /** The origin's end. It lasts as long as its link. */
 export class TreeChannel {
-  readonly #calls = new Map<number, OpenCall>();
+  readonly #calls = new Pending<number, Result<Uint8Array, string>, OpenCall>();
   readonly #up: OutgoingStream;
   readonly #down: IncomingStream;
   #lastNumber = 0;
@@ -120,36 +120,30 @@ export class TreeChannel {
   }
 
   /** @param patienceMs how long the node may be silent @throws MeshError `job_unreachable` */
-  call(bytes: Uint8Array, patienceMs: number): Promise<Uint8Array> {
-    if (this.#isClosed) return Promise.reject(new MeshError('job_unreachable', 'the link is down'));
+  async call(bytes: Uint8Array, patienceMs: number): Promise<Uint8Array> {
+    if (this.#isClosed) throw new MeshError('job_unreachable', 'the link is down');
     const number = ++this.#lastNumber;
     this.#watch ??= setInterval(() => this.#giveUpSilent(), SIGN_MS).unref();
-    return new Promise((resolve, reject) => {
-      this.#writtenBytes += HEAD_BYTES + bytes.length;
-      this.#calls.set(number, { resolve, reject, sentAtMs: nowMs(), patienceMs, endsAt: this.#writtenBytes });
-      writeFrame(this.#up, number, bytes);
-    });
+    this.#writtenBytes += HEAD_BYTES + bytes.length;
+    const answered = this.#calls.wait(number, { sentAtMs: nowMs(), patienceMs, endsAt: this.#writtenBytes });
+    writeFrame(this.#up, number, bytes);
+    const answer = await answered;
+    if (!answer.ok) throw new MeshError('job_unreachable', answer.error);
+    return answer.value;
   }
 
   /** The answer frees the call's buffer for other calls. A node that answered early would be sent their bytes. */
   #onAnswer(number: number, bytes: Uint8Array): void {
-    if ((this.#calls.get(number)?.endsAt ?? 0) > this.#writtenBytes - this.#up.queuedBytes) this.#close();
-    else this.#take(number)?.resolve(bytes);
-  }
-
-  #take(number: number): OpenCall | undefined {
-    const call = this.#calls.get(number);
-    this.#calls.delete(number);
-    return call;
+    if ((this.#calls.aboutOf(number)?.endsAt ?? 0) > this.#writtenBytes - this.#up.queuedBytes) this.#close();
+    else this.#calls.settle(number, ok(bytes));
   }
 
   #giveUpSilent(): void {
-    for (const [number, { sentAtMs, patienceMs }] of this.#calls) {
+    for (const [number, { sentAtMs, patienceMs }] of this.#calls.entries()) {
       const isSilent = nowMs() - Math.max(sentAtMs, this.#heardAtMs) > patienceMs;
       if (!isSilent && nowMs() - sentAtMs <= CALL_MS_MAX) continue;
       this.#isSilent ||= isSilent;
-      const why = `it has not answered for ${formatDuration(isSilent ? patienceMs : CALL_MS_MAX)}`;
-      this.#take(number)?.reject(new MeshError('job_unreachable', why));
+      this.#calls.settle(number, err(`it has not answered for ${formatDuration(isSilent ? patienceMs : CALL_MS_MAX)}`));
     }
     if (this.#calls.size > 0 || this.#watch === null) return;
     clearInterval(this.#watch);
@@ -160,8 +154,7 @@ export class TreeChannel {
     this.#isClosed = true;
     this.#up.abort();
     this.#down.abort();
-    for (const number of this.#calls.keys())
-      this.#take(number)?.reject(new MeshError('job_unreachable', 'the link is down'));
+    this.#calls.settleAll(err('the link is down'));
   }
 }
 
