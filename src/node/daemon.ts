@@ -44,7 +44,7 @@ export interface DaemonOptions {
 
 const EXIT_FAILED = 125;
 /** The process ends after this time, even if a stop is not complete. Jobs get SIGTERM and, 5 s later, SIGKILL. */
-const STOP_MS_MAX = 12_000;
+const STOP_MS_MAX = 20_000;
 
 /** Runs the daemon until it is told to end. @returns the exit code @throws MeshError if a foreground start fails */
 export async function runDaemon(options: DaemonOptions): Promise<number> {

@@ -56,7 +56,8 @@ import { PortService } from './tunnels/service.ts';
 const TOOL_RULES: ToolRules = { compatible, pinSatisfied, isCatalogued: (tool) => KNOWN_TOOLS.has(tool) };
 const DAY_MS = 86_400_000;
 /** How long a daemon that ends waits for what its jobs changed in workspaces. */
-const COLLECT_MS_MAX = 3000;
+const COLLECT_MS_MAX = 8000;
+const TIDY_MS_MAX = 3000;
 
 /** Why a daemon ends. `comesBack`: another one takes over its runner and its jobs. */
 export interface Ending {
@@ -209,12 +210,12 @@ export class LocalNode {
     this.#ports.stop();
     this.#views.close();
     await this.#runner.stop();
-    // What jobs changed in workspaces here is collected and told before the links go down.
-    await within(this.#executors.whenIdle(), COLLECT_MS_MAX);
+    // Origins fetch what their jobs changed here, so the links stay until they have.
+    await this.#executors.whenEndsTaken(COLLECT_MS_MAX);
     await this.#control.stop(why);
     this.#loop.stop();
     await Promise.all([this.#executors.close(), this.#origins.release(), this.#thread.stop()]);
-    await within(this.#views.tidy(), COLLECT_MS_MAX);
+    await within(this.#views.tidy(), TIDY_MS_MAX);
   }
 
   /** Leaves the runner, its commands and the jobs that were submitted here to the next daemon. */

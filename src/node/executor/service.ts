@@ -189,6 +189,14 @@ export class ExecutorService implements ExecutorJobs {
     return new Promise((resolve) => this.#idle.push(resolve));
   }
 
+  /** Waits until nothing runs and the origins in reach have acknowledged all ends, which they do once changes are home. */
+  async whenEndsTaken(waitMsMax: number): Promise<void> {
+    const { attempts, origin } = this.#options;
+    const isOpen = ({ from, end }: AttemptFacts): boolean => end === null || (!end.acked && origin(from) !== null);
+    const untilMs = nowMs() + waitMsMax;
+    while (attempts.book.find('').some(isOpen) && nowMs() < untilMs) await pause(FORGET_LOOK_MS);
+  }
+
   /** Called when the runner has died. Does nothing while changes of its attempts are still being collected. */
   runnerLost(message: string): void {
     if (this.#running.size === 0) this.#post({ kind: 'runner_lost', message });
