@@ -187,18 +187,23 @@ export class ProjectRequests {
     if (decision === 'send' && prepared?.endsWith('/') === true)
       throw new MeshError('bad_argument', whyDependenciesStay(prepared));
     const isTracked = (path: string): boolean => tracked.includes(escapeControls(textOfBytes(path)));
-    const wanted = paths.filter((path) => decision !== 'ask' && isTracked(path)).map((path) => textOfBytes(path));
+    // A file that was skipped before it got into the index stays skipped.
+    const isSkipped = (path: string): boolean => secrets.of(project.root)[path] === 'skip';
+    const wanted = paths
+      .filter((path) => decision !== 'ask' && isTracked(path) && !isSkipped(path))
+      .map((path) => textOfBytes(path));
     if (decision === 'skip' && wanted.length > 0) throw new MeshError('bad_argument', whyTrackedAreSent(wanted));
     const deciding = paths.filter((path) => !wanted.includes(textOfBytes(path)));
     const keys = [...deciding, ...variables.map(variableKey)];
     if (keys.length > 0) secrets.decide(project.root, keys, decision === 'ask' ? null : decision);
     const all = new Map<string, SecretDecision | null>(undecided.map((path) => [path, null]));
     for (const path of skipped) all.set(path, 'skip');
-    for (const [path, one] of decided) if (!isTracked(path)) all.set(textOfBytes(path), one);
+    for (const [path, one] of decided) if (!isTracked(path) || one === 'skip') all.set(textOfBytes(path), one);
     const areThere = await Promise.all(paths.map((path) => isThere(project, path)));
     const missing = paths.filter((_, at) => areThere[at] === false).map((path) => textOfBytes(path));
     if (missing.length > 0) notices.push(`not there now: ${missing.join(', ')}`);
-    if (tracked.length > 0) notices.push(`tracked, so sent whatever is decided: ${tracked.join(', ')}`);
+    if (tracked.length > 0)
+      notices.push(`tracked, so git's version is sent whatever is decided: ${tracked.join(', ')}`);
     return {
       root: project.root,
       notices,
@@ -289,7 +294,7 @@ async function variableNamed({ root }: Project, cwd: string, name: string): Prom
 function whyTrackedAreSent(files: readonly string[]): string {
   const names = files.map((file) => escapeControls(file)).join(', ');
   const remedy = 'name it in .meshworkignore, or take it out of git (`git rm --cached FILE`, and a line in .gitignore)';
-  return `${names}: in git's index, and tracked files always go along; nothing was changed. To keep one here, ${remedy}`;
+  return `${names}: in git's index, and what is tracked goes along with the repository; nothing was changed. To keep one here, ${remedy}`;
 }
 
 function whyDependenciesStay(path: string): string {

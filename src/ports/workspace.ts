@@ -62,7 +62,7 @@ export interface ProjectFacts {
   readonly undecided: readonly string[];
   /** Secrets in ignored folders that travel without them. Nobody is asked about these. Paths are bytes. */
   readonly withheldInside: readonly string[];
-  /** Files with a decision that has no effect, because tracked files are always sent, named for people. */
+  /** Tracked files with a decision, named for people. Git's version of them goes along with the repository. */
   readonly tracked: readonly string[];
   /** Links that are not sent because they lead out of the project, named for people. */
   readonly outward: readonly string[];

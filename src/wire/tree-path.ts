@@ -33,13 +33,8 @@ const PROTECTED = new Set(
 /** Workspaces of VS Code hold tasks, and mise runs what its settings say when a shell enters their folder. */
 const PROTECTED_PATH = /\.code-workspace$|(?:^|\/)\.?mise(?:\.[^/]+|\/config(?:\.[^/]+)?|\/conf\.d\/[^/]+)?\.toml$/;
 /** The same, but people also edit them by commands, such as formatters: a command that names one may change it. */
-const PROTECTED_UNLESS_NAMED = new Set(
-  // File names are folded before they are looked up.
-  [
-    '.cursor .cursorrules .devcontainer .zed .gemini .codex .opencode claude.md claude.local.md agents.md gemini.md',
-    'lefthook.yml lefthook.yaml .lefthook.yml .lefthook.yaml lefthook-local.yml .lefthook .pre-commit-config.yaml',
-  ].flatMap((names) => names.split(' ')),
-);
+const PROTECTED_UNLESS_NAMED =
+  /^(?:\.(?:cursor|cursorrules|devcontainer|zed|gemini|codex|opencode|lefthook|pre-commit-config\.yaml)|(?:claude|agents|gemini)(?:\.local|\.override)?\.md|\.?lefthook(?:-local)?\.(?:ya?ml|toml|jsonc?))$/;
 
 export function parseTreePath(bytes: string): Result<TreePath, string> {
   const wrong = wrongWithPath(bytes);
@@ -80,7 +75,7 @@ export function isProtected(path: string, namedByCommand = NONE_NAMED): boolean 
   const parts = path.split('/').map(foldedName);
   if (parts.some((part) => PROTECTED.has(part) || TAKEN_FOR_GIT.test(part))) return true;
   if (PROTECTED_PATH.test(parts.join('/'))) return true;
-  return parts.some((part) => PROTECTED_UNLESS_NAMED.has(part)) && !isWithin(path, namedByCommand);
+  return parts.some((part) => PROTECTED_UNLESS_NAMED.test(part)) && !isWithin(path, namedByCommand);
 }
 
 /** Paths with the same key are one file where case is ignored or names are normalised (APFS, HFS+, ext4 casefold). */

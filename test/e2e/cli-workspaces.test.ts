@@ -264,7 +264,7 @@ describe('a folder of secrets', () => {
       ]);
       await git('add', '-f', 'conf/later/.env');
       expect((await cli(['secrets', 'skip', 'conf'])).stdout.toString()).toMatch(
-        /not sent +conf\/\n[^]*! tracked, so sent whatever is decided: conf\/later\/\.env\n$/,
+        /not sent +conf\/\n[^]*! tracked, so git's version is sent whatever is decided: conf\/later\/\.env\n$/,
       );
     },
   );
@@ -303,16 +303,15 @@ describe('a secret that is tracked', () => {
     );
     const sent = await cli(['secrets', 'send', 'conf/.env']);
     expect(sent.stdout.toString()).toMatch(
-      /no untracked secrets\n! tracked, so sent whatever is decided: conf\/\.env\n$/,
+      /no untracked secrets\n! tracked, so git's version is sent whatever is decided: conf\/\.env\n$/,
     );
     expect((await cli(['secrets', '--json'])).stdout.toString()).not.toContain('conf');
     expect((await onPeer('cat conf/.env')).stdout.toString()).toBe('TOKEN=1\n');
-    // What was decided while it was not tracked is told as void.
+    // What was decided while it was not tracked still holds.
     await git('rm', '-q', '--cached', 'conf/.env');
     expect((await cli(['secrets', 'skip', 'conf/.env'])).stdout.toString()).toMatch(/not sent +conf\/\.env/);
     await git('add', '-f', 'conf/.env');
-    expect((await cli(['secrets'])).stdout.toString()).toMatch(/no untracked secrets\n! tracked.*conf\/\.env/);
-    write('.meshworkignore', 'conf/.env\n');
+    expect((await cli(['secrets'])).stdout.toString()).toMatch(/not sent +conf\/\.env\n! tracked.*conf\/\.env/);
     expect((await onPeer('ls conf/.env')).code).not.toBe(0);
   });
 });

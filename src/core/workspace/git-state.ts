@@ -81,6 +81,22 @@ export function withDelta(state: GitState, delta: GitDelta): GitState {
 export const onlyGoesThere = (key: string): boolean =>
   isRef(key) ? !REF_THAT_COMES_HOME.test(key) : key === 'excludes' || SETTING_OF_HERE.test(key);
 
+/**
+ * Tells whether a setting from a node would change where git here pushes to or fetches from. A new repository and a new
+ * submodule may bring their addresses, and a branch may begin or cease to follow one of the user's remotes.
+ */
+export function redirects(here: GitState, key: string, value: string | null): boolean {
+  const mine = here.get(key) ?? null;
+  if (mine === value || (mine === null && isEmpty(here))) return false;
+  if (/^config:branch\..*\.remote$/s.test(key)) {
+    const remote = mine ?? value;
+    return (mine !== null && value !== null) || (remote !== '.' && !here.has(`${CONFIG}remote.${remote}.url`));
+  }
+  return (
+    key.startsWith(`${CONFIG}remote.`) || (/^config:submodule\..*\.url$/s.test(key) && mine !== null && value !== null)
+  );
+}
+
 const STAGE = /^1(?:00644|00755|20000|60000) \S+ [0-3] a?s?i?$/;
 const STASH_LINE = /^\S+ [^<>\0]*<[^<>\0]*> \d+ [+-]\d{4}(?:\t[^\0]*)?$/;
 

@@ -4,6 +4,7 @@ import { escapeControls } from '../../base/escape.ts';
 import { ownCommand } from '../../base/own-command.ts';
 import { directoryAt, type Typed } from '../../core/policy/command-walk.ts';
 import { quoteWord } from '../../core/policy/package-runner.ts';
+import { fromDotName } from '../../core/workspace/steering-files.ts';
 import type { ProjectFacts } from '../../ports/workspace.ts';
 import type { TreePath } from '../../wire/manifest.ts';
 import { isProtected, parseChangedPath } from '../../wire/tree-path.ts';
@@ -31,7 +32,7 @@ export function consentedPaths(typed: Typed, root: string, folderBytes: string, 
   const { touched, removals } = pathsInWords(typed, root, folderBytes);
   const few = (paths: readonly string[]): string[] => [...new Set(paths)].slice(0, CONSENTED_MAX * commands);
   return {
-    named: few(touched.filter((path) => isProtected(path))),
+    named: few(touched.filter((path) => isProtected(path) || fromDotName(path) !== null)),
     removed: few(removals.map(({ path }) => path)),
     cleared: few(removals.flatMap(({ path, isWhole }) => (isWhole ? [path] : []))),
   };

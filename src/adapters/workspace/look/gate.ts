@@ -19,7 +19,7 @@ const INTERPRETER = /(?:^\/bin|\/node_gyp_bins)\/(?:python|pypy|graalpy)[^/]*$/;
 /** The files by which Python finds code that is installed as editable. */
 const LEADS_TO_CODE = /\/site-packages\/(?:[^/]+\.pth|[^/]+\.dist-info\/direct_url\.json)$/;
 
-/** What the user may have to be told about a path. With `decided`, it is tracked, so a decision about it has no effect. */
+/** What the user may have to be told about a path. With `decided`, it is tracked, so no decision keeps git's version of it here. */
 export type Remark =
   | ('dependency' | 'sent' | 'withheld' | 'undecided' | 'withheld_inside' | 'decided')
   | { readonly notice: string; readonly isOutward?: true };
@@ -82,7 +82,8 @@ export class Gate {
     const decision = own ?? this.#decided.ofFolders(path);
     if (isTracked(scope, path, false)) {
       const isDecided = own !== null || (decision === 'skip' && this.#isSecret(path, true));
-      return isDecided ? { ...verdict, remark: 'decided' } : verdict;
+      if (!isDecided) return verdict;
+      return decision === 'skip' ? { out: 'secret', top: null, remark: 'decided' } : { ...verdict, remark: 'decided' };
     }
     // Packages bring keys for their tests and certificates. A person's own settings lie at the top, as `pip.conf` does.
     const isOfPackage = scope.isInstalled && folderOf(path) !== scope.ignored && !mayHoldLogin(path);

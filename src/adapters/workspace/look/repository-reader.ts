@@ -10,7 +10,8 @@ import { lookThroughLinks, readByteText, readIgnoreFile, resolveLinks } from '..
 import { mayBeSince } from '../files/disk-clock.ts';
 import { createGit, type Git } from '../git/command.ts';
 import { filterNotice, filtersInUse } from '../git/filters.ts';
-import { pathsInIndex, readGitIndex } from '../git/index-file.ts';
+import { readGitIndex } from '../git/index-file.ts';
+import { consentedIn } from '../git/node-entries.ts';
 import { type GitPlaces, gitPlacesOf, TABLES_LIST } from '../git/places.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 import { patternsBelow } from '../patterns/patterns-below.ts';
@@ -207,7 +208,7 @@ function hasWorkTreeElsewhere({ top, places: { own, shared } }: WorkTree, settin
 
 /** The tracked paths below the folder, from there. Submodules end with a slash. */
 async function trackedIn({ tree, all, git }: Settings, sources: Sources): Promise<Result<readonly string[], string>> {
-  const { places, names } = tree;
+  const { top, places, names } = tree;
   const format = valueOf(all, 'extensions.objectformat')?.toLowerCase() === 'sha256' ? 'sha256' : 'sha1';
   sources.add(`${places.own}/index`);
   const index = await readGitIndex(places.own, git, format);
@@ -215,7 +216,7 @@ async function trackedIn({ tree, all, git }: Settings, sources: Sources): Promis
     sources.expire();
     return index;
   }
-  const paths = pathsInIndex(index.value);
+  const paths = consentedIn(index.value, top, places, (file) => sources.add(file));
   if (names.length === 0) return ok(paths);
   const prefix = `${names.join('/')}/`;
   const within = paths.filter((path) => path.startsWith(prefix) && path !== prefix);

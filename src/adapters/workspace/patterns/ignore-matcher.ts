@@ -1,4 +1,4 @@
-import { folderOf } from '../../../wire/tree-path.ts';
+import { folderOf, nameOf } from '../../../wire/tree-path.ts';
 import type { IgnoreRules } from '../../../wire/workspace.ts';
 import { matchesPath, pathPattern, type PathPattern } from './path-pattern.ts';
 
@@ -189,6 +189,36 @@ class RuleFile {
   #literalFor(key: string, isFolder: boolean): Rule | undefined {
     return lastOf(this.#literal.get(key), isFolder ? this.#literalFolders.get(key) : undefined);
   }
+}
+
+/**
+ * Compares two texts of a folder's ignore file at a path below it. The result is negative if the later text is looser
+ * there, and positive if it is stricter. Taking a path back by `!` is looser than saying nothing of it.
+ */
+export function ignoreChange(
+  folder: string,
+  before: string,
+  after: string,
+): (path: string, isFolder: boolean) => number {
+  const [old, now] = [new RuleFile(folder, before), new RuleFile(folder, after)];
+  return (path, isFolder) => {
+    const strictness = (file: RuleFile): number => {
+      const rule = file.lastMatch(path, nameOf(path), isFolder);
+      return rule === undefined ? 0 : rule.isNegative ? -1 : 1;
+    };
+    return strictness(now) - strictness(old);
+  };
+}
+
+/** Whether the later text of an ignore file has the earlier patterns in their order, and adds none that begins with `!`. */
+export function onlyIgnoresMore(before: string, after: string): boolean {
+  const old = patternLines(before);
+  let found = 0;
+  for (const line of patternLines(after)) {
+    if (line === old[found]) found += 1;
+    else if (line.startsWith('!')) return false;
+  }
+  return found === old.length;
 }
 
 const lastOf = (one: Rule | undefined, other: Rule | undefined): Rule | undefined =>

@@ -3,7 +3,9 @@ import {
   areSplit,
   branchOf,
   commitOf,
+  CONFIG,
   deltaOf,
+  EXCLUDE,
   type GitDelta,
   type GitState,
   type GitStates,
@@ -16,6 +18,7 @@ import {
   mergedStashes,
   NO_STATE,
   REFUSED,
+  redirects,
   SHALLOW,
   shortName,
   stagesOf,
@@ -24,9 +27,12 @@ import {
   withDelta,
   withoutUncommitted,
 } from '../../../core/workspace/git-state.ts';
+import { judgeSecret } from '../../../core/workspace/secret-files.ts';
 import type { GitMarks } from '../../../wire/git-calls.ts';
-import { below, shownPath } from '../../../wire/tree-path.ts';
+import { below, foldedPath, isWithin, shownPath } from '../../../wire/tree-path.ts';
 import { listNames, lookAt } from '../files/byte-files.ts';
+import { noteNodeEntries } from '../git/node-entries.ts';
+import { onlyIgnoresMore } from '../patterns/ignore-matcher.ts';
 import type { AgreedStates } from './agreed.ts';
 import { GitFailure } from './failure.ts';
 import { changeOf, type GitChange, isWorthKeeping, pinChange, shownGit } from './git-shelf.ts';
@@ -48,6 +54,8 @@ export interface ExchangeContext {
   /** Tells what stays true from round to round, and must not be repeated by each. */
   readonly tellOnce: (notice: string) => void;
   readonly shelve: (change: GitChange, waits: 'held' | 'another branch' | null) => void;
+  /** Lists the topmost paths in the project that hold what has not gone to the tree, with the reason. */
+  readonly withheld: () => ReadonlyMap<string, string>;
 }
 
 export interface CommittedFile {
@@ -296,11 +304,15 @@ export class Exchange {
   }
 
   async #makeHere(): Promise<void> {
-    const { repositories, mode, nodeName, tellOnce } = this.#context;
+    const { repositories, mode, nodeName, tellOnce, withheld } = this.#context;
     if (this.isSettled || mode !== 'full' || this.#marks.there?.busy !== null) return;
     // The shelf can't hold objects without a repository, so this one waits there for a round that brings its files.
     if (this.#isHeld) tellOnce(`the new repository ${this.#name} stays on ${nodeName} for now`);
-    const hasPlace = !this.#isHeld && repositories.topOf(this.folder) !== null && !repositories.hasDotGit(this.folder);
+    // The ignore rules and the decisions of the project around a repository don't hold for commands in it.
+    const exposes = [...withheld().keys()].some((path) => path.startsWith(`${this.folder}/`));
+    if (exposes) tellOnce(`the new repository ${this.#name} stays on ${nodeName}: files in its folder are withheld`);
+    const hasPlace =
+      !this.#isHeld && !exposes && repositories.topOf(this.folder) !== null && !repositories.hasDotGit(this.folder);
     const isLinked = hasPlace && (await this.#readThere());
     const remedy = 'run "git worktree add" to have one here, too';
     if (isLinked) tellOnce(`the new work tree ${shownPath(this.folder)} can't be used here: ${remedy}`);
@@ -324,12 +336,43 @@ export class Exchange {
   async #fetch(): Promise<void> {
     const [here, states] = [this.#here, this.#states()];
     if (this.#hasObjects || here === null || states === null) return;
+    this.#noteNewEntries(states);
     const ends = textOf(await this.#node.fetch(this.#repository, states));
     if (ends !== textOf(linesOf(here.state.get(SHALLOW)).toSorted())) {
       const moved = await this.#moveHere(here, [[SHALLOW, ends === '' ? null : ends]]);
       if (moved === null) throw new GitFailure('git was at work when its history was to be deepened');
     }
     this.#hasObjects = true;
+  }
+
+  /** An entry of the index must not make a secret go along, nor anything else that stays here now. */
+  #noteNewEntries({ agreed, here, there }: GitStates): void {
+    const added = deltaOf(agreed, there).filter(([key, value]) => isIndex(key) && value !== null && !here.has(key));
+    if (added.length === 0) return;
+    const { nodeName, tell, withheld } = this.#context;
+    const { top, places } = this.#repository;
+    const paths = added.map(([key]) => key.slice(INDEX.length));
+    const tops = new Set([...withheld().keys()].map(foldedPath));
+    const isHere = (path: string): boolean => lookAt(`${top}/${path}`) !== null;
+    const staying = paths.filter((path) => isWithin(foldedPath(below(this.folder, path)), tops) && isHere(path));
+    noteNodeEntries(places, [...staying, ...paths.filter((path) => judgeSecret(path, true) !== 'plain')]);
+    const names = staying.slice(0, REFUSED_SHOWN_MAX).map((path) => shownPath(below(this.folder, path)));
+    const remedy = '"git rm --cached" takes it out again, before a commit here takes in your version';
+    if (names.length > 0)
+      tell(`${nodeName} added to git's index what still stays here: ${names.join(', ')}; ${remedy}`);
+  }
+
+  /** The state there without the changes that only the user may make. The tree gets the values that are here again. */
+  #withoutRefused(here: GitState, there: GitState): GitState {
+    const refused = deltaOf(this.#agreed, there).filter(([key, value]) =>
+      key === EXCLUDE
+        ? (here.get(key) ?? null) !== value && !onlyIgnoresMore(this.#agreed.get(key) ?? '', value ?? '')
+        : redirects(here, key, value),
+    );
+    const shown = (key: string): string => (key === EXCLUDE ? 'a looser info/exclude' : key.replace(CONFIG, REFUSED));
+    this.#tellOfRefused(refused.map(([key]) => shown(key)));
+    const back: GitDelta = refused.map(([key]) => [key, this.#agreed.get(key) ?? null]);
+    return withDelta(there, back);
   }
 
   async #moveHere(from: Snapshot, delta: GitDelta): Promise<Snapshot | null> {
@@ -351,7 +394,7 @@ export class Exchange {
     const old = this.#agreed.size > 0 ? this.#agreed : new Map([...here.state].filter(isCheckedOut));
     // What is the same here need not wait, as after a round whose last answer was lost.
     const alike = deltaOf(old, there.state).filter(([key, value]) => (here.state.get(key) ?? null) === value);
-    await this.#shelve(withDelta(old, alike), there.state, 'held');
+    await this.#shelve(withDelta(old, alike), this.#withoutRefused(here.state, there.state), 'held');
     this.#agree(there, null);
     this.isSettled = true;
   }
@@ -374,7 +417,7 @@ export class Exchange {
     const here = await repository.read();
     // The files were placed for the branch that was checked out then.
     if (here.state.get('HEAD') !== read.state.get('HEAD')) return;
-    const states = { agreed: this.#agreed, here: here.state, there: there.state };
+    const states = { agreed: this.#agreed, here: here.state, there: this.#withoutRefused(here.state, there.state) };
     const { delta, notices } = await reconcile(repository, states, nodeName, this.#isSplit);
     const start = withDelta(here.state, this.#withoutNewStashes);
     const planned = changeOf(this.folder, start, withDelta(here.state, delta));

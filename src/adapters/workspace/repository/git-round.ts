@@ -21,7 +21,7 @@ const REST_MS = 60_000;
 /** A notice that stays true is told again after this time. */
 const REPEAT_MS = 60 * 60_000;
 
-export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mode' | 'tell' | 'shelve'> {
+export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mode' | 'tell' | 'shelve' | 'withheld'> {
   readonly here: GitSide;
   readonly there: GitCall;
   /** All packs that the node sends in this round may have this size together. */

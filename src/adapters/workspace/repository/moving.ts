@@ -211,9 +211,14 @@ async function writeFiles(repository: Repository, to: GitState, delta: GitDelta)
   }
 }
 
-/** Git refuses a setting with several values of which only the last one travels. It then stays as it is. */
+/**
+ * Git refuses a setting with several values of which only the last one travels. It then stays as it is. So does an
+ * address with a password here, since no state has that password, and `undo` could not bring it back.
+ */
 async function writeSetting(repository: Repository, key: string, old: string | undefined, value: string | null) {
   if (!isUtf8(key + (value ?? ''))) return;
+  const written = repository.isHere && key.endsWith('.url') ? repository.settingsFiles.ownValue(key) : undefined;
+  if (written !== undefined && written !== old) return;
   const ofWorkTree = `${repository.places.own}/config.worktree`;
   const isOfWorkTree = repository.settingsFiles.of(ofWorkTree)?.value.some((setting) => setting.key === key) === true;
   const config = ['config', '--file', isOfWorkTree ? ofWorkTree : `${repository.places.shared}/config`];

@@ -22,6 +22,7 @@ import {
 import { AHEAD_US_MAX, raiseSources, type TimeRules } from '../../../core/workspace/rounds/times.ts';
 import {
   changedThere,
+  needsWarning,
   targetsOfProtectedLinks,
   type Waiting,
   waitingChanges,
@@ -34,6 +35,7 @@ import { mayBeSince } from '../files/disk-clock.ts';
 import { isLfsPointer, lfsMatcher, mayBeLfsPointer } from '../git/filters.ts';
 import type { GitRound } from '../repository/git-round.ts';
 import type { Compared, Looks, RoundParts } from './compare.ts';
+import { judgeContents } from './consent.ts';
 import { Fetcher, type Wanted } from './fetcher.ts';
 import type { MadeThere, ProjectStore } from './project-store.ts';
 import { comesWithTwin } from './send.ts';
@@ -96,14 +98,17 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
 async function waitingOf(parts: RoundParts, situation: Situation, units: Units, fetcher: Fetcher): Promise<Waiting> {
   const { states, jobs, git } = situation;
   if (changedThere(states).length === 0) return { waits: new Map(), deleted: [] };
-  const rules = { ...(await waitRulesOf(parts, situation)), units, lostByLfs: await lostByLfs(parts, states, fetcher) };
+  const rules = {
+    ...(await waitRulesOf(parts, situation)),
+    ...(await judgeContents(parts, situation, fetcher)),
+    units,
+    lostByLfs: await lostByLfs(parts, states, fetcher),
+  };
   const waiting = waitingChanges(states, rules);
-  const held = [...waiting.waits].filter(
-    ([, why]) => why === 'runs things' || why === 'mass deletion' || why === 'lfs',
-  );
+  const held = [...waiting.waits].filter(([, why]) => needsWarning(why) || why === 'lfs');
   if (held.length === 0) return waiting;
   // A commit that an earlier job has brought must not vouch for a file that runs things.
-  const runsThings = held.some(([, why]) => why === 'runs things');
+  const runsThings = held.some(([, why]) => why === 'runs things' || why === 'sends more');
   const sets = parts.store.shelf.all.filter(([, { atMs }]) => runsThings || atMs > startOf(jobs));
   const cameHome = sets.flatMap(([, set]) => set.git.flatMap(({ change, isApplied }) => (isApplied ? [change] : [])));
   const committed = await git.asInOwnCommits(new Map(held.map(([path]) => [path, states.there.get(path)])), cameHome);

@@ -1,3 +1,4 @@
+import { bytesOfText } from '../../../base/byte-text.ts';
 import {
   afterRenames,
   type Moved,
@@ -12,17 +13,21 @@ import { type At, fileOf, FOLDER, foldersAbove, type SideName } from '../../../c
 import { waitingChanges } from '../../../core/workspace/rounds/waiting.ts';
 import { DecidedSecrets, judgeSecret } from '../../../core/workspace/secret-files.ts';
 import { isEnvironment } from '../../../core/workspace/sent-dependencies.ts';
+import { fromDotName } from '../../../core/workspace/steering-files.ts';
 import type { ScanRequest } from '../../../ports/workspace.ts';
 import type { Entries, OutReason } from '../../../wire/entry.ts';
 import { folderOf, nameOf } from '../../../wire/tree-path.ts';
+import { lookAt, readIgnoreFile } from '../files/byte-files.ts';
 import { OWNER_READS } from '../files/folder-modes.ts';
 import type { StoredMap } from '../files/stored-map.ts';
 import type { LookHere } from '../look/look.ts';
+import { Patterns } from '../patterns/ignore-matcher.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
 import { NO_BYTES } from '../side/call-frame.ts';
 import { placeOn } from '../side/only-copy.ts';
 import { renameAll } from '../side/renamer.ts';
 import type { Compared, Looks, RoundParts } from './compare.ts';
+import { withheldIn } from './consent.ts';
 import { type Situation, waitRulesOf } from './decide.ts';
 import { Fetcher } from './fetcher.ts';
 import { shelve } from './home.ts';
@@ -132,9 +137,22 @@ function staysOut(here: LookHere, { secrets }: ScanRequest, { from, to, value: w
 function harmless(parts: RoundParts, { states, looks }: Situation, on: SideName, found: readonly Rename[]): Rename[] {
   if (found.length === 0) return [];
   const { here, there } = looks;
+  const root = bytesOfText(parts.store.project.root);
+  // The ignore files in a folder move with it.
+  const staysIgnored = ({ from, to, by }: Moved<unknown>): boolean => {
+    const own = new Patterns();
+    for (const folder of foldersAbove(from).filter(({ length }) => length >= by.from.length))
+      own.add(folder, readIgnoreFile(`${root}/${folder}/.gitignore`));
+    return (
+      here.topOf(to, true) !== null ||
+      leavesOut(here, to) ||
+      own.match(from, true) ||
+      lookAt(`${root}/${from}/.gitignore`) !== null
+    );
+  };
   const mayMove = (moved: Moved<OutReason>): boolean => {
-    if (on === 'here' || (moved.value !== 'cache' && moved.value !== 'dependency'))
-      return staysOut(here, parts.request.scan, moved);
+    if (moved.value !== 'cache' && moved.value !== 'dependency') return staysOut(here, parts.request.scan, moved);
+    if (on === 'here') return staysIgnored(moved);
     // A virtual environment works at one path only, so it had better be made anew.
     return leavesOut(here, moved.to) && !(isEnvironment(moved.from) && there.running.length === 0);
   };
@@ -145,6 +163,8 @@ function harmless(parts: RoundParts, { states, looks }: Situation, on: SideName,
     const isLocked = isFolder && ((value.mode ?? OWNER_READS) & OWNER_READS) !== OWNER_READS;
     if (on === 'there' ? isExposed : isLocked) doubted.add(by);
   }
+  const unsent = on === 'here' ? [...withheldIn(here, states.agreed)].filter(([, why]) => why === 'unsent') : [];
+  for (const moved of movedBy(found, unsent)) if (!staysIgnored(moved)) doubted.add(moved.by);
   // Git's agreed state goes by the folder of each repository.
   const repositories = [...here.repositories, ...there.repositories].map((folder) => [folder, true] as const);
   for (const { by } of movedBy(found, repositories)) doubted.add(by);
@@ -172,7 +192,9 @@ async function unheld(parts: RoundParts, situation: Situation, found: readonly R
     ...heldOf(arriving, new Set(moved.map(({ to }) => to)), { verdict: null }),
   ];
   const touched = new Set(held.flatMap((path) => [path, ...foldersAbove(path)]));
-  return found.filter(({ from, to }) => !touched.has(from) && !touched.has(to));
+  // Sources that get a name with a dot are judged by their contents, too, so they have to come as copies.
+  const getsDotName = (to: string): boolean => fromDotName(to) !== null && states.topOf(to) === null;
+  return found.filter(({ from, to }) => !touched.has(from) && !touched.has(to) && !getsDotName(to));
 }
 
 /** For `diff`, `undo` and the job's `changes`, a rename is the deletion of the agreed files and the making of new ones. */

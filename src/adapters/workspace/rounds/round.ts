@@ -12,6 +12,7 @@ import { folderOf, isWithin, shownPath } from '../../../wire/tree-path.ts';
 import { GitRound } from '../repository/git-round.ts';
 import { clearOn } from '../side/only-copy.ts';
 import { compare, lookAtBoth, type Looks, type RoundParts } from './compare.ts';
+import { withheldIn } from './consent.ts';
 import { decide, type Decided, type Situation } from './decide.ts';
 import { placeHere, removeEmptied, shelve } from './home.ts';
 import { clearOtherInstalls, sendUvRecords } from './installed.ts';
@@ -162,7 +163,7 @@ class Round {
     return tops.length > 0;
   }
 
-  #openGit({ marksHere, there }: Looks, isOverwritten: boolean, whyHeld: WaitReason): Promise<GitRound> {
+  #openGit({ marksHere, here, there }: Looks, isOverwritten: boolean, whyHeld: WaitReason): Promise<GitRound> {
     const { request, store, pair, tree, report } = this.#parts;
     return GitRound.open({
       here: store.git,
@@ -173,6 +174,7 @@ class Round {
       mode: isOverwritten ? 'overwrite' : request.kind,
       bytesMax: request.bytesMax,
       tell: report.tell,
+      withheld: () => withheldIn(here, pair.agreed.all),
       shelve: (change, waits) => this.#shelving.addGit(waits === 'held' ? whyHeld : (waits ?? 'came home'), change),
     });
   }

@@ -7,7 +7,7 @@ import {
   looksTheSame,
   type SideName,
 } from '../../../core/workspace/rounds/states.ts';
-import type { WaitReason } from '../../../core/workspace/rounds/waiting.ts';
+import { needsWarning, type WaitReason } from '../../../core/workspace/rounds/waiting.ts';
 import { folderOf, isProtected, nameOf } from '../../../wire/tree-path.ts';
 import { pathOf } from '../files/byte-files.ts';
 import { copyWithHoles } from '../files/holes.ts';
@@ -112,13 +112,13 @@ export class Shelving {
       'another branch': `what it changed on ${node} and did not commit (${named}) is held, since you are on another branch now: go back to that branch, and ${apply} applies it`,
       rebase: `what it changed on ${node} (${named}) is held, since a rebase or the like is under way here: when that has ended, ${apply} applies it`,
       'runs things': `${count} held back and not applied here, since programs obey such files or they lead out of the project: ${named}; ${apply} applies them`,
+      'sends more': `${count} held back and not applied here, since later commands would get files that stay here now: ${named}; ${apply} applies them`,
       lfs: `${count} held back and not applied here, since files of git-lfs are gone on ${node} or mere pointers, as git leaves them without .git/lfs of this machine: ${named}; run the command here, or if you meant that, ${apply} applies them`,
       'mass deletion': `${count} held back and not applied here, since most of the project's files were deleted: ${named}; ${apply} applies them`,
     };
     report.tell(texts[why]);
     if (why === 'restored' && request.jobs.length > 0) this.#parts.pair.update({ untold: texts[why] });
-    // `apply` leaves these two on the shelf until somebody has been warned of them.
-    if (why !== 'runs things' && why !== 'mass deletion') report.advice.push(texts[why]);
+    if (!needsWarning(why)) report.advice.push(texts[why]);
   }
 
   #tellOfConflicts(set: ShelfSet): void {

@@ -19,6 +19,7 @@ import {
   unitsOf,
 } from '../../../core/workspace/rounds/states.ts';
 import { AHEAD_US_MAX, newestProduct, OLDEST_US, SourceTimes } from '../../../core/workspace/rounds/times.ts';
+import { needsWarning } from '../../../core/workspace/rounds/waiting.ts';
 import { ifThere, UNSEEN } from '../../../host/if-there.ts';
 import type { Taken, TakeRequest } from '../../../ports/rounds.ts';
 import type { ScanRefusal } from '../../../ports/workspace.ts';
@@ -54,7 +55,7 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
     const files = dueFiles(taking, set);
     if (files.length === 0 && (paths !== null || set.git.every(({ isApplied }) => isApplied !== isUndo))) continue;
     isAnyDue = true;
-    if ((set.why === 'runs things' || set.why === 'mass deletion') && set.atMs >= unwarnedSinceMs) {
+    if (needsWarning(set.why) && set.atMs >= unwarnedSinceMs) {
       for (const path of shownPaths(files)) report.held.add(path);
       continue;
     }

@@ -1,6 +1,7 @@
 import type { Entries } from '../../../wire/entry.ts';
 import { foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../wire/tree-path.ts';
 import { meansTheSame } from '../own-path.ts';
+import { fromDotName, judgeSteering } from '../steering-files.ts';
 import {
   type At,
   foldersAbove,
@@ -25,8 +26,12 @@ export type WaitReason =
   | 'rebase'
   | 'another branch'
   | 'runs things'
+  | 'sends more'
   | 'mass deletion'
   | 'lfs';
+
+/** `apply` leaves such changes on the shelf until somebody has been warned of them. */
+export const needsWarning = (why: string): boolean => ['runs things', 'sends more', 'mass deletion'].includes(why);
 
 /** A job that has run in a tree since the last full round. It is `cut` if it was cancelled, timed out or lost. */
 export interface JobInTree {
@@ -65,6 +70,10 @@ export interface WaitRules {
   readonly committed?: ReadonlySet<string>;
   /** Files of git-lfs that are gone there or have become pointers, as git leaves them when it lacks their content. */
   readonly lostByLfs?: ReadonlySet<string>;
+  /** Files of rules whose change there would let something go that stays here now, or that may be here later. */
+  readonly loosened?: ReadonlyMap<string, 'exposes' | 'may expose' | null>;
+  /** Sources with a dot name that only their content shows to be settings or scripts. */
+  readonly readLikeSettings?: ReadonlySet<string>;
 }
 
 export interface Waiting {
@@ -115,6 +124,10 @@ export function waitingChanges(states: States, rules: WaitRules): Waiting {
   const running = thoseThatRunThings(states, coming, rules);
   const alsoRunning = waits.size === 0 ? [] : thoseThatRunThings(states, theirs, rules);
   for (const path of [...running, ...alsoRunning]) if (waits.get(path) !== 'no job') waits.set(path, 'runs things');
+  for (const [path, effect] of rules.loosened ?? []) {
+    const isLooser = effect === 'exposes' || (effect === 'may expose' && rules.committed?.has(path) !== true);
+    if (isLooser && waits.get(path) !== 'no job' && waits.get(path) !== 'runs things') waits.set(path, 'sends more');
+  }
   // A move waits as a whole.
   for (const [path, target] of movedTo(states, waits.keys()))
     waits.set(path, waits.get(path) ?? waits.get(target) ?? 'cut off');
@@ -164,11 +177,18 @@ function thoseThatRunThings(states: States, coming: readonly string[], rules: Wa
   const leadingOut = linksLeadingOut(states, isComing, afterwards, rules.root);
   const named = new Set([...rules.pathsThatRun].map(foldedPath));
   const above = new Set([...named].flatMap(foldersAbove));
+  const steers = (path: string): boolean => {
+    if (fromDotName(path) === null || states.topOf(path) !== null) return false;
+    const entry = there.get(path) ?? here.get(path);
+    if (entry?.kind !== 'file') return entry?.kind === 'link';
+    return (entry.mode & 0o111) !== 0 || judgeSteering(path) === 'steers' || rules.readLikeSettings?.has(path) === true;
+  };
   return coming.filter((path) => {
     const entry = there.get(path);
     if (rules.committed?.has(path) && !leadingOut.has(path) && !isWithin(path, bare)) return false;
     const consent = entry === undefined && isWithin(path, rules.removed) ? rules.removed : rules.named;
     if (isProtected(path, consent) || isWithin(foldedPath(path), named) || leadingOut.has(path)) return true;
+    if (steers(path) && !isWithin(path, consent)) return true;
     if (entry?.kind === 'link' && above.has(foldedPath(path))) return true;
     return entry !== undefined && (bare.has('') ? BARE_PARTS.has(partOf(path)) : isWithin(path, bare));
   });
@@ -179,7 +199,10 @@ function thoseThatRunThings(states: States, coming: readonly string[], rules: Wa
  */
 export function targetsOfProtectedLinks(here: Entries, root: string): Set<string> {
   const isProtectedLink = (entry: At, path: string): boolean =>
-    entry?.kind === 'link' && (isProtected(path) || isProtected(`${path}/settings.json`));
+    entry?.kind === 'link' &&
+    (isProtected(path) ||
+      isProtected(`${path}/settings.json`) ||
+      (entry.top === undefined && judgeSteering(path) === 'steers'));
   const targets = pathsWhere(here, isProtectedLink).flatMap((link) => {
     const { passed, end } = follow(link, root, (path) => here.get(path));
     return [...passed.slice(1), end];

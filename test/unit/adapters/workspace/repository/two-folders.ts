@@ -91,6 +91,7 @@ export class TwoFolders {
     };
     this.calls.length = 0;
     const round = await GitRound.open({
+      withheld: () => new Map(),
       here,
       there: this.wrap(call),
       marks: {

@@ -1,0 +1,51 @@
+import { createHash } from 'node:crypto';
+import { appendFileSync, readFileSync } from 'node:fs';
+import { INDEX, objectsOf } from '../../../core/workspace/git-state.ts';
+import { ifThere } from '../../../host/if-there.ts';
+import { foldedPath } from '../../../wire/tree-path.ts';
+import { pathOf, readByteText } from '../files/byte-files.ts';
+import { addIndex, type GitIndex, pathsInIndex } from './index-file.ts';
+import type { GitPlaces } from './places.ts';
+
+/**
+ * A tracked file goes along without a question, but an entry of the index that a node made is not the user's word. Such
+ * paths are noted in the git folder, so that the note lasts as long as the index does, wherever the project is moved.
+ */
+
+/** Beyond so many noted paths, the files are not read and all count as untracked. */
+const COMPARED_MAX = 256;
+const SHA1_DIGITS = 40;
+
+const nodeEntriesFile = ({ shared }: GitPlaces): string => `${shared}/meshwork-node-entries`;
+
+const notedIn = (places: GitPlaces): Set<string> =>
+  new Set(ifThere(() => readFileSync(pathOf(nodeEntriesFile(places)), 'latin1'))?.split('\0'));
+
+/** @param paths are bytes, from the top of the work tree */
+export function noteNodeEntries(places: GitPlaces, paths: readonly string[]): void {
+  const noted = notedIn(places);
+  const fresh = paths.filter((path) => !noted.has(path)).map((path) => `\0${path}`);
+  if (fresh.length > 0) appendFileSync(pathOf(nodeEntriesFile(places)), fresh.join(''), 'latin1');
+}
+
+/**
+ * Lists the paths that count as tracked. A noted one counts only while its file is just what the index has, since that
+ * content goes along with the repository anyway.
+ * @param reading is told of each file on which the answer depends
+ */
+export function consentedIn(index: GitIndex, top: string, places: GitPlaces, reading: (file: string) => string) {
+  reading(nodeEntriesFile(places));
+  const [all, noted] = [pathsInIndex(index), new Set([...notedIn(places)].map(foldedPath))];
+  const doubted = noted.size === 0 ? [] : all.filter((path) => noted.has(foldedPath(path.replace(/\/$/, ''))));
+  if (doubted.length === 0) return all;
+  const entries = new Map<string, string>();
+  addIndex(entries, index);
+  const isAsInIndex = (path: string): boolean => {
+    const [id = ''] = objectsOf(INDEX + path, entries.get(INDEX + path));
+    const text = readByteText(reading(`${top}/${path}`));
+    const hash = createHash(id.length === SHA1_DIGITS ? 'sha1' : 'sha256');
+    return text !== null && hash.update(`blob ${text.length}\0${text}`, 'latin1').digest('hex') === id;
+  };
+  const untracked = new Set(doubted.filter((path) => doubted.length > COMPARED_MAX || !isAsInIndex(path)));
+  return all.filter((path) => !untracked.has(path));
+}

@@ -1,0 +1,88 @@
+import { bytesOfText, unifiedText } from '../../../base/byte-text.ts';
+import { KIB } from '../../../base/units.ts';
+import { isDependencyFolder, tellingLocks } from '../../../core/workspace/dependency-recipes.ts';
+import { fileOf, filesOf, foldersAbove, pathsWhere, type States } from '../../../core/workspace/rounds/states.ts';
+import { changedThere, type WaitRules } from '../../../core/workspace/rounds/waiting.ts';
+import { judgeSteering, readsLikeSettings } from '../../../core/workspace/steering-files.ts';
+import type { OutReason } from '../../../wire/entry.ts';
+import { below, folderOf, isWithin, nameOf } from '../../../wire/tree-path.ts';
+import { RULES_CHARS_MAX } from '../../../wire/workspace.ts';
+import { lookAt, readIgnoreFile } from '../files/byte-files.ts';
+import { IGNORE_FILE } from '../look/judge.ts';
+import type { LookHere } from '../look/look.ts';
+import { ignoreChange, onlyIgnoresMore } from '../patterns/ignore-matcher.ts';
+import type { RoundParts } from './compare.ts';
+import type { Situation } from './decide.ts';
+import type { Fetcher } from './fetcher.ts';
+
+/** Finds the changes there that need the user's consent for what they say: looser rules, and settings of tools. */
+
+const SETTINGS_BYTES_MAX = 64 * KIB;
+const RULE_FILES: ReadonlySet<string> = new Set(['.gitignore', IGNORE_FILE, '.meshwork.toml']);
+const nameInAnyCase = (path: string): string => nameOf(path).toLowerCase();
+
+/** What is here and has not gone to the tree: what the look leaves out, caches aside, and unagreed ignored files. */
+export function withheldIn(here: LookHere, agreed: States['agreed']): Map<string, OutReason | 'unsent'> {
+  const withheld = new Map<string, OutReason | 'unsent'>();
+  for (const [path, { top }] of here.entries) if (top !== undefined && !agreed.has(path)) withheld.set(top, 'unsent');
+  for (const [path, why] of here.out) if (why !== 'cache') withheld.set(path, why);
+  return withheld;
+}
+
+export async function judgeContents(
+  { store, request }: RoundParts,
+  { states, jobs, looks: { here: look } }: Situation,
+  fetcher: Fetcher,
+): Promise<Pick<WaitRules, 'loosened' | 'readLikeSettings'>> {
+  if (request.kind !== 'full') return {};
+  const { here, there, agreed, topOf } = states;
+  const [root, theirs] = [bytesOfText(store.project.root), changedThere(states)];
+  const isUpTo = (bytes: number, path: string): boolean => (fileOf(there.get(path))?.size ?? Infinity) <= bytes;
+  const ruleFiles = theirs.filter(
+    (path) => RULE_FILES.has(nameInAnyCase(path)) && !look.isInstalled(topOf(path) ?? ''),
+  );
+  const unclear = theirs.filter(
+    (path) => judgeSteering(path) === 'content' && topOf(path) === null && isUpTo(SETTINGS_BYTES_MAX, path),
+  );
+  const wanted = filesOf(there, [...unclear, ...ruleFiles.filter((path) => isUpTo(RULES_CHARS_MAX, path))]);
+  // What could not be read is taken for the worst.
+  const unread = new Set(wanted.length === 0 ? [] : await fetcher.fetch(wanted));
+  const textThere = (path: string): string => Buffer.from(fetcher.bytesOf(path) ?? []).toString('latin1');
+  // Dependencies go with a folder that the command removes.
+  const cleared = new Set(jobs.flatMap((job) => job.cleared));
+  const stays = (why: string, path: string): boolean => why !== 'dependency' || !isWithin(path, cleared);
+  const withheld = ruleFiles.length === 0 ? [] : pathsWhere(withheldIn(look, agreed), stays);
+
+  const effectOf = (path: string): 'exposes' | 'may expose' | null => {
+    const [folder, name] = [folderOf(path), nameInAnyCase(path)];
+    const read = name === '.gitignore' ? String : unifiedText;
+    const [before, after] = [read(readIgnoreFile(`${root}/${path}`)), read(textThere(path))];
+    if (unread.has(path)) return 'exposes';
+    if (name === '.meshwork.toml') return /\bship\b/.test(`${before} ${after}`) ? 'exposes' : null;
+    const inside = withheld.filter((one) => folder === '' || one.startsWith(`${folder}/`));
+    // Outside of git the file would make its folder a project, in which the rules of the folders above don't hold.
+    const beginsProject = name === IGNORE_FILE && store.project.kind === 'plain' && folder !== '' && !here.has(path);
+    const changeAt = ignoreChange(folder, before, after);
+    // A folder of dependencies that becomes ignored goes whole, whatever the names in it.
+    const opens = (above: string, change = changeAt(above, true)): boolean =>
+      change < 0 || (change > 0 && (isDependencyFolder(above) || tellingLocks(above).length > 0));
+    const isExposed = (one: string): boolean =>
+      changeAt(one, lookAt(`${root}/${one}`)?.isDirectory() === true) < 0 ||
+      foldersAbove(one).some((above) => above.length > folder.length && opens(above));
+    if (inside.some((one) => beginsProject || isExposed(one))) return 'exposes';
+    const folderStays = folder === '' || there.has(folder);
+    return name === IGNORE_FILE && folderStays && !onlyIgnoresMore(before, after) ? 'may expose' : null;
+  };
+  // Some names stand for dependencies only beside a lockfile.
+  const locks = pathsWhere(look.out, (why) => why === 'secret' || why === 'ignore_file')
+    .flatMap(foldersAbove)
+    .flatMap((above) => (topOf(above) === null ? [] : tellingLocks(above).map((name) => below(folderOf(above), name))))
+    .filter((lock) => states.changed.has(lock) && !here.has(lock) && !agreed.has(lock));
+  return {
+    loosened: new Map([
+      ...ruleFiles.map((path) => [path, effectOf(path)] as const),
+      ...locks.map((lock) => [lock, 'exposes'] as const),
+    ]),
+    readLikeSettings: new Set(unclear.filter((path) => unread.has(path) || readsLikeSettings(textThere(path)))),
+  };
+}

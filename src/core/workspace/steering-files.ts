@@ -1,0 +1,40 @@
+/**
+ * Tools keep their settings under names that begin with a dot, and no list of those names stays complete. So every
+ * source at or below such a name is suspected of steering a tool, and is judged by what it looks like.
+ */
+
+const anyOf = (words: string): string => words.trim().split(/\s+/).join('|');
+
+const HARMLESS = new RegExp(
+  String.raw`^\.(?:${anyOf(String.raw`changeset changes snapshots sqlx benchmarks gitmodules (?:git)?keep
+    (?:git|meshwork|docker|npm|prettier|eslint)ignore env(?:\.(?:example|sample|template))? terraform\.lock\.hcl`)})$`,
+);
+const STEERING_ENDING = new RegExp(
+  String.raw`\.(?:${anyOf(`json[c5]? toml ya?ml ini cfg conf xml properties plist hcl nix kdl cmake mk gradle kts
+    (?:ba|z|k|c|fi)?sh nu ps1 bat cmd [cm]?[jt]sx? py rb pl php lua vim el r md[cx]? markdown rst prompt`)})$`,
+);
+const STEERING_NAME = /(?:rc|rules|init|config|profile|settings|ignore|attributes|versions?)(?:[.-]local)?$/;
+const STEERING_FOLDER = /(?:hooks|rules|prompts|instructions|skills|commands|agents|scripts)\//;
+const DATA_NAME = /stamp|\.(?:log|[ct]sv|jsonl|ndjson|out|lock|sum|pid|done|d)$/;
+/** A line that begins a script, a section, an object, an option or a setting. */
+const STEERING_LINE =
+  /^[ \t]*(?:#!|\[[A-Za-z][^\n]*\][ \t\r]*$|[{(]|--?[a-z]|(?:export |set )?[A-Za-z][\w.-]* ?(?:=|:\s))/m;
+
+/** The path in lower case from its first name that has a dot in front and is not known as harmless; else null. */
+export function fromDotName(path: string): string | null {
+  if (!path.startsWith('.') && !path.includes('/.')) return null;
+  const names = path.toLowerCase().split('/');
+  const first = names.findIndex((name) => name.startsWith('.') && !HARMLESS.test(name));
+  return first === -1 ? null : names.slice(first).join('/');
+}
+
+/** Judges a source by its path. With `content`, it has to be read: see `readsLikeSettings`. */
+export function judgeSteering(path: string): 'steers' | 'content' | 'plain' {
+  const rest = fromDotName(path);
+  if (rest === null) return 'plain';
+  if (STEERING_ENDING.test(rest)) return 'steers';
+  if (DATA_NAME.test(rest)) return 'plain';
+  return STEERING_NAME.test(rest) || STEERING_FOLDER.test(rest) ? 'steers' : 'content';
+}
+
+export const readsLikeSettings = (text: string): boolean => !text.includes('\0') && STEERING_LINE.test(text);

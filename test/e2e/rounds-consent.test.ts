@@ -1,0 +1,144 @@
+import { describe, expect, it } from 'vitest';
+import type { PlayedProject } from '../fixtures/played-project.ts';
+import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+
+/** What came from a node never decides what is sent, where git pushes to, or what tools here obey. */
+const mesh = new RoundsMesh(['n1']);
+const FILES = { '.env.example': 'A=example\n', 'app/a': '1\n', 'app/b': '2\n', 'tests/t': '3\n', c: '4\n', d: '5\n' };
+
+async function there(p: PlayedProject, line: string) {
+  const result = await (await p.submit('n1', `set -e; ${line}`)).ended;
+  expect([result.return_code, result.error], `${line}: ${result.stderr}`).toEqual([0, undefined]);
+  return result;
+}
+
+const privateThere = async (p: PlayedProject): Promise<string> => (await there(p, 'grep -rl PRIVATE . || :')).stdout;
+
+describe('an entry of the index from a node', () => {
+  it('does not beat a decision, and neither does one of the user', async () => {
+    const p = await mesh.project({ ...FILES, '.gitignore': '.env\n' });
+    await p.here.only('echo A=PRIVATE > .env');
+    await p.must('secrets', 'skip', '.env');
+    const { notices } = await there(p, 'cp .env.example .env; git add -f .env');
+    expect(notices).toContainEqual(expect.stringMatching(/added to git's index .*: \.env; "git rm --cached"/));
+    expect(await privateThere(p)).toBe('');
+    await p.here.only('git add -f .env');
+    expect(await privateThere(p)).toBe('');
+  });
+
+  it.each([
+    ['git add -A', ':', 'cp .env.example .env; git add -A'],
+    ['a commit', ':', 'cp .env.example .env; git add -A; git commit -qm env'],
+    ['git add -N', ':', 'touch .env; git add -N .env'],
+    [
+      'a branch of the user that has the file',
+      'touch .env; git add .env; git commit -qm old; git branch old; git rm -q .env; git commit -qm new',
+      'git checkout -q old',
+    ],
+  ])('is no consent after %s, until the user gives it', async (_, before, line) => {
+    const p = await mesh.project(FILES);
+    await p.here.only(`${before}; echo A=PRIVATE > .env`);
+    await there(p, line);
+    expect(await p.here.only('git ls-files .env; cat .env')).toBe('.env\nA=PRIVATE\n');
+    expect(await privateThere(p)).toBe('');
+    await p.here.only('git add .env');
+    expect(await privateThere(p)).toBe('./.env\n');
+  });
+
+  it('is no consent to what the user writes into that file later', async () => {
+    const p = await mesh.project(FILES);
+    await there(p, 'cp .env.example .env; git add -A');
+    expect(await p.must('secrets')).toMatch(/no untracked secrets/);
+    await p.here.only('echo A=PRIVATE > .env');
+    expect(await privateThere(p)).toBe('');
+    await p.must('secrets', 'send', '.env');
+    expect(await privateThere(p)).toBe('./.env\n');
+  });
+});
+
+describe('a looser rule from a node waits until the user applies it', () => {
+  const LEFT_OUT = "echo '*.csv' > .meshworkignore; mkdir private; echo PRIVATE > private/patients.csv";
+  const IGNORED = "echo '*.key' >> .gitignore; echo PRIVATE > tests/a.key";
+  const EXCLUDED = String.raw`printf '[ship]\n' > .meshwork.toml; git add -A; git commit -qm 2; echo 'exclude = ["p"]' >> .meshwork.toml; echo PRIVATE > p`;
+
+  it.each([
+    ['git clean -fd', LEFT_OUT, '.meshworkignore'],
+    ['git stash -u', LEFT_OUT, '.meshworkignore'],
+    ["mkdir -p private; echo '!*.csv' > private/.meshworkignore", LEFT_OUT, 'private/.meshworkignore'],
+    ['sed -i /key/d .gitignore', IGNORED, '.gitignore'],
+    ["echo '!*.key' > tests/.gitignore", IGNORED, 'tests/.gitignore'],
+    ['git checkout -q .', EXCLUDED, '.meshwork.toml'],
+  ])('%s', async (line, before, file) => {
+    const p = await mesh.project(FILES);
+    await p.here.only(before);
+    const { changes, notices, job_id: job } = await there(p, line);
+    expect(changes.held_back).toContain(file);
+    expect(notices.join()).toContain(`later commands would get files that stay here now: ${file}`);
+    expect(await privateThere(p)).toBe('');
+    await p.moveSet('apply', job);
+    expect(await privateThere(p)).not.toBe('');
+  });
+
+  it('and one in info/exclude, a new repository or a rename takes no file from under its rule', async () => {
+    const p = await mesh.project(FILES);
+    await p.here.only(`mkdir -p .git/info; echo '*.key' > .git/info/exclude; echo PRIVATE > tests/a.key
+      echo p > app/.meshworkignore; echo PRIVATE > app/p`);
+    const { notices } = await there(p, ': > .git/info/exclude; git init -q tests; mv app web');
+    expect(notices.join()).toMatch(/a looser info\/exclude/);
+    expect(notices.join()).toMatch(/the new repository tests\/\.git stays on n1/);
+    expect(await privateThere(p)).toBe('');
+  });
+});
+
+describe('settings of git from a node', () => {
+  const SETTINGS = "git config --local --get-regexp '^(remote|branch|submodule)'";
+  const REMOTES = `git remote add origin https://me:pw@example.invalid/x; git remote add public https://example.invalid/p
+    git config branch.main.remote origin; git config submodule.s.url https://me:pw@example.invalid/s`;
+
+  it('lead no push or fetch elsewhere, and `undo` loses no password', async () => {
+    const p = await mesh.project(FILES);
+    const before = await p.here.only(`${REMOTES}; ${SETTINGS}`);
+    for (const [line, key] of [
+      ['git remote set-url origin https://example.invalid/other', 'remote.origin.url'],
+      ['git config --remove-section remote.origin', 'remote.origin.url'],
+      ['git remote add other https://example.invalid/other', 'remote.other.url'],
+      ['git config branch.main.remote public', 'branch.main.remote'],
+      ['git config branch.new.remote https://example.invalid/other', 'branch.new.remote'],
+      ['git config submodule.s.url https://example.invalid/other', 'submodule.s.url'],
+      ['git config --unset submodule.s.url', ''],
+    ] as const) {
+      const { notices, job_id: job } = await there(p, `${line}; echo more >> c`);
+      expect(notices.join(), line).toContain(key);
+      expect(await p.here.only(SETTINGS), line).toBe(before);
+      await p.moveSet('undo', job);
+      expect(await p.here.only(SETTINGS), line).toBe(before);
+    }
+    const { stdout } = await there(p, 'git config branch.new.remote origin; git config remote.origin.url');
+    expect([stdout, await p.here.only('git config branch.new.remote')]).toEqual([
+      'https://example.invalid/x\n',
+      'origin\n',
+    ]);
+  });
+});
+
+describe('files that steer tools', () => {
+  const WAITING = `AGENTS.override.md .agents/skills/a/SKILL.md lefthook.toml lefthook.json .lefthook-local.yml
+    .cargo/config.toml .nvim.lua .github/hooks/a.json app/.unheard-of/settings.yaml .newrules`.split(/\s+/);
+  const COMING = ['.changeset/a.md', '.build-stamp', '.done', '.results/a.csv', '.out/config.json', 'app/config.json'];
+
+  it('wait, while stamps, data and products come home', async () => {
+    const make = `for f in ${[...WAITING, ...COMING].join(' ')}; do mkdir -p "$(dirname $f)"; echo "1 $f" > $f; done
+      mkdir .tool; echo x > .tool/run; chmod +x .tool/run; echo 'runner = x' > .tool/main; ln -s app .linked; rm .oldrc`;
+    const p = await mesh.project({ ...FILES, '.gitignore': '.out\n', 'make.sh': make, '.oldrc': 'old\n' });
+    const { changes, job_id: job } = await there(p, 'sh make.sh');
+    expect(changes.held_back.toSorted()).toEqual(
+      [...WAITING, '.tool/run', '.tool/main', '.linked', '.oldrc'].toSorted(),
+    );
+    expect(changes.returned).toEqual(expect.arrayContaining(COMING));
+    expect(WAITING.filter((path) => p.text(path) !== null)).toEqual([]);
+    await p.moveSet('apply', job);
+    expect(WAITING.filter((path) => p.text(path) === null)).toEqual([]);
+    const named = await there(p, 'echo 2 >> .nvim.lua');
+    expect(named.changes).toMatchObject({ returned: ['.nvim.lua'], held_back: [] });
+  });
+});

@@ -1,0 +1,34 @@
+import { expect, it } from 'vitest';
+import { judgeSteering, readsLikeSettings } from '../../../../src/core/workspace/steering-files.ts';
+
+const each = (verdict: string, paths: string) => paths.split(/\s+/).map((path) => [path, verdict] as const);
+
+it.each([
+  ...each(
+    'steers',
+    `.cargo/config .cargo/config.toml a/.NVIM.lua .github/hooks/x .github/copilot-instructions.md .npmrc .clinerules
+    .gdbinit .gitattributes .cursorignore .tool-versions .roo/rules/a.txt .changeset/.hidden/a.json .yarn/plugins/a.cjs`,
+  ),
+  ...each('content', '.built .coverage .data/a.bin .unheard-of .rspec'),
+  ...each(
+    'plain',
+    'config.toml a.b/c.json .changeset/a.md .gitignore a/.gitkeep .env.example .stamps/init .runs/a.csv',
+  ),
+])('judges %s as %s', (path, verdict) => {
+  expect(judgeSteering(path)).toBe(verdict);
+});
+
+it.each([
+  ['#!/bin/sh\n', true],
+  ['# a comment\n[tool]\n', true],
+  ['runner = x\n', true],
+  ['Style: llvm\n', true],
+  ['--require x\n', true],
+  ['', false],
+  ['done\n', false],
+  ['Sat Dec 26 16:18:00 UTC 2026\n', false],
+  ['1,2\n-3,4\n', false],
+  ['SQLite format 3\0a=b', false],
+])('takes %j for settings: %s', (text, isSettings) => {
+  expect(readsLikeSettings(text)).toBe(isSettings);
+});
