@@ -64,8 +64,16 @@ export class Shelf {
   put(set: ShelfSet | null, id = String(++this.#lastId)): string {
     const isEmpty = set === null || (set.files.length + set.git.length === 0 && set.isGone !== true);
     this.#hasNews = true;
+    const before = this.#sets.get(id);
     this.#sets.set(id, isEmpty ? null : set);
-    this.#sets.flush();
+    try {
+      this.#sets.flush();
+    } catch (error) {
+      // A later round would take changes that are only in memory for held, and remove them from their tree.
+      const hasGrown = set !== null && set.why !== 'came home' && set.files.length > (before?.files.length ?? 0);
+      if (hasGrown) this.#sets.set(id, before ?? null);
+      throw error;
+    }
     return id;
   }
 

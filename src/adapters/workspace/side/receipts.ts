@@ -75,11 +75,11 @@ export class Receipts {
   witnessed(ready: string, step: () => void): void {
     if (this.#open === null) return step();
     const [{ fd, count }, before] = [this.#open, stateOf(ready)];
-    writeWhole(fd, Buffer.from(`${this.at} ${before} ${JSON.stringify(ready)}\n`), count + 1);
     try {
+      writeWhole(fd, Buffer.from(`${this.at} ${before} ${JSON.stringify(ready)}\n`), count + 1);
       step();
     } catch (error) {
-      // The caller may remove the file and try another way.
+      // The line may be half written, or the caller may remove the file and try another way.
       if (stateOf(ready) === before) writeSync(fd, '\n', count + 1);
       throw error;
     }
