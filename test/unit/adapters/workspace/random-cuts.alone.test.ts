@@ -13,6 +13,9 @@ import { seedsOf, sized } from '../../../fixtures/soak.ts';
 import { type Editor, LARGE } from '../../../fixtures/written-lines.ts';
 
 const STEPS = 40;
+/** These have shown faults. */
+const KNOWN_SEEDS = [219, 246, 1293, 1334];
+const SEEDS = seedsOf({ first: 1, fixed: sized(200, 14), fresh: sized(296, 2) }, KNOWN_SEEDS);
 const FOLDERS = ['', '', 'src', 'src/deep', 'docs', 'out'];
 const ENDINGS = ['', '.c', '.txt', '.txt', '.log'];
 /** With about as many points as a round has for each. A round that has fewer succeeds. */
@@ -103,7 +106,7 @@ class Sequence {
 }
 
 describe('no line is lost, doubled or stale after random cuts, restores and renames', () => {
-  it.each(seedsOf({ first: 1, fixed: sized(250, 16), fresh: sized(250, 4) }))('MESHWORK_SEED=%i', async (seed) => {
+  it.each(SEEDS)('MESHWORK_SEED=%i', async (seed) => {
     const sequence = new Sequence(seed);
     const { project } = sequence;
     const faults = await sequence.run().catch((error: unknown) => [`a round fails by itself: ${messageOf(error)}`]);
