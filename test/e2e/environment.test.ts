@@ -96,6 +96,33 @@ describe('a command that goes to another node', () => {
     expect(notices).toEqual([]);
   });
 
+  it('gets variables whose names no shell can assign to, but for secrets', async () => {
+    const sent = ['app.mode=slow', 'log-level=a b', '2FAST=1', 'größe=3'];
+    const run = (...command: string[]): Promise<Ran> =>
+      after('', ['env', ...sent, 'api.key=hush', ...meshwork('--json', 'run', '--on', 'peer', '--', ...command)]);
+    const ofArgv = documentOf(await run('env', '--'));
+    const ofLine = documentOf(await run('env; false'));
+    for (const { stdout } of [ofArgv, ofLine]) {
+      expect(stdout.split('\n')).toEqual(expect.arrayContaining(sent));
+      expect(stdout).not.toContain('hush');
+    }
+    expect(ofArgv.notices).toEqual([]);
+    expect(ofLine.notices).toEqual([expect.stringMatching(/like secrets: api\.key; .*`env a\.b=VALUE`/)]);
+  });
+
+  it("gets the user's choices for sudo, a browser and a proxy, and is told of those that it does not get", async () => {
+    const line = `export SUDO_ASKPASS="$PWD/bin/own-tool" SUDO_PROMPT=p SUDO_USER=u BROWSER=none XDG_CONFIG_HOME="$PWD/bin"
+      export http_proxy=http://proxy.invalid:3128 no_proxy=localhost,127.0.0.1:3000 ftp_proxy=http://localhost:1`;
+    const command = '"$SUDO_ASKPASS"; echo "$SUDO_PROMPT|$SUDO_USER|$BROWSER|$no_proxy|$ftp_proxy"; false';
+    expect(documentOf(await there(line, command))).toMatchObject({
+      stdout: 'own tool, \np||none|localhost,127.0.0.1:3000|\n',
+      notices: [
+        expect.stringContaining('each node has its own: XDG_CONFIG_HOME'),
+        expect.stringContaining('a proxy on this machine: ftp_proxy'),
+      ],
+    });
+  });
+
   it('has the home and the PATH of its own login', async () => {
     const line = 'export HOME=/tmp TMPDIR=/srv DISPLAY=:9';
     const { stdout } = documentOf(await there(line, 'echo "$HOME|$TMPDIR|$DISPLAY"; command -v node'));
@@ -159,6 +186,27 @@ describe('automatic routing', () => {
     });
     await new Promise((settle) => server.close(settle));
     expect(await explained(line, 'make -j8')).toMatchObject({ would_run_on: 'peer' });
+  });
+
+  it('keeps a command here that takes a lock, and says so where a node is named', async () => {
+    writeFileSync(join(folder, 'Makefile'), 'free:\n\techo flock\nlocked:\n\tflock test.lock true\n');
+    writeFileSync(join(folder, 'locked.sh'), 'exec 9>test.lock\nflock 9\nmake free\n');
+    const python = `python3 -c 'import fcntl; fcntl.flock(0, 2)' && make free`;
+    for (const command of [
+      'flock -n test.lock make free',
+      'make locked',
+      'sh locked.sh',
+      '(flock 9; make free) 9>test.lock',
+      python,
+    ]) {
+      const kept = { would_run_on: 'origin', route: expect.stringContaining('takes a lock') };
+      expect(await explained('', command), command).toMatchObject(kept);
+    }
+    expect(await explained('', 'make free')).toMatchObject({ would_run_on: 'peer' });
+    const second = meshwork('run', '--', 'flock -n -E 7 test.lock make free');
+    expect((await after('', ['flock', 'test.lock', ...second])).code).toBe(7);
+    const named = await after('', meshwork('run', '--on', 'peer', '--', 'make locked'));
+    expect(named.stderr.toString()).toContain('on peer it excludes no command that runs here');
   });
 
   it("compares versions of the tools that the caller's PATH finds, and runs those", async () => {

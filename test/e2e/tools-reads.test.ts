@@ -33,7 +33,8 @@ beforeAll(async () => {
 afterAll(() => mesh.stop());
 afterEach(() => {
   for (const home of Object.values(homes)) {
-    for (const name of ['.cargo', '.config', '.gitconfig']) rmSync(join(home, name), { recursive: true, force: true });
+    for (const name of ['.cargo', '.config', '.gitconfig', '.npmrc', '.pip'])
+      rmSync(join(home, name), { recursive: true, force: true });
   }
 });
 
@@ -103,6 +104,27 @@ it.skipIf(go === null)('keeps go with what `go env -w` has set, and with a go.wo
   expect(await mesh.node('here').must(['explain', '--', 'go test'], { cwd, env: envHere() })).toContain('(GOFLAGS)');
   shell(cwd, 'go env -u GOFLAGS; cd ..; go work init app');
   expect(await run(cwd, 'go env GOWORK')).toMatchObject(ranOn('here', 'go.work', 'go reads ../go.work'));
+});
+
+it('lets npm go only to a node with the settings that may change its result', async () => {
+  const scripts = { pretest: 'echo pre > ran', test: 'cat ran || echo alone' };
+  const cwd = project({ 'app/package.json': JSON.stringify({ scripts }) });
+  writeTree(homes.here, { '.npmrc': 'ignore-scripts=true\nfund=false\n' });
+  expect(await run(cwd, 'npm test')).toMatchObject(ranOn('here', '\nalone', '~/.npmrc (ignore-scripts)'));
+  writeTree(homes.peer, { '.npmrc': 'ignore-scripts = true\n//registry.invalid/:_authToken=a\n' });
+  expect(await run(cwd, 'npm test')).toMatchObject(ranOn('peer', '\nalone'));
+});
+
+it.each([
+  ['npm test', '.npmrc', 'never-heard-of=1', '~/.npmrc (never-heard-of)'],
+  ['make wheel', '.config/pip/pip.conf', '[wheel]\nno-deps = true', 'pip/pip.conf (wheel.no-deps)'],
+  ['make wheel', '.pip/pip.conf', '[global]\npre: yes', '~/.pip/pip.conf (global.pre)'],
+  ['cargo build', '.cargo/config.toml', '[build]\nwarnings = "deny"', 'config.toml (build.warnings)'],
+])('compares for `%s` the file ~/%s', async (line, file, text, reason) => {
+  writeTree(homes.here, { [file]: text });
+  const cwd = project({ 'app/Makefile': 'wheel:\n\tpython3 -m pip wheel .\n' });
+  const explained = await mesh.node('here').run(['explain', '--', line], { cwd, env: envHere() });
+  expect(explained.stdout.toString()).toContain(reason);
 });
 
 it.skipIf(mvn === null)('keeps Maven with a snapshot that is installed here', async () => {

@@ -49,10 +49,11 @@ describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
   it("gets its submitter's variables as far as it understands them", async () => {
     const project = mesh.folder('with-variables');
     writeFileSync(join(project, '.meshworkignore'), '');
-    const env = { MODE: 'fast', OWN: join(project, 'lib'), PATH: `${project}/bin:${cleanEnv()['PATH']}` };
+    const env = { 'a.b': '1', MODE: 'fast', OWN: join(project, 'lib'), PATH: `${project}/bin:${cleanEnv()['PATH']}` };
     const words = ['run', '--on', 'old', '--', 'echo "$MODE ${OWN##*/}"; command -v node'];
     const ran = await mesh.node('fresh').run(words, { cwd: project, env });
     expect(ran.stdout.toString()).toMatch(/^fast lib\n\/.*\/node\n$/);
+    expect(ran.stderr.toString()).toContain('did not get your a.b');
   });
 
   it('serves a front that was updated before it', async () => {

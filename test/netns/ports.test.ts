@@ -268,6 +268,49 @@ describe('ports', () => {
     });
   });
 
+  it('an address in the words or in a sent file leads back, and none in a file that stays', async () => {
+    await keep('node p.mjs serve 6010').says('listens');
+    const program = { 'p.mjs': readFileSync('test/fixtures/port-programs.mjs', 'utf8') };
+    const ask = 'make -v >/dev/null; node p.mjs ask 6010';
+    const reached = { executed_on: 'tower', stdout: '0 bye\n' };
+    const app = peer.project({
+      ...program,
+      '.gitignore': '.env\n',
+      '.meshworkignore': 'own.json\n',
+      'own.json': '"localhost:6010"',
+      README: 'See http://localhost:6010/\n',
+      'get.py': 'URL = "http://127.0.0.1:6010/"\n',
+      Makefile: 'all:\ntest:\n\t@node p.mjs ask 6010 ::1 1 -h localhost -p 6010\n',
+    });
+    for (const line of [`${ask} ::1 1 http://localhost:6010/`, 'make test', `${ask} ::1 1 get.py`])
+      expect(await peer.run(app, line), line).toMatchObject(reached);
+    writeFileSync(join(app, '.env'), 'API=http://localhost:6010/\n');
+    await peer.type('desk', app, 'meshwork secrets skip .env');
+    expect(await peer.run(app, `${ask} ::1 1 .env`)).toMatchObject({ executed_on: 'tower', stdout: 'ECONNREFUSED\n' });
+    await peer.type('desk', app, 'meshwork secrets send .env');
+    expect(await peer.run(app, ask)).toMatchObject(reached);
+    const kept = { executed_on: 'desk', route: expect.stringContaining('.env names port 6010') };
+    expect(await peer.run(app, ask, '--no-ports')).toMatchObject(kept);
+    const other = peer.project({ ...program, 'config/db.yml': 'test:\n  host: localhost\n  port: 6010\n' });
+    expect(await peer.run(other, ask)).toMatchObject(reached);
+  });
+
+  it("a command finds the user's own job on its node, and misses no server", async () => {
+    await served(6011);
+    const env = { API: 'http://localhost:6011/' };
+    const reached = { executed_on: 'tower', stdout: '0 bye\n', notices: [] };
+    expect(await peer.run(root(), 'node p.mjs ask 6011', '--on tower', { env })).toMatchObject(reached);
+    expect(await peer.run(root(), 'make -v >/dev/null; node p.mjs ask 6011', '', { env })).toMatchObject(reached);
+    expect(await peer.run(root(), 'node p.mjs ask 6011 127.0.0.1 1 localhost:6011', '--on tower')).toMatchObject(
+      reached,
+    );
+    // The server that this machine has at that port is another one than the job's.
+    await keep('node p.mjs serve 6012').says('listens');
+    await keep('meshwork run --on tower -- node p.mjs serve 6012').says('localhost:6013 leads to tower');
+    const missed = await peer.run(root(), 'true localhost:6012', '--on tower');
+    expect(missed.notices).toEqual([expect.stringContaining('misses your server')]);
+  });
+
   it.skipIf(lacks('PostgreSQL'))('tests there use the PostgreSQL of this machine', async () => {
     const data = mkdtempSync(join(tmpdir(), 'mw-pg-'));
     onTestFinished(() => rmSync(data, { recursive: true }));

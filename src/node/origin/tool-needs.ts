@@ -47,7 +47,7 @@ const LOCKERS =
   /^(?:flock|lockf|lockfile(?:-create)?|dotlockfile|setlock|shlock|lockrun|lckdo|with-lock-ex|run-(?:this-)?one|sem)$/;
 /** Options of other programs that take a lock, and calls in the text after `python -c` and the like. */
 const LOCKING =
-  /^chpst (?:.* )?-[lL]|^parallel (?:.* )?--(?:semaphore|id)|^(?:python|perl|ruby|php|node) [^]*\b(?:flock|lockf|FileLock)[ (]/;
+  /^chpst (?:.* )?-[lL]|^parallel (?:.* )?--(?:semaphore|id)|^\S+ (?:-\S+ )*-[cer] [^]*\b(?:(?:flock|lockf|FileLock)\(|LOCK_EX)/;
 
 /** A lock is kept by one machine's system, so on another node it would exclude nobody who holds it here. */
 export function whatLocks({ calls }: Caller): Tie | null {

@@ -1,5 +1,9 @@
 import { expect, test } from 'vitest';
-import { localPortsNamedBy } from '../../../../src/core/environment/local-ports.ts';
+import {
+  localPortsInFile,
+  localPortsInWords,
+  localPortsNamedBy,
+} from '../../../../src/core/environment/local-ports.ts';
 import { passOn, variablesThere } from '../../../../src/core/environment/passed-on.ts';
 
 test.each<[Record<string, string>, number[]]>([
@@ -19,6 +23,38 @@ test.each<[Record<string, string>, number[]]>([
   ],
 ])('%j names the ports %j of this machine', (variables, ports) => {
   expect(localPortsNamedBy(variables).map(({ port }) => port)).toEqual(ports);
+});
+
+test.each<[string, number[]]>([
+  ['--url=http://app.localhost:8100/a', [8100]],
+  ['-h 127.0.0.1 -p 5433', [5433]],
+  ['--host localhost --port=81', [81]],
+  ['localhost 82', [82]],
+  ['--bind 127.0.0.1:83 --host 0.0.0.0 --port 84 redis://localhost', [6379]],
+])('the words %s name the ports %j', (words, ports) => {
+  expect(localPortsInWords('a', words.split(' '), false).map(({ port }) => port)).toEqual(ports);
+});
+
+test("a server's bare address is its own", () => {
+  const words = ['localhost:80', '--proxy', 'http://localhost:81'];
+  expect(localPortsInWords('a', words, true)).toEqual([{ by: 'a', port: 81, isUsual: true }]);
+});
+
+test.each<[string, number[]]>([
+  ['export DB_HOST="localhost"\nA=1\nDB_PORT=81\nPORT=82', [81]],
+  ['a:\n  host: localhost\n  port: 81\nb:\n  host: far\n  port: 82', [81]],
+  ['{"db": {"host": "127.0.0.1", "port": 81}}', [81]],
+  ['# API=http://localhost:81\nno_proxy=localhost:82\nHTTP_PROXY=http://localhost:83', []],
+])('a file with %j names the ports %j', (text, ports) => {
+  expect(localPortsInFile('a', text).map(({ port }) => port)).toEqual(ports);
+});
+
+test("a proxy takes along the exceptions of the user's login", () => {
+  const login = { NO_PROXY: '127.0.0.1:3000' };
+  const given = { login, named: {}, decisions: {}, isOtherPlatform: false, roots: [], topNames: new Set<string>() };
+  const variables = { ...login, https_proxy: 'http://proxy.example.org' };
+  expect(passOn({ ...given, variables }).everywhere).toEqual(variables);
+  expect(passOn({ ...given, variables: login }).everywhere).toEqual({});
 });
 
 test('a proxy on this machine is not sent, another one is', () => {

@@ -72,3 +72,9 @@ describe('the environment of a job where it was submitted', () => {
     });
   });
 });
+
+test('no function comes in among the variables with odd names', () => {
+  const spec = { env: {}, odd_env: { 'a.b': '1', 'BASH_FUNC_make%%': '() { :; }' } };
+  const env = jobEnvironment(login, spec, { job: JOB, home: null }, { mode: 'shell', env_allow: ['*'] });
+  expect(env).toEqual({ ...login.env, 'a.b': '1', MESHWORK_JOB_ID: JOB });
+});

@@ -44,3 +44,37 @@ it('takes settings that are too large to be read whole for different, on either 
   for (const text of [await compared(large, small), await compared(small, large), await compared(large, large)])
     expect(text).toMatch(/~\/\.npmrc.*too large/);
 });
+
+it.each([
+  ['npm', 'ignore-scripts\nomit[]=dev\napp:port = 1\naudit-level=low', 'ignore-scripts omit[] app:port audit-level'],
+  [
+    'npm',
+    'registry=a\n@b:registry=a\n//a/:_authToken=x\ncache=/c\nprefix=/p\ninit-author-name=n\nsave-exact=true\n; a=1',
+    '',
+  ],
+  [
+    'pip',
+    '[global]\nindex-url = a\ntimeout = 1\nfind_links =\n  a\n  b\n[install]\n  cert = c\n  user = yes',
+    'global.find-links install.user',
+  ],
+  ['uv', 'resolution = "lowest"\ncache-dir = "/c"\nlink-mode = "copy"', 'resolution'],
+  ['yarn', '# a\nlastUpdateCheck 1\nignore-scripts true', 'ignore-scripts'],
+  ['cargo', '[build]\njobs = 2\n[net]\nretry = 1\n[host]\nlinker = "a"', 'host.linker'],
+  ['gradle', 'org.gradle.parallel=true\norg.gradle.jvmargs=-Xmx2g\norg.gradle.project.a=1', 'org.gradle.project.a'],
+  ['gradle', 'org.gradle.jvmargs=-Duser.language=tr', 'org.gradle.jvmargs'],
+  [
+    'mvn',
+    '<mirrors><url>a</url></mirrors><activeProfiles><activeProfile>a</activeProfile></activeProfiles>',
+    'activeProfile',
+  ],
+])('of the settings of %s, %j, these count: %s', (tool, text, keys) => {
+  expect([...hashesOf(tool, text).keys()].join(' ')).toBe(keys);
+});
+
+it('compares settings beyond those that a message can name, and no login in an address', () => {
+  const many = Array.from({ length: 100 }, (_, at) => `a${at}=1\n`).join('');
+  expect(hashesOf('npm', `${many}z=1`)).not.toEqual(hashesOf('npm', `${many}z=2`));
+  expect(hashesOf('pip', 'extra-index-url = https://me:hunter2@a/')).toEqual(
+    hashesOf('pip', 'extra-index-url = https://a/'),
+  );
+});
