@@ -18,6 +18,8 @@ import { lacks } from '../fixtures/needs.ts';
 import { CLI, type Running, type RunOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
+/** A server lasts through all tests of this file, which a busy machine makes longer than the usual limit of a command. */
+const SERVER_MS_MAX = 3_600_000;
 const MARKUP = '<img src=x onerror=alert(1)>';
 
 let mesh: TestMesh;
@@ -39,7 +41,7 @@ afterAll(async () => {
 });
 
 async function serve(node: TestNode, flags = ['--print'], options: RunOptions = {}): Promise<string> {
-  const server = node.start(['ui', ...flags], options);
+  const server = node.start(['ui', ...flags], { timeoutMs: SERVER_MS_MAX, ...options });
   servers.push(server);
   return until('the address', () => /^http:\S+(?=\n$)/.exec(server.stdoutSoFar().toString())?.[0]);
 }
