@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { pick } from '../../src/base/random.ts';
 import { MEMBER_SILENCE_MS } from '../../src/core/timings.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { sized, someOf } from '../fixtures/soak.ts';
 import { World, type SimNode } from './membership-world.ts';
-import { runSeed, simulationSeeds } from './seeds.ts';
+import { runSeed, shareOfSeeds } from './seeds.ts';
 
 const CHAOS_MS = 40_000;
 /** After heal: the longest back-off, a dial that is still timing out, two rounds of anti-entropy, a refutation. */
@@ -94,7 +94,7 @@ function chaosThenHeal(seed: number): void {
 const FOUND_SEEDS = [2_511_497_652, 3_569_272_628];
 
 test('views agree after heal, nobody is resurrected, incarnations only grow', () => {
-  for (const seed of [...someOf(FOUND_SEEDS, 1), ...simulationSeeds()]) runSeed(seed, chaosThenHeal);
+  for (const seed of [...someOf(FOUND_SEEDS, 1), ...shareOfSeeds(sized(1, 0.3))]) runSeed(seed, chaosThenHeal);
 }, 3_600_000);
 
 test.each([3, 5, 12, 30])(

@@ -1,7 +1,8 @@
 /**
  * Fails each call of a round in turn, as SQLite's tests do. Then both sides edit, rounds go on, and no line may be lost,
- * doubled, torn or stale. The ways to go on take turns; under --soak each follows each failure.
- * MESHWORK_CUT='kill here' runs only such failures, and 'kill here 12' only that one, with all ways to go on.
+ * doubled, torn or stale. A usual run draws some calls of each round, and the ways to go on take turns; under --soak
+ * each way follows each failure. MESHWORK_CUT='kill here' runs all such failures, and 'kill here 12' only that one, with
+ * all ways to go on.
  */
 import { lstatSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,6 +24,8 @@ const IS_ONE = /\d$/.test(ONLY);
 const BYSTANDERS = ['x-here', 'x-there'];
 /** Rounds wait for the disk's clock and for git, and others can go on meanwhile. */
 const AT_ONCE = 4;
+/** A round has a hundred points or more, and each takes a tenth of a second. */
+const POINTS_USUALLY = 15;
 const FAULTS_SHOWN_MAX = 3;
 const TEST_MS_MAX = 600_000;
 
@@ -122,7 +125,7 @@ describe('no line is lost, doubled or stale, at whichever call a round fails', (
       const named = points.filter(({ failure, at }) =>
         IS_ONE ? `${failure} ${at}` === ONLY : failure.startsWith(ONLY),
       );
-      const tried = someOf(named, ONLY === '' ? (round.sample ?? Infinity) : Infinity);
+      const tried = someOf(named, ONLY === '' ? POINTS_USUALLY : Infinity);
       const trials = tried
         .flatMap((point, at) => (soak || IS_ONE ? turns : [at]).map((turn) => ({ point, turn })))
         .values();
