@@ -10,16 +10,19 @@ import { ForeignPeer, type Machine } from '../fixtures/foreign-peer.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { type RunOptions, until } from '../fixtures/nodes.ts';
+import { sized } from '../fixtures/soak.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 
 const POSTGRES = existsSync('/usr/lib/postgresql')
   ? `/usr/lib/postgresql/${readdirSync('/usr/lib/postgresql')[0]}/bin`
   : null;
-if (CHROMIUM === undefined) console.log('skipped: a page from another node, since chromium is not installed');
-if (POSTGRES === null) console.log('skipped: a database for another node, since PostgreSQL is not installed');
 
 /** How much a daemon may grow for all connections through ports, and how much of that may stay: see docs/measurements.md. */
 const [PORTS_MIB_MAX, KEPT_MIB_MAX] = [400, 150];
+/** Megabytes through one connection, and the number of downloads of 10 MB each. */
+const [LONG_MB, DOWNLOADS] = [sized(500, 10), sized(100, 5)];
+/** Megabytes of a connection whose reader stops after the second one. */
+const STALLED_MB = 30;
 const LOAD_MS_MAX = 150_000;
 
 describe('ports', () => {
@@ -94,19 +97,19 @@ describe('ports', () => {
     expect(await ports()).toMatchObject([{ port: 5003, port_there: 5002, node: 'tower', leads: 'there' }]);
   });
 
-  it('carries 200 connections at once and 500 MB through one, while another one is not read', async () => {
+  it(`carries 200 connections at once and ${LONG_MB} MB through one, while another one is not read`, async () => {
     await served(5010);
     const gate = join(peer.homes.desk, 'gate-slow');
-    const slow = keep('node p.mjs pump 5010 127.0.0.1 50', { env: { GATE: gate } });
+    const slow = keep(`node p.mjs pump 5010 127.0.0.1 ${STALLED_MB}`, { env: { GATE: gate } });
     await slow.says('waits');
     const answers = Array.from({ length: 200 }, (_, at) => `${at} bye`);
     expect(await said('node p.mjs ask 5010 127.0.0.1 200')).toBe(answers.join('\n'));
-    expect(await said('node p.mjs pump 5010 127.0.0.1 500')).toBe('500000003 same');
+    expect(await said(`node p.mjs pump 5010 127.0.0.1 ${LONG_MB}`)).toBe(`${LONG_MB}000003 same`);
     writeFileSync(gate, '');
-    await slow.says('50000003 same');
+    await slow.says(`${STALLED_MB}000003 same`);
   });
 
-  it('a hundred downloads, and 512 stalled ones, take bounded memory that comes back', async () => {
+  it(`${DOWNLOADS} downloads, and 512 stalled ones, take bounded memory that comes back`, async () => {
     // Else the system itself would buffer gigabytes for the stalled ones.
     const smallBuffers = 'for way in r w; do echo 4096 65536 65536 > /proc/sys/net/ipv4/tcp_${way}mem; done';
     const { lan } = peer;
@@ -129,8 +132,8 @@ describe('ports', () => {
     const watch = setInterval(() => (peakMib = Math.max(peakMib, grownMib())), 100);
     onTestFinished(() => clearInterval(watch));
 
-    const downloads = await keep('node p.mjs download 5015 127.0.0.1 100', { timeoutMs: LOAD_MS_MAX }).done;
-    expect(downloads.stdout.toString()).toBe('1000000000\n');
+    const downloads = await keep(`node p.mjs download 5015 127.0.0.1 ${DOWNLOADS}`, { timeoutMs: LOAD_MS_MAX }).done;
+    expect(downloads.stdout.toString()).toBe(`${DOWNLOADS * 10_000_000}\n`);
     const receivedBefore = lan.receivedBytes(lan.host(0));
     const stalled = keep('node p.mjs stall 5015 127.0.0.1 512', { input: 'pipe', timeoutMs: LOAD_MS_MAX });
     await until('all have begun', () => stalled.stdoutSoFar().includes('stalls'), LOAD_MS_MAX);
@@ -145,7 +148,7 @@ describe('ports', () => {
   it('a connection loses nothing when its link is lost and made anew', async () => {
     await served(5011);
     const gate = join(peer.homes.desk, 'gate-cut');
-    const pump = keep('node p.mjs pump 5011 127.0.0.1 60', { env: { GATE: gate } });
+    const pump = keep(`node p.mjs pump 5011 127.0.0.1 ${STALLED_MB}`, { env: { GATE: gate } });
     await pump.says('waits');
     peer.lan.partition([peer.lan.host(1)]);
     onTestFinished(() => peer.lan.heal());
@@ -154,7 +157,7 @@ describe('ports', () => {
     const log = join(peer.node('desk').home, 'daemon.log');
     await until('the link is given up', () => readFileSync(log, 'utf8').includes('nothing heard'));
     peer.lan.heal();
-    await pump.says('60000003 same');
+    await pump.says(`${STALLED_MB}000003 same`);
     expect(await late).toBe('0 bye');
   });
 
