@@ -1,0 +1,91 @@
+import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { RunObject } from '../../src/node/api/types.ts';
+import { CLI, processesAt, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { buildAt, hasCommit, THIRD_RELEASE } from '../fixtures/other-builds.ts';
+
+/**
+ * The third release has rounds, but no counts, receipts, renames or writes in place. One project lives through all four
+ * pairings of it with this build. Each node changes its build while a live job runs, forwards and back.
+ */
+describe.runIf(hasCommit(THIRD_RELEASE))('nodes and homes of the third release', () => {
+  let released: string;
+  let mesh: TestMesh;
+  let desk: TestNode;
+  let project: string;
+  /** What the file `lines` must hold. */
+  const lines = ['one', 'two', 'three'];
+  /** The job of the last step, whose `.mcp.json` is held back. */
+  let holding: string;
+  let steps = 0;
+
+  const read = (name: string): string => readFileSync(join(project, name), 'utf8');
+  const here = (line: string): string => execFileSync('sh', ['-ec', line], { cwd: project, encoding: 'utf8' });
+
+  async function there(line: string): Promise<RunObject> {
+    return (await desk.json(['run', '--on', 'tower', '--', line], { cwd: project })) as RunObject;
+  }
+
+  beforeAll(async () => {
+    released = buildAt(THIRD_RELEASE).cli;
+    mesh = await TestMesh.start(['desk', 'tower'], { builds: { desk: released, tower: released } });
+    [desk, project] = [mesh.node('desk'), mesh.folder('project')];
+    writeFileSync(join(project, 'lines'), `${lines.join('\n')}\n`);
+    here(`mkdir ours0 theirs0; echo a > ours0/a; echo bb > theirs0/b; echo .mcp.json > .gitignore
+      git init -q; git config user.name n; git config user.email e@e; git add .; git commit -qm first`);
+    holding = (await there('echo 0 > .mcp.json')).job_id;
+  });
+  afterAll(() => mesh.stop());
+
+  it.each([
+    ['the origin is updated', 'desk', true],
+    ['the executor is updated', 'tower', true],
+    ['the origin goes back', 'desk', false],
+    ['the executor goes back', 'tower', false],
+    ['the executor is updated first', 'tower', true],
+    ['the origin is updated last', 'desk', true],
+  ])('%s: held changes, edits, renames and a commit arrive once', async (_, name, isUpdate) => {
+    const [last, step] = [steps, ++steps];
+    const gate = join(mesh.root, `gate-${step}`);
+    const isDue = `[ -e '${gate}' -a -e ours${step}/a ] && grep -qx here${step} lines`;
+    const line = `echo there${step} >> lines; until ${isDue}; do sleep 0.05; done
+      echo last${step} >> lines; mv theirs${last} theirs${step}; git add -A; git commit -qm step${step}`;
+    const job = (
+      await desk.must(['run', '--background', '--live', '--on', 'tower', '--', line], { cwd: project })
+    ).trim();
+    await until("the job's line is here", () => here('cat lines || true').includes(`there${step}`));
+
+    const node = mesh.node(name);
+    // An executor restarts in order: after a crash on a slow machine, its job would count as lost.
+    if (node === desk) await node.crash();
+    here(`mv ours${last} ours${step}; echo here${step} >> lines`);
+    node.install(isUpdate ? null : released);
+    await (node === desk ? node.up() : node.must(['restart']));
+    await mesh.linked();
+    const daemon = processesAt(node.home).find(({ args }) => args.includes('--detached-child'));
+    expect(daemon?.args).toContain(isUpdate ? CLI : released);
+    writeFileSync(gate, '');
+    await desk.must(['wait', job]);
+
+    lines.push(`there${step}`, `here${step}`, `last${step}`);
+    expect(read('lines')).toBe(`${lines.join('\n')}\n`);
+    const state = 'git log -1 --format=%s; git status --short; ls; cat ours*/a theirs*/b';
+    const expected = `step${step}\nlines\nours${step}\ntheirs${step}\na\nbb\n`;
+    expect(here(state)).toBe(expected);
+
+    await desk.must(['apply', holding], { cwd: project });
+    expect(read('.mcp.json')).toBe(`${last}\n`);
+    const next = await there(`${state}; cat lines; echo ${step} > .mcp.json`);
+    expect(next).toMatchObject({
+      stdout: expected + read('lines'),
+      changes: { held_back: ['.mcp.json'], conflicts: [] },
+    });
+    holding = next.job_id;
+  });
+
+  it('leaves a repository of which `git gc` has nothing to say', () => {
+    expect(here('git gc --quiet 2>&1')).toBe('');
+  });
+});
