@@ -31,13 +31,15 @@ const FULL_DISK_FREE_BYTES_MAX = MIB;
 
 /**
  * As `fileFault`, for work that writes both to `folder` in MESHWORK_HOME and to a project; null unless a disk is full.
- * The error of a write names no file, so the free room tells which of the two it was.
+ * The error of a write names no file, and that of a copy its source, so the free room tells which of the two it was.
  */
 export function fullDiskFault(error: unknown, folder: string): MeshError | null {
-  if (!['ENOSPC', 'EDQUOT'].includes(systemCodeOf(error))) return null;
+  const code = systemCodeOf(error);
+  if (code !== 'ENOSPC' && code !== 'EDQUOT') return null;
   const disk = ifThere(() => statfsSync(folder), UNSEEN);
   const isFull = disk !== null && disk.bavail * disk.bsize <= FULL_DISK_FREE_BYTES_MAX;
-  return fileFault(error, isFull ? folder : `${folder}, or the project's folder`);
+  const place = isFull ? folder : `${folder}, or the project's folder`;
+  return new MeshError('io', `${place}: ${REMEDIES[code]} (${code})`, error);
 }
 
 const FOLDER_RIGHTS = 0o700;

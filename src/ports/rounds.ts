@@ -162,6 +162,8 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
   readonly isTick: boolean;
   /** The tree is looked at file by file. */
   readonly isThorough: boolean;
+  /** `apply` asks for what an earlier round left. Its cause may be gone, so git is tried even if it has just failed. */
+  readonly isRetry?: boolean;
   readonly jobs: readonly RoundJob[];
   /** A preparation has run in the tree. The sources that it has changed are made like those here again. */
   readonly followsPreparation?: boolean;

@@ -25,6 +25,8 @@ const BIG_BYTES = 3_000_000;
 describe('a node whose disk is full', () => {
   let mesh: TestMesh;
   let project: string;
+  /** A project on a small disk, which only the daemon `here` sees. */
+  let tight: string;
 
   beforeAll(async () => {
     mesh = await TestMesh.start(['here', 'there'], {
@@ -33,13 +35,17 @@ describe('a node whose disk is full', () => {
         there: after(`${small(`${root}/there/jobs`, '3m')} && ${small(`${root}/there/workspaces/for`, '8m')}`),
       }),
     });
-    project = mesh.folder('project');
+    [project, tight] = [mesh.folder('project'), join(mesh.root, 'tight')];
     writeFileSync(join(project, '.meshworkignore'), '');
   });
   afterAll(async () => mesh.stop());
 
   const there = (line: string, cwd = project): Promise<Ran> =>
     mesh.node('here').run(['run', '--on', 'there', '--', line], { cwd });
+  const here = (line: string): string =>
+    execFileSync('nsenter', [`--target=${mesh.node('here').pid}`, '--mount', 'sh', '-c', `cd ${tight}; ${line}`], {
+      encoding: 'utf8',
+    });
 
   it('passes every byte of output on to who waits for it', async () => {
     const large = await there('head -c 30000000 /dev/zero');
@@ -65,11 +71,6 @@ describe('a node whose disk is full', () => {
   });
 
   it('says with exit code 125 that changes did not arrive, and brings them with the next command', async () => {
-    const tight = join(mesh.root, 'tight');
-    const here = (line: string): string =>
-      execFileSync('nsenter', [`--target=${mesh.node('here').pid}`, '--mount', 'sh', '-c', `cd ${tight}; ${line}`], {
-        encoding: 'utf8',
-      });
     const full = await there(`head -c ${BIG_BYTES} /dev/urandom > big.bin; echo done`, tight);
     expect([full.code, full.stdout.toString()]).toEqual([125, 'done\n']);
     expect(full.stderr.toString()).toMatch(/tight has .* free: make room there.*meshwork apply .*\[incomplete\]/);
@@ -79,6 +80,26 @@ describe('a node whose disk is full', () => {
     const next = await there('cat big.bin | wc -c', tight);
     expect([next.code, next.stdout.toString()]).toEqual([0, `${BIG_BYTES}\n`]);
     expect(here('wc -c < big.bin')).toBe(`${BIG_BYTES}\n`);
+  });
+
+  it('brings a commit with its files as soon as there is room, and names the disk that `undo` finds full', async () => {
+    const commit = 'git add -A; git -c user.name=n -c user.email=e commit -qm';
+    const fill = 'cat /dev/zero > fill 2>&- || true';
+    here(
+      `rm -f big.bin; echo fill > .meshworkignore; echo fill > .gitignore; seq 9000 > f; git init -q; ${commit} first`,
+    );
+    await there('true', tight);
+    here(fill);
+    const { stderr } = await there(`sed -i 1d f; ${commit} second`, tight);
+    const job = /meshwork apply (\w+)/.exec(stderr.toString())?.[1] ?? '';
+    expect((await mesh.node('here').run(['apply', job])).code).toBe(125);
+    here('rm fill');
+    await mesh.node('here').must(['apply', job]);
+    expect(here('git status --short; git log --format=%s')).toBe('second\nfirst\n');
+    here(fill);
+    const undone = await mesh.node('here').run(['undo', job, join(tight, 'f')]);
+    expect(undone.stderr.toString()).toMatch(/the project's folder: its disk is full/);
+    expect(here('rm fill; head -1 f')).toBe('2\n');
   });
 
   it('refuses a project that does not fit, and says why', async () => {

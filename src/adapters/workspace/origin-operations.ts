@@ -56,6 +56,7 @@ export class OriginOperations implements ProjectFiles {
   round(request: RoundRequest, ask: Ask): ReturnType<ProjectFiles['round']> {
     return this.inTurn(request.scan.project, async (store) => {
       if (request.starting.length > 0) store.touch();
+      if (request.isRetry === true) store.git.lastMs.clear();
       const outcome = await runRound(store, { ...request, scan: this.#withSent(request.scan) }, ask);
       return keepWithinLimit(store, request, outcome);
     });

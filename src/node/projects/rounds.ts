@@ -256,6 +256,7 @@ export class Rounds {
       isTick,
       isThorough:
         has('closing') || has('prepared') || isOverwritten || (ended.length > 0 && !(isBatch && tree === SHARED_TREE)),
+      isRetry: has('end') && ended.length === 0,
       jobs: isOverwritten ? [] : jobs.map(roundJobOf),
       followsPreparation: has('prepared'),
       starting: wishes.flatMap(({ starting }) => starting?.job ?? []),
