@@ -125,7 +125,10 @@ export class JobEnds {
     this.#jobs.update(key, { stage: 'cut', whyCut: 'its end came late' });
     // The node has just come back, and its first link is often replaced by another.
     void this.#patientRound({ terms: job.terms, why: 'end' }, APPLY_PATIENCE_MS, new AbortController().signal);
-    return job.isLive ? null : lateNotice(job.job, job.terms.nodeName);
+    const name = job.terms.nodeName;
+    if (!job.isLive) return lateNotice(job.job, name);
+    // All changes of a live job come home, but its result does not wait for that round.
+    return `what it changed last on ${name} may not be here yet, since its end came late: \`${ownCommand(`apply ${job.job}`)}\` brings the rest`;
   }
 
   /**

@@ -120,3 +120,15 @@ test('the round for an end that came late is run again if the link breaks in it'
   await vi.advanceTimersByTimeAsync(10_000);
   expect(rig.requests).toHaveLength(before + 2);
 });
+
+test('the late end of a live job does not pass for one whose changes are here', async () => {
+  const rig = newRig();
+  await rig.start(1, 'beta', { live: true });
+  rig.finish(1);
+  rig.away.add('beta');
+  expect(rig.ends.hold({ job: JOB, attempt: 1 })).toMatch(/on beta may not be here yet.*`meshwork apply \w+`/);
+  await vi.advanceTimersByTimeAsync(10_000);
+  rig.away.clear();
+  rig.tell = () => bringing('a');
+  expect(await awaited(rig.ends.catchUp(JOB))).toMatchObject({ changes: { returned: ['a'] } });
+});
