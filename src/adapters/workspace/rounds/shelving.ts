@@ -103,18 +103,19 @@ export class Shelving {
     const apply = quoted(`apply ${set.jobs[0] ?? ''}`);
     const named = namesOfPaths(names, why === 'cut off' ? 3 : 8);
     const count = wordFor(names, '1 change is', `${names.length} changes are`);
+    const applies = `${apply} applies ${wordFor(names, 'it', 'them')}`;
     const whyCut = request.jobs[0]?.whyCut ?? 'how it ended is not known';
     const texts: Record<WaitReason, string> = {
       'cut off': `what it changed on ${node} (${named}) is held, since ${whyCut}: ${apply} applies it here`,
       'no job': `the project's tree on ${node} was changed while no command ran in it for this folder (${named}); it is like here again, and ${apply} brings those changes here`,
-      restored: `this machine and ${node} count their rounds differently, as after one of them was restored from a backup, so nothing was merged or changed here; what differed there (${named}) is held, and once that job has ended, ${apply} puts it in the place of what is here`,
+      restored: `this machine and ${node} count their rounds differently, as after one of them was restored from a backup, so nothing was merged or changed here; what differed there (${named}) is held, and ${apply} puts it in the place of what is here once the job with that id has ended`,
       'in doubt': `an earlier round with ${node} was cut off, and it is not known whether ${named} changed there or only here; the version here stayed, the other is held, and ${apply} takes that instead`,
       'another branch': `what it changed on ${node} and did not commit (${named}) is held, since you are on another branch now: go back to that branch, and ${apply} applies it`,
       rebase: `what it changed on ${node} (${named}) is held, since a rebase or the like is under way here: when that has ended, ${apply} applies it`,
-      'runs things': `${count} held back and not applied here, since programs obey such files or they lead out of the project: ${named}; ${apply} applies them`,
-      'sends more': `${count} held back and not applied here, since later commands would get files that stay here now: ${named}; ${apply} applies them`,
-      lfs: `${count} held back and not applied here, since files of git-lfs are gone on ${node} or mere pointers, as git leaves them without .git/lfs of this machine: ${named}; run the command here, or if you meant that, ${apply} applies them`,
-      'mass deletion': `${count} held back and not applied here, since most of the project's files were deleted: ${named}; ${apply} applies them`,
+      'runs things': `${count} held back and not applied here, since programs obey such files or they lead out of the project: ${named}; ${applies}`,
+      'sends more': `${count} held back and not applied here, since later commands would get files that stay here now: ${named}; ${applies}`,
+      lfs: `${count} held back and not applied here, since files of git-lfs are gone on ${node} or mere pointers, as git leaves them without .git/lfs of this machine: ${named}; run the command here, or if you meant that, ${applies}`,
+      'mass deletion': `${count} held back and not applied here, since most of the project's files were deleted: ${named}; ${applies}`,
     };
     report.tell(texts[why]);
     if (why === 'restored' && request.jobs.length > 0) this.#parts.pair.update({ untold: texts[why] });
