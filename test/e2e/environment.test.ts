@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { createServer } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { cleanEnv, type Ran, startProgram, TestMesh } from '../fixtures/nodes.ts';
 
 /** A command sees the variables that it would see without meshwork. */
@@ -188,7 +189,7 @@ describe('automatic routing', () => {
     expect(await explained(line, 'make -j8')).toMatchObject({ would_run_on: 'peer' });
   });
 
-  it('keeps a command here that takes a lock, and says so where a node is named', async () => {
+  it.skipIf(lacks('flock'))('keeps a command here that takes a lock, and says so where a node is named', async () => {
     writeFileSync(join(folder, 'Makefile'), 'free:\n\techo flock\nlocked:\n\tflock test.lock true\n');
     writeFileSync(join(folder, 'locked.sh'), 'exec 9>test.lock\nflock 9\nmake free\n');
     const python = `python3 -c 'import fcntl; fcntl.flock(0, 2)' && make free`;
