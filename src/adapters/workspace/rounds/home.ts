@@ -140,10 +140,10 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
   const { store, pair, report, request } = parts;
   const { states, looks } = situation;
   await clearRemovedHere(parts, situation, plan);
+  // A new file has no hash yet, so only the very same entry tells that it stays as it is.
+  const changing = pathsWhere(plan, (entry, path) => entry !== states.here.get(path));
   const real = (entries: ReadonlyMap<string, At>): ReadonlyMap<string, At> =>
-    looks.here.secrets.size === 0
-      ? entries
-      : new Map([...plan.keys()].map((path) => [path, withRealMode(situation, path, entries.get(path))]));
+    new Map(changing.map((path) => [path, withRealMode(situation, path, entries.get(path))]));
   const resultOf = ({ path, seen, entry }: Placing): Pick<Intent, 'agreed' | 'made'> => {
     const theirs = states.there.get(path);
     // A new time alone says nothing about the version there.

@@ -87,3 +87,12 @@ describe('what exposes nothing comes home', () => {
     expect(changes.returned).not.toEqual([]);
   });
 });
+
+it('a secret goes along once the user has decided so', async () => {
+  const { root, mesh } = setUp();
+  await mesh.run(root, ':', { ignored });
+  sh(root, 'chmod 644 .env');
+  mesh.secrets = { '.env': 'send' };
+  const { stdout } = await mesh.run(root, 'cat .env; stat -c %a .env', { ignored });
+  expect([stdout, sh(root, 'stat -c %a .env').stdout]).toEqual(['PRIVATE\n600\n', '644\n']);
+});
