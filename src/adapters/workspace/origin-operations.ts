@@ -135,8 +135,9 @@ export class OriginOperations implements ProjectFiles {
         for (const [, set] of going) removeCopies(shelf, set, conflicts);
         const [shelved, agreed] = [shelf.hashes(), names === null ? store.agreedHashes() : null];
         contents.keepOnly((hash) => shelved.has(hash) || (agreed?.has(hash) === true && contents.hasText(hash)), 0);
-        if (names !== null || going.length > 0) removed.push(nameOf(project));
-        if (!shelf.all.some(([, set]) => isWaiting(set))) return;
+        const isEmptied = !shelf.all.some(([, set]) => isWaiting(set));
+        if (isEmptied && (names !== null || going.length > 0)) removed.push(nameOf(project));
+        if (isEmptied) return;
         const remedy = `${quoted(`workspaces rm ${nameOf(project)}`)} removes them, too`;
         notices.push(`changes that wait for \`apply\` in ${project.root} are kept: ${remedy}`);
       });

@@ -35,7 +35,7 @@ export async function removeWorkspacesCommand(
     if (json) printJson(report);
     else {
       for (const name of report.removed) printLine(`removed ${escapeControls(name)}`);
-      if (report.removed.length === 0) printLine('nothing was removed');
+      if (report.removed.length === 0 && report.bytes === 0) printLine('nothing was removed');
       else printLine(`${formatSize(report.bytes)} are free again`);
       for (const notice of report.notices) printLine(`! ${escapeControls(notice)}`);
     }
