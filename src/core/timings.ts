@@ -42,7 +42,7 @@ export interface Timings extends Patience {
   readonly impossibleMs: number;
   /** A daemon that starts waits this long for the clients of foreground jobs that its predecessor left. */
   readonly clientMs: number;
-  /** A daemon that starts gives its queued jobs this long until the nodes that they need are found. */
+  /** Queued jobs wait this long for the nodes that they need after a restart: of this daemon, or in a batch of theirs. */
   readonly restoreMs: number;
   /**
    * An executor that was told to end a command has to say within this that it is gone: SIGTERM, the grace time,

@@ -35,7 +35,7 @@ interface Key {
  *
  * O1 A command never runs twice unasked. It is started again only if `job.start` was never written to the link, if its
  * node says that it did not start it (over the link that carried `job.start`, or from the same runner instance), or if
- * nobody knows how it ended and the submitter allowed a re-run.
+ * the submitter allowed a re-run and either nobody knows how it ended or its node ended it by going down.
  * O5 After a lost link, `job.ended` counts only once `job.attached` has come. The lost link has closed the streams of
  * the output that was sent before.
  */
@@ -117,10 +117,8 @@ export class AttemptWatch {
     if (sent === null || sent.state.kind === 'detached') return;
     this.#ledger.book.noteEnded(from, sent.job.submission.placement.slotless);
     const { place } = sent.state;
-    if (ended.outcome.kind === 'unknown' && sent.state.kind !== 'cancelling') {
-      const text = `${ended.outcome.message} on ${place.name}`;
-      if (this.#runAgain(sent, text, true, nowMs)) return;
-    }
+    const loss = lossOf(ended, sent.state);
+    if (loss !== null && this.#runAgain(sent, loss, true, nowMs)) return;
     this.#ledger.finish(sent.job, { kind: 'ended', place, ended }, nowMs);
   }
 
@@ -132,7 +130,13 @@ export class AttemptWatch {
     const { place: at, cancelDeadlineMs } = sent.state;
     const startedAtMs = sent.state.startedAtMs ?? nowMs;
     if (cancelDeadlineMs === null) {
-      return this.#ledger.move(sent.job, { kind: 'running', place: at, startedAtMs }, `runs on ${at.name}`);
+      const state = {
+        kind: 'running',
+        place: at,
+        startedAtMs,
+        ...(!message.running && { hasEndedAway: true }),
+      } as const;
+      return this.#ledger.move(sent.job, state, `runs on ${at.name}`);
     }
     const deadlineMs = nowMs + this.#ledger.timings.cancelMs;
     const detail = `is being ended on ${at.name}`;
@@ -455,6 +459,15 @@ export class AttemptWatch {
   #sendCancel({ job, attempt }: Key, to: NodeId): void {
     this.#ledger.emit({ kind: 'send', to, message: { t: 'job.cancel', job, attempt } });
   }
+}
+
+/** How an attempt was lost through a fault of its node; null if it ended by itself or on somebody's request. */
+function lossOf({ outcome }: JobMessageOf<'job.ended'>, state: SentState): string | null {
+  if (state.kind === 'cancelling') return null;
+  if (outcome.kind === 'unknown') return `${outcome.message} on ${state.place.name}`;
+  // While there is a link, every request to cancel comes by way of the origin.
+  const isAsked = outcome.kind !== 'cancelled' || (state.kind === 'running' && state.hasEndedAway === true);
+  return isAsked ? null : `${state.place.name} ended the command as it went down`;
 }
 
 const wasSent = (state: OriginJobState): state is SentState =>

@@ -15,6 +15,8 @@ export interface JobTerms {
   /** The job that submitted this one. It runs at this node and may lend its slot. */
   readonly parent: JobId | null;
   readonly timeoutMs?: number | null;
+  /** It is an item of a batch, which should outlast the restart of a node. */
+  readonly isOfBatch?: boolean;
 }
 
 export const PLAIN_TERMS: JobTerms = { retries: 0, priority: 0, submitter: '', parent: null };
@@ -78,7 +80,13 @@ export type OriginJobState =
     }
   /** At `deadlineMs` a silent executor is asked what became of the attempt. */
   | { readonly kind: 'starting'; readonly place: AttemptPlace; readonly deadlineMs: number }
-  | { readonly kind: 'running'; readonly place: AttemptPlace; readonly startedAtMs: number }
+  /** `hasEndedAway`: it ended while its node was out of reach, where a person may have cancelled it. */
+  | {
+      readonly kind: 'running';
+      readonly place: AttemptPlace;
+      readonly startedAtMs: number;
+      readonly hasEndedAway?: boolean;
+    }
   | DetachedState
   | {
       readonly kind: 'cancelling';

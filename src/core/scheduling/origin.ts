@@ -189,6 +189,7 @@ export class Origin {
   /** Jobs that were not started there are placed again. Those that may run there become `detached`, or are given up. */
   #onLinkDown(node: NodeId, nowMs: number): void {
     this.#ledger.book.forget(node);
+    this.#search.noteLinkLost(node, nowMs);
     this.#watch.forgetLink(node, nowMs);
     for (const job of this.#ledger.table.at(node)) {
       const { state } = job;

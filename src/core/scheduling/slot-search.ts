@@ -2,9 +2,10 @@ import { assert } from '../../base/assert.ts';
 import { GROUP_MS_MAX } from '../../base/groups.ts';
 import type { JobId, NodeId } from '../../base/ids.ts';
 import { isBroughtBy } from '../../base/managed-tools.ts';
+import { RecentMap } from '../../base/recent-map.ts';
 import { formatSize } from '../../base/units.ts';
 import { shortOfMemory } from '../jobs/memory-room.ts';
-import { type Candidate, freeSlots } from './candidate.ts';
+import { type Candidate, freeSlots, type Rejection } from './candidate.ts';
 import { type OriginJob, signed, termsOf, withRefusal } from './job-table.ts';
 import type { AttemptPlace, OriginJobState, Submission } from './origin-job.ts';
 import type { NodeBook } from './node-book.ts';
@@ -16,6 +17,7 @@ import { type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../wire/
 
 export const QUEUED_JOBS_MAX = 4096;
 const ORIGIN_JOBS_MAX = 8192;
+const LOST_LINKS_MAX = 1024;
 /** Nodes asked before a job goes back to the queue. */
 const TRIES_PER_ROUND_MAX = 4;
 /** Queued jobs looked at for a free slot that the first in the queue cannot use. */
@@ -39,6 +41,7 @@ type ReservingState = Extract<OriginJobState, { kind: 'reserving' }>;
  */
 export class SlotSearch {
   readonly #ledger: OriginLedger;
+  readonly #linkLostAtMs = new RecentMap<NodeId, number>(LOST_LINKS_MAX);
   #sequence = 0;
   #retryAtMs: number | null = null;
 
@@ -98,7 +101,7 @@ export class SlotSearch {
     }
     const placement = this.#placementOf(job, this.#ledger.candidates(), nowMs);
     if (placement.kind === 'candidates') return table.put({ ...job, wasPlaceable: true });
-    if (this.mayChangeWithLinks(placement, nowMs)) return this.#noteWhy(job, placement);
+    if (this.#waitsForLinks(job, placement, nowMs)) return this.#noteWhy(job, placement);
     this.#ledger.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
   }
 
@@ -130,11 +133,13 @@ export class SlotSearch {
   onRefused(from: NodeId, message: JobMessageOf<'job.refused'>, nowMs: number): void {
     const { table, book } = this.#ledger;
     // Memory becomes free, as slots do, and a drained node may be undrained. The node's later reports show that.
-    const passing = message.load.draining === true ? ['memory', 'draining'] : ['memory'];
+    // A node that goes down says `draining`, too.
+    const job = table.get(message.job);
+    const mayWait = message.load.draining === true || (job !== undefined && outlastsRestart(job));
+    const passing = mayWait ? ['memory', 'draining'] : ['memory'];
     const isPassing = message.full || message.reasons.every(({ code }) => passing.includes(code));
     book.noteLoad(from, message.load, nowMs);
     if (isPassing) book.noteFull(from, nowMs, message.full ? textOf(message.reasons) : undefined);
-    const job = table.get(message.job);
     if (job === undefined || job.attempt !== message.attempt) return;
     if (isPassing && job.submission.placement.slotless) book.noteFullForSlotless(from);
     // A late refusal counts too: the node will say the same again.
@@ -306,6 +311,23 @@ export class SlotSearch {
     return rejected.some(({ id, passing }) => passing || unheard.has(id));
   }
 
+  noteLinkLost(node: NodeId, nowMs: number): void {
+    this.#linkLostAtMs.set(node, nowMs);
+  }
+
+  /** The wait for a node that may be restarting counts from the loss of its link, so a whole batch waits only once. */
+  #waitsForLinks(job: OriginJob, placement: Impossible, nowMs: number): boolean {
+    const { timings, options } = this.#ledger;
+    const mayBeRestarting = ({ id, reasons }: Rejection): boolean => {
+      const awayMs = nowMs - (this.#linkLostAtMs.get(id) ?? Number.NEGATIVE_INFINITY);
+      if (awayMs >= timings.restoreMs || reasons.some(({ code }) => code !== 'state' && code !== 'unreachable'))
+        return false;
+      return awayMs < timings.impossibleMs || options.nodes().find((node) => node.id === id)?.stopped !== true;
+    };
+    const isAwaited = outlastsRestart(job) && placement.rejected.some(mayBeRestarting);
+    return isAwaited || this.mayChangeWithLinks(placement, nowMs);
+  }
+
   #noteWhy(job: OriginJob, placement: Placement): void {
     const nodes = placement.kind === 'impossible' ? [] : placement.ordered.map(({ id }) => id);
     this.#ledger.noteWhy(job, { text: whyWaitingText(placement, this.#ledger.book), nodes });
@@ -330,7 +352,7 @@ export class SlotSearch {
     }
     const mayPass = job.wasPlaceable && placement.rejected.some(({ passing }) => passing);
     const isAnswered = job.submission.placement.target.kind === 'node' && job.refusals.size > 0;
-    const isPatient = (nowMs < job.patientUntilMs && !isAnswered) || this.mayChangeWithLinks(placement, nowMs);
+    const isPatient = (nowMs < job.patientUntilMs && !isAnswered) || this.#waitsForLinks(job, placement, nowMs);
     if (isPatient || (mayPass && (sinceMs === null || nowMs - sinceMs < this.#ledger.timings.impossibleMs))) {
       const waiting = { ...job, impossibleSinceMs: sinceMs ?? nowMs };
       table.put(waiting);
@@ -340,6 +362,9 @@ export class SlotSearch {
     return null;
   }
 }
+
+/** Whether a job waits for a node that restarts. Any other is refused at once, so that its caller can decide. */
+const outlastsRestart = (job: OriginJob): boolean => termsOf(job).isOfBatch === true || job.reruns.length > 0;
 
 const waitsForUndrainOf = (id: NodeId, placement: Placement): boolean =>
   placement.kind === 'impossible' && placement.rejected.some((node) => node.id === id && node.drained === true);

@@ -194,6 +194,7 @@ export const termsOf = ({ spec, parent }: OpenEntry): JobTerms => ({
   submitter: spec.submitter,
   parent,
   timeoutMs: spec.timeout_ms,
+  isOfBatch: spec.batch !== undefined,
 });
 
 export function openEntryOf(job: JobId, spec: JobSpec, parent: ParentJob | null, submittedMs: number): OpenEntry {

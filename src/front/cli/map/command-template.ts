@@ -24,7 +24,7 @@ const VALUES: Readonly<Record<string, (item: Item) => string>> = {
   '{%}': ({ slot }) => String(slot),
 };
 /** `{}` anywhere, and the others outside of `${…}`, where they are the shell's. */
-const PLACEHOLDER = /(\{\}|(?<!\$|\$\{(?:[^{}]|\{[^{}]*\})*)\{(?:[.#%]|\/[./]?)\})/;
+const PLACEHOLDER = /(\{\}|(?=\{)(?<!\$|\$\{(?:[^{}]|\{[^{}]*\})*)\{(?:[.#%]|\/[./]?)\})/;
 /** Further replacement strings of GNU parallel as words of their own: `{1}`, `{2/.}`, `{= perl =}`, those of `--plus`. */
 const UNSERVED = /(?<=^|[\s;&|<>(])(["']?)(\{(?:-?\d+[./]*|\d*=.*?=|[+#./]{2,})\})\1(?=$|[\s;&|<>)])/g;
 

@@ -116,7 +116,11 @@ export class MapBatch {
 
   /** @returns the exit code: that of the signal that ended the batch, else the number of failed jobs, at most 101 */
   async run(): Promise<number> {
-    const timer = setInterval(() => this.#showProgress(false), PROGRESS_MS);
+    const timer = setInterval(() => {
+      this.#showProgress(false);
+      // The job that is printed next may have gone back to the queue.
+      if (this.#spool.mustOverflow()) this.#spool.wake();
+    }, PROGRESS_MS);
     try {
       await this.#batch.run();
     } finally {
@@ -189,6 +193,7 @@ export class MapBatch {
   /** Prints a job's output when it has ended, or from now on as it comes if the spool has no room for later jobs. */
   async #print(job: Job<Argument, HeldJob>): Promise<void> {
     const sink = this.#plan.json ? this.#jsonSink(job.item.arg) : this.#textSink(job.item.arg);
+    this.#spool.mustOverflow = () => !job.hasBegun;
     await new Promise<void>((resolve) => {
       this.#spool.whenFull(resolve);
       void job.ended.then(() => resolve());
@@ -208,6 +213,7 @@ export class MapBatch {
     }
     job.output.discard();
     await job.ended;
+    this.#spool.mustOverflow = () => false;
   }
 
   /** Prints output at once, as text. `#print` passes a job's output on only when it is the job's turn. */

@@ -1,7 +1,7 @@
 import { closeSync, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { systemCodeOf } from '../../../base/errors.ts';
+import { MeshError, systemCodeOf } from '../../../base/errors.ts';
 import { HeadTail } from '../../../base/head-tail.ts';
 import { GIB, KIB, MIB } from '../../../base/units.ts';
 
@@ -11,6 +11,8 @@ export interface SpoolLimits {
 }
 
 const LIMITS: SpoolLimits = { memoryBytesMax: 16 * MIB, fileBytesMax: 2 * GIB };
+/** If the disk is full and the jobs can't wait, memory takes this many times its usual bound. */
+const OVERFLOW_FACTOR = 32;
 const BLOCK_BYTES = 64 * KIB;
 
 type Write = (bytes: Uint8Array) => void | Promise<void>;
@@ -18,22 +20,26 @@ type Piece =
   | { readonly kind: 'memory'; readonly bytes: Uint8Array }
   | { readonly kind: 'block'; readonly block: number; readonly size: number };
 
-/** Keeps output of `map`'s jobs until it is printed, in memory or a temporary file. If both are full, the jobs wait. */
+/**
+ * Keeps output of `map`'s jobs until it is printed, in memory or a temporary file. If both are full, the jobs wait. They
+ * can't while the job that is printed next has not begun, since it may need their slots: then the spool overflows.
+ */
 export class Spool {
+  /** Whether the job that is printed next has not begun. Call `wake` when that becomes so. */
+  mustOverflow: () => boolean = () => false;
   readonly #limits: SpoolLimits;
   #memoryBytes = 0;
   #file: { readonly folder: string; readonly fd: number } | null = null;
   #blocks = 0;
   readonly #freeBlocks: number[] = [];
-  /** Less than `fileBytesMax` allows once the disk is full. */
-  #blocksMax: number;
+  /** How many blocks the disk takes, once it has been full. */
+  #blocksMax = Number.POSITIVE_INFINITY;
   #full = false;
   #waiting: (() => void)[] = [];
   #onFull: () => void = () => undefined;
 
   constructor(limits: SpoolLimits = LIMITS) {
     this.#limits = limits;
-    this.#blocksMax = Math.floor(limits.fileBytesMax / BLOCK_BYTES);
   }
 
   /** Calls `listener` when there is no room for an output; at once if that is so already. Replaces earlier listeners. */
@@ -47,24 +53,34 @@ export class Spool {
     return this.#full;
   }
 
-  /** Counts bytes that are kept in memory. @returns false if they would exceed the bound */
-  takeMemory(bytes: number): boolean {
-    if (this.#memoryBytes + bytes > this.#limits.memoryBytesMax) return false;
-    this.#memoryBytes += bytes;
-    return true;
+  /** Keeps at most BLOCK_BYTES. @returns null if there is no room */
+  keep(bytes: Uint8Array): Piece | null {
+    const { memoryBytesMax, fileBytesMax } = this.#limits;
+    const piece = this.#inMemory(bytes, memoryBytesMax) ?? this.#inFile(bytes, fileBytesMax / BLOCK_BYTES);
+    if (piece !== null) return piece;
+    this.#full = true;
+    this.#onFull();
+    if (!this.mustOverflow()) return null;
+    return this.#inFile(bytes, this.#blocksMax) ?? this.#inMemory(bytes, OVERFLOW_FACTOR * memoryBytesMax);
+  }
+
+  #inMemory(bytes: Uint8Array, bytesMax: number): Piece | null {
+    if (this.#memoryBytes + bytes.byteLength > bytesMax) return null;
+    this.#memoryBytes += bytes.byteLength;
+    return { kind: 'memory', bytes };
   }
 
   /** Also wakes outputs that wait for room. */
-  freeMemory(bytes: number): void {
-    this.#memoryBytes -= bytes;
+  free(piece: Piece): void {
+    if (piece.kind === 'memory') this.#memoryBytes -= piece.bytes.byteLength;
+    else this.#freeBlocks.push(piece.block);
     this.#full = false;
     this.wake();
   }
 
-  /** Writes at most BLOCK_BYTES to a free block. @returns its number, or null if there is no room */
-  writeBlock(bytes: Uint8Array): number | null {
-    const block = this.#freeBlocks.pop() ?? (this.#blocks < this.#blocksMax ? this.#blocks : null);
-    if (block === null) return this.#reportFull();
+  #inFile(bytes: Uint8Array, blocksMax: number): Piece | null {
+    const block = this.#freeBlocks.pop() ?? (this.#blocks < Math.min(blocksMax, this.#blocksMax) ? this.#blocks : null);
+    if (block === null) return null;
     try {
       const { fd } = (this.#file ??= openFile());
       for (let at = 0; at < bytes.byteLength;)
@@ -73,34 +89,23 @@ export class Spool {
       if (block < this.#blocks) this.#freeBlocks.push(block);
       if (!['ENOSPC', 'EDQUOT', 'EFBIG'].includes(systemCodeOf(error))) throw error;
       this.#blocksMax = this.#blocks;
-      return this.#reportFull();
+      return null;
     }
     if (block === this.#blocks) this.#blocks += 1;
-    return block;
+    return { kind: 'block', block, size: bytes.byteLength };
   }
 
-  #reportFull(): null {
-    this.#full = true;
-    this.#onFull();
-    return null;
-  }
-
-  readBlock(block: number, size: number): Uint8Array {
-    const bytes = Buffer.alloc(size);
-    if (this.#file !== null) readSync(this.#file.fd, bytes, 0, size, block * BLOCK_BYTES);
+  read(piece: Piece): Uint8Array {
+    if (piece.kind === 'memory') return piece.bytes;
+    const bytes = Buffer.alloc(piece.size);
+    if (this.#file !== null) readSync(this.#file.fd, bytes, 0, piece.size, piece.block * BLOCK_BYTES);
     return bytes;
   }
 
-  /** Also wakes outputs that wait for room. */
-  freeBlock(block: number): void {
-    this.#freeBlocks.push(block);
-    this.#full = false;
-    this.wake();
-  }
-
-  /** Settles when there may be room again. */
+  /** Settles when there may be room again. Rejects if an overflow has found none, since waiting might never end. */
   room(): Promise<void> {
-    return new Promise((resolve) => this.#waiting.push(resolve));
+    if (!this.mustOverflow()) return new Promise((resolve) => this.#waiting.push(resolve));
+    return Promise.reject(new MeshError('io', `it was ended, since its output has no room in ${tmpdir()}: set TMPDIR`));
   }
 
   /** Ends every wait of `room`. Those that waited try again. */
@@ -180,13 +185,9 @@ export class HeldOutput {
 
   /** Moves the buffer to the spool's memory or file. @returns false if there is no room */
   #moveToSpool(): boolean {
-    const bytes = this.#buffer.parts().head;
-    if (this.#spool.takeMemory(bytes.byteLength)) this.#pieces.push({ kind: 'memory', bytes });
-    else {
-      const block = this.#spool.writeBlock(bytes);
-      if (block === null) return false;
-      this.#pieces.push({ kind: 'block', block, size: bytes.byteLength });
-    }
+    const piece = this.#spool.keep(this.#buffer.parts().head);
+    if (piece === null) return false;
+    this.#pieces.push(piece);
     this.#buffer = new HeadTail(BLOCK_BYTES, 0);
     return true;
   }
@@ -211,25 +212,20 @@ export class HeldOutput {
     this.#buffer = new HeadTail(BLOCK_BYTES, 0);
     for (const [index, piece] of pieces.entries()) {
       try {
-        await write(piece.kind === 'memory' ? piece.bytes : this.#spool.readBlock(piece.block, piece.size));
+        await write(this.#spool.read(piece));
       } catch (error) {
-        for (const rest of pieces.slice(index)) this.#freePiece(rest);
+        for (const rest of pieces.slice(index)) this.#spool.free(rest);
         throw error;
       }
-      this.#freePiece(piece);
+      this.#spool.free(piece);
     }
     if (last.byteLength > 0) await write(last);
-  }
-
-  #freePiece(piece: Piece): void {
-    if (piece.kind === 'memory') this.#spool.freeMemory(piece.bytes.byteLength);
-    else this.#spool.freeBlock(piece.block);
   }
 
   /** Drops what was kept, and all that comes later. */
   discard(): void {
     this.#discarded = true;
-    for (const piece of this.#pieces) this.#freePiece(piece);
+    for (const piece of this.#pieces) this.#spool.free(piece);
     this.#pieces = [];
     this.#buffer = new HeadTail(BLOCK_BYTES, 0);
     this.#spool.wake();

@@ -218,6 +218,7 @@ describe('memory', () => {
     const done = batch.run();
     await until('all are under way', () => api.jobs.length === 3);
     const [first, second, third] = api.jobs as [FakeJob, FakeJob, FakeJob];
+    first.run();
     let thirdTaken = false;
     const big = Buffer.alloc(600 * KIB, '3');
     void Promise.resolve(third.stdout(big)).then(() => (thirdTaken = true));
@@ -235,6 +236,24 @@ describe('memory', () => {
     expect(printed.stdout).toBe(`${'1'.repeat(500 * KIB)}end12${'3'.repeat(600 * KIB)}`);
     expect(readdirSync(folder)).toEqual([]);
   });
+
+  test.each(['has never begun', 'goes back to the queue'])(
+    'a full spool frees slots for a job that %s',
+    async (how) => {
+      const batch = batchOf(numbers(2), {}, new Spool({ memoryBytesMax: 64 * KIB, fileBytesMax: 128 * KIB }));
+      const done = batch.run();
+      await until('all are under way', () => api.jobs.length === 2);
+      const [first, second] = api.jobs as [FakeJob, FakeJob];
+      if (how !== 'has never begun') first.run();
+      const taken = second.stdout(Buffer.alloc(600 * KIB, '2'));
+      first.event({ kind: 'state', state: 'queued', node: null, detail: '' });
+      await taken;
+      second.end();
+      first.stdout('1');
+      first.end();
+      expect([await done, printed.stdout]).toEqual([0, `1${'2'.repeat(600 * KIB)}`]);
+    },
+  );
 });
 
 describe('--halt', () => {
