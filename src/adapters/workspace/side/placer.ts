@@ -24,7 +24,7 @@ import { ifThere, UNSEEN } from '../../../host/if-there.ts';
 import { type Entry, type FileEntry, FOLDER_MODE_BITS, type FolderEntry } from '../../../wire/entry.ts';
 import type { Placed, Placing } from '../../../wire/tree-calls.ts';
 import { folderOf, nameOf } from '../../../wire/tree-path.ts';
-import { pathOf } from '../files/byte-files.ts';
+import { isTemporary, pathOf } from '../files/byte-files.ts';
 import { hashing, isDiskFull, openRegular, withReadable } from '../files/file-content.ts';
 import { freshStat } from '../files/fresh-stat.ts';
 import { copyWithHoles, writeFileWithHoles, writeWithHoles } from '../files/holes.ts';
@@ -209,7 +209,7 @@ export class Placer {
 
   /** Moves a finished file to the spot. @returns how it was before anybody could write to it; null after a race */
   #moveIn(ready: string, spot: Spot, entry: FileEntry, made: Stats): Stats | null {
-    const swapIn = (): void => this.#options.receipts.witnessed(ready, () => this.#swapIn(ready, spot, entry));
+    const swapIn = (): void => this.#swapInWitnessed(ready, spot, entry);
     // Where another disk shows beforehand, the file's place is not left empty while the new one is copied.
     const isSameDisk = spot.stat === undefined || spot.stat.dev === made.dev;
     if (isSameDisk && ifThere(swapIn, [OTHER_DISK]) !== null) return made;
@@ -220,10 +220,16 @@ export class Placer {
     // Somebody may have saved the file while the copy was made.
     const now = { ...spot, stat: freshStat(spot.where) };
     if (now.stat !== undefined && !this.#isAsSeen(now, entry)) return null;
-    // A file in the project is no witness, since people may move or remove it.
-    this.#options.receipts.mark('doubt');
-    this.#swapIn(near, now, entry);
+    this.#swapInWitnessed(near, now, entry);
     return copied;
+  }
+
+  /** A temporary file in the project is no witness, since people may move or remove it. */
+  #swapInWitnessed(ready: string | Buffer, spot: Spot, entry: FileEntry): void {
+    const { receipts } = this.#options;
+    if (!isTemporary(String(ready))) return receipts.witnessed(String(ready), () => this.#swapIn(ready, spot, entry));
+    receipts.mark('doubt');
+    this.#swapIn(ready, spot, entry);
   }
 
   /**
@@ -299,7 +305,7 @@ export class Placer {
 
   /** Gives the entry's twin a name among the staged files. Null if there is none, or the path is that file already. */
   #secondNameOfTwin(path: string, entry: FileEntry): string | null {
-    const { folders, memory, staged, owner } = this.#options;
+    const { folders, memory, staged, owner, displaced } = this.#options;
     const where = entry.twin === undefined ? null : folders.find(entry.twin);
     const stat = where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
     if (entry.twin === undefined || where === null || stat?.isFile() !== true) return null;
@@ -308,7 +314,14 @@ export class Placer {
       hashOfEntry(memory.known(entry.twin, stat)) === entry.hash || timeUsOf(where, stat) === entry.timeUs;
     if (!isMeant) return null;
     const name = staged();
-    if (ifThere(() => linkSync(where, name), [...NO_LINKS, OTHER_DISK]) === null) copyWithHoles(where, name);
+    const root = folders.enter('') ?? '';
+    const isLinked = (to: string | Buffer): boolean =>
+      ifThere(() => linkSync(folders.find(entry.twin ?? '') ?? '', to), [...NO_LINKS, OTHER_DISK, 'EACCES']) !== null;
+    if (isLinked(name)) return name;
+    // Staged files may lie on another disk. The root stays open while other folders are entered.
+    const near = displaced.temporaryBeside('', at(root, ''));
+    if (isLinked(near)) return near.toString();
+    copyWithHoles(folders.find(entry.twin) ?? '', name);
     return name;
   }
 
