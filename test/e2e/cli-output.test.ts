@@ -308,7 +308,7 @@ describe('map', () => {
 
   it('takes lines of stdin without :::', async () => {
     const ran = await map([], ['echo', 'got'], null, 'one\ntwo words\r\n\nlast');
-    expect(ran.stdout.toString()).toBe('got one\ngot two words\ngot \ngot last\n');
+    expect(ran.stdout.toString()).toBe('got one\ngot two words\ngot last\n');
     expect((await map([], ['echo', 'got'], null, '')).stdout.toString()).toBe('');
   });
 

@@ -107,8 +107,6 @@ describe('short items of a batch go in groups', () => {
   it.each(['desk', 'peer'])('and each runs once although the daemon of %s crashes', async (name) => {
     const { running, idOfSlow, ran, open } = mapWithSlow(30);
     await idOfSlow();
-    // An item that still waits for a slot is refused while its node is away.
-    if (name === 'peer') await until('all have begun', () => ran().length === COUNT);
     await mesh.node(name).crash();
     await mesh.node(name).up();
     open();
