@@ -11,7 +11,7 @@ const MAY_DESTROY: Record<string, string> = {
   "a project's files, for `Side.place` and `Side.clear`":
     'side/placer side/rewriter side/displaced side/folder-side files/tree-folders',
   "a project's files, which they only move to a name that is free": 'side/renamer old-origins/placing',
-  'what is in `.git`, by the rules of git': 'repository/* git/index-file',
+  'what is in `.git`, by the rules of git': 'repository/* git/index-file git/node-entries',
   'whole trees, by the limits of their node': 'trees/trees',
   'mirrors, which are copies of trees on older nodes': 'old-executors/*',
   'records, contents and staged files in MESHWORK_HOME': `origin-operations executor-operations files/stored-map

@@ -24,7 +24,12 @@ const WITHHELD = '.env id_rsa tests/a.key private/p app/p.csv app/.env conf/note
 const RULE_FILES = ['.gitignore', '.meshworkignore', 'app/.meshworkignore', '.git/info/exclude'];
 const DEEDS = [
   ...WITHHELD.map((path) => `mkdir -p "$(dirname ${path})"; echo theirs > ${path}; git add -f ${path}`),
-  ...RULE_FILES.flatMap((file) => [`rm ${file}`, `sed -i 1d ${file}`, `echo '!*' >> ${file}`, `ln -sf x ${file}`]),
+  ...RULE_FILES.flatMap((file) => [
+    `rm ${file}`,
+    `sed 1d ${file} > new; mv new ${file}`,
+    `echo '!*' >> ${file}`,
+    `ln -sf x ${file}`,
+  ]),
   ...['app', 'tests'].flatMap((folder) => [
     `echo '!*' > ${folder}/.gitignore`,
     `echo '!*' > ${folder}/.meshworkignore`,
@@ -93,6 +98,6 @@ it('a secret goes along once the user has decided so', async () => {
   await mesh.run(root, ':', { ignored });
   sh(root, 'chmod 644 .env');
   mesh.secrets = { '.env': 'send' };
-  const { stdout } = await mesh.run(root, 'cat .env; stat -c %a .env', { ignored });
-  expect([stdout, sh(root, 'stat -c %a .env').stdout]).toEqual(['PRIVATE\n600\n', '644\n']);
+  const { stdout } = await mesh.run(root, 'cat .env; ls -l .env | cut -c-10', { ignored });
+  expect([stdout, sh(root, 'ls -l .env | cut -c-10').stdout]).toEqual(['PRIVATE\n-rw-------\n', '-rw-r--r--\n']);
 });
