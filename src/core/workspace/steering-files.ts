@@ -5,8 +5,10 @@
 
 const anyOf = (words: string): string => words.trim().split(/\s+/).join('|');
 
+/** Release notes, files that only name other files, and what builds and test runs write. */
 const HARMLESS = new RegExp(
   String.raw`^\.(?:${anyOf(String.raw`changeset changes snapshots sqlx benchmarks gitmodules (?:git)?keep
+    deps libs (?:ts)?buildinfo nyc_output hypothesis (?:pytest|mypy|ruff)_cache
     (?:git|meshwork|docker|npm|prettier|eslint)ignore env(?:\.(?:example|sample|template))? terraform\.lock\.hcl`)})$`,
 );
 const STEERING_ENDING = new RegExp(
@@ -15,6 +17,7 @@ const STEERING_ENDING = new RegExp(
 );
 const STEERING_NAME = /(?:rc|rules|init|config|profile|settings|ignore|attributes|versions?)(?:[.-]local)?$/;
 const STEERING_FOLDER = /(?:hooks|rules|prompts|instructions|skills|commands|agents|scripts)\//;
+const IN_DATA_FOLDER = /^\.(?:data|cache|te?mp|out(?:put)?|results?|reports?|logs?)\/[^.]+\.(?:json|xml|txt)$/;
 const DATA_NAME = /stamp|\.(?:log|[ct]sv|jsonl|ndjson|out|lock|sum|pid|done|d)$/;
 /** A line that begins a script, a section, an object, an option or a setting. */
 const STEERING_LINE =
@@ -31,7 +34,7 @@ export function fromDotName(path: string): string | null {
 /** Judges a source by its path. With `content`, it has to be read: see `readsLikeSettings`. */
 export function judgeSteering(path: string): 'steers' | 'content' | 'plain' {
   const rest = fromDotName(path);
-  if (rest === null) return 'plain';
+  if (rest === null || IN_DATA_FOLDER.test(rest)) return 'plain';
   if (STEERING_ENDING.test(rest)) return 'steers';
   if (DATA_NAME.test(rest)) return 'plain';
   return STEERING_NAME.test(rest) || STEERING_FOLDER.test(rest) ? 'steers' : 'content';

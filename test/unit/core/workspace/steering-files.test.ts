@@ -7,12 +7,15 @@ it.each([
   ...each(
     'steers',
     `.cargo/config .cargo/config.toml a/.NVIM.lua .github/hooks/x .github/copilot-instructions.md .npmrc .clinerules
-    .gdbinit .gitattributes .cursorignore .tool-versions .roo/rules/a.txt .changeset/.hidden/a.json .yarn/plugins/a.cjs`,
+    .gdbinit .gitattributes .cursorignore .tool-versions .roo/rules/a.txt .changeset/.hidden/a.json .yarn/plugins/a.cjs
+    .cache/run.sh .data/config.toml .unheard-of/a.json`,
   ),
   ...each('content', '.built .coverage .data/a.bin .unheard-of .rspec'),
   ...each(
     'plain',
-    'config.toml a.b/c.json .changeset/a.md .gitignore a/.gitkeep .env.example .stamps/init .runs/a.csv',
+    `config.toml a.b/c.json .changeset/a.md .gitignore a/.gitkeep .env.example .stamps/init .runs/a.csv
+    src/.deps/a.Po .libs/a.la .nyc_output/a.json html/.buildinfo .tsbuildinfo .pytest_cache/README.md
+    .data/out.json .cache/a/b.json .results/junit.xml .tmp/report.txt`,
   ),
 ])('judges %s as %s', (path, verdict) => {
   expect(judgeSteering(path)).toBe(verdict);
