@@ -20,8 +20,10 @@ describe('an entry of the index from a node', () => {
     await p.here.only('echo A=PRIVATE > .env');
     await p.must('secrets', 'skip', '.env');
     const { notices } = await there(p, 'cp .env.example .env; git add -f .env');
-    expect(notices).toContainEqual(expect.stringMatching(/added to git's index .*: \.env; "git rm --cached"/));
+    expect(notices).toContainEqual(expect.stringMatching(/added to git's index .*: \.env; /));
     expect(await privateThere(p)).toBe('');
+    const advice = /`(git rm .*) FILE`/.exec(notices.join('\n'))?.[1];
+    expect(await p.here.only(`${advice} .env >/dev/null; git ls-files .env; cat .env`)).toBe('A=PRIVATE\n');
     await p.here.only('git add -f .env');
     expect(await privateThere(p)).toBe('');
   });

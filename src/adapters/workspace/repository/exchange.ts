@@ -357,7 +357,7 @@ export class Exchange {
     const staying = paths.filter((path) => isWithin(foldedPath(below(this.folder, path)), tops) && isHere(path));
     noteNodeEntries(places, [...staying, ...paths.filter((path) => judgeSecret(path, true) !== 'plain')]);
     const names = staying.slice(0, REFUSED_SHOWN_MAX).map((path) => shownPath(below(this.folder, path)));
-    const remedy = '"git rm --cached" takes it out again, before a commit here takes in your version';
+    const remedy = '`git rm -f --cached FILE` takes it out again, before a commit here takes in your version';
     if (names.length > 0)
       tell(`${nodeName} added to git's index what still stays here: ${names.join(', ')}; ${remedy}`);
   }
