@@ -115,9 +115,10 @@ export class OriginPorts {
     };
   }
 
-  /** Whether this port here leads to the same port of that node. */
+  /** Whether this port here leads to a job at the same port of that node. On one machine, the job itself holds it. */
   leadsTo(node: NodeId, port: number): boolean {
-    return [...this.#jobs.values()].some((one) => one.node === node && one.opened.get(port)?.port === port);
+    const ports = [...this.#jobs.values()].flatMap((one) => (one.node === node && one.opened.get(port)) || []);
+    return ports.some((here) => here.port === port || this.#tunnels.linkTo(node)?.isHere === true);
   }
 
   /** Answers the request `ports`. @throws MeshError `bad_argument` if the port to close is not open */

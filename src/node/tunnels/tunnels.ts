@@ -13,7 +13,7 @@ const TUNNELS_MAX = 512;
 /** How long connections through a port that leads back may go on after the last job of that port has ended. */
 export const LAST_BYTES_MS = 5000;
 
-export type TunnelLink = Pick<Peer, 'mux' | 'send' | 'protocol'>;
+export type TunnelLink = Pick<Peer, 'mux' | 'send' | 'protocol'> & Partial<Pick<Peer, 'isHere'>>;
 
 /** Where a connection leads: to a port of localhost on another node, for one job. */
 export interface Destination {

@@ -1,0 +1,28 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
+import { expect, it, onTestFinished } from 'vitest';
+import type { JobId, NodeId } from '../../../../src/base/ids.ts';
+import { silentLogger as log } from '../../../../src/base/log.ts';
+import { OriginPorts } from '../../../../src/node/tunnels/origin-ports.ts';
+import { type TunnelLink, Tunnels } from '../../../../src/node/tunnels/tunnels.ts';
+import type { StreamMux } from '../../../../src/wire/stream-mux.ts';
+
+it.each([true, false])(
+  "a job's port that is taken here is the job's own if its node is here, too: %s",
+  async (isHere) => {
+    const server = createServer().listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const { port } = server.address() as AddressInfo;
+    const link: TunnelLink = { protocol: 4, isHere, send: () => true, mux: {} as StreamMux };
+    const ports = new OriginPorts(new Tunnels({ log, link: () => link, admit: () => null }), log);
+    onTestFinished(() => {
+      ports.stop();
+      server.close();
+    });
+    const [node, job] = ['tower' as NodeId, 'job' as JobId];
+    ports.watch({ job, attempt: 1, node, name: 'tower', comeHere: true, back: [], tell: () => undefined });
+    await ports.receive(node, { t: 'port.list', jobs: [{ job, attempt: 1, back: [], listens: [port] }] });
+    expect(ports.leadsTo(node, port)).toBe(isHere);
+    expect(ports.leadsTo('another' as NodeId, port)).toBe(false);
+  },
+);
