@@ -130,13 +130,8 @@ export class AttemptWatch {
     const { place: at, cancelDeadlineMs } = sent.state;
     const startedAtMs = sent.state.startedAtMs ?? nowMs;
     if (cancelDeadlineMs === null) {
-      const state = {
-        kind: 'running',
-        place: at,
-        startedAtMs,
-        ...(!message.running && { hasEndedAway: true }),
-      } as const;
-      return this.#ledger.move(sent.job, state, `runs on ${at.name}`);
+      const away = message.running ? {} : { hasEndedAway: true };
+      return this.#ledger.move(sent.job, { kind: 'running', place: at, startedAtMs, ...away }, `runs on ${at.name}`);
     }
     const deadlineMs = nowMs + this.#ledger.timings.cancelMs;
     const detail = `is being ended on ${at.name}`;

@@ -15,14 +15,7 @@ import type { Runner } from '../../ports/runner.ts';
 import { SHOWN_COMMAND_CHARS_MAX, type JobRecord } from '../../wire/job-record.ts';
 import { err, ok, type Result } from '../../base/result.ts';
 import { type AttemptSpec, type Command, executionOf } from '../../wire/job-spec.ts';
-import {
-  emptyResult,
-  type ItemEnd,
-  type JobMessage,
-  type JobMessageOf,
-  type Reason,
-  type RunResult,
-} from '../../wire/jobs.ts';
+import { emptyResult, type ItemEnd, type JobMessage, type JobMessageOf, type RunResult } from '../../wire/jobs.ts';
 import type { AttemptEntry } from '../../wire/journal-entries.ts';
 import { groupOrder, GroupItems, OUTCOME_CHARS_MAX, textOf } from './groups.ts';
 import { recordOfAttempts } from './job-end.ts';
@@ -335,7 +328,7 @@ export class ExecutorService implements ExecutorJobs {
     const link = this.#options.origin(from);
     const later: ExecutorEffect[] = [];
     this.#held.set(attemptName(start), later);
-    const run = (applied: Result<Required<Applied>, string>, code: Reason['code'] = 'other'): void =>
+    const run = (applied: Result<Required<Applied>, string>, code: 'other' | 'denied' = 'other'): void =>
       this.#pulse.whenAnswered((answers) => {
         this.#held.delete(attemptName(start));
         const obstacle = !applied.ok ? applied.error : answers ? this.#run(effect, link, applied.value) : RUNNER_SILENT;

@@ -55,10 +55,8 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
   if (!looked.ok) return looked;
   const look = looked.value;
   store.repositories = look.repositories;
-  const { builds, ignoredFolders, settings, compiles, installed, last } = summaryOf(
-    look,
-    bytesOfText(scan.project.root),
-  );
+  const root = bytesOfText(scan.project.root);
+  const { builds, ignoredFolders, settings, compiles, installed, last } = summaryOf(look, root);
   const lacksOf = (agreed: Entries, revision: number, rests: string | null): Lacks => {
     const [inputs, known] = [JSON.stringify([budget, revision, rests]), last.get(agreed)];
     if (known?.inputs === inputs) return known.lacks;
@@ -146,14 +144,8 @@ function summaryOf(look: LookHere, root: string): Summary {
     .toSorted((one, other) => one.isTest - other.isTest || one.depth - other.depth)
     .slice(0, SETTINGS_MAX)
     .map(({ path }) => textOfBytes(`${root}/${path}`));
-  const summary = {
-    builds,
-    ignoredFolders,
-    settings,
-    installed,
-    compiles: compiles || builds.size > 0,
-    last: new WeakMap(),
-  };
+  compiles ||= builds.size > 0;
+  const summary = { builds, ignoredFolders, settings, installed, compiles, last: new WeakMap() };
   summaries.set(entries, summary);
   return summary;
 }
