@@ -156,11 +156,7 @@ export class LocalNode {
       memoryOf: (attempt) => this.#executors.memory.now(attempt),
     });
     const basis = { rules: TOOL_RULES, random, historyOf: options.history.of };
-    this.#explain = new ExplainService(
-      this.#origin,
-      basis,
-      (to, message) => this.#jobLinks.executor(to)?.send(message) ?? false,
-    );
+    this.#explain = new ExplainService(this.#origin, basis, (to, message) => this.#origins.send(to, message));
     this.#executors = this.#newExecutorService();
     this.#jobs = this.#newMeshJobs();
     this.#leavings = this.#newLeavings();
@@ -485,7 +481,7 @@ export class LocalNode {
       executor: this.#executor,
       origin: this.#jobLinks.origin,
       runner: () => this.#runner.runner,
-      check: (from, reserve) => checkJob(check, from, reserve),
+      check: (from, reserve) => checkJob(check, from, reserve, this.#jobLinks.origin(from)),
       workspaces: this.#projects.sessions,
       ports: this.#ports.executor,
       attempts: AttemptJournal.open(home.executorJournal, bounds, log),

@@ -151,16 +151,13 @@ export function variablesThere(
 ): Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first'> {
   const there = (value: string): string => (tree === null ? value : translated(value, roots, tree));
   const moved = Object.entries(inProject).map(([name, value]) => [name, there(value)]);
-  const variables = byKindOfName({ ...everywhere, ...Object.fromEntries(moved) });
-  return path.length === 0 ? variables : { ...variables, path_first: path.map(there) };
-}
-
-/** Sets the variables apart whose names only `odd_env` allows. */
-export function byKindOfName(variables: ClientEnvironment): Pick<AttemptSpec, 'env' | 'odd_env'> {
-  const all = Object.entries(variables);
+  const all: [string, string][] = Object.entries({ ...everywhere, ...Object.fromEntries(moved) });
   const odd = all.filter(([name]) => !ENV_NAME.test(name));
-  const env = Object.fromEntries(all.filter(([name]) => ENV_NAME.test(name)));
-  return odd.length === 0 ? { env } : { env, odd_env: Object.fromEntries(odd) };
+  return {
+    env: Object.fromEntries(all.filter(([name]) => ENV_NAME.test(name))),
+    ...(odd.length > 0 && { odd_env: Object.fromEntries(odd) }),
+    ...(path.length > 0 && { path_first: path.map(there) }),
+  };
 }
 
 const NAMES_SHOWN_MAX = 5;

@@ -12,6 +12,8 @@ export interface UserSettings {
    * @param value absent where only hashes are compared
    */
   readonly counts: (key: string, words: readonly string[], value?: string) => boolean;
+  /** The keys that nodes of protocol 3 compare, if that is not all of them. */
+  readonly olderKeys?: RegExp;
 }
 
 const pairs = (pattern: RegExp) => (text: string) =>
@@ -33,7 +35,8 @@ export const withoutComments = (xml: string): string => xml.replaceAll(/<!--[^]*
 const NO_RESULT = new RegExp(
   `(?:^|[^a-z])(?:${`registry registries mirror proxy noproxy timeout retry retries maxsockets concurrency concurrent jobs
     ssl tls ca cafile cert certfile keyfile keyring trusted auth username login email author cache store
-    nodedir tmp color colors progress loglevel logs fund notifier telemetry`.replaceAll(/\s+/g, '|')})(?![a-z])`,
+    nodedir disturl binary-site global-dir global-bin-dir tmp unicode color colors
+    progress loglevel logs fund notifier telemetry`.replaceAll(/\s+/g, '|')})(?![a-z])`,
 );
 /** Makes the rule that all keys count, but for those and the given ones. */
 const allBut =
@@ -47,6 +50,7 @@ const OF_A_LOGIN = /(?:user(?:name)?|login|key)$/i;
 export const CARGO_SETTINGS: UserSettings = {
   places: ['~/.cargo/config.toml', '~/.cargo/config', '$CARGO_HOME/config.toml', '$CARGO_HOME/config'],
   form: 'toml',
+  olderKeys: /^(?:build\.(?:rust|target|build-dir)|alias|target|source|env|profile|pat[ch]|unstable|resolver|include)/,
   counts: (key, words) => {
     const [section = '', name = ''] = key.split('.');
     if (section === 'alias' || section === 'target') return name.startsWith('cfg(') || words.includes(name);
@@ -65,6 +69,7 @@ const OF_SAVING = /^(?:save|omit-lockfile-)/;
 export const NPM_SETTINGS: UserSettings = {
   places: ['~/.npmrc', '$NPM_CONFIG_USERCONFIG', '$npm_config_userconfig'],
   form: assignments,
+  olderKeys: /^(?:script-shell|node-options|shell-emulator|enable-pre-post-scripts)$/,
   counts: (key, words) =>
     OF_SAVING.test(key) ? words.some((word) => /^(?:i|install|add|up\w*)$/.test(word)) : npmCounts(key),
 };
@@ -78,6 +83,7 @@ const GRADLE_HARMLESS =
 export const GRADLE_SETTINGS: UserSettings = {
   places: ['~/.gradle/gradle.properties', '$GRADLE_USER_HOME/gradle.properties'],
   form: assignments,
+  olderKeys: /^(?!org\.gradle|kotlin\.daemon)[\w.-]+$/,
   // The arguments of a daemon's JVM mostly give it memory, but may set properties.
   counts: (key, _, value = '-D') =>
     key.endsWith('.jvmargs')
@@ -90,6 +96,7 @@ export const MAVEN_SETTINGS: UserSettings = {
   places: ['~/.m2/settings.xml'],
   form: (text) =>
     pairs(/<(?<key>[\w.-]+)>(?<value>[^<]*)<\/\1>/g)(withoutComments(text).replaceAll(MAVEN_HARMLESS, '')),
+  olderKeys: /^(?!(?:offline|\w*[pP]lugin(?:Group|Registry)|active\w+|jdk|name|value|family|arch|exists|missing)$)/,
   counts: (key) => key !== 'interactiveMode' && !OF_A_LOGIN.test(key),
 };
 

@@ -11,6 +11,7 @@ import type { LoginEnvironment } from '../../ports/system.ts';
 import type { Requirements } from '../../wire/job-spec.ts';
 import { type JobMessageOf, type Reason, REASON_CHARS_MAX } from '../../wire/jobs.ts';
 import { groupRefusals } from './groups.ts';
+import { isBeforeProtocol4 } from '../../wire/version.ts';
 import type { Verdict } from './service-options.ts';
 import type { Config } from '../runtime/config-schema.ts';
 import { maySet } from '../runtime/job-environment.ts';
@@ -37,6 +38,7 @@ export async function checkJob(
   context: JobCheckContext,
   from: NodeId,
   reserve: JobMessageOf<'job.reserve'>,
+  link: { readonly protocol?: number } | null = null,
 ): Promise<Verdict> {
   const reasons: Reason[] = [];
   const own = from === context.self();
@@ -69,10 +71,8 @@ export async function checkJob(
     if (required.includes(tool)) reasons.push({ code: 'capability', text: `${why} (tool:${tool} is required)` });
     else reasons.push({ code: 'tool_missing', text: `${why}, which the command runs` });
   }
-  const differs = await otherSettings(reserve.settings ?? [], {
-    env: context.login.env,
-    machine: context.probe.facts(),
-  });
+  const reader = { env: context.login.env, machine: context.probe.facts(), isForOlder: isBeforeProtocol4(link) };
+  const differs = await otherSettings(reserve.settings ?? [], reader);
   if (!reserve.explicit) reasons.push(...differs.map((text) => reasonOf('tool_version', text)));
   const found = {
     toolsFound,

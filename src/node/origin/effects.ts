@@ -10,6 +10,7 @@ import type { JobRecord } from '../../wire/job-record.ts';
 import { executionOf, type JobContext } from '../../wire/job-spec.ts';
 import { type ItemEnd, type JobMessage, type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../wire/jobs.ts';
 import { STREAM_WINDOW_BYTES } from '../../wire/stream-mux.ts';
+import { isBeforeProtocol4 } from '../../wire/version.ts';
 import { awayText, backText, endedByDown } from '../api/node-down.ts';
 import { runObjectOf } from '../api/run-object.ts';
 import { takeLateNews, timeHereOf } from './earlier-jobs.ts';
@@ -39,6 +40,7 @@ import type { Returned } from '../projects/job-ends.ts';
 import { StandingNotices } from '../projects/standing-notices.ts';
 import { oddNamesLost } from './environment-passing.ts';
 import { isAboutWayBack, knowsContext, withoutContext } from '../runtime/job-context.ts';
+import { settingsForOlder } from '../runtime/user-settings.ts';
 import { nowMs } from '../runtime/core-loop.ts';
 
 /** How many acknowledgements per node are repeated. Fewer than this can be lost with one link. */
@@ -71,7 +73,7 @@ export class OriginEffects {
   carryOut(effect: OriginEffect): void {
     switch (effect.kind) {
       case 'send':
-        return this.#sendIfLinked(effect.to, this.#completed(effect));
+        return void this.send(effect.to, effect.message);
       case 'sync': {
         const { job, attempt, place } = effect;
         const kept = this.#options.jobs.get(job);
@@ -184,7 +186,7 @@ export class OriginEffects {
   /** Tells the executor that a foreground job goes on in the background, and closes the front's streams. */
   detach(kept: KeptJob): void {
     const sent = sentOf(kept);
-    if (sent !== null) this.#sendIfLinked(sent.node, { t: 'job.detach', job: kept.job, attempt: sent.attempt });
+    if (sent !== null) this.send(sent.node, { t: 'job.detach', job: kept.job, attempt: sent.attempt });
     this.letReaderGo(kept);
   }
 
@@ -554,7 +556,7 @@ export class OriginEffects {
   /** Lets the executor forget the attempt, and remembers that for `repeatAcks`. */
   #ack(node: NodeId, job: JobId, attempt: number): void {
     this.#acked.set(node, [...(this.#acked.get(node) ?? []), { job, attempt }].slice(-ACKS_MAX));
-    this.#sendIfLinked(node, { t: 'job.ack', job, attempt });
+    this.send(node, { t: 'job.ack', job, attempt });
   }
 
   /** A port here that leads to a job on that very node need not lead back: the command finds the server there. */
@@ -564,24 +566,28 @@ export class OriginEffects {
     return { ...context, ports: { ...context.ports, back } };
   }
 
-  /** A message that cancels a job gets the signal that the job's client has chosen; others stay as they are. */
-  #completed({ to, message }: EffectOf<'send'>): JobMessage {
-    if (message.t === 'job.reserve' && message.context !== undefined && !knowsContext(this.#options.executor(to))) {
-      // Such a node would not get the functions. As it has no programs of their names either, it refuses.
-      const named = Object.keys(namedFunctions(message.command, message.context.functions ?? {}));
-      const tools = [...message.tools, ...named.map((name) => name.slice(0, TOOL_CHARS_MAX))];
-      return { ...message, tools: tools.slice(0, TOOLS_WANTED_MAX) };
-    }
-    if (message.t === 'job.reserve' && message.context?.ports !== undefined)
-      return { ...message, context: this.#contextAt(to, message.context) };
-    const signal = message.t === 'job.cancel' ? this.#options.jobs.get(message.job)?.stopSignal : null;
-    return message.t === 'job.cancel' && signal != null ? { ...message, signal } : message;
+  /** Fits a request for a slot to what that node's release knows, and to the ports that it serves itself. */
+  #reserveAt(node: NodeId, reserve: JobMessageOf<'job.reserve'>): JobMessage {
+    const { command, context, settings } = reserve;
+    const link = this.#options.executor(node);
+    // A node that would not get the functions has no programs of their names either, so it refuses.
+    const named = knowsContext(link) ? [] : Object.keys(namedFunctions(command, context?.functions ?? {}));
+    return {
+      ...reserve,
+      tools: [...reserve.tools, ...named.map((name) => name.slice(0, TOOL_CHARS_MAX))].slice(0, TOOLS_WANTED_MAX),
+      ...(context && { context: this.#contextAt(node, context) }),
+      ...(settings && isBeforeProtocol4(link) && { settings: settings.map(settingsForOlder) }),
+    };
   }
 
-  #sendIfLinked(to: NodeId, message: JobMessage): void {
-    const sent = this.#options.executor(to)?.send(message) ?? false;
-    // A lost message needs no repetition: the scheduler learns that the link is down, and reservations have a deadline.
+  /** A lost message needs no repetition: the scheduler learns that the link is down, and reservations have a deadline. */
+  send(to: NodeId, message: JobMessage): boolean {
+    const signal = message.t === 'job.cancel' ? this.#options.jobs.get(message.job)?.stopSignal : null;
+    const whole =
+      message.t === 'job.reserve' ? this.#reserveAt(to, message) : { ...message, ...(signal && { signal }) };
+    const sent = this.#options.executor(to)?.send(whole) ?? false;
     if (!sent) this.#options.log.debug('not sent: no link', { to, message: message.t });
+    return sent;
   }
 
   /** Undefined if the message comes from another node, or is about an earlier attempt. */

@@ -3,18 +3,11 @@ import { MeshError } from '../../base/errors.ts';
 import type { JobId, NodeId } from '../../base/ids.ts';
 import { namesOf } from '../../base/names.ts';
 import { isLocaleVariable } from '../../core/environment/locales.ts';
-import {
-  byKindOfName,
-  noticesOf,
-  type PassedOn,
-  passOn,
-  type Submitter,
-  variablesThere,
-} from '../../core/environment/passed-on.ts';
+import { noticesOf, type PassedOn, passOn, type Submitter, variablesThere } from '../../core/environment/passed-on.ts';
 import type { SecretDecision } from '../../core/workspace/secret-files.ts';
 import type { LoginEnvironment } from '../../ports/system.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../wire/job-spec.ts';
-import { ODD_ENV_PROTOCOL } from '../../wire/version.ts';
+import { isBeforeProtocol4 } from '../../wire/version.ts';
 import type { SecretDecisions } from '../projects/secret-decisions.ts';
 import type { ProjectService } from '../projects/service.ts';
 import { StandingNotices } from '../projects/standing-notices.ts';
@@ -51,7 +44,7 @@ export interface PassedEnvironment {
 
 /** What to say of a node whose release takes no variables with such names. */
 export function oddNamesLost(link: { readonly protocol?: number }, odd: AttemptSpec['odd_env']): string[] {
-  if (odd === undefined || (link.protocol ?? ODD_ENV_PROTOCOL) >= ODD_ENV_PROTOCOL) return [];
+  if (odd === undefined || !isBeforeProtocol4(link)) return [];
   const names = namesOf(Object.keys(odd));
   return [`runs an older meshwork, so the command did not get your ${names}: install the newest there`];
 }
@@ -90,7 +83,7 @@ export class EnvironmentPassing {
     return {
       notices: this.#standing.dueFor(job, spec.command, root, notices, nowMs()),
       onFailure: [...notices, ...onFailure],
-      everywhere: byKindOfName(passed.everywhere).env,
+      everywhere: variablesThere({ ...passed, inProject: {} }, null).env,
       at: (cwd) => ({
         ...variablesThere(passed, rootOf(cwd)),
         ...(named.length === 0 ? {} : { named_locales: named }),

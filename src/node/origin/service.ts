@@ -392,6 +392,9 @@ export class OriginService implements OriginJobs {
     this.#effects.receive(from, message);
   }
 
+  /** For dry runs, which must ask a node what a real job would ask. */
+  readonly send = (to: NodeId, message: JobMessage): boolean => this.#effects.send(to, message);
+
   /** Tells the scheduler, and repeats acknowledgements that may have been lost with the earlier link. */
   linkUp(node: NodeId): void {
     this.#effects.repeatAcks(node);

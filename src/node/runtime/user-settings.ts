@@ -24,6 +24,8 @@ export interface Reader {
   readonly env: Environment;
   readonly machine: Pick<Facts, 'os' | 'arch'>;
   readonly words: readonly string[];
+  /** Whether the other node speaks protocol 3, and so compares fewer settings. */
+  readonly isForOlder?: boolean;
 }
 
 /** Settings for the machine's own target of Rust count, although no command names it. */
@@ -80,7 +82,17 @@ export async function readSettings(settings: UserSettings, reader: Reader, look:
   const at = texts.findIndex((text) => text !== null);
   const isCut = at >= 0 && (await look.isCut(places[at] ?? ''));
   const hashes = isCut ? new Map([[UNREAD, '']]) : settingsIn(settings, texts[at] ?? '', reader);
-  return { file: settings.places[0], words: [...reader.words], hashes: Object.fromEntries(hashes) };
+  const all = { file: settings.places[0], words: [...reader.words], hashes: Object.fromEntries(hashes) };
+  return reader.isForOlder === true ? settingsForOlder(all) : all;
+}
+
+const settingsNamed = (file: string): UserSettings | undefined =>
+  TOOL_READS.flatMap(({ settings = [] }) => settings).find(({ places }) => places[0] === file);
+
+/** Leaves out the settings that a node of protocol 3 does not read. Each of them would look like a difference. */
+export function settingsForOlder(all: ToolSettings): ToolSettings {
+  const isRead = (key: string): boolean => key === UNREAD || settingsNamed(all.file)?.olderKeys?.test(key) !== false;
+  return { ...all, hashes: Object.fromEntries(Object.entries(all.hashes).filter(([key]) => isRead(key))) };
 }
 
 /** Says for each file in which settings this node differs from a submitter. A file that no entry names is not read. */
@@ -88,7 +100,7 @@ export async function otherSettings(theirs: readonly ToolSettings[], of: Omit<Re
   const look = new FileLook();
   const texts: string[] = [];
   for (const { file, words, hashes } of theirs) {
-    const known = TOOL_READS.flatMap(({ settings = [] }) => settings).find(({ places }) => places[0] === file);
+    const known = settingsNamed(file);
     if (known === undefined) continue;
     const own = (await readSettings(known, { ...of, words }, look)).hashes;
     const keys = Object.keys({ ...hashes, ...own }).filter(

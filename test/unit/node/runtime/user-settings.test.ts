@@ -1,7 +1,12 @@
 import { expect, it } from 'vitest';
 import { readsOf } from '../../../../src/core/policy/tool-reads.ts';
 import { FileLook } from '../../../../src/node/runtime/file-look.ts';
-import { otherSettings, readSettings, settingsIn } from '../../../../src/node/runtime/user-settings.ts';
+import {
+  otherSettings,
+  readSettings,
+  settingsForOlder,
+  settingsIn,
+} from '../../../../src/node/runtime/user-settings.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
@@ -52,6 +57,7 @@ it.each([
     'registry=a\n@b:registry=a\n//a/:_authToken=x\ncache=/c\nprefix=/p\ninit-author-name=n\nsave-exact=true\n; a=1',
     '',
   ],
+  ['npm', 'global-dir=/a\nglobal-bin-dir=/b\nunicode=false\ndisturl=a\nsass_binary_site=a', ''],
   [
     'pip',
     '[global]\nindex-url = a\ntimeout = 1\nfind_links =\n  a\n  b\n[install]\n  cert = c\n  user = yes',
@@ -77,4 +83,24 @@ it('compares settings beyond those that a message can name, and no login in an a
   expect(hashesOf('pip', 'extra-index-url = https://me:hunter2@a/')).toEqual(
     hashesOf('pip', 'extra-index-url = https://a/'),
   );
+});
+
+it.each([
+  ['npm', '.npmrc', 'ignore-scripts=true\nscript-shell=zsh', 'script-shell'],
+  ['cargo', '.cargo/config.toml', '[host]\nlinker = "a"\n[build]\nwarnings = "deny"\ntarget = "b"', 'build.target'],
+  ['gradle', '.gradle/gradle.properties', 'org.gradle.jvmargs=-Da=1\nflavor=b', 'flavor'],
+  ['mvn', '.m2/settings.xml', `<activeProfile>a</activeProfile>${properties('<flavor>b</flavor>')}`, 'flavor'],
+])('a node of protocol 3 is judged by the settings of %s that it compares', async (tool, file, text, known) => {
+  const [home, empty] = [temporary(), temporary()];
+  writeTree(home, { [file]: text });
+  const settings = readsOf(tool).flatMap((reads) => reads.settings ?? []);
+  const of = (HOME: string) => ({ env: { HOME }, machine: { os: 'linux', arch: 'x64' }, words: [] }) as const;
+  const sentFrom = async (HOME: string) =>
+    (await Promise.all(settings.map((one) => readSettings(one, of(HOME), new FileLook())))).map(settingsForOlder);
+  const asOlder = { ...of(home), isForOlder: true };
+  const sent = await sentFrom(home);
+  expect(sent.flatMap(({ hashes }) => Object.keys(hashes))).toEqual([known]);
+  expect(await otherSettings(sent, asOlder)).toEqual([]);
+  expect(await otherSettings(sent, of(home))).toHaveLength(1);
+  expect(await otherSettings(await sentFrom(empty), asOlder)).toEqual([expect.stringContaining(`(${known})`)]);
 });
