@@ -8,7 +8,7 @@ const anyOf = (words: string): string => words.trim().split(/\s+/).join('|');
 /** Release notes, files that only name other files, and what builds and test runs write. */
 const HARMLESS = new RegExp(
   String.raw`^\.(?:${anyOf(String.raw`changeset changes snapshots sqlx benchmarks gitmodules (?:git)?keep
-    deps libs (?:ts)?buildinfo nyc_output hypothesis (?:pytest|mypy|ruff)_cache
+    deps libs vite next nuxt svelte-kit parcel-cache (?:ts)?buildinfo nyc_output hypothesis (?:pytest|mypy|ruff)_cache
     (?:git|meshwork|docker|npm|prettier|eslint)ignore env(?:\.(?:example|sample|template))? terraform\.lock\.hcl`)})$`,
 );
 const STEERING_ENDING = new RegExp(

@@ -55,7 +55,7 @@ describe('apply', () => {
     const report = { job: '01JWHOLE', changes: { ...NONE, returned: ['.mcp.json'] }, notices: [] };
     expect(await applyCommand(daemon(report), '01J', [], false)).toBe(0);
     expect(printed).toBe('applied     .mcp.json\n');
-    expect(asked).toEqual([['apply', { job: '01J' }]]);
+    expect(asked).toEqual([['apply', { job: '01J', cwd: process.cwd() }]]);
     const conflict = { ...report, changes: { ...NONE, conflicts: ['a'] } };
     expect(await applyCommand(daemon(conflict), '01J', [], false)).toBe(1);
     expect(closed).toBe(2);
@@ -73,7 +73,7 @@ describe('apply', () => {
     const report = { job: '01J', changes: NONE, notices: ['its changes are here already'] };
     expect(await applyCommand(daemon(report), '01J', ['a', '/p/b'], false)).toBe(0);
     expect(printed).toBe('! its changes are here already\n');
-    expect(asked).toEqual([['apply', { job: '01J', paths: [`${process.cwd()}/a`, '/p/b'] }]]);
+    expect(asked).toEqual([['apply', { job: '01J', cwd: process.cwd(), paths: [`${process.cwd()}/a`, '/p/b'] }]]);
   });
 
   test('passes a refusal on', async () => {
