@@ -17,6 +17,7 @@ import {
   statSync,
   symlinkSync,
   unlinkSync,
+  utimesSync,
 } from 'node:fs';
 import { systemCodeOf } from '../../../base/errors.ts';
 import { isNamedAsInstalled } from '../../../core/workspace/sent-dependencies.ts';
@@ -169,6 +170,7 @@ export class Placer {
     const hasOneName = spot.stat?.isFile() === true && spot.stat.nlink === 1 && entry.twin === undefined;
     if (entry.isRewritten === true && content !== undefined && hasOneName && this.#mayStamp(spot.stat)) {
       const placed = ifThere(() => this.#rewrite(spot, entry, placing, bytes), NOT_IN_PLACE);
+      if (placed === true && (entry.top ?? spot.path) !== spot.path) touchFolderOf(spot.where);
       return placed ?? this.place({ ...placing, entry: { ...entry, isRewritten: undefined } }, bytes);
     }
     if (bytes !== null && isQuiet) {
@@ -370,6 +372,12 @@ export class Placer {
     if (hash !== null) this.#options.memory.note(path, { hash, timeUs }, stat);
     return true;
   }
+}
+
+/** Times of folders don't travel. An ignored one may be a target of `make`, so it gets as new as what is written into it. */
+function touchFolderOf(where: Buffer): void {
+  const now = new Date();
+  ifThere(() => utimesSync(where.subarray(0, where.lastIndexOf('/') + 1), now, now), UNSEEN);
 }
 
 const hashOfEntry = (entry: Entry | null | undefined): string | null => (entry?.kind === 'file' ? entry.hash : null);
