@@ -15,6 +15,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished }
 import type { RunObject } from '../../src/node/api/types.ts';
 import { CLI, startProgram, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let desk: TestNode;
@@ -84,7 +85,8 @@ async function update(node: TestNode): Promise<void> {
   await mesh.linked();
 }
 
-const RELEASES = [RELEASED, SECOND_RELEASE].filter(hasCommit);
+/** One adapter serves both releases, so they take turns. Under --soak, each test runs with both. */
+const RELEASES = someOf([RELEASED, SECOND_RELEASE].filter(hasCommit), 1);
 
 describe.each(RELEASES)('an executor of release %s', (release) => {
   beforeAll(() => startMesh({ old: buildAt(release).cli }));

@@ -15,9 +15,11 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/node/api/types.ts';
 import { TestMesh, until, type TestNode } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 const MIB = 1024 * 1024;
-const RELEASES = [RELEASED, SECOND_RELEASE].filter(hasCommit);
+/** One adapter serves both releases, so they take turns. Under --soak, each test runs with both. */
+const RELEASES = someOf([RELEASED, SECOND_RELEASE].filter(hasCommit), 1);
 const AS_SOMEBODY = '-c user.name=n -c user.email=e@e';
 
 /** A git project at `desk`, whose commands run on `tower`. */
