@@ -15,8 +15,8 @@ import { join } from 'node:path';
 import { suitesTouchedBy } from './touched-suites.mjs';
 
 const NODE_NEWEST = '24.21.0';
-/** How many test files run at once. Tests with real daemons mostly wait. */
-const WORKERS = 6;
+/** How many test files run at once. Tests with real daemons often wait, but with more each takes more processor time. */
+const WORKERS = 4;
 /** Suites that also run on the newest Node.js, because it could break them. With --soak, all do. */
 const ON_NEWEST = ['test/unit/runner/fidelity', 'test/unit/runner/terminal', 'test/unit/host/', 'test/e2e/mcp-stdio'];
 /** Each further thread of the compiler checks much of the same types again, and takes a core from the tests. */
@@ -103,6 +103,7 @@ async function test(title, node, args) {
     MESHWORK_TEST_BUILT: '1',
     NO_COLOR: '1',
     ...(soak ? { MESHWORK_SOAK: '1', MESHWORK_SEEDS: '1000' } : {}),
+    ...(soak || changed !== undefined ? {} : { TEST_IN_TURNS: '1' }),
   };
   const vitest = ['node_modules/vitest/vitest.mjs', ...words, `--outputFile.json=${report}`, ...args];
   const good = await step(title, node, vitest, env);

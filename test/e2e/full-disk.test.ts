@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 /** A shell line that puts a small disk there. */
 const small = (folder: string, size: string): string =>
@@ -119,12 +120,17 @@ describe('a submitter whose MESHWORK_HOME is on a full disk', () => {
   });
   afterAll(async () => mesh.stop());
 
-  it.each([
-    ['a changed project', 'echo new > file', 'run --on there -- true', 125],
-    ['an unchanged project', 'true', 'run --on there -- true', 125],
-    ['a new project', 'mkdir new; cd new; touch .meshwork.toml', 'run --on there -- true', 125],
-    ['a decision about a secret', 'touch .env', 'secrets send .env', 125],
-  ])('is told the folder and what to do, with %s', async (what, change, words, code) => {
+  it.each(
+    someOf(
+      [
+        ['a changed project', 'echo new > file', 'run --on there -- true', 125],
+        ['an unchanged project', 'true', 'run --on there -- true', 125],
+        ['a new project', 'mkdir new; cd new; touch .meshwork.toml', 'run --on there -- true', 125],
+        ['a decision about a secret', 'touch .env', 'secrets send .env', 125],
+      ],
+      1,
+    ),
+  )('is told the folder and what to do, with %s', async (what, change, words, code) => {
     const [home = '', project = ''] = ['home', 'project'].map((name) =>
       mesh.folder(name + what.replaceAll(' ', '').slice(0, 4)),
     );

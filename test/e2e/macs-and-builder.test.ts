@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts';
 import { MIB } from '../../src/base/units.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { sized } from '../fixtures/soak.ts';
+import { sized, someOf } from '../fixtures/soak.ts';
 import { MACHINES, platformOf, ranOn, RUST, UnlikeMachines } from '../fixtures/unlike-machines.ts';
 
 interface Kind {
@@ -93,7 +93,7 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))('an agent with t
   const project = ({ files, source, text }: Kind, more = {}): string =>
     machines.project({ ...files, [source]: text(1), ...more });
 
-  it.for(Object.entries(KINDS))(
+  it.for(someOf(Object.entries(KINDS), 1))(
     'builds and tests a %s project on all three in any order',
     async ([, kind], { skip }) => {
       skip(lacks(...kind.tools) || (kind === KINDS['cargo'] && RUST === null));
@@ -119,12 +119,17 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))('an agent with t
     },
   );
 
-  it.each([
-    ['docker', { requires_os: 'Linux' }],
-    ['podman', { requires_arch: 'x86_64' }],
-    ['docker', { requires: ['tool:docker'] }],
-    ['podman', {}],
-  ])('has %s build and run an image on the builder with %j', async (tool, requires) => {
+  it.each(
+    someOf(
+      [
+        ['docker', { requires_os: 'Linux' }],
+        ['podman', { requires_arch: 'x86_64' }],
+        ['docker', { requires: ['tool:docker'] }],
+        ['podman', {}],
+      ],
+      1,
+    ),
+  )('has %s build and run an image on the builder with %j', async (tool, requires) => {
     const text = `FROM ${JSON.stringify(requires)}\n`;
     const root = machines.project({ Dockerfile: text });
     expect(ranOn('builder', await machines.bash(root, `${tool} build -t app .`, requires))).toBe('built app\n');
@@ -215,10 +220,15 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))('an agent with t
       };
     }
 
-    it.each([
-      ['ignored', 'build/\n'],
-      ['not ignored', ''],
-    ])("keeps the laptop's build working when a clone takes the path, and goes again: %s", async (_, ignored) => {
+    it.each(
+      someOf(
+        [
+          ['ignored', 'build/\n'],
+          ['not ignored', ''],
+        ],
+        1,
+      ),
+    )("keeps the laptop's build working when a clone takes the path, and goes again: %s", async (_, ignored) => {
       const { root, here, there, owner } = cmakeProject(ignored);
       const first = await machines.on('laptop', root, 'cmake -S "$PWD" -B build && cmake --build build');
       expect(ranOn('laptop', first)).toContain('first');

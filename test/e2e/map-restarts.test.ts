@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { CLI, isAlive, startProgram, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
+import { someOf } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
 let count = 0;
@@ -37,16 +38,19 @@ const STOPS: Readonly<Record<string, () => Promise<unknown>>> = {
   down: () => peer().down(),
 };
 
-it.each(Object.keys(STOPS))('items that come while their node is away after a %s wait for it', async (how) => {
-  const running = desk().start(['map', '--on', 'peer', '--', 'echo {}'], { cwd: project(), input: 'pipe' });
-  running.child.stdin?.write('1\n');
-  await until('the first item is done', () => running.stdoutSoFar().length > 0);
-  await STOPS[how]?.();
-  running.child.stdin?.end(numbers(2, 5).join('\n'));
-  await peer().up();
-  const { code, stdout, stderr } = await running.done;
-  expect([code, stderr.toString(), stdout.toString()]).toEqual([0, '', `${numbers(1, 5).join('\n')}\n`]);
-});
+it.each(someOf(Object.keys(STOPS), 1))(
+  'items that come while their node is away after a %s wait for it',
+  async (how) => {
+    const running = desk().start(['map', '--on', 'peer', '--', 'echo {}'], { cwd: project(), input: 'pipe' });
+    running.child.stdin?.write('1\n');
+    await until('the first item is done', () => running.stdoutSoFar().length > 0);
+    await STOPS[how]?.();
+    running.child.stdin?.end(numbers(2, 5).join('\n'));
+    await peer().up();
+    const { code, stdout, stderr } = await running.done;
+    expect([code, stderr.toString(), stdout.toString()]).toEqual([0, '', `${numbers(1, 5).join('\n')}\n`]);
+  },
+);
 
 it('a restart in the middle of a batch costs no item, and runs none twice', async () => {
   const [cwd, log] = [project(), join(mesh.folder('restart'), 'log')];
@@ -84,10 +88,15 @@ it('items that have ended before `down` come home whole, also to an origin that 
   expect(readdirSync(cwd).filter((name) => name.endsWith('.made'))).toEqual(['1.made', '2.made']);
 });
 
-it.each([
-  ['run', ['run', '--on', 'peer', '--retry', '1', '--']],
-  ['map', ['map', '--on', 'peer', '--retry', '1', '--']],
-])('%s --retry runs a job again after `down` on its node', async (_, words) => {
+it.each(
+  someOf(
+    [
+      ['run', ['run', '--on', 'peer', '--retry', '1', '--']],
+      ['map', ['map', '--on', 'peer', '--retry', '1', '--']],
+    ],
+    1,
+  ),
+)('%s --retry runs a job again after `down` on its node', async (_, words) => {
   const [cwd, mark] = [project(), join(mesh.folder(`retry-${count}`), 'mark')];
   const line = `if [ ! -e ${mark} ]; then : > ${mark}; sleep 600; fi; echo again > made # {}`;
   const running = desk().start([...words, line], { cwd, input: words[0] === 'map' ? 'x' : '' });

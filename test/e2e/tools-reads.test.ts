@@ -7,6 +7,7 @@ import type { RunObject } from '../../src/wire/api.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { cleanEnv, TestMesh, until } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
+import { someOf } from '../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../fixtures/temporary-folder.ts';
 
 type Files = Readonly<Record<string, string>>;
@@ -115,12 +116,17 @@ it('lets npm go only to a node with the settings that may change its result', as
   expect(await run(cwd, 'npm test')).toMatchObject(ranOn('peer', '\nalone'));
 });
 
-it.each([
-  ['npm test', '.npmrc', 'never-heard-of=1', '~/.npmrc (never-heard-of)'],
-  ['make wheel', '.config/pip/pip.conf', '[wheel]\nno-deps = true', 'pip/pip.conf (wheel.no-deps)'],
-  ['make wheel', '.pip/pip.conf', '[global]\npre: yes', '~/.pip/pip.conf (global.pre)'],
-  ['cargo build', '.cargo/config.toml', '[build]\nwarnings = "deny"', 'config.toml (build.warnings)'],
-])('compares for `%s` the file ~/%s', async (line, file, text, reason) => {
+it.each(
+  someOf(
+    [
+      ['npm test', '.npmrc', 'never-heard-of=1', '~/.npmrc (never-heard-of)'],
+      ['make wheel', '.config/pip/pip.conf', '[wheel]\nno-deps = true', 'pip/pip.conf (wheel.no-deps)'],
+      ['make wheel', '.pip/pip.conf', '[global]\npre: yes', '~/.pip/pip.conf (global.pre)'],
+      ['cargo build', '.cargo/config.toml', '[build]\nwarnings = "deny"', 'config.toml (build.warnings)'],
+    ],
+    1,
+  ),
+)('compares for `%s` the file ~/%s', async (line, file, text, reason) => {
   writeTree(homes.here, { [file]: text });
   const cwd = project({ 'app/Makefile': 'wheel:\n\tpython3 -m pip wheel .\n' });
   const explained = await mesh.node('here').run(['explain', '--', line], { cwd, env: envHere() });

@@ -9,6 +9,7 @@ import { type DockerStandIn, startDocker } from '../fixtures/docker-stand-in.ts'
 import { CLI, isAlive, TestMesh, until } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
+import { someOf } from '../fixtures/soak.ts';
 import { readTree, writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 type Files = Readonly<Record<string, string>>;
@@ -135,10 +136,15 @@ it('keeps other tools from servers outside, unless the submitter says otherwise'
   expect(await said(root, 'command -v nerdctl || :')).toBe('');
 });
 
-it.each([
-  ['2.5.4', 'false\n'],
-  ['2.11.0', '\n'],
-])('turns the daemon of turbo %s off only if it has one, since it would warn of that', async (version, value) => {
+it.each(
+  someOf(
+    [
+      ['2.5.4', 'false\n'],
+      ['2.11.0', '\n'],
+    ],
+    1,
+  ),
+)('turns the daemon of turbo %s off only if it has one, since it would warn of that', async (version, value) => {
   const root = project({ 'node_modules/turbo/package.json': JSON.stringify({ version }) });
   expect(await said(root, 'echo $TURBO_DAEMON', ['--on', 'peer', '--include', 'node_modules'])).toBe(value);
 });
