@@ -103,7 +103,6 @@ async function test(title, node, args) {
     MESHWORK_TEST_BUILT: '1',
     NO_COLOR: '1',
     ...(soak ? { MESHWORK_SOAK: '1', MESHWORK_SEEDS: '1000' } : {}),
-    ...(soak || changed !== undefined ? {} : { TEST_IN_TURNS: '1' }),
   };
   const vitest = ['node_modules/vitest/vitest.mjs', ...words, `--outputFile.json=${report}`, ...args];
   const good = await step(title, node, vitest, env);

@@ -14,9 +14,6 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/node/api/types.ts';
 import { TestMesh, startProgram, until, type Ran } from '../fixtures/nodes.ts';
 import { soak } from '../fixtures/soak.ts';
-import { takeTurns } from '../fixtures/turns.ts';
-
-takeTurns();
 
 /** A project's files go along and come back, at the command line. */
 let mesh: TestMesh;

@@ -5,9 +5,6 @@ import type { GroupEvent, JobRecord, RunObject } from '../../src/node/api/types.
 import { type RunOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { PLAIN_JOB } from '../fixtures/plain-spec.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
-import { takeTurns } from '../fixtures/turns.ts';
-
-takeTurns();
 
 type Line = RunObject & { readonly arg: string };
 const COUNT = 80;

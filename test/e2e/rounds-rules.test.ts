@@ -20,9 +20,6 @@ import { LIVE, type DrivenJob, type PlayedProject } from '../fixtures/played-pro
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { BUILT, expectFreshBuilds, LETTERS, rowsAt, Sqlite, VERSIONED } from '../fixtures/small-projects.ts';
 import { sized } from '../fixtures/soak.ts';
-import { takeTurns } from '../fixtures/turns.ts';
-
-takeTurns();
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
 

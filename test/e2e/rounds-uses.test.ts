@@ -17,9 +17,6 @@ import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { LETTERS, rowsAt, Sqlite } from '../fixtures/small-projects.ts';
 import { someOf } from '../fixtures/soak.ts';
 import { quoted } from '../fixtures/step-shell.ts';
-import { takeTurns } from '../fixtures/turns.ts';
-
-takeTurns();
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac', 'apart']);
 

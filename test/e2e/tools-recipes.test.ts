@@ -8,9 +8,6 @@ import { REGISTRY_TOKEN, startRegistry, writeWheel } from '../fixtures/package-r
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { soak } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
-import { takeTurns } from '../fixtures/turns.ts';
-
-takeTurns();
 
 /** Nodes of another platform make dependencies anew. What they get is what is installed here, or the user is told. */
 const [uv, pnpm, npm12] = [toolFolder('uv'), toolFolder('pnpm'), toolFolder('npm-12')];

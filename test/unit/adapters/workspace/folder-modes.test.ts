@@ -8,9 +8,6 @@ import { TreeReader } from '../../../../src/adapters/workspace/old-origins/tree-
 import type { RoundOutcome } from '../../../../src/ports/rounds.ts';
 import { COMMAND_ENV, RoundTrips } from '../../../fixtures/round-trips.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { takeTurns } from '../../../fixtures/turns.ts';
-
-takeTurns();
 
 const temporary = temporaryFolders();
 const NOBODY = 65_534;

@@ -3,9 +3,6 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { RoundTrips, seenIn, sh } from '../../../fixtures/round-trips.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { takeTurns } from '../../../fixtures/turns.ts';
-
-takeTurns();
 
 /** Repositories that are not one folder `.git`, sent, used there and brought back. */
 const temporaryFolder = temporaryFolders();

@@ -4,9 +4,6 @@ import { describe, expect, it } from 'vitest';
 import { decodeCallFrame, encodeCallFrame } from '../../../../src/adapters/workspace/side/call-frame.ts';
 import { RoundTrips, seenIn, sh } from '../../../fixtures/round-trips.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { takeTurns } from '../../../fixtures/turns.ts';
-
-takeTurns();
 
 /** What a node may not do to this machine, whether its jobs try it or its answers are wrong; and links that are cut. */
 const temporaryFolder = temporaryFolders();

@@ -7,9 +7,6 @@ import { diskClockMovedOn } from '../../../fixtures/disk-clock.ts';
 import { COMMAND_ENV, RoundTrips, seenIn, sh } from '../../../fixtures/round-trips.ts';
 import { sized, someOf } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { takeTurns } from '../../../fixtures/turns.ts';
-
-takeTurns();
 
 /** A project from one folder to another and back: the same commands here and there. */
 const temporaryFolder = temporaryFolders();
