@@ -81,10 +81,12 @@ function take(made: Bench, [kind, one, other]: Step, asked: Asked): Asked {
   return asked;
 }
 
-/** Which file of a top is marked as built may differ. */
+/** Which file of a top is marked as built may differ, and a first look can't know how a file was last written. */
 function comparable({ entries, out, repositories, facts, treeRules, secrets }: Look & Partial<LookHere>): object {
   const built = new Set([...entries.values()].flatMap((entry) => ('isBuilt' in entry ? [entry.top] : [])));
-  const plain = Object.fromEntries([...entries].map(([at, entry]) => [at, { ...entry, isBuilt: undefined }]));
+  const plain = Object.fromEntries(
+    [...entries].map(([at, entry]) => [at, { ...entry, isBuilt: undefined, isRewritten: undefined }]),
+  );
   return { entries: plain, built, out: Object.fromEntries(out), repositories, facts, treeRules, secrets };
 }
 
