@@ -31,7 +31,7 @@ export async function dropRecords(parts: RoundParts, situation: Situation, decid
   await clearOn(tree, [...(await notInUse(tree, theirs.files)), ...theirs.folders], () => 'remakeable');
   await clearOn(store.side, await notInUse(store.side, mine.files), () => 'remakeable');
 
-  // Nobody knows what else such a folder holds here. So only what is as new as a build here goes, and by way of the shelf.
+  // A tool's folder may hold other files, too. So only those as new as the replaced build are removed, and the shelf keeps them.
   const built = mine.replaced.filter((path) => store.made.get(path)?.hash !== fileOf(states.here.get(path))?.hash);
   if (built.length === 0 || mine.folders.length === 0) return;
   const builtUs = built.reduce((oldest, path) => Math.min(oldest, timeOf(states.here.get(path))), Infinity);

@@ -14,7 +14,7 @@ import { RoundError } from './tree-client.ts';
  * and is named. Only what is known to be replaceable goes with the folder.
  */
 
-/** These say nothing but what the files beside them said. Other caches, such as `.tox`, may hold results. */
+/** Tools make these caches again from the files beside them. Other caches, such as `.tox`, may hold results. */
 const DERIVED = /(?:^|\/)(?:__pycache__|\.(?:mypy|ruff|pytest)_cache|\.eslintcache|\.DS_Store|\._[^/]*|[^/]*\.pyc)$/;
 
 type Plan = ReadonlyMap<string, At>;

@@ -110,7 +110,7 @@ export function renamedFolders(states: Omit<States, 'topOf' | 'builds'>, side: S
     const isClear = count > second && (count === Infinity || 2 * kept.length >= files.length);
     return isClear && !other.has(to) && agreed.get(from)?.kind === 'folder' ? [{ from, to }] : [];
   });
-  // Folders that were poured into one were not renamed.
+  // If the files of several folders moved into one folder, that is no rename.
   const byTarget = grouped(
     found.map(({ to }) => to),
     (to) => to,
