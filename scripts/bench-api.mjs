@@ -31,10 +31,7 @@ export async function loadSources(...paths) {
   return import(`data:text/javascript;base64,${Buffer.from(outputFiles[0].contents).toString('base64')}`);
 }
 
-export const { connectDaemon, jobTemplateOf } = await loadSources(
-  'src/node/api/client.ts',
-  'src/front/batch/job-spec.ts',
-);
+export const { connectDaemon, jobTemplateOf } = await loadSources('src/client/api-client.ts', 'src/client/job-spec.ts');
 
 /** The node that commands are sent to. */
 export const PEER = 'tower';

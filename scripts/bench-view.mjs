@@ -26,7 +26,7 @@ async function spawnMs([file, ...args]) {
  * @returns milliseconds that the view adds at the median, or why this system has no views
  */
 export async function measureView(folder) {
-  const { PathViews } = await loadSources('src/adapters/process/path-views.ts');
+  const { PathViews } = await loadSources('src/processes/views/path-views.ts');
   const [tree, path] = [join(folder, 'view/tree'), join(folder, 'view/project')];
   mkdirSync(tree, { recursive: true });
   const views = new PathViews({ user: null, madeList: join(folder, 'view/made'), log: silent });

@@ -107,18 +107,18 @@ async function bundled(name, entryPoint, plugins = [], more = {}) {
 /** Does what `bundled` does, and adds dist/NAME.js, which Node.js can start and which only loads that file. */
 async function started(name, entryPoint) {
   const file = await bundled(name, entryPoint);
-  const contents = `import { loadBundle } from './src/host/code-cache.ts'; loadBundle('${file}');`;
+  const contents = `import { loadBundle } from './src/platform/code-cache.ts'; loadBundle('${file}');`;
   await build({ ...OPTIONS, stdin: { contents, resolveDir: '.' }, outdir: undefined, outfile: `dist/${name}.js` });
   return file;
 }
-const DAEMON = /\/(node\/daemon|up-flags|other-commands)\.ts$/;
+const DAEMON = /\/(daemon\/daemon|up-flags|other-commands)\.ts$/;
 const MCP = /\/(mcp\/server|version|other-commands)\.ts$/;
-const HOOKS = /\/(hooks|api\/home|other-commands)\.ts$/;
+const HOOKS = /\/(hooks|client\/home-paths|other-commands)\.ts$/;
 /**
  * Keeps the late imports that `part` matches. Other late imports of main.ts and front/cli belong to other commands and
  * are left out. Those of all other files are kept, since any command may reach them.
  */
-const partWith = (part) => (path, importer) => part.test(path) || !/\/src\/(main\.ts|front\/cli\/.*)$/.test(importer);
+const partWith = (part) => (path, importer) => part.test(path) || !/\/src\/(main\.ts|cli\/.*)$/.test(importer);
 const main = (name, isKept, ...plugins) => bundled(name, 'src/main.ts', [keeps(isKept), ...plugins]);
 const making = {
   front: main('front', () => false, loadsLate),
@@ -126,11 +126,11 @@ const making = {
   mcp: main('mcp', partWith(MCP)),
   hooks: main('hooks', (path) => HOOKS.test(path), loadsLate),
   map: main('map', (path) => path.endsWith('/map-command.ts'), loadsLate),
-  rest: main('rest', (path) => !/\/(node\/daemon|mcp\/server)\.ts$/.test(path)),
-  codex: bundled('hook', 'src/front/agents/codex-command.ts', [loadsLate, hasLists], { minifyIdentifiers: true }),
-  runner: started('runner', 'src/runner/main.ts'),
-  mdns: started('mdns-worker', 'src/adapters/mdns/worker.ts'),
-  workspace: started('workspace-worker', 'src/adapters/workspace/worker.ts'),
+  rest: main('rest', (path) => !/\/(daemon\/daemon|mcp\/server)\.ts$/.test(path)),
+  codex: bundled('hook', 'src/agents/codex-command.ts', [loadsLate, hasLists], { minifyIdentifiers: true }),
+  runner: started('runner', 'src/processes/runner/main.ts'),
+  mdns: started('mdns-worker', 'src/mesh/discovery/worker.ts'),
+  workspace: started('workspace-worker', 'src/daemon/sync-worker.ts'),
 };
 const files = Object.fromEntries(
   await Promise.all(Object.entries(making).map(async ([key, name]) => [key, await name])),
@@ -140,19 +140,19 @@ const define = { FILES: JSON.stringify(files), HOOK_FILE: JSON.stringify(files.c
 await build({ ...OPTIONS, entryPoints: { cli: 'src/cli.ts' }, define });
 await build({
   ...OPTIONS,
-  entryPoints: { 'codex-hook': 'src/front/agents/codex-main.ts' },
+  entryPoints: { 'codex-hook': 'src/agents/codex-main.ts' },
   outExtension: { '.js': '.cjs' },
   define,
 });
 await writeFile('dist/package.json', JSON.stringify({ type: 'commonjs' }));
-const { codexFilter } = await exportsOf('src/front/agents/codex-filter.ts');
-const filter = codexFilter(await readFile('src/front/agents/codex-hook.sh', 'utf8'));
+const { codexFilter } = await exportsOf('src/agents/codex-filter.ts');
+const filter = codexFilter(await readFile('src/agents/codex-hook.sh', 'utf8'));
 await writeFile('dist/codex-hook', filter, { mode: 0o755 });
-const { shimParts } = await exportsOf('src/front/agents/shims/rules.ts');
-await writeFile('dist/shims.json', JSON.stringify(shimParts(await readFile('src/front/agents/shims/shim.sh', 'utf8'))));
+const { shimParts } = await exportsOf('src/agents/shims/rules.ts');
+await writeFile('dist/shims.json', JSON.stringify(shimParts(await readFile('src/agents/shims/shim.sh', 'utf8'))));
 builds.push(
   await build({
-    entryPoints: { page: 'src/front/web/page/main.tsx', icon: 'src/front/web/page/icon.svg' },
+    entryPoints: { page: 'src/web/page/main.tsx', icon: 'src/web/page/icon.svg' },
     outdir: 'dist/web',
     loader: { '.svg': 'copy' },
     bundle: true,

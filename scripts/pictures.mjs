@@ -33,7 +33,7 @@ leaveCleanly(() => mesh.remove());
 const env = { PATH: process.env.PATH, HOME: process.env.HOME, MESHWORK_HOME: join(mesh.folder, 'desk') };
 const type = (line) => runProgram(process.execPath, [CLI_PATH, ...line.split(' ')], { cwd: project, env });
 
-const { LoadHistory } = await loadSources('src/node/runtime/load-history.ts');
+const { LoadHistory } = await loadSources('src/daemon/load-history.ts');
 
 /** Gives a node an hour of load that leads up to its present one. */
 function writeLoad(name, cpu, memory) {

@@ -18,7 +18,12 @@ const NODE_NEWEST = '24.21.0';
 /** How many test files run at once. Tests with real daemons often wait, but with more each takes more processor time. */
 const WORKERS = 4;
 /** Suites that also run on the newest Node.js, because it could break them. With --soak, all do. */
-const ON_NEWEST = ['test/unit/runner/fidelity', 'test/unit/runner/terminal', 'test/unit/host/', 'test/e2e/mcp-stdio'];
+const ON_NEWEST = [
+  'test/unit/processes/runner/fidelity',
+  'test/unit/processes/runner/terminal',
+  'test/unit/platform/',
+  'test/e2e/mcp-stdio',
+];
 /** Each further thread of the compiler checks much of the same types again, and takes a core from the tests. */
 const TSC = ['node_modules/typescript/bin/tsc', '--singleThreaded', '-p'];
 const NODE_ARM64 = '20.20.2';
@@ -207,7 +212,7 @@ async function testAll(node) {
   const checks = Promise.all([
     check('types', node, [...TSC, 'tsconfig.json']),
     check('types of the core', node, [...TSC, 'tsconfig.core.json']),
-    check('types of the page', node, [...TSC, 'src/front/web/page']),
+    check('types of the page', node, [...TSC, 'src/web/page']),
     check('lint', 'npx', ['oxlint', '--deny-warnings', 'src', 'test', 'scripts']),
     check('format', 'npx', ['oxfmt', '--check', 'src', 'test', 'scripts']),
     check('unused code', 'npx', ['knip']),

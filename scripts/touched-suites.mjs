@@ -13,18 +13,18 @@ const PROCESSES = ['test/e2e/cli-ending', 'test/e2e/cli-fidelity', 'test/mesh/jo
 const SMOKE = ['test/e2e/cli-fidelity', 'test/mesh/placement'];
 
 const TOUCHED = [
-  [/^src\/front\/(cli|batch)\//, ['test/e2e/cli-']],
-  [/^src\/front\/(mcp|batch)\//, ['test/e2e/mcp-', 'test/contract/mcp-tools']],
-  [/^src\/front\/web\//, ['test/e2e/ui']],
-  [/^src\/node\/tunnels\//, ['test/netns/ports']],
-  [/^src\/(core\/workspace|adapters\/workspace|node\/projects|node\/workspaces)\//, FILES],
-  [/^src\/(node\/(local-projects|project-requests)|ports\/rounds|wire\/(tree|git)-calls)\.ts$/, FILES],
-  [/^src\/(core\/(jobs|scheduling|history)|adapters\/journal|node\/(origin|executor|directory))\//, JOBS],
-  [/^src\/(core\/(trust|membership)|adapters\/(ws|tls)|node\/mesh)\//, LINKS],
-  [/^src\/(runner|adapters\/process)\//, PROCESSES],
-  [/^src\/core\/policy\//, ['test/e2e/cli-placement', 'test/e2e/review-explain']],
-  [/^src\/adapters\/mdns\//, ['test/netns/discovery']],
-  [/^src\/(base|host|wire|ports|main|adapters\/os|node\/(api|control|runtime|[^/]+\.ts$))/, SMOKE],
+  [/^src\/(cli|client)\//, ['test/e2e/cli-']],
+  [/^src\/(mcp|client)\//, ['test/e2e/mcp-', 'test/contract/mcp-tools']],
+  [/^src\/web\//, ['test/e2e/ui']],
+  [/^src\/ports\//, ['test/netns/ports']],
+  [/^src\/(sync\/|daemon\/(local-projects|project-requests)|protocol\/(tree|git)-calls)/, FILES],
+  [/^src\/compat\//, ['test/mesh/old-']],
+  [/^src\/(jobs|platform\/storage)\//, JOBS],
+  [/^src\/mesh\/(?!discovery)/, LINKS],
+  [/^src\/mesh\/discovery\//, ['test/netns/discovery']],
+  [/^src\/processes\//, PROCESSES],
+  [/^src\/commands\//, ['test/e2e/cli-placement', 'test/e2e/review-explain']],
+  [/^src\/(util|protocol|platform|settings|daemon|main)/, SMOKE],
   [/^(package\.json|scripts\/build\.mjs)$/, ['test/e2e/package']],
 ];
 

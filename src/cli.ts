@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-import { firstWord, QUICK, runsDaemon } from './front/cli/first-word.ts';
-import { loadBundle } from './host/code-cache.ts';
+import { firstWord, QUICK, runsDaemon } from './cli/first-word.ts';
+import { loadBundle } from './platform/code-cache.ts';
 import type { main } from './main.ts';
 
 // This becomes dist/cli.js. Node.js compiles it at each start, so it only chooses which build of src/main.ts to load.

@@ -1,19 +1,19 @@
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { runsDaemon } from './front/cli/first-word.ts';
-import type { CliParts } from './front/cli/wiring.ts';
-import { keepFlagsOfSharedStreams } from './host/shared-streams.ts';
+import { runsDaemon } from './cli/first-word.ts';
+import type { CliParts } from './cli/command-context.ts';
+import { keepFlagsOfSharedStreams } from './platform/shared-streams.ts';
 
-const answerHook: CliParts['answerHook'] = async (agent) => (await import('./front/agents/hooks.ts')).answerHook(agent);
+const answerHook: CliParts['answerHook'] = async (agent) => (await import('./agents/hooks.ts')).answerHook(agent);
 
 /** The composition root: the only place that knows every part. Parts that a command does not need are not loaded. */
 function partsOf(cliPath: string): CliParts {
   const beside = (name: string): string => join(dirname(cliPath), name);
   const examine: CliParts['examine'] = async (home, trial) =>
-    (await import('./node/doctor/doctor.ts')).examine(
+    (await import('./daemon/doctor/doctor.ts')).examine(
       home,
       async () => {
-        const { agentFindings } = await import('./front/agents/setup/setup.ts');
+        const { agentFindings } = await import('./agents/setup/setup.ts');
         return agentFindings({ env: process.env, packageFolder: dirname(dirname(cliPath)) });
       },
       trial,
@@ -21,8 +21,8 @@ function partsOf(cliPath: string): CliParts {
   return {
     cliPath,
     runDaemon: async (home, flags) => {
-      const { runDaemon } = await import('./node/daemon.ts');
-      const { daemonFlagsOf, flagWords } = await import('./front/cli/mesh/up-flags.ts');
+      const { runDaemon } = await import('./daemon/daemon.ts');
+      const { daemonFlagsOf, flagWords } = await import('./cli/mesh/up-flags.ts');
       return runDaemon({
         home,
         flags: daemonFlagsOf(flags),
@@ -34,12 +34,12 @@ function partsOf(cliPath: string): CliParts {
     },
     examine,
     startUi: async ({ home, connect }, port) => {
-      const { startUi } = await import('./front/web/ui.ts');
+      const { startUi } = await import('./web/start-ui.ts');
       return startUi({ folder: beside('web'), port, connect, examine: () => examine(home, null) });
     },
     runMcp: async (home, path) => {
-      const { VERSION } = await import('./node/runtime/version.ts');
-      const { runMcpServer } = await import('./front/mcp/server.ts');
+      const { VERSION } = await import('./util/version.ts');
+      const { runMcpServer } = await import('./mcp/server.ts');
       return runMcpServer({ home, cliPath: path, version: VERSION });
     },
     answerHook,
@@ -52,5 +52,5 @@ export async function main(words: readonly string[], cliPath: string): Promise<n
   // An agent waits for its hook at every call, so the usual forms are answered without loading the parser.
   const [command = '', agent = '', ...others] = words;
   if (command === 'hook' && others.length === 0 && (agent === 'claude' || agent === 'codex')) return answerHook(agent);
-  return (await import('./front/cli/program.ts')).runCli(words, partsOf(cliPath));
+  return (await import('./cli/program.ts')).runCli(words, partsOf(cliPath));
 }

@@ -1,7 +1,7 @@
 import { join, resolve } from 'node:path';
-import { isAtOrBelow } from '../../base/path-below.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
-import { system } from '../../host/system/system.ts';
+import { isAtOrBelow } from '../util/path-below.ts';
+import { MS_PER_SECOND } from '../util/units.ts';
+import { system } from '../platform/system/this-system.ts';
 import { runsUnasked } from './claude-rules.ts';
 import { placesOf, readClaudeRules, readSessionShell, realFolder } from './claude-settings.ts';
 import { allowChanged } from './hook-answer.ts';

@@ -1,4 +1,4 @@
-import { defaultClassPatterns } from '../../core/policy/default-class-patterns.ts';
+import { defaultClassPatterns } from '../commands/rules/default-class-patterns.ts';
 import type { PlainCommand, ShellCall } from './shell-call.ts';
 
 /** Permission rules of Claude Code, such as `Bash(npm test *)`, from all of its settings that count. */

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { withoutMark } from '../../base/byte-order-mark.ts';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
+import { withoutMark } from '../util/byte-order-mark.ts';
+import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import type { ClaudeRules } from './claude-rules.ts';
 import type { SessionShell } from './rewrite-line.ts';
 

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
-import { withParents } from '../../host/with-parents.ts';
+import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { withParents } from '../platform/with-parents.ts';
 import { readSessionShell } from './claude-settings.ts';
 import { allowChanged } from './hook-answer.ts';
 import { rewriteLine } from './rewrite-line.ts';

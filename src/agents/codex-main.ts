@@ -1,4 +1,4 @@
-import { loadBundle } from '../../host/code-cache.ts';
+import { loadBundle } from '../platform/code-cache.ts';
 import type { answerCodexHook } from './codex-command.ts';
 
 /** The process that codex-hook.sh starts. It loads nothing but the hook, from one file: see scripts/build.mjs. */

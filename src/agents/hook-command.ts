@@ -1,5 +1,5 @@
 import { readFileSync, writeSync } from 'node:fs';
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '../util/errors.ts';
 import { noteUnknown } from './unknown-shape.ts';
 
 /** Agents show what such a hook says on stderr, and run the command. Only 2 would block it. */
@@ -27,7 +27,7 @@ export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise
   writeSync(1, answer);
   if (unknown !== null) {
     // Loaded for this alone, since an agent waits for its hook.
-    const { resolveHome } = await import('../../node/api/home.ts');
+    const { resolveHome } = await import('../client/home-paths.ts');
     noteUnknown(NAMES[agent], resolveHome(undefined, process.env).agentsLog)(unknown);
   }
   return 0;

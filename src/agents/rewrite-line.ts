@@ -1,4 +1,4 @@
-import { classOf, defaultClassLists } from '../../core/policy/classify.ts';
+import { classOf, defaultClassLists } from '../commands/rules/classify.ts';
 import { readShellCall, type ShellCall } from './shell-call.ts';
 
 export interface SessionShell {

@@ -1,4 +1,4 @@
-import { nodesOf, parseShellLine, readWord, type LineNode } from '../../core/policy/shell-line.ts';
+import { nodesOf, parseShellLine, readWord, type LineNode } from '../commands/rules/shell-line.ts';
 
 export interface PlainCommand {
   readonly name: string;

@@ -1,6 +1,6 @@
 import { appendFileSync, readFileSync } from 'node:fs';
-import { KIB } from '../../base/units.ts';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
+import { KIB } from '../util/units.ts';
+import { ifThere, UNSEEN } from '../platform/if-there.ts';
 
 const LOG_BYTES_MAX = 64 * KIB;
 const UNWRITABLE = [...UNSEEN, 'EROFS', 'ENOSPC', 'EDQUOT'];

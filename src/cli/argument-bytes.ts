@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
-import { escapedText } from '../../base/byte-text.ts';
-import { MeshError } from '../../base/errors.ts';
-import { ifThere } from '../../host/if-there.ts';
+import { escapedText } from '../util/byte-text.ts';
+import { MeshError } from '../util/errors.ts';
+import { ifThere } from '../platform/if-there.ts';
 
 /**
  * Restores bytes that are not UTF-8 in the last arguments of this process, which Node.js replaces. Each becomes a lone

@@ -1,11 +1,19 @@
 import type { Command } from 'commander';
-import { MeshError } from '../../base/errors.ts';
-import type { Home } from '../../node/api/daemon.ts';
+import { MeshError } from '../util/errors.ts';
+import type { Home } from '../client/daemon-control.ts';
 import type { HookedAgent } from '../agents/hook-command.ts';
 import type { CliContext, Connect } from './connect.ts';
-import type { Examine } from './mesh/doctor-command.ts';
+import type { Check } from '../client/types.ts';
 import type { UpOptions } from './mesh/up-flags.ts';
-import type { StartUi } from './ui-command.ts';
+
+/** Starts the server of src/web. */
+export type StartUi = (
+  context: CliContext,
+  port: number,
+) => Promise<{ readonly address: string; open(onFailure: (why: string) => void): void; close(): void }>;
+
+/** With `trial`, a tiny project is run on each node, unless that is aborted. */
+export type Examine = (home: Home, trial: AbortSignal | null) => Promise<readonly Check[]>;
 
 /** What src/main.ts gives to the command line, so that this folder needs no code of the daemon or the MCP server. */
 export interface CliParts {

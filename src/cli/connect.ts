@@ -1,7 +1,7 @@
-import { MeshError } from '../../base/errors.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import type { ApiClient } from '../../node/api/client.ts';
-import { ensureDaemon, type Home } from '../../node/api/daemon.ts';
+import { MeshError } from '../util/errors.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import type { ApiClient } from '../client/api-client.ts';
+import { ensureDaemon, type Home } from '../client/daemon-control.ts';
 import { bringDown, stopService } from './mesh/daemon-end.ts';
 
 export interface CliContext {

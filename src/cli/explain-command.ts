@@ -1,6 +1,6 @@
-import { escapeControls } from '../../base/escape.ts';
-import { formatDuration, formatSize, MS_PER_SECOND } from '../../base/units.ts';
-import type { ExplainReport } from '../../node/api/types.ts';
+import { escapeControls } from '../util/escape.ts';
+import { formatDuration, formatSize, MS_PER_SECOND } from '../util/units.ts';
+import type { ExplainReport } from '../client/types.ts';
 import { withApi, type Connect } from './connect.ts';
 import { EXIT_MESHWORK } from './run/exit-code.ts';
 import { jobSpecOf, type JobOptions } from './job-options.ts';

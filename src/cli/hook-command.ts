@@ -1,6 +1,6 @@
 import { Argument, type Command } from 'commander';
 import type { HookedAgent } from '../agents/hook-command.ts';
-import { example, type Wiring } from './wiring.ts';
+import { example, type Wiring } from './command-context.ts';
 
 export function addHookCommand(
   program: Command,

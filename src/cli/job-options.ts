@@ -1,17 +1,17 @@
 import { isAbsolute, resolve } from 'node:path';
 import { type Command as Program, Option } from 'commander';
-import { MeshError } from '../../base/errors.ts';
-import { ARCH_ALIASES, OS_ALIASES } from '../../base/platform-alias.ts';
-import { MIB, parseDuration, parseSize } from '../../base/units.ts';
-import { currentFolder, directoryAsShown } from '../../host/current-folder.ts';
-import type { Command, JobSpec, Requirements, SyncSpec, Target } from '../../node/api/types.ts';
-import { exportedFunctions } from '../../base/submitter-env.ts';
-import { environmentOf, jobTemplateOf } from '../batch/job-spec.ts';
-import { sessionOf } from '../batch/session.ts';
+import { MeshError } from '../util/errors.ts';
+import { ARCH_ALIASES, OS_ALIASES } from '../util/platform-alias.ts';
+import { MIB, parseDuration, parseSize } from '../util/units.ts';
+import { currentFolder, directoryAsShown } from '../platform/current-folder.ts';
+import type { Command, JobSpec, Requirements, SyncSpec, Target } from '../client/types.ts';
+import { exportedFunctions } from '../protocol/inherited-variables.ts';
+import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
+import { sessionOf } from '../client/session-name.ts';
 import { isUtf8, quote, wellFormed } from './argument-bytes.ts';
 import { CAPABILITY } from './command-words.ts';
 import { commandText } from './map/map-arguments.ts';
-import { repeat } from './wiring.ts';
+import { repeat } from './command-context.ts';
 
 export interface JobOptions extends SyncOptions {
   readonly on?: string;

@@ -1,10 +1,10 @@
-import { MeshError } from '../../base/errors.ts';
-import { escapeControls } from '../../base/escape.ts';
-import type { ApiClient } from '../../node/api/client.ts';
-import { runObjectOf } from '../../node/api/run-object.ts';
-import type { JobRecord, RunObject } from '../../node/api/types.ts';
+import { MeshError } from '../util/errors.ts';
+import { escapeControls } from '../util/escape.ts';
+import type { ApiClient } from '../client/api-client.ts';
+import { runObjectOf } from '../jobs/rules/run-object.ts';
+import type { JobRecord, RunObject } from '../client/types.ts';
 import { addChanges, NOTHING_SEEN, printChanges } from './run/changes-view.ts';
-import { shownFolder } from '../../host/current-folder.ts';
+import { shownFolder } from '../platform/current-folder.ts';
 import { withApi, type Connect } from './connect.ts';
 import { exitCodeOf } from './run/exit-code.ts';
 import { jobsView, stateText } from './jobs-view.ts';

@@ -1,9 +1,9 @@
-import { hasSucceeded } from '../../node/api/run-object.ts';
-import { escapeControls } from '../../base/escape.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { formatDuration, MS_PER_SECOND } from '../../base/units.ts';
-import { adviceOf, awayText, endedByDown, hasLeftChanges, lateText } from '../../node/api/node-down.ts';
-import type { JobRecord, JobsReport, ListedJob } from '../../node/api/types.ts';
+import { hasSucceeded } from '../jobs/rules/run-object.ts';
+import { escapeControls } from '../util/escape.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { formatDuration, MS_PER_SECOND } from '../util/units.ts';
+import { adviceOf, awayText, endedByDown, hasLeftChanges, lateText } from '../jobs/rules/node-away-text.ts';
+import type { JobRecord, JobsReport, ListedJob } from '../client/types.ts';
 import { type Cell, type Colour, fitted, headerOf, painter, textTable, widthOf, withoutColumn } from './text-table.ts';
 
 /** Ids are shown at least this long. Those of jobs of the same second only differ after that. */

@@ -1,9 +1,9 @@
-import { MeshError, systemCodeOf } from '../../base/errors.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import type { ApiClient, LogsIo } from '../../node/api/client.ts';
-import { offsetOfTail } from '../../node/api/log-tail.ts';
-import { gapText } from '../../node/api/logs.ts';
-import type { ApiResults, LogStream } from '../../node/api/types.ts';
+import { MeshError, systemCodeOf } from '../util/errors.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import type { ApiClient, LogsIo } from '../client/api-client.ts';
+import { offsetOfTail } from '../client/log-tail.ts';
+import { gapText } from '../client/logs.ts';
+import type { ApiResults, LogStream } from '../client/types.ts';
 import { withApi, type Connect } from './connect.ts';
 import { signalExitCode } from './run/exit-code.ts';
 import { stateText } from './jobs-view.ts';

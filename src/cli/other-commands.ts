@@ -1,11 +1,11 @@
 import { type Command, Option } from 'commander';
-import { VERSION } from '../../node/api/daemon.ts';
+import { VERSION } from '../client/daemon-control.ts';
 import { addAddCommand } from './mesh/add-command.ts';
 import { addAuditCommand } from './mesh/audit-command.ts';
 import { addDoctorCommand } from './mesh/doctor-command.ts';
-import { addCompletionCommands } from './shell/completion.ts';
+import { addCompletionCommands } from './help/completion.ts';
 import { addDrainCommands } from './mesh/drain-command.ts';
-import { groupCommands } from './shell/help-groups.ts';
+import { groupCommands } from './help/help-groups.ts';
 import { addHookCommand } from './hook-command.ts';
 import { addLinkCommand } from './mesh/link-command.ts';
 import {
@@ -17,8 +17,8 @@ import {
   upCommand,
 } from './mesh/mesh-commands.ts';
 import { addMemberCommands } from './mesh/member-commands.ts';
-import { addAttachCommand } from './presence/attach-command.ts';
-import { addShellCommand } from './presence/shell-command.ts';
+import { addAttachCommand } from './attach/attach-command.ts';
+import { addShellCommand } from './attach/shell-command.ts';
 import { addPortsCommand } from './ports-command.ts';
 import { removeWorkspacesCommand, secretsCommand, workspacesCommand } from './project-commands.ts';
 import { restartCommand } from './mesh/restart-command.ts';
@@ -27,7 +27,7 @@ import { addSetupCommand } from './setup-command.ts';
 import { addShelfCommands } from './shelf-commands.ts';
 import type { UpOptions } from './mesh/up-flags.ts';
 import { addUiCommand } from './ui-command.ts';
-import { type CliParts, example, repeat, type Wiring } from './wiring.ts';
+import { type CliParts, example, repeat, type Wiring } from './command-context.ts';
 
 /** Adds all commands that are not in QUICK of first-word.ts. The build for the quick commands lacks this file. */
 export function addOtherCommands(program: Command, wiring: Wiring, parts: CliParts): void {

@@ -1,10 +1,10 @@
 import { fstatSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import { escapeControls } from '../../base/escape.ts';
-import { HeadTail } from '../../base/head-tail.ts';
-import { MIB } from '../../base/units.ts';
-import type { RunReport } from '../../node/api/refusal.ts';
+import { messageOf, systemCodeOf } from '../util/errors.ts';
+import { escapeControls } from '../util/escape.ts';
+import { HeadTail } from '../util/head-and-tail.ts';
+import { MIB } from '../util/units.ts';
+import type { RunReport } from '../client/refusal.ts';
 
 /** How much of each stream `--json` holds; beyond it head and tail are kept and `truncated` is set. */
 const JSON_HEAD_BYTES_MAX = 12 * MIB;

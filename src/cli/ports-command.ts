@@ -1,12 +1,12 @@
 import type { Command } from 'commander';
-import { PORT_MAX } from '../../base/units.ts';
-import { MeshError } from '../../base/errors.ts';
-import { escapeControls } from '../../base/escape.ts';
-import type { ListedPort } from '../../node/api/types.ts';
+import { PORT_MAX } from '../util/units.ts';
+import { MeshError } from '../util/errors.ts';
+import { escapeControls } from '../util/escape.ts';
+import type { ListedPort } from '../client/types.ts';
 import { type CliContext, withApi } from './connect.ts';
 import { colourWanted, printAnswer, printJson, printLine, terminalColumns } from './output.ts';
 import { cutToWidth, headerOf, painter, textTable, widthOf } from './text-table.ts';
-import { example, type Wiring } from './wiring.ts';
+import { example, type Wiring } from './command-context.ts';
 
 const JOB_ID_CHARS = 14;
 const COMMAND_CELLS_MIN = 12;

@@ -1,19 +1,19 @@
 import { Command, CommanderError } from 'commander';
-import { MeshError } from '../../base/errors.ts';
-import { NO_HOME } from '../../base/launch-files.ts';
-import { nameOwnHome } from '../../base/own-command.ts';
-import { connectNextDaemon, type ApiClient } from '../../node/api/client.ts';
-import { isUsualHome, resolveHome, VERSION } from '../../node/api/daemon.ts';
+import { MeshError } from '../util/errors.ts';
+import { NO_HOME } from '../protocol/launch-files.ts';
+import { nameOwnHome } from '../util/meshwork-command.ts';
+import { connectNextDaemon, type ApiClient } from '../client/api-client.ts';
+import { isUsualHome, resolveHome, VERSION } from '../client/daemon-control.ts';
 import { quote, wordsAsTyped } from './argument-bytes.ts';
 import { misplacedOption, splitAtCommand, type SplitCommand } from './command-words.ts';
-import { shownFolder } from '../../host/current-folder.ts';
-import { fileFault } from '../../host/file-fault.ts';
+import { shownFolder } from '../platform/current-folder.ts';
+import { fileFault } from '../platform/file-fault.ts';
 import type { CliContext } from './connect.ts';
 import { EXIT_MESHWORK } from './run/exit-code.ts';
 import { explainCommand } from './explain-command.ts';
 import { firstWord, QUICK } from './first-word.ts';
-import { HELP } from './shell/help-groups.ts';
-import { usageFault } from './shell/usage-fault.ts';
+import { HELP } from './help/help-groups.ts';
+import { usageFault } from './help/usage-fault.ts';
 import { addJobOptions, type JobOptions } from './job-options.ts';
 import { cancelCommand, jobsCommand, waitCommand } from './jobs-command.ts';
 import { logsCommand, type LogsOptions } from './logs-command.ts';
@@ -25,7 +25,7 @@ import { reportFailure, reportOutputFault, reportRefusal } from './run/run-repor
 import { addShimsCommand } from './shims-command.ts';
 import { shortStatusCommand } from './short-status.ts';
 import { statusCommand } from './status-command.ts';
-import { type CliParts, example, givenJobId, type Wiring } from './wiring.ts';
+import { type CliParts, example, givenJobId, type Wiring } from './command-context.ts';
 
 const INSIDE_CLUSTER_JOB =
   'a command on a cluster cannot call meshwork, since the daemon is on the login machine; nothing was done. Run the program directly, or call meshwork on your own machine';

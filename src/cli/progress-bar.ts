@@ -1,7 +1,7 @@
-import { escapeControls } from '../../base/escape.ts';
-import { formatDuration, MS_PER_SECOND } from '../../base/units.ts';
-import type { JobEvent } from '../../node/api/types.ts';
-import type { Progress } from '../batch/batch.ts';
+import { escapeControls } from '../util/escape.ts';
+import { formatDuration, MS_PER_SECOND } from '../util/units.ts';
+import type { JobEvent } from '../client/types.ts';
+import type { Progress } from '../client/batch/batch.ts';
 import { printDimError } from './output.ts';
 import { ReachLine } from './reach-line.ts';
 

@@ -1,9 +1,9 @@
-import { MeshError } from '../../base/errors.ts';
-import { escapeControls } from '../../base/escape.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { formatDuration, formatSize } from '../../base/units.ts';
-import { currentFolder } from '../../host/current-folder.ts';
-import type { SecretsReport, WorkspacesReport } from '../../node/api/types.ts';
+import { MeshError } from '../util/errors.ts';
+import { escapeControls } from '../util/escape.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { formatDuration, formatSize } from '../util/units.ts';
+import { currentFolder } from '../platform/current-folder.ts';
+import type { SecretsReport, WorkspacesReport } from '../client/types.ts';
 import { type Connect, withApi } from './connect.ts';
 import { colourWanted, printJson, printLine, terminalColumns } from './output.ts';
 import { type Cell, fitted, headerOf, painter, textTable } from './text-table.ts';

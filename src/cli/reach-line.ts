@@ -1,9 +1,9 @@
-import { MeshError } from '../../base/errors.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
-import { pause } from '../../host/pause.ts';
-import type { ApiClient } from '../../node/api/client.ts';
-import { awayAfter, awayText, backText } from '../../node/api/node-down.ts';
-import type { Away, JobEvent } from '../../node/api/types.ts';
+import { MeshError } from '../util/errors.ts';
+import { MS_PER_SECOND } from '../util/units.ts';
+import { pause } from '../platform/pause.ts';
+import type { ApiClient } from '../client/api-client.ts';
+import { awayAfter, awayText, backText } from '../jobs/rules/node-away-text.ts';
+import type { Away, JobEvent } from '../client/types.ts';
 import { printDimError } from './output.ts';
 
 /** If stderr is no terminal, a loss is reported only after this time, so that scripts don't see short hiccups. */

@@ -1,15 +1,15 @@
 import { dirname } from 'node:path';
 import { Argument, type Command } from 'commander';
-import { MeshError } from '../../base/errors.ts';
-import { escapeControls } from '../../base/escape.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { resolveHome } from '../../node/api/daemon.ts';
+import { MeshError } from '../util/errors.ts';
+import { escapeControls } from '../util/escape.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { resolveHome } from '../client/daemon-control.ts';
 import { type AgentByHand, AGENTS_BY_HAND, stepsByHand } from '../agents/setup/by-hand.ts';
 import type { CliContext } from './connect.ts';
-import { requireYes } from './consent.ts';
+import { requireYes } from './ask-yes.ts';
 import { colourWanted, printAnswer, printLine } from './output.ts';
 import { painter } from './text-table.ts';
-import { example, type Wiring } from './wiring.ts';
+import { example, type Wiring } from './command-context.ts';
 
 type Agent = 'claude' | 'codex' | AgentByHand;
 

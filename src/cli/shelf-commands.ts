@@ -1,14 +1,14 @@
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import { MeshError } from '../../base/errors.ts';
-import { currentFolder, shownFolder } from '../../host/current-folder.ts';
-import type { ApiClient } from '../../node/api/client.ts';
-import type { ApplyReport, DiffFile, DiffReport } from '../../node/api/types.ts';
+import { MeshError } from '../util/errors.ts';
+import { currentFolder, shownFolder } from '../platform/current-folder.ts';
+import type { ApiClient } from '../client/api-client.ts';
+import type { ApplyReport, DiffFile, DiffReport } from '../client/types.ts';
 import { type Connect, withApi } from './connect.ts';
 import { colourWanted, printError, printJson, printLine } from './output.ts';
 import { applyView, diffView, undoView } from './shelf-view.ts';
 import { painter } from './text-table.ts';
-import { example, givenJobId, type Wiring } from './wiring.ts';
+import { example, givenJobId, type Wiring } from './command-context.ts';
 
 /** Not all changes could be applied or taken back. patch(1) and git merge use 1, too. */
 const EXIT_CONFLICTS = 1;

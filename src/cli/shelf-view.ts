@@ -1,6 +1,6 @@
-import { escapeControls } from '../../base/escape.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import type { ApplyReport, Changes, DiffFile } from '../../node/api/types.ts';
+import { escapeControls } from '../util/escape.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import type { ApplyReport, Changes, DiffFile } from '../client/types.ts';
 import { leftText } from './run/changes-view.ts';
 import type { Colour, Paint } from './text-table.ts';
 

@@ -1,10 +1,10 @@
 import { Argument, type Command } from 'commander';
-import { MeshError } from '../../base/errors.ts';
+import { MeshError } from '../util/errors.ts';
 import { makeShims } from '../agents/shims/folder.ts';
 import { SHELL_CODE } from '../agents/shims/shell-code.ts';
 import type { CliContext } from './connect.ts';
 import { printJson, printText } from './output.ts';
-import { example, type Wiring } from './wiring.ts';
+import { example, type Wiring } from './command-context.ts';
 
 type Shell = keyof typeof SHELL_CODE;
 

@@ -1,4 +1,4 @@
-import type { StatusReport } from '../../node/api/types.ts';
+import type { StatusReport } from '../client/types.ts';
 import { withApi, type CliContext } from './connect.ts';
 import { printLine } from './output.ts';
 

@@ -1,8 +1,8 @@
-import { MeshError } from '../../base/errors.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import type { ApiClient } from '../../node/api/client.ts';
-import type { JobRecord, StatusReport } from '../../node/api/types.ts';
-import { pause } from '../../host/pause.ts';
+import { MeshError } from '../util/errors.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import type { ApiClient } from '../client/api-client.ts';
+import type { JobRecord, StatusReport } from '../client/types.ts';
+import { pause } from '../platform/pause.ts';
 import { withApi, type CliContext } from './connect.ts';
 import { colourWanted, printError, printJson, printLine, printText, terminalColumns } from './output.ts';
 import { statusView } from './status-view.ts';

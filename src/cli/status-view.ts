@@ -1,12 +1,6 @@
-import { escapeControls } from '../../base/escape.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import {
-  type JobRecord,
-  LOAD_FIELDS,
-  type NodeReport,
-  type StatusReport,
-  TOLD_LOAD_NAMES,
-} from '../../node/api/types.ts';
+import { escapeControls } from '../util/escape.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { type JobRecord, LOAD_FIELDS, type NodeReport, type StatusReport, TOLD_LOAD_NAMES } from '../client/types.ts';
 import { ageText, awayNotices, idCharsOf } from './jobs-view.ts';
 import {
   cutToWidth,

@@ -1,16 +1,10 @@
 import type { Command } from 'commander';
-import { PORT_MAX } from '../../base/units.ts';
+import { PORT_MAX } from '../util/units.ts';
 import type { CliContext } from './connect.ts';
 import { wholeNumber } from './job-options.ts';
 import { printError, printJson, printLine } from './output.ts';
 import { onSignal } from './run/exit-code.ts';
-import { example, type Wiring } from './wiring.ts';
-
-/** Starts the server of src/front/web. */
-export type StartUi = (
-  context: CliContext,
-  port: number,
-) => Promise<{ readonly address: string; open(onFailure: (why: string) => void): void; close(): void }>;
+import { example, type StartUi, type Wiring } from './command-context.ts';
 
 interface UiFlags {
   readonly print?: boolean;

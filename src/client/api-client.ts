@@ -1,11 +1,11 @@
 import { statSync } from 'node:fs';
-import { MeshError, systemCodeOf } from '../../base/errors.ts';
-import { DEFAULT_TIMINGS } from '../../core/timings.ts';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
-import { pause } from '../../host/pause.ts';
-import type { ApiHello, ApiParams, ApiResults } from '../../wire/api.ts';
-import type { JobSpec } from '../../wire/job-spec.ts';
-import type { Home } from '../runtime/home.ts';
+import { MeshError, systemCodeOf } from '../util/errors.ts';
+import { DEFAULT_TIMINGS } from '../protocol/timings.ts';
+import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { pause } from '../platform/pause.ts';
+import type { ApiHello, ApiParams, ApiResults } from '../protocol/control-socket.ts';
+import type { JobSpec } from '../protocol/job-spec.ts';
+import type { Home } from '../settings/home-paths.ts';
 import {
   connectionLost,
   olderDaemonError,
@@ -14,10 +14,10 @@ import {
   type DaemonLink,
   type PlainMethod,
 } from './connection.ts';
-import { JobSession, type JobHandle, type JobIo } from './job.ts';
+import { JobSession, type JobHandle, type JobIo } from './job-session.ts';
 import { readLogs, type LogsIo, type LogsRequest } from './logs.ts';
 
-export type { JobHandle, JobIo } from './job.ts';
+export type { JobHandle, JobIo } from './job-session.ts';
 export type { LogsIo, LogsRequest } from './logs.ts';
 
 /** How long clients wait for a daemon that went away: as long as a start or `restart` may take. */

@@ -1,8 +1,8 @@
-import { pause } from '../../host/pause.ts';
-import { type AuditCheck, checkAudit } from '../runtime/audit-chain.ts';
-import type { Home } from '../runtime/home.ts';
+import { pause } from '../platform/pause.ts';
+import { type AuditCheck, checkAudit } from '../mesh/audit/audit-chain.ts';
+import type { Home } from '../settings/home-paths.ts';
 
-export type { AuditCheck } from '../runtime/audit-chain.ts';
+export type { AuditCheck } from '../mesh/audit/audit-chain.ts';
 
 /** A daemon that writes a line right now has written it within one such pause. */
 const WRITING_MS = 50;

@@ -1,13 +1,13 @@
 import { connect } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
-import { withoutShims } from '../../base/shim-folders.ts';
-import { FrameSocket } from '../../adapters/process/frame-socket.ts';
-import { MeshError, messageOf, systemCodeOf, type ErrorCode } from '../../base/errors.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { withoutJobServer } from '../../base/submitter-env.ts';
-import { KIB } from '../../base/units.ts';
-import { fileFault } from '../../host/file-fault.ts';
+import { withoutShims } from '../util/shim-folders.ts';
+import { FrameSocket } from '../processes/frame-socket.ts';
+import { MeshError, messageOf, systemCodeOf, type ErrorCode } from '../util/errors.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { withoutJobServer } from '../protocol/inherited-variables.ts';
+import { KIB } from '../util/units.ts';
+import { fileFault } from '../platform/file-fault.ts';
 import type {
   ApiDaemonMessage,
   ApiHello,
@@ -16,11 +16,11 @@ import type {
   ApiResults,
   GroupEvent,
   JobEvent,
-} from '../../wire/api.ts';
-import type { ClientEnvironment } from '../../wire/job-spec.ts';
-import type { StreamMux } from '../../wire/stream-mux.ts';
-import { PROTOCOL_VERSION } from '../../wire/version.ts';
-import { socketAddress } from '../runtime/home.ts';
+} from '../protocol/control-socket.ts';
+import type { ClientEnvironment } from '../protocol/job-spec.ts';
+import type { StreamMux } from '../protocol/stream-mux.ts';
+import { PROTOCOL_VERSION } from '../protocol/version.ts';
+import { socketAddress } from '../settings/home-paths.ts';
 
 const HELLO_TIMEOUT_MS = 5000;
 /** Size as JSON. Environment and command line together must fit into one message to the runner. */

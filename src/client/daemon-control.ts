@@ -1,19 +1,19 @@
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { withoutShims } from '../../base/shim-folders.ts';
-import { environmentOf } from '../../host/system/linux.ts';
-import { MeshError, messageOf, type ErrorCode } from '../../base/errors.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { pause } from '../../host/pause.ts';
-import { system } from '../../host/system/system.ts';
-import { connectDaemon, type ApiClient } from './client.ts';
-import type { ConfigFlags } from '../runtime/config.ts';
-import { daemonArguments, MALLOC_ARENAS, mergedFlags, settingsOfEnv } from '../runtime/daemon-command.ts';
-import type { NodeService } from './service.ts';
-import { keepName } from '../runtime/kept-name.ts';
-import { ensureHome, isUsualHome, removeHome, resolveHome, type Home } from '../runtime/home.ts';
-import { VERSION } from '../runtime/version.ts';
+import { withoutShims } from '../util/shim-folders.ts';
+import { environmentOf } from '../platform/system/linux.ts';
+import { MeshError, messageOf, type ErrorCode } from '../util/errors.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { pause } from '../platform/pause.ts';
+import { system } from '../platform/system/this-system.ts';
+import { connectDaemon, type ApiClient } from './api-client.ts';
+import type { ConfigFlags } from '../settings/load-config.ts';
+import { daemonArguments, MALLOC_ARENAS, mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
+import type { NodeService } from './system-service.ts';
+import { keepName } from '../settings/host-name.ts';
+import { ensureHome, isUsualHome, removeHome, resolveHome, type Home } from '../settings/home-paths.ts';
+import { VERSION } from '../util/version.ts';
 
 export { isUsualHome, keepName, mergedFlags, removeHome, resolveHome, settingsOfEnv, VERSION, type Home };
 
@@ -33,7 +33,7 @@ interface StartFailure {
 
 /** Checks home (made if missing) and settings as a new daemon will, so `restart` ends no daemon without a successor. */
 export async function checkSettings(home: Home, flags: ConfigFlags): Promise<void> {
-  const { loadConfig } = await import('../runtime/config.ts');
+  const { loadConfig } = await import('../settings/load-config.ts');
   try {
     ensureHome(home);
     loadConfig(home.config, process.env, flags);
@@ -125,7 +125,7 @@ async function launch(
 
 export async function installedService(home: Home): Promise<NodeService | null> {
   // Imported only when needed, since most commands don't.
-  return existsSync(home.service) ? (await import('./service.ts')).NodeService.installed(home) : null;
+  return existsSync(home.service) ? (await import('./system-service.ts')).NodeService.installed(home) : null;
 }
 
 /** Starts the daemon by the installed service, which keeps new flags; detached if there is no usable service. */

@@ -1,12 +1,12 @@
 import type { Readable } from 'node:stream';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { GroupEvent, JobEvent, RunObject } from '../../wire/api.ts';
-import type { JobSpec, TerminalSize } from '../../wire/job-spec.ts';
-import type { JobId } from '../../base/ids.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import type { StopSignal } from '../../wire/jobs.ts';
-import type { Steered, Steering } from '../../wire/steering.ts';
-import { STREAM_WINDOW_BYTES, type StreamMux } from '../../wire/stream-mux.ts';
+import { MeshError, messageOf } from '../util/errors.ts';
+import type { GroupEvent, JobEvent, RunObject } from '../protocol/control-socket.ts';
+import type { JobSpec, TerminalSize } from '../protocol/job-spec.ts';
+import type { JobId } from '../util/ids.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import type { StopSignal } from '../protocol/jobs.ts';
+import type { Steered, Steering } from '../protocol/steering.ts';
+import { STREAM_WINDOW_BYTES, type StreamMux } from '../protocol/stream-mux.ts';
 import { connectionLost, daemonRestarting, mayFail, type ApiConnection, type DaemonLink } from './connection.ts';
 import { InputFeed, OutputReader, type OutputHandler } from './streams.ts';
 

@@ -1,14 +1,14 @@
 import { availableParallelism } from 'node:os';
-import { withoutShims } from '../../base/shim-folders.ts';
-import { MeshError } from '../../base/errors.ts';
+import { withoutShims } from '../util/shim-folders.ts';
+import { MeshError } from '../util/errors.ts';
 import {
   inheritedVariables,
   isInheritedVariable,
   variableNameFault,
   withoutJobServer,
-} from '../../base/submitter-env.ts';
-import { callersLimits } from '../../host/system/limits.ts';
-import type { JobSpec, Requirements, SyncSpec } from '../../node/api/types.ts';
+} from '../protocol/inherited-variables.ts';
+import { callersLimits } from '../platform/system/limits.ts';
+import type { JobSpec, Requirements, SyncSpec } from './types.ts';
 
 export type JobTemplate = Omit<JobSpec, 'command'>;
 

@@ -1,9 +1,9 @@
-import { ownCommand } from '../../base/own-command.ts';
-import { namesOf } from '../../base/names.ts';
-import { pause } from '../../host/pause.ts';
-import type { PeerFindings } from '../../wire/doctor.ts';
-import { mayBeBarred } from '../runtime/local-network.ts';
-import type { ApiClient } from './client.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { namesOf } from '../util/name-list.ts';
+import { pause } from '../platform/pause.ts';
+import type { PeerFindings } from '../protocol/doctor.ts';
+import { mayBeBarred } from '../platform/local-network-advice.ts';
+import type { ApiClient } from './api-client.ts';
 
 const LINKS_MS_MAX = 8000;
 const LOOK_AGAIN_MS = 100;

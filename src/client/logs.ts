@@ -1,7 +1,7 @@
-import { MeshError } from '../../base/errors.ts';
-import type { ApiResults } from '../../wire/api.ts';
-import type { LogStream } from '../../wire/job-query.ts';
-import { STREAM_WINDOW_BYTES } from '../../wire/stream-mux.ts';
+import { MeshError } from '../util/errors.ts';
+import type { ApiResults } from '../protocol/control-socket.ts';
+import type { LogStream } from '../protocol/job-query.ts';
+import { STREAM_WINDOW_BYTES } from '../protocol/stream-mux.ts';
 import { connectionLost, type DaemonLink } from './connection.ts';
 import { OutputReader, type OutputHandler } from './streams.ts';
 

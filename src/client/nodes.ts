@@ -1,6 +1,6 @@
-import type { NodeId } from '../../base/ids.ts';
-import { lookupNode } from '../../core/scheduling/node-lookup.ts';
-import type { NodeReport, StatusReport } from '../../wire/api.ts';
+import type { NodeId } from '../util/ids.ts';
+import { lookupNode } from '../mesh/rules/node-lookup.ts';
+import type { NodeReport, StatusReport } from '../protocol/control-socket.ts';
 
 /** Finds the node that a person means, by the same rules as the daemon. */
 export const nodeMeant = (typed: string, { nodes }: StatusReport) =>

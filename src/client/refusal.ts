@@ -1,6 +1,6 @@
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { RunObject } from '../../wire/api.ts';
-import { NO_RECORD, runObjectOf } from './run-object.ts';
+import { MeshError, messageOf } from '../util/errors.ts';
+import type { RunObject } from '../protocol/control-socket.ts';
+import { NO_RECORD, runObjectOf } from '../jobs/rules/run-object.ts';
 
 export type RunReport = Omit<RunObject, 'job_id'> & { readonly job_id: string | null };
 

@@ -1,4 +1,4 @@
-import { terminalOf } from '../../host/system/linux.ts';
+import { terminalOf } from '../platform/system/linux.ts';
 
 /** The daemon takes no longer name. */
 const SESSION_CHARS_MAX = 128;

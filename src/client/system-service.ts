@@ -1,21 +1,21 @@
 import { createHash } from 'node:crypto';
 import { chmodSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { delimiter, dirname } from 'node:path';
-import { isShimFolder } from '../../base/shim-folders.ts';
-import { isOfOneVersion, lastingPath } from '../../adapters/service/lasting-path.ts';
-import { Launchd } from '../../adapters/service/launchd.ts';
-import type { ServiceCommand, ServiceHost, ServiceScope, ServiceState } from '../../adapters/service/service-host.ts';
-import { Systemd } from '../../adapters/service/systemd.ts';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { KIB } from '../../base/units.ts';
-import { fileFault } from '../../host/file-fault.ts';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
-import { pause } from '../../host/pause.ts';
-import { replaceFile, temporaryOf, writeTemporary } from '../../host/replace-file.ts';
-import { system } from '../../host/system/system.ts';
-import { daemonArguments, MALLOC_ARENAS } from '../runtime/daemon-command.ts';
-import { type Home, isUsualHome } from '../runtime/home.ts';
+import { isShimFolder } from '../util/shim-folders.ts';
+import { isOfOneVersion, lastingPath } from '../platform/service/lasting-path.ts';
+import { Launchd } from '../platform/service/launchd.ts';
+import type { ServiceCommand, ServiceHost, ServiceScope, ServiceState } from '../platform/service/service-host.ts';
+import { Systemd } from '../platform/service/systemd.ts';
+import { MeshError, messageOf } from '../util/errors.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { KIB } from '../util/units.ts';
+import { fileFault } from '../platform/file-fault.ts';
+import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { pause } from '../platform/pause.ts';
+import { replaceFile, temporaryOf, writeTemporary } from '../platform/replace-file.ts';
+import { system } from '../platform/system/this-system.ts';
+import { daemonArguments, MALLOC_ARENAS } from '../settings/daemon-flags.ts';
+import { type Home, isUsualHome } from '../settings/home-paths.ts';
 
 /** How long to wait until the manager sees that the daemon has ended. It would start no other before. */
 const SEEN_MS_MAX = 5000;

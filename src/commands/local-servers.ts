@@ -1,20 +1,20 @@
 import { relative, resolve } from 'node:path';
-import { escapeControls } from '../../base/escape.ts';
-import type { JobId, NodeId } from '../../base/ids.ts';
-import { isAtOrBelow } from '../../base/path-below.ts';
-import { KIB } from '../../base/units.ts';
+import { escapeControls } from '../util/escape.ts';
+import type { JobId, NodeId } from '../util/ids.ts';
+import { isAtOrBelow } from '../util/path-below.ts';
+import { KIB } from '../util/units.ts';
 import {
   localPortsInFile,
   localPortsInWords,
   localPortsNamedBy,
   type NamedPort,
-} from '../../core/environment/local-ports.ts';
-import type { StaysHere, WorkspaceTerms } from '../../core/scheduling/placement-request.ts';
-import { judgeSecret } from '../../core/workspace/secret-files.ts';
-import { system } from '../../host/system/system.ts';
-import { type ClientEnvironment, type JobContext, type JobSpec, PORTS_MAX } from '../../wire/job-spec.ts';
-import { FileLook } from '../runtime/file-look.ts';
-import type { ToolCall } from './tool-calls.ts';
+} from './rules/environment/local-ports.ts';
+import type { StaysHere, WorkspaceTerms } from './rules/placement-request.ts';
+import { judgeSecret } from './rules/secret-files.ts';
+import { system } from '../platform/system/this-system.ts';
+import { type ClientEnvironment, type JobContext, type JobSpec, PORTS_MAX } from '../protocol/job-spec.ts';
+import { SmallFileReader } from '../platform/small-file-reader.ts';
+import type { ToolCall } from './tools/tool-calls.ts';
 
 /** A command may need servers of this machine, such as a database. It leaves only if their ports can lead back here. */
 
@@ -62,7 +62,7 @@ const servedText = ({ by, port }: NamedPort): string =>
 async function portsInFiles({ calls, sent }: Leaving): Promise<NamedPort[]> {
   if (sent === null) return [];
   const { root, settings } = sent;
-  const look = new FileLook();
+  const look = new SmallFileReader();
   const portsIn = async (paths: readonly string[]): Promise<NamedPort[]> => {
     const texts = await Promise.all(paths.map((path) => look.text(path, FILE_BYTES_MAX)));
     return paths.flatMap((path, at) => localPortsInFile(relative(root, path), texts[at] ?? ''));

@@ -1,14 +1,14 @@
 import { tmpdir } from 'node:os';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
-import { escapeControls } from '../../base/escape.ts';
-import { namesOf } from '../../base/names.ts';
-import { isAtOrBelow } from '../../base/path-below.ts';
-import { isChange, type LineNeeds, type NamedFile } from '../../core/policy/line-needs.ts';
-import { isPackagedPath, isSystemPath } from '../../core/policy/system-paths.ts';
-import type { StaysHere } from '../../core/scheduling/placement-request.ts';
-import { UNREADABLE, whenThere } from '../../host/if-there.ts';
-import { userFiles } from '../../host/user-files.ts';
-import { directoryFrom } from './tool-calls.ts';
+import { escapeControls } from '../util/escape.ts';
+import { namesOf } from '../util/name-list.ts';
+import { isAtOrBelow } from '../util/path-below.ts';
+import { isChange, type LineNeeds, type NamedFile } from './rules/line-needs.ts';
+import { isPackagedPath, isSystemPath } from './rules/system-paths.ts';
+import type { StaysHere } from './rules/placement-request.ts';
+import { UNREADABLE, whenThere } from '../platform/if-there.ts';
+import { userFiles } from '../platform/user-files.ts';
+import { directoryFrom } from './tools/tool-calls.ts';
 
 /** How many paths of one command are checked on the disk. Further ones are judged by their names. */
 const LOOKS_MAX = 64;

@@ -1,14 +1,17 @@
 import { join } from 'node:path';
 import { z } from 'zod';
-import { PIN_FILES, type PinFile } from '../../core/policy/tool-versions.ts';
-import { withParents } from '../../host/with-parents.ts';
-import { FileLook } from '../runtime/file-look.ts';
+import { PIN_FILES, type PinFile } from './rules/tools/compatible-versions.ts';
+import { withParents } from '../platform/with-parents.ts';
+import { SmallFileReader } from '../platform/small-file-reader.ts';
 
 /** No real project lies deeper. */
 const LEVELS_UP_MAX = 32;
 
 /** The scripts of the nearest package.json at or above `folder`, by name. */
-export async function readScripts(folder: string, look = new FileLook()): Promise<Readonly<Record<string, string>>> {
+export async function readScripts(
+  folder: string,
+  look = new SmallFileReader(),
+): Promise<Readonly<Record<string, string>>> {
   for (const here of withParents(folder).slice(0, LEVELS_UP_MAX)) {
     const manifest = await look.text(join(here, 'package.json'));
     if (manifest !== null) return scriptsOf(manifest);
@@ -17,7 +20,7 @@ export async function readScripts(folder: string, look = new FileLook()): Promis
 }
 
 /** The files at or above `folder` that pin versions of tools, the nearest first. */
-export async function readPins(folder: string, look = new FileLook()): Promise<PinFile[]> {
+export async function readPins(folder: string, look = new SmallFileReader()): Promise<PinFile[]> {
   const read = withParents(folder)
     .slice(0, LEVELS_UP_MAX)
     .flatMap((here) => PIN_FILES.map(async (name) => ({ name, text: await look.text(join(here, name)) })));

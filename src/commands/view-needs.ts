@@ -1,6 +1,6 @@
-import { CONTAINER_CLIENTS, NEED_ACCOUNTS } from '../../base/view-servers.ts';
-import type { Invocation } from '../../core/policy/command-walk.ts';
-import type { ViewNeeds } from '../../wire/workspace.ts';
+import { CONTAINER_CLIENTS, NEED_ACCOUNTS } from './rules/environment/server-tools.ts';
+import type { Invocation } from './rules/command-walk.ts';
+import type { ViewNeeds } from '../protocol/tree-session.ts';
 
 /** A view's wrappers are found by its PATH alone, so a client that is found in another way would miss its own. */
 const isHindered = ({ name, onPath, privatePath }: Invocation): boolean =>

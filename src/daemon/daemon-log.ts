@@ -1,7 +1,7 @@
 import pino from 'pino';
-import type { LogFields, Logger } from '../../base/log.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { BoundedFile } from './bounded-file.ts';
+import type { LogFields, Logger } from '../util/log.ts';
+import { RecentMap } from '../util/recent-map.ts';
+import { BoundedFile } from '../platform/storage/rotating-file.ts';
 
 function ignoreFailure(): void {}
 

@@ -1,14 +1,14 @@
-import { messageOf } from '../base/errors.ts';
-import type { NodeId } from '../base/ids.ts';
-import { ownCommand } from '../base/own-command.ts';
-import { formatSize } from '../base/units.ts';
-import type { WorkspaceFiles } from '../ports/workspace.ts';
-import type { JobRecord } from '../wire/job-record.ts';
-import { namesOf } from '../base/names.ts';
-import type { ExecutorJobs } from './executor/service-options.ts';
-import type { Mesh } from './mesh/mesh.ts';
+import { messageOf } from '../util/errors.ts';
+import type { NodeId } from '../util/ids.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { formatSize } from '../util/units.ts';
+import type { WorkspaceFiles } from '../sync/thread/executor-interface.ts';
+import type { JobRecord } from '../protocol/job-record.ts';
+import { namesOf } from '../util/name-list.ts';
+import type { ExecutorJobs } from '../jobs/executor/executor-options.ts';
+import type { Mesh } from '../mesh/mesh.ts';
 
-export interface LeavingsOptions {
+export interface DataLeftBehindOptions {
   readonly self: () => NodeId;
   readonly mesh: () => Mesh;
   readonly nameOf: (node: NodeId) => string;
@@ -22,10 +22,10 @@ export interface LeavingsOptions {
 }
 
 /** Finds what this node and the others keep of each other when this node leaves its mesh. */
-export class Leavings {
-  readonly #options: LeavingsOptions;
+export class DataLeftBehind {
+  readonly #options: DataLeftBehindOptions;
 
-  constructor(options: LeavingsOptions) {
+  constructor(options: DataLeftBehindOptions) {
     this.#options = options;
   }
 

@@ -1,20 +1,20 @@
 import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { unreachable } from '../base/assert.ts';
-import { MeshError } from '../base/errors.ts';
-import type { NodeId } from '../base/ids.ts';
-import { ownCommand } from '../base/own-command.ts';
-import { quoteWord } from '../core/policy/package-runner.ts';
-import { lookupNode } from '../core/scheduling/node-lookup.ts';
-import { replaceFile, syncFolder } from '../host/replace-file.ts';
-import type { ApiParams, DrainReport } from '../wire/api.ts';
-import type { DrainQuestion, JobAnswer } from '../wire/job-query.ts';
-import { errorOf } from './directory/directory.ts';
-import { errorAnswer } from './directory/own-jobs.ts';
-import { requireAdmin } from './mesh/admins.ts';
-import type { Mesh } from './mesh/mesh.ts';
-import type { AuditLog } from './runtime/audit-log.ts';
-import type { Home } from './runtime/home.ts';
+import { unreachable } from '../util/assert.ts';
+import { MeshError } from '../util/errors.ts';
+import type { NodeId } from '../util/ids.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { quoteWord } from '../commands/rules/package-runner.ts';
+import { lookupNode } from '../mesh/rules/node-lookup.ts';
+import { replaceFile, syncFolder } from '../platform/replace-file.ts';
+import type { ApiParams, DrainReport } from '../protocol/control-socket.ts';
+import type { DrainQuestion, JobAnswer } from '../protocol/job-query.ts';
+import { errorOf } from '../jobs/queries/peer-questions.ts';
+import { errorAnswer } from '../jobs/queries/own-jobs.ts';
+import { requireAdmin } from '../mesh/require-admin.ts';
+import type { Mesh } from '../mesh/mesh.ts';
+import type { AuditLog } from '../mesh/audit/audit-log.ts';
+import type { Home } from '../settings/home-paths.ts';
 
 /** The protocol version since which nodes understand `DrainQuestion`. */
 const DRAIN_PROTOCOL = 2;

@@ -1,10 +1,10 @@
 import { closeSync, constants, openSync, readFileSync, writeSync } from 'node:fs';
-import { messageOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
-import { ifThere } from '../../host/if-there.ts';
-import { LOAD_SAMPLE_S, LOAD_SAMPLES_MAX, type LoadSample } from '../../wire/job-query.ts';
-import type { Load } from '../../wire/load-fields.ts';
+import { messageOf } from '../util/errors.ts';
+import type { Logger } from '../util/log.ts';
+import { MS_PER_SECOND } from '../util/units.ts';
+import { ifThere } from '../platform/if-there.ts';
+import { LOAD_SAMPLE_S, LOAD_SAMPLES_MAX, type LoadSample } from '../protocol/job-query.ts';
+import type { Load } from '../protocol/load-fields.ts';
 
 /** A sample is `u32 seconds since 1970 | u8 processor | u8 memory | u16 slots in use`, big endian. */
 const SAMPLE_BYTES = 8;

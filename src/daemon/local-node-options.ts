@@ -1,17 +1,17 @@
-import type { LocalDirectories } from '../adapters/os/directories.ts';
-import type { NodeProbe } from '../adapters/os/system-probe.ts';
-import type { LoadedIdentity } from '../adapters/tls/identity.ts';
-import type { LeaseId } from '../base/ids.ts';
-import type { Logger } from '../base/log.ts';
-import type { Random } from '../base/random.ts';
-import type { ClassLists } from '../core/policy/classify.ts';
-import type { Launcher } from '../ports/launcher.ts';
-import type { RunRequest } from '../ports/runner.ts';
-import type { LoginEnvironment } from '../ports/system.ts';
-import type { HistoryStore } from './origin/history-store.ts';
-import type { OpenAuditLog } from './runtime/audit-log.ts';
-import type { Config } from './runtime/config-schema.ts';
-import type { Home } from './runtime/home.ts';
+import type { LocalDirectories } from '../platform/machine/directory-proofs.ts';
+import type { NodeProbe } from '../platform/machine/system-probe.ts';
+import type { LoadedIdentity } from '../mesh/identity/identity.ts';
+import type { LeaseId } from '../util/ids.ts';
+import type { Logger } from '../util/log.ts';
+import type { Random } from '../util/random.ts';
+import type { ClassLists } from '../commands/rules/classify.ts';
+import type { Launcher } from '../processes/launcher-interface.ts';
+import type { RunRequest } from '../processes/runner-interface.ts';
+import type { LoginEnvironment } from '../platform/machine/machine-interface.ts';
+import type { HistoryStore } from '../jobs/origin/history-store.ts';
+import type { OpenAuditLog } from '../mesh/audit/audit-log.ts';
+import type { Config } from '../settings/config-schema.ts';
+import type { Home } from '../settings/home-paths.ts';
 
 /** What the daemon has opened and found out before it joins the parts of its node. */
 export interface LocalNodeOptions {

@@ -1,57 +1,57 @@
 import { join } from 'node:path';
-import { createDiscovery } from '../adapters/mdns/discovery.ts';
-import { groupsLeft } from '../adapters/process/control-groups.ts';
-import { PathViews } from '../adapters/process/path-views.ts';
-import { killTrees } from '../adapters/process/tree.ts';
-import { KNOWN_TOOLS } from '../adapters/os/tool-list.ts';
-import { WorkspaceThread } from '../adapters/workspace/workspace-thread.ts';
-import { MeshError, messageOf, stackOf } from '../base/errors.ts';
-import { isJobId, type JobId, type NodeId } from '../base/ids.ts';
-import { Executor } from '../core/jobs/executor.ts';
-import { compatible, pinSatisfied } from '../core/policy/tool-versions.ts';
-import { Origin } from '../core/scheduling/origin.ts';
-import type { ToolRules } from '../core/scheduling/placement-request.ts';
-import type { Timings } from '../core/timings.ts';
-import { within } from '../host/pause.ts';
-import { moveToPlainPath } from '../host/plain-path.ts';
-import type { DetectedFacts } from '../ports/system.ts';
-import { haveOnePlatform } from '../wire/facts.ts';
-import { type ClientEnvironment, NESTING_MAX, type JobSpec } from '../wire/job-spec.ts';
-import type { JobMessage } from '../wire/jobs.ts';
-import { daemonRestarting } from './api/connection.ts';
+import { createDiscovery } from '../mesh/discovery/discovery.ts';
+import { groupsLeft } from '../processes/control-groups.ts';
+import { PathViews } from '../processes/views/path-views.ts';
+import { killTrees } from '../processes/process-tree.ts';
+import { KNOWN_TOOLS } from '../platform/machine/version-questions.ts';
+import { WorkspaceThread } from '../sync/thread/workspace-thread.ts';
+import { MeshError, messageOf, stackOf } from '../util/errors.ts';
+import { isJobId, type JobId, type NodeId } from '../util/ids.ts';
+import { Executor } from '../jobs/rules/executor/executor.ts';
+import { compatible, pinSatisfied } from '../commands/rules/tools/compatible-versions.ts';
+import { Origin } from '../jobs/rules/scheduling/origin.ts';
+import type { ToolRules } from '../commands/rules/placement-request.ts';
+import type { Timings } from '../protocol/timings.ts';
+import { within } from '../platform/pause.ts';
+import { moveToPlainPath } from '../platform/plain-path.ts';
+import type { DetectedFacts } from '../platform/machine/machine-interface.ts';
+import { haveOnePlatform } from '../protocol/facts.ts';
+import { type ClientEnvironment, NESTING_MAX, type JobSpec } from '../protocol/job-spec.ts';
+import type { JobMessage } from '../protocol/jobs.ts';
+import { daemonRestarting } from '../client/connection.ts';
 import { ExplainService } from './control/explain.ts';
 import type { ApiHandlers } from './control/server.ts';
-import { unknownEnds } from './directory/lists.ts';
-import { MeshJobs } from './directory/mesh-jobs.ts';
+import { unknownEnds } from '../jobs/queries/merge-lists.ts';
+import { MeshJobs } from '../jobs/queries/mesh-jobs.ts';
 import { DrainControl } from './drain-control.ts';
-import { AttemptJournal } from './executor/attempt-journal.ts';
-import { checkJob, type JobCheckContext } from './executor/job-check.ts';
-import { RunnerHost } from './executor/runner-host.ts';
-import { ExecutorService } from './executor/service.ts';
+import { AttemptJournal } from '../jobs/executor/attempt-journal.ts';
+import { checkJob, type JobCheckContext } from '../jobs/executor/job-check.ts';
+import { RunnerHost } from '../jobs/executor/runner-host.ts';
+import { ExecutorService } from '../jobs/executor/executor-service.ts';
 import { findingsOf } from './doctor/findings.ts';
-import { isForExecutor, JobLinks } from './job-links.ts';
-import { Leavings } from './leavings.ts';
+import { isForExecutor, JobLinks } from '../jobs/job-links.ts';
+import { DataLeftBehind } from './data-left-behind.ts';
 import type { LocalNodeOptions } from './local-node-options.ts';
 import { LocalProjects } from './local-projects.ts';
-import { MeshControl, type MeshSeed } from './mesh/control.ts';
-import { Mesh } from './mesh/mesh.ts';
+import { MeshControl, type MeshSeed } from '../mesh/join-and-leave.ts';
+import { Mesh } from '../mesh/mesh.ts';
 import { nodesWithNames, nodeViews, statusReport, unheardMembers } from './node-views.ts';
-import { EnvironmentPassing } from './origin/environment-passing.ts';
-import { JobBook } from './origin/job-book.ts';
-import { classOf } from './origin/in-place.ts';
-import { type PreparedJob, prepareJob } from './origin/job-preparation.ts';
-import type { ServerAccess } from './origin/served-here.ts';
-import { newJobId, OriginService } from './origin/service.ts';
-import { OwnState } from './own-state.ts';
+import { EnvironmentPassing } from '../jobs/origin/sent-environment.ts';
+import { JobStore } from '../jobs/origin/job-store.ts';
+import { classOf } from '../jobs/origin/command-class.ts';
+import { type PreparedJob, prepareJob } from '../jobs/origin/job-preparation.ts';
+import type { ServerAccess } from '../commands/local-servers.ts';
+import { newJobId, OriginService } from '../jobs/origin/origin-service.ts';
+import { OwnState } from './own-load.ts';
 import { ProjectRequests } from './project-requests.ts';
-import { timingsOfConfig } from './runtime/config-schema.ts';
-import { slotCount } from './runtime/config.ts';
-import { CoreLoop, nowMs } from './runtime/core-loop.ts';
-import { settingsOfEnv } from './runtime/daemon-command.ts';
-import { homeNotice } from './runtime/home-risk.ts';
-import { isUsualHome } from './runtime/home.ts';
-import { VERSION } from './runtime/version.ts';
-import { PortService } from './tunnels/service.ts';
+import { timingsOfConfig } from '../settings/config-schema.ts';
+import { slotCount } from '../settings/load-config.ts';
+import { CoreLoop, nowMs } from '../platform/core-loop.ts';
+import { settingsOfEnv } from '../settings/daemon-flags.ts';
+import { homeNotice } from '../settings/home-permissions.ts';
+import { isUsualHome } from '../settings/home-paths.ts';
+import { VERSION } from '../util/version.ts';
+import { PortService } from '../ports/port-service.ts';
 
 const TOOL_RULES: ToolRules = { compatible, pinSatisfied, isCatalogued: (tool) => KNOWN_TOOLS.has(tool) };
 const DAY_MS = 86_400_000;
@@ -77,7 +77,7 @@ export class LocalNode {
   readonly #executors: ExecutorService;
   readonly #explain: ExplainService;
   readonly #jobs: MeshJobs;
-  readonly #leavings: Leavings;
+  readonly #leavings: DataLeftBehind;
   readonly #drain: DrainControl;
   readonly #jobLinks = new JobLinks({
     self: () => this.id,
@@ -387,7 +387,7 @@ export class LocalNode {
       loop: this.#loop,
       origin: this.#origin,
       log,
-      book: JobBook.open(home.originJournal, { log, keepMax, keepDays, wallMs: () => Date.now() }),
+      book: JobStore.open(home.originJournal, { log, keepMax, keepDays, wallMs: () => Date.now() }),
       self: () => ({ id: this.id, name, mesh: this.#mesh.id }),
       executor: this.#jobLinks.executor,
       probe: (node) => this.#mesh.links.probe(node),
@@ -518,8 +518,8 @@ export class LocalNode {
     });
   }
 
-  #newLeavings(): Leavings {
-    return new Leavings({
+  #newLeavings(): DataLeftBehind {
+    return new DataLeftBehind({
       self: () => this.id,
       mesh: () => this.#mesh,
       nameOf: (node) => this.#nameOf(node),

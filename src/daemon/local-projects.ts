@@ -1,35 +1,35 @@
 import { join } from 'node:path';
-import type { PathViews } from '../adapters/process/path-views.ts';
-import { unreachable } from '../base/assert.ts';
-import { messageOf } from '../base/errors.ts';
-import type { JobId, NodeId } from '../base/ids.ts';
-import type { LeaseInput, LeaseKey } from '../core/jobs/executor-state.ts';
-import type { Receiver } from '../core/workspace/sent-dependencies.ts';
-import { whenAnswering } from '../host/user-files.ts';
-import type { MirrorFiles, ProjectFiles, ShelfTerms } from '../ports/rounds.ts';
-import type { WorkspaceFiles } from '../ports/workspace.ts';
-import { type Facts, haveOnePlatform } from '../wire/facts.ts';
-import type { WorkspaceMessage, WorkspaceMessageOf } from '../wire/workspace.ts';
-import { Mirrors } from './old-executors/mirrors.ts';
-import { AllJobEnds } from './old-executors/old-ends.ts';
-import { OldStarts } from './old-executors/old-starts.ts';
-import { ShippedJobs } from './old-executors/shipped-jobs.ts';
-import { OldOrigins } from './old-origins/old-origins.ts';
-import type { ProjectCarrier } from './origin/kept-job.ts';
-import { ProjectBook } from './projects/book.ts';
-import { JobStarts, type JobStartsOptions } from './projects/job-starts.ts';
-import { PassingProjects } from './projects/passing.ts';
-import { Rounds } from './projects/rounds.ts';
-import { SecretDecisions } from './projects/secret-decisions.ts';
-import { ProjectService } from './projects/service.ts';
-import { Ticker } from './projects/ticker.ts';
-import { TreeJobs } from './projects/tree-jobs.ts';
-import type { Config } from './runtime/config-schema.ts';
-import type { Home } from './runtime/home.ts';
-import type { ProjectPlace } from './workspaces/place.ts';
-import { WorkspaceSessions } from './workspaces/sessions.ts';
-import type { WorkspaceLink } from './workspaces/tree-channel.ts';
-import { WorkspacePreparer, type WorkspacePreparerOptions } from './workspaces/preparer.ts';
+import type { PathViews } from '../processes/views/path-views.ts';
+import { unreachable } from '../util/assert.ts';
+import { messageOf } from '../util/errors.ts';
+import type { JobId, NodeId } from '../util/ids.ts';
+import type { LeaseInput, LeaseKey } from '../sync/rules/sync-events.ts';
+import type { Receiver } from '../sync/rules/sent-dependencies.ts';
+import { whenAnswering } from '../platform/user-files.ts';
+import type { MirrorFiles, ProjectFiles, ShelfTerms } from '../sync/thread/origin-interface.ts';
+import type { WorkspaceFiles } from '../sync/thread/executor-interface.ts';
+import { type Facts, haveOnePlatform } from '../protocol/facts.ts';
+import type { WorkspaceMessage, WorkspaceMessageOf } from '../protocol/tree-session.ts';
+import { Mirrors } from '../compat/executors/mirrors.ts';
+import { AllJobEnds } from '../compat/executors/old-ends.ts';
+import { OldStarts } from '../compat/executors/old-starts.ts';
+import { ShippedJobs } from '../compat/executors/shipped-jobs.ts';
+import { OldOrigins } from '../compat/origins/old-origins.ts';
+import type { ProjectCarrier } from '../jobs/origin/active-job.ts';
+import { ProjectRegistry } from '../sync/origin/project-registry.ts';
+import { JobStarts, type JobStartsOptions } from '../sync/origin/job-starts.ts';
+import { TemporaryProjects } from '../sync/origin/temporary-projects.ts';
+import { Rounds } from '../sync/origin/round-queue.ts';
+import { SecretDecisions } from '../sync/origin/secret-decisions.ts';
+import { ProjectService } from '../sync/origin/project-service.ts';
+import { LiveRounds } from '../sync/origin/live-rounds.ts';
+import { TreeJobs } from '../sync/origin/tree-jobs.ts';
+import type { Config } from '../settings/config-schema.ts';
+import type { Home } from '../settings/home-paths.ts';
+import type { ProjectPlace } from '../sync/executor/project-path.ts';
+import { WorkspaceSessions } from '../sync/executor/tree-sessions.ts';
+import type { WorkspaceLink } from '../sync/thread/tree-channel.ts';
+import { DependencyInstaller, type WorkspacePreparerOptions } from '../sync/executor/dependency-installer.ts';
 
 const DAY_MS = 86_400_000;
 const SWEEP_MS = 3_600_000;
@@ -58,22 +58,22 @@ export class LocalProjects implements ProjectCarrier {
   readonly service: ProjectService;
   readonly secrets: SecretDecisions;
   readonly sessions: WorkspaceSessions;
-  readonly preparer: WorkspacePreparer;
+  readonly preparer: DependencyInstaller;
   readonly sync: JobStarts;
   readonly returns: AllJobEnds;
-  readonly passing: PassingProjects;
+  readonly passing: TemporaryProjects;
   readonly #oldStarts: OldStarts;
   readonly #options: LocalProjectsOptions;
-  readonly #book: ProjectBook;
+  readonly #book: ProjectRegistry;
   readonly #jobs: TreeJobs;
-  readonly #ticker: Ticker;
+  readonly #ticker: LiveRounds;
   readonly #oldOrigins: OldOrigins;
   #sweepTimer: NodeJS.Timeout | null = null;
 
   constructor(options: LocalProjectsOptions) {
     const { home, log, link, holdsLease, postLease } = options;
     this.#options = options;
-    const book = new ProjectBook(join(home.workspaces, 'projects.json'), log);
+    const book = new ProjectRegistry(join(home.workspaces, 'projects.json'), log);
     this.#book = book;
     this.secrets = new SecretDecisions(home.secrets);
     const hasThisPlatform = (node: NodeId): boolean => this.#hasThisPlatform(node);
@@ -92,8 +92,8 @@ export class LocalProjects implements ProjectCarrier {
       jobsOf: (project) => projects.jobsOf(project),
       noteApplied: (project) => projects.noteApplied(project),
     });
-    this.passing = new PassingProjects({ ...options, projects, book, jobs });
-    this.#ticker = new Ticker({ ...options, rounds, jobs });
+    this.passing = new TemporaryProjects({ ...options, projects, book, jobs });
+    this.#ticker = new LiveRounds({ ...options, rounds, jobs });
     const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
     const mirrors = new Mirrors({ ...options, jobs, shipped, book, secrets: this.secrets, conflicts: home.conflicts });
     this.#oldStarts = new OldStarts(mirrors);
@@ -110,7 +110,7 @@ export class LocalProjects implements ProjectCarrier {
       shownAs: (job, path) => this.placeOfParent(job)?.fromTree(path) ?? path,
       onStarted: () => this.#ticker.wake(),
     });
-    this.preparer = new WorkspacePreparer({ ...options, exec: options.config.exec });
+    this.preparer = new DependencyInstaller({ ...options, exec: options.config.exec });
     this.#oldOrigins = new OldOrigins({ ...options, folder: home.workspaces });
     this.sessions = new WorkspaceSessions({
       ...options,

@@ -1,17 +1,17 @@
-import type { NodeId } from '../base/ids.ts';
-import { namesOf } from '../base/names.ts';
-import type { NodeView, UnheardMember } from '../core/scheduling/candidate.ts';
-import type { TrustSet } from '../core/trust/trust-set.ts';
-import { isSshUrl } from '../host/ssh.ts';
-import type { NodeReport, StatusReport, ToldLoad } from '../wire/api.ts';
-import type { Facts, Load } from '../wire/facts.ts';
-import type { Away } from '../wire/job-record.ts';
-import { LOAD_FIELDS, TOLD_LOAD_NAMES } from '../wire/load-fields.ts';
-import { clusterNotices } from './cluster/notices.ts';
-import type { Mesh } from './mesh/mesh.ts';
-import { sameNames } from './mesh/same-names.ts';
-import { formatHostPort } from './runtime/config-schema.ts';
-import { localNetworkAdvice, mayBeBarred, meansNoRoute } from './runtime/local-network.ts';
+import type { NodeId } from '../util/ids.ts';
+import { namesOf } from '../util/name-list.ts';
+import type { NodeView, UnheardMember } from '../jobs/rules/scheduling/candidate.ts';
+import type { TrustSet } from '../mesh/rules/trust/trust-set.ts';
+import { isSshUrl } from '../platform/ssh.ts';
+import type { NodeReport, StatusReport, ToldLoad } from '../protocol/control-socket.ts';
+import type { Facts, Load } from '../protocol/facts.ts';
+import type { Away } from '../protocol/job-record.ts';
+import { LOAD_FIELDS, TOLD_LOAD_NAMES } from '../protocol/load-fields.ts';
+import { clusterNotices } from '../jobs/cluster/notices.ts';
+import type { Mesh } from '../mesh/mesh.ts';
+import { sameNames } from '../mesh/same-names.ts';
+import { formatHostPort } from '../settings/config-schema.ts';
+import { localNetworkAdvice, mayBeBarred, meansNoRoute } from '../platform/local-network-advice.ts';
 
 /** Assumed for every link. Only its ratio to seconds of work matters. */
 const RTT_MS = 1;

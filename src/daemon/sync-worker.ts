@@ -1,14 +1,14 @@
 import { inspect } from 'node:util';
 import { parentPort, workerData } from 'node:worker_threads';
-import { assert } from '../../base/assert.ts';
-import { nameOwnHome } from '../../base/own-command.ts';
-import { fullDiskFault } from '../../host/file-fault.ts';
-import { workspaceTrail } from '../../host/thread-trail.ts';
-import { ExecutorOperations } from './executor-operations.ts';
-import { MirrorOperations } from './old-executors/mirror-operations.ts';
-import { OriginOperations } from './origin-operations.ts';
-import { keepNotesOfLeftovers, removeLeftovers } from './repository/leftovers.ts';
-import { codeOf, ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-messages.ts';
+import { assert } from '../util/assert.ts';
+import { nameOwnHome } from '../util/meshwork-command.ts';
+import { fullDiskFault } from '../platform/file-fault.ts';
+import { workspaceTrail } from '../platform/thread-position.ts';
+import { ExecutorOperations } from '../sync/thread/executor-operations.ts';
+import { MirrorOperations } from '../compat/executors/thread/mirror-operations.ts';
+import { OriginOperations } from '../sync/thread/origin-operations.ts';
+import { keepNotesOfLeftovers, removeLeftovers } from '../sync/repository/stale-locks.ts';
+import { codeOf, ThreadCalls, type ThreadMessage, type ThreadSettings } from '../sync/thread/thread-messages.ts';
 
 /** Entry point of the thread that works on projects' files: a bundle of its own, started by `workspace-thread.ts`. */
 

@@ -1,7 +1,7 @@
-import type { NodeId } from '../base/ids.ts';
-import type { JobMessage } from '../wire/jobs.ts';
-import { StreamMux, type SendFrame } from '../wire/stream-mux.ts';
-import type { JobLink } from './executor/streams.ts';
+import type { NodeId } from '../util/ids.ts';
+import type { JobMessage } from '../protocol/jobs.ts';
+import { StreamMux, type SendFrame } from '../protocol/stream-mux.ts';
+import type { JobLink } from './executor/executor-streams.ts';
 
 export interface JobLinksOptions {
   readonly self: () => NodeId;

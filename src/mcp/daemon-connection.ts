@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { ApiClient } from '../../node/api/client.ts';
-import type { SettingsReport } from '../../node/api/types.ts';
+import { MeshError, messageOf } from '../util/errors.ts';
+import type { ApiClient } from '../client/api-client.ts';
+import type { SettingsReport } from '../client/types.ts';
 
 export type DaemonApi = Pick<ApiClient, 'call' | 'submit' | 'logs' | 'closed' | 'whenClosed' | 'close'>;
 

@@ -1,5 +1,5 @@
-import { hasSucceeded } from '../../node/api/run-object.ts';
-import type { JobRecord } from '../../node/api/types.ts';
+import { hasSucceeded } from '../jobs/rules/run-object.ts';
+import type { JobRecord } from '../client/types.ts';
 import { brief, briefChanges, briefNotices } from './run-report.ts';
 import { inToolWords, shown, shownDeep } from './shown-text.ts';
 import type { JsonDocument } from './tool.ts';

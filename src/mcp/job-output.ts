@@ -1,6 +1,6 @@
-import { MeshError } from '../../base/errors.ts';
-import { gapText } from '../../node/api/logs.ts';
-import type { JobRecord, LogStream } from '../../node/api/types.ts';
+import { MeshError } from '../util/errors.ts';
+import { gapText } from '../client/logs.ts';
+import type { JobRecord, LogStream } from '../client/types.ts';
 import type { DaemonApi } from './daemon-connection.ts';
 import { jobFacts, jobNotices } from './job-facts.ts';
 import { RESULT_CHARS_MAX } from './run-report.ts';

@@ -1,7 +1,7 @@
-import { MeshError } from '../../base/errors.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
-import type { JobRecord } from '../../node/api/types.ts';
-import { endJob } from '../batch/halt.ts';
+import { MeshError } from '../util/errors.ts';
+import { MS_PER_SECOND } from '../util/units.ts';
+import type { JobRecord } from '../client/types.ts';
+import { endJob } from '../client/batch/halt.ts';
 import type { DaemonApi, DaemonConnection } from './daemon-connection.ts';
 import { JOB_URI_PREFIX, jobFacts, jobNameOf, jobNotices, listedJob } from './job-facts.ts';
 import { outputDocument, outputless, readOutput } from './job-output.ts';

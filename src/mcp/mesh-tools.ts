@@ -1,4 +1,4 @@
-import type { ExplainReport, NodeReport, StatusReport } from '../../node/api/types.ts';
+import type { ExplainReport, NodeReport, StatusReport } from '../client/types.ts';
 import { bashArguments, noArguments, requestedJob, shellLineOf, toolOf } from './tool-arguments.ts';
 import { explainSchema, statusSchema } from './result-schemas.ts';
 import { asManyAsFit, brief, briefNotices, ERROR_CHARS_MAX, RESULT_CHARS_MAX } from './run-report.ts';

@@ -1,6 +1,6 @@
-import { HeadTail } from '../../base/head-tail.ts';
-import { KIB } from '../../base/units.ts';
-import { messageOf } from '../../base/errors.ts';
+import { HeadTail } from '../util/head-and-tail.ts';
+import { KIB } from '../util/units.ts';
+import { messageOf } from '../util/errors.ts';
 import { bytesOfText, shown, textCharsUpTo } from './shown-text.ts';
 import type { OutputFile } from './output-files.ts';
 

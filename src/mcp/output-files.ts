@@ -1,7 +1,7 @@
 import { closeSync, constants, mkdirSync, openSync, readdirSync, rmSync, statSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { MIB } from '../../base/units.ts';
-import { ifThere } from '../../host/if-there.ts';
+import { MIB } from '../util/units.ts';
+import { ifThere } from '../platform/if-there.ts';
 
 /** Size limit of one file. The result still shows the end of a longer output. */
 export const OUTPUT_FILE_BYTES_MAX = 64 * MIB;

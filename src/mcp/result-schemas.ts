@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { TOLD_LOAD_NAMES } from '../../node/api/types.ts';
+import { TOLD_LOAD_NAMES } from '../client/types.ts';
 import { jsonSchemaOf } from './tool-arguments.ts';
 
 /** Schemas of the tools' results, which clients check. Unknown fields are allowed: later versions may add some. */

@@ -1,7 +1,7 @@
-import { formatSize } from '../../base/units.ts';
-import { changeCounts } from '../../node/api/changes.ts';
-import { refusalReport, type RunReport } from '../../node/api/refusal.ts';
-import type { Changes, LeftThere } from '../../node/api/types.ts';
+import { formatSize } from '../util/units.ts';
+import { changeCounts } from '../client/changes.ts';
+import { refusalReport, type RunReport } from '../client/refusal.ts';
+import type { Changes, LeftThere } from '../client/types.ts';
 import { KEPT_BYTES_MAX, type OutputCapture } from './output-capture.ts';
 import { fitText, inToolWords, jsonChars, shown, shownDeep } from './shown-text.ts';
 import type { JsonDocument } from './tool.ts';

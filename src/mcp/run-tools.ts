@@ -1,6 +1,6 @@
-import { assert } from '../../base/assert.ts';
-import type { Target } from '../../node/api/types.ts';
-import { parseHalt } from '../batch/halt.ts';
+import { assert } from '../util/assert.ts';
+import type { Target } from '../client/types.ts';
+import { parseHalt } from '../client/batch/halt.ts';
 import { batchDocument } from './batch-report.ts';
 import { runCommands } from './command-batch.ts';
 import { batchSchema, runSchema } from './result-schemas.ts';

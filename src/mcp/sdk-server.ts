@@ -15,9 +15,9 @@ import {
   RootsListChangedNotificationSchema,
   type Tool as ListedTool,
 } from '@modelcontextprotocol/sdk/types.js';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import { formatDuration, MIB } from '../../base/units.ts';
-import { pause } from '../../host/pause.ts';
+import { MeshError, messageOf } from '../util/errors.ts';
+import { formatDuration, MIB } from '../util/units.ts';
+import { pause } from '../platform/pause.ts';
 import { jobResource, type JobResources } from './job-tools.ts';
 import { resultText } from './result-text.ts';
 import { clip, shown } from './shown-text.ts';

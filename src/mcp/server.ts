@@ -1,8 +1,8 @@
 import { Console } from 'node:console';
 import { join } from 'node:path';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import { shownFolder } from '../../host/current-folder.ts';
-import { ensureDaemon, nodeElsewhere, type Home } from '../../node/api/daemon.ts';
+import { MeshError, messageOf } from '../util/errors.ts';
+import { shownFolder } from '../platform/current-folder.ts';
+import { ensureDaemon, nodeElsewhere, type Home } from '../client/daemon-control.ts';
 import { answerClaude } from '../agents/claude-hook.ts';
 import { noteUnknown } from '../agents/unknown-shape.ts';
 import { DaemonConnection } from './daemon-connection.ts';

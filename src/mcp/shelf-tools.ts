@@ -1,5 +1,5 @@
-import { ownCommand } from '../../base/own-command.ts';
-import type { DiffFile, DiffReport } from '../../node/api/types.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import type { DiffFile, DiffReport } from '../client/types.ts';
 import type { Daemon } from './daemon-connection.ts';
 import { jobNameOf } from './job-facts.ts';
 import { jobDiffSchema, jobUndoSchema } from './result-schemas.ts';

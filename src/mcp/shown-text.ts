@@ -1,4 +1,4 @@
-import { escapeControls } from '../../base/escape.ts';
+import { escapeControls } from '../util/escape.ts';
 
 const KEPT_CONTROLS = '\n\t';
 /** Share of the room for the beginning of a text. The end of an output usually says more. */

@@ -1,11 +1,11 @@
 import { z } from 'zod';
-import { MeshError } from '../../base/errors.ts';
-import { ARCH_ALIASES, OS_ALIASES } from '../../base/platform-alias.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { DURATION_MS_MAX, KIB, MIB, MS_PER_SECOND } from '../../base/units.ts';
-import type { Command, Target } from '../../node/api/types.ts';
-import { environmentOf, type JobTemplate, jobTemplateOf } from '../batch/job-spec.ts';
-import { sessionOf } from '../batch/session.ts';
+import { MeshError } from '../util/errors.ts';
+import { ARCH_ALIASES, OS_ALIASES } from '../util/platform-alias.ts';
+import { err, ok, type Result } from '../util/result.ts';
+import { DURATION_MS_MAX, KIB, MIB, MS_PER_SECOND } from '../util/units.ts';
+import type { Command, Target } from '../client/types.ts';
+import { environmentOf, type JobTemplate, jobTemplateOf } from '../client/job-spec.ts';
+import { sessionOf } from '../client/session-name.ts';
 import type { DaemonSettings } from './daemon-connection.ts';
 import { refusedRun } from './run-report.ts';
 import type { JsonDocument, Tool, ToolContext, ToolParts, ToolResult } from './tool.ts';

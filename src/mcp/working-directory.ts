@@ -2,9 +2,9 @@ import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { MeshError } from '../../base/errors.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { UNREADABLE, whenThere } from '../../host/if-there.ts';
+import { MeshError } from '../util/errors.ts';
+import { err, ok, type Result } from '../util/result.ts';
+import { UNREADABLE, whenThere } from '../platform/if-there.ts';
 
 const WORKTREES_SHOWN_MAX = 20;
 const WORKTREES_MAX = 256;

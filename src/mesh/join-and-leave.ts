@@ -1,24 +1,31 @@
-import { renewIdentity, type LoadedIdentity } from '../../adapters/tls/identity.ts';
-import { loadRoster, saveRoster } from '../../adapters/tls/roster-file.ts';
-import { createGenesis, signGrant, signRevoke } from '../../adapters/tls/signatures.ts';
-import { MeshError } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { pause } from '../../host/pause.ts';
-import type { Address } from '../../ports/links.ts';
-import type { ApiParams, InviteReport, JoinReport, LeaveReport, PromoteReport, RevokeReport } from '../../wire/api.ts';
-import type { Facts } from '../../wire/facts.ts';
-import { lookupNode } from '../../core/scheduling/node-lookup.ts';
-import { evaluate } from '../../core/trust/trust-set.ts';
-import type { Role } from '../../wire/trust.ts';
-import { requireAdmin, secondAdminAdvice, shortList } from './admins.ts';
+import { renewIdentity, type LoadedIdentity } from './identity/identity.ts';
+import { loadRoster, saveRoster } from './identity/roster-file.ts';
+import { createGenesis, signGrant, signRevoke } from './identity/signatures.ts';
+import { MeshError } from '../util/errors.ts';
+import type { NodeId } from '../util/ids.ts';
+import type { Logger } from '../util/log.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { pause } from '../platform/pause.ts';
+import type { Address } from './transport/link-interface.ts';
+import type {
+  ApiParams,
+  InviteReport,
+  JoinReport,
+  LeaveReport,
+  PromoteReport,
+  RevokeReport,
+} from '../protocol/control-socket.ts';
+import type { Facts } from '../protocol/facts.ts';
+import { lookupNode } from './rules/node-lookup.ts';
+import { evaluate } from './rules/trust/trust-set.ts';
+import type { Role } from '../protocol/trust.ts';
+import { requireAdmin, secondAdminAdvice, shortList } from './require-admin.ts';
 import { adminCount, type Mesh, type MeshOptions, termText } from './mesh.ts';
 import { sameNames } from './same-names.ts';
 import { Inviter, joinMesh, readToken } from './pairing.ts';
-import type { AuditLog } from '../runtime/audit-log.ts';
-import { formatHostPort, parsePeerAddress, type Config } from '../runtime/config-schema.ts';
-import { type Home, requireRoom } from '../runtime/home.ts';
+import type { AuditLog } from './audit/audit-log.ts';
+import { formatHostPort, parsePeerAddress, type Config } from '../settings/config-schema.ts';
+import { type Home, requireRoom } from '../settings/home-paths.ts';
 
 const LINK_MS_MAX = 10_000;
 const LINK_POLL_MS = 20;

@@ -1,13 +1,8 @@
 import { networkInterfaces } from 'node:os';
-import type { NodeId } from '../../base/ids.ts';
-import {
-  isSameAddress,
-  orderAddresses,
-  type AddressCandidate,
-  type LocalSubnet,
-} from '../../core/membership/dialling.ts';
-import type { Address } from '../../ports/links.ts';
-import { parseHostPort } from '../runtime/config-schema.ts';
+import type { NodeId } from '../util/ids.ts';
+import { isSameAddress, orderAddresses, type AddressCandidate, type LocalSubnet } from './rules/membership/dialling.ts';
+import type { Address } from './transport/link-interface.ts';
+import { parseHostPort } from '../settings/config-schema.ts';
 
 /** As many as a member record carries. */
 export const ADDRESSES_MAX = 16;
@@ -28,7 +23,7 @@ interface Known {
 const NOTHING: Known = { candidates: [], lastHost: null, lastGood: null, linkedFrom: null };
 
 /** The known addresses of each node, in the order in which to try them (docs/protocol.md). */
-export class AddressBook {
+export class KnownAddresses {
   readonly #known = new Map<NodeId, Known>();
   readonly #ownAddresses: () => string;
 

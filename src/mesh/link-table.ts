@@ -1,16 +1,16 @@
 import { setMaxListeners } from 'node:events';
-import type { NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import type { Random } from '../../base/random.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { DIAL_STAGGER_MS, DialSchedule, chooseLink } from '../../core/membership/dialling.ts';
-import { pause } from '../../host/pause.ts';
-import type { Address, DialFailure, PeerLink } from '../../ports/links.ts';
-import { StreamMux } from '../../wire/stream-mux.ts';
-import { messageFor, mismatchText } from '../../wire/version.ts';
-import { AddressBook, isOwnHost } from './address-book.ts';
-import { formatHostPort, parseHostPort } from '../runtime/config-schema.ts';
-import { nowMs } from '../runtime/core-loop.ts';
+import type { NodeId } from '../util/ids.ts';
+import type { Logger } from '../util/log.ts';
+import type { Random } from '../util/random.ts';
+import { err, ok, type Result } from '../util/result.ts';
+import { DIAL_STAGGER_MS, DialSchedule, chooseLink } from './rules/membership/dialling.ts';
+import { pause } from '../platform/pause.ts';
+import type { Address, DialFailure, PeerLink } from './transport/link-interface.ts';
+import { StreamMux } from '../protocol/stream-mux.ts';
+import { messageFor, mismatchText } from '../protocol/version.ts';
+import { KnownAddresses, isOwnHost } from './known-addresses.ts';
+import { formatHostPort, parseHostPort } from '../settings/config-schema.ts';
+import { nowMs } from '../platform/core-loop.ts';
 
 /** An up link, with the streams on its bulk socket. */
 export interface Peer {
@@ -64,7 +64,7 @@ export class LinkTable {
   readonly #options: LinkTableOptions;
   readonly #links = new Map<NodeId, Entry>();
   readonly #schedule: DialSchedule;
-  readonly #book = new AddressBook();
+  readonly #book = new KnownAddresses();
   /** `--peer` addresses, each with the node that answered there: from then on that node is dialled by its id. */
   readonly #static = new Map<string, { readonly address: Address; readonly owner: NodeId | null }>();
   readonly #stop = new AbortController();

@@ -1,6 +1,6 @@
-import { RecentMap } from '../../base/recent-map.ts';
-import type { PeerHint } from '../../ports/discovery.ts';
-import { formatHostPort } from '../runtime/config-schema.ts';
+import { RecentMap } from '../util/recent-map.ts';
+import type { PeerHint } from './discovery/discovery-interface.ts';
+import { formatHostPort } from '../settings/config-schema.ts';
 
 const NEARBY_MAX = 64;
 /** A machine that vanished without a goodbye is noticed when all are asked, at least once in two hours. */

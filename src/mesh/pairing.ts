@@ -1,13 +1,13 @@
-import { makeInviteSecret, checkPairProof, makePairProof } from '../../adapters/tls/pair-proof.ts';
-import { type Genuine, signGrant, verifySet } from '../../adapters/tls/signatures.ts';
-import { MeshError } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { InviteBook, type Redemption } from '../../core/trust/invites.ts';
-import { evaluate } from '../../core/trust/trust-set.ts';
-import type { Identity } from '../../ports/identity.ts';
-import type { Address, DialFailure, PairContext } from '../../ports/links.ts';
+import { makeInviteSecret, checkPairProof, makePairProof } from './identity/pair-proof.ts';
+import { type Genuine, signGrant, verifySet } from './identity/signatures.ts';
+import { MeshError } from '../util/errors.ts';
+import type { NodeId } from '../util/ids.ts';
+import type { Logger } from '../util/log.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { InviteTable, type Redemption } from './rules/trust/invites.ts';
+import { evaluate } from './rules/trust/trust-set.ts';
+import type { Identity } from './identity/identity-interface.ts';
+import type { Address, DialFailure, PairContext } from './transport/link-interface.ts';
 import {
   decodeToken,
   encodeToken,
@@ -19,13 +19,13 @@ import {
   type InviteToken,
   type PairReply,
   type PairRequest,
-} from '../../wire/pair.ts';
-import { ROLES, statementSchema, type Role } from '../../wire/trust.ts';
-import { PROTOCOLS, protocolsText } from '../../wire/version.ts';
-import { requireAdmin } from './admins.ts';
+} from '../protocol/pairing.ts';
+import { ROLES, statementSchema, type Role } from '../protocol/trust.ts';
+import { PROTOCOLS, protocolsText } from '../protocol/version.ts';
+import { requireAdmin } from './require-admin.ts';
 import type { Mesh } from './mesh.ts';
-import { formatHostPort } from '../runtime/config-schema.ts';
-import { nowMs } from '../runtime/core-loop.ts';
+import { formatHostPort } from '../settings/config-schema.ts';
+import { nowMs } from '../platform/core-loop.ts';
 
 const PAIR_TIMEOUT_MS = 10_000;
 const PLAIN_ROLES: readonly Role[] = ['submit', 'run'];
@@ -33,7 +33,7 @@ const ADMIN_ROLES: readonly Role[] = ['submit', 'run', 'admin'];
 
 /** The inviting side: makes tokens, checks the proofs of joiners, and signs their grants. */
 export class Inviter {
-  readonly #book = new InviteBook();
+  readonly #book = new InviteTable();
   readonly #identity: Identity;
   readonly #mesh: () => Mesh;
   readonly #log: Logger;

@@ -1,9 +1,9 @@
-import type { NodeId } from '../../base/ids.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import type { Address, DialFailure } from '../../ports/links.ts';
-import type { DialAnswer } from '../../wire/doctor.ts';
-import type { MemberMessage, MemberMessageOf } from '../../wire/membership.ts';
-import { formatHostPort } from '../runtime/config-schema.ts';
+import type { NodeId } from '../util/ids.ts';
+import { RecentMap } from '../util/recent-map.ts';
+import type { Address, DialFailure } from './transport/link-interface.ts';
+import type { DialAnswer } from '../protocol/doctor.ts';
+import type { MemberMessage, MemberMessageOf } from '../protocol/membership.ts';
+import { formatHostPort } from '../settings/config-schema.ts';
 
 const PEERS_MAX = 1024;
 const ADDRESSES_MAX = 16;
@@ -20,7 +20,7 @@ export const withClock = (message: MemberMessage): MemberMessage =>
   message.t === 'member.heartbeat' ? { ...message, clock_ms: Date.now() } : message;
 
 /** Remembers what `doctor` tells of each peer: the results of dials, its clock, an overload, and whether it stopped. */
-export class PeerWatch {
+export class PeerDiagnostics {
   readonly #dials = new RecentMap<string, RecentMap<string, DialAnswer>>(PEERS_MAX);
   readonly #clocks = new RecentMap<NodeId, readonly number[]>(PEERS_MAX);
   readonly #overloadedSince = new RecentMap<NodeId, number>(PEERS_MAX);

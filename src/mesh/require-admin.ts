@@ -1,7 +1,7 @@
-import { MeshError } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import type { TrustSet } from '../../core/trust/trust-set.ts';
+import { MeshError } from '../util/errors.ts';
+import type { NodeId } from '../util/ids.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import type { TrustSet } from './rules/trust/trust-set.ts';
 
 const NAMES_SHOWN_MAX = 8;
 

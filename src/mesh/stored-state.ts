@@ -1,15 +1,15 @@
 import { readFileSync } from 'node:fs';
 import { z } from 'zod';
-import { messageOf } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { ifThere } from '../../host/if-there.ts';
-import { replaceFile } from '../../host/replace-file.ts';
-import { formatSshUrl, parseSshDestination } from '../../host/ssh.ts';
-import type { Address } from '../../ports/links.ts';
-import { INCARNATION_MAX, memberAddressSchema } from '../../wire/membership.ts';
-import { nodeIdSchema } from '../../wire/trust.ts';
-import { ADDRESSES_MAX } from './address-book.ts';
+import { messageOf } from '../util/errors.ts';
+import type { NodeId } from '../util/ids.ts';
+import type { Logger } from '../util/log.ts';
+import { ifThere } from '../platform/if-there.ts';
+import { replaceFile } from '../platform/replace-file.ts';
+import { formatSshUrl, parseSshDestination } from '../platform/ssh.ts';
+import type { Address } from './transport/link-interface.ts';
+import { INCARNATION_MAX, memberAddressSchema } from '../protocol/membership.ts';
+import { nodeIdSchema } from '../protocol/trust.ts';
+import { ADDRESSES_MAX } from './known-addresses.ts';
 
 /** Peers whose last addresses are kept: as many as a mesh has members. */
 const PEERS_KEPT_MAX = 1024;

@@ -1,14 +1,14 @@
-import type { LoadedIdentity } from '../../adapters/tls/identity.ts';
-import { saveRoster } from '../../adapters/tls/roster-file.ts';
-import { type Genuine, signGrant, verifyItems } from '../../adapters/tls/signatures.ts';
-import { messageOf } from '../../base/errors.ts';
-import type { MeshId, NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { pick, type Random } from '../../base/random.ts';
-import { TrustMachine, type TrustEffect, type TrustInput } from '../../core/trust/trust-machine.ts';
-import type { TrustSet } from '../../core/trust/trust-set.ts';
-import type { Statement, TrustMessage } from '../../wire/trust.ts';
-import { type CoreLoop, nowMs, type Machine } from '../runtime/core-loop.ts';
+import type { LoadedIdentity } from './identity/identity.ts';
+import { saveRoster } from './identity/roster-file.ts';
+import { type Genuine, signGrant, verifyItems } from './identity/signatures.ts';
+import { messageOf } from '../util/errors.ts';
+import type { MeshId, NodeId } from '../util/ids.ts';
+import type { Logger } from '../util/log.ts';
+import { pick, type Random } from '../util/random.ts';
+import { TrustMachine, type TrustEffect, type TrustInput } from './rules/trust/trust-machine.ts';
+import type { TrustSet } from './rules/trust/trust-set.ts';
+import type { Statement, TrustMessage } from '../protocol/trust.ts';
+import { type CoreLoop, nowMs, type Machine } from '../platform/core-loop.ts';
 
 /** Time between two comparisons with a random peer, which find what gossip has lost. */
 const SYNC_MS = 30_000;

@@ -1,4 +1,4 @@
-import { assert } from '../../base/assert.ts';
+import { assert } from '../util/assert.ts';
 
 /** A state machine of the core. It does no I/O itself: `step` returns effects, which the caller carries out. */
 export interface Machine<I, E> {

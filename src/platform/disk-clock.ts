@@ -1,5 +1,5 @@
 import { rmSync, type Stats, statSync, writeFileSync } from 'node:fs';
-import { pause } from '../../../host/pause.ts';
+import { pause } from './pause.ts';
 
 /** File times lag behind `Date.now()`, since their clock in the kernel ticks only every 4 to 10 ms. */
 export const TICK_MS = 20;

@@ -1,7 +1,7 @@
 import { statfsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { MeshError, systemCodeOf } from '../base/errors.ts';
-import { MIB } from '../base/units.ts';
+import { MeshError, systemCodeOf } from '../util/errors.ts';
+import { MIB } from '../util/units.ts';
 import { ifThere, UNSEEN } from './if-there.ts';
 
 const REMEDIES: Readonly<Record<string, string>> = {

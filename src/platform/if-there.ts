@@ -1,4 +1,4 @@
-import { systemCodeOf } from '../base/errors.ts';
+import { systemCodeOf } from '../util/errors.ts';
 
 /** For meshwork's own files: any error but a missing file is thrown. */
 export const ABSENT: readonly string[] = ['ENOENT'];

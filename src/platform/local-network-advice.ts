@@ -1,5 +1,5 @@
 import { basename } from 'node:path';
-import type { DialAnswer } from '../../wire/doctor.ts';
+import type { DialAnswer } from '../protocol/doctor.ts';
 
 /*
  * Since macOS 15 a launch agent needs its user's leave to connect to the local network, while programs that Terminal or

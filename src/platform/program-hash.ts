@@ -1,9 +1,9 @@
+import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
-import { hashOf } from './audit-chain.ts';
+import { ifThere, UNSEEN } from './if-there.ts';
 
 /** Differs between builds of one version: the started file contains the hashes of all others. '' if it is gone. */
 export function programHash(path = process.argv[1] ?? ''): string {
   const bytes = ifThere(() => readFileSync(path), UNSEEN);
-  return bytes === null ? '' : hashOf(bytes);
+  return bytes === null ? '' : createHash('sha256').update(bytes).digest('hex');
 }

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { setPriority } from 'node:os';
 import type { Readable } from 'node:stream';
-import { messageOf, systemCodeOf } from '../base/errors.ts';
+import { messageOf, systemCodeOf } from '../util/errors.ts';
 import { signalGroup } from './signals.ts';
 
 /** A program that meshwork runs for itself: git, a tool that tells its version, a login shell. */

@@ -1,4 +1,4 @@
-import { systemCodeOf } from '../base/errors.ts';
+import { systemCodeOf } from '../util/errors.ts';
 
 /** Whether a process has this id; a zombie counts. A negative id names a process group. */
 export function isIdInUse(id: number): boolean {

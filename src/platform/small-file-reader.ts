@@ -1,9 +1,9 @@
 import { basename, dirname, join } from 'node:path';
-import { isSettled } from '../../adapters/workspace/files/disk-clock.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { MIB } from '../../base/units.ts';
-import { UNREADABLE, whenThere } from '../../host/if-there.ts';
-import { userFiles } from '../../host/user-files.ts';
+import { isSettled } from './disk-clock.ts';
+import { RecentMap } from '../util/recent-map.ts';
+import { MIB } from '../util/units.ts';
+import { UNREADABLE, whenThere } from './if-there.ts';
+import { userFiles } from './user-files.ts';
 
 /** Only so much of a file is read. Real manifests and settings have a few kilobytes. */
 const FILE_BYTES_MAX = MIB;
@@ -16,7 +16,7 @@ const missing = new RecentMap<string, { readonly stamp: string; readonly names: 
 const kept = new RecentMap<string, { readonly stamp: string; readonly text: string }>(FILES_KEPT_MAX);
 
 /** One look at small files of a user, which asks the disk at most once for each path. */
-export class FileLook {
+export class SmallFileReader {
   readonly #folders = new Map<string, Promise<Set<string> | null>>();
   readonly #texts = new Map<string, Promise<string | null>>();
 

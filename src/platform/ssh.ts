@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
-import { err, ok, type Result } from '../base/result.ts';
+import { err, ok, type Result } from '../util/result.ts';
 
 export interface SshDestination {
   /** `[USER@]HOST`, as ssh takes it: a name may be one of the user's ssh settings. */

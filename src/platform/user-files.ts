@@ -1,12 +1,12 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import fs, { type Stats } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf } from '../base/errors.ts';
-import { escapeControls } from '../base/escape.ts';
-import { isAtOrBelow } from '../base/path-below.ts';
-import { Turns } from '../base/turns.ts';
+import { messageOf } from '../util/errors.ts';
+import { escapeControls } from '../util/escape.ts';
+import { isAtOrBelow } from '../util/path-below.ts';
+import { KeyedQueue } from '../util/keyed-queue.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
-import { workspaceTrail } from './thread-trail.ts';
+import { workspaceTrail } from './thread-position.ts';
 
 /**
  * How the daemon and the runner touch paths that a user or a peer names. A call on such a path may never return: macOS
@@ -178,7 +178,7 @@ class Lanes {
 
 const lanes = new Lanes();
 /** Calls on one path take turns, so that all jobs in a folder that does not answer hold one thread. */
-const turns = new Turns();
+const turns = new KeyedQueue();
 /** When the call on each path began that is under way, in monotonic ms. The oldest comes first. */
 const underWay = new Map<string, number>();
 /** When the newest call was asked for, of each path that has open calls. */

@@ -1,6 +1,6 @@
 /// <reference lib="es2024.arraybuffer" />
-import { STREAM_CHUNK_BYTES_MAX } from '../../wire/stream-frame.ts';
-import { TUNNEL_WINDOW_BYTES } from '../../wire/tunnels.ts';
+import { STREAM_CHUNK_BYTES_MAX } from '../protocol/stream-frame.ts';
+import { TUNNEL_WINDOW_BYTES } from '../protocol/ports.ts';
 
 /** A window, a piece on each side of it, and the gap that a piece which does not fit leaves at the end. */
 const RING_BYTES = TUNNEL_WINDOW_BYTES + 3 * STREAM_CHUNK_BYTES_MAX;

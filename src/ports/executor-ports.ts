@@ -1,13 +1,13 @@
 import type { Socket } from 'node:net';
-import type { JobTree } from '../../adapters/process/tree.ts';
-import { messageOf } from '../../base/errors.ts';
-import type { JobId, NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { Turns } from '../../base/turns.ts';
-import { system } from '../../host/system/system.ts';
-import { PORTS_MAX } from '../../wire/job-spec.ts';
-import type { TunnelMessageOf } from '../../wire/tunnels.ts';
-import type { Config } from '../runtime/config-schema.ts';
+import type { JobTree } from '../processes/process-tree.ts';
+import { messageOf } from '../util/errors.ts';
+import type { JobId, NodeId } from '../util/ids.ts';
+import type { Logger } from '../util/log.ts';
+import { KeyedQueue } from '../util/keyed-queue.ts';
+import { system } from '../platform/system/this-system.ts';
+import { PORTS_MAX } from '../protocol/job-spec.ts';
+import type { TunnelMessageOf } from '../protocol/ports.ts';
+import type { Config } from '../settings/config-schema.ts';
 import { JobListeners } from './job-listeners.ts';
 import { listenOnLoopback, type LoopbackHost } from './loopback.ts';
 import { isOfOwnAccount } from './own-connections.ts';
@@ -40,7 +40,7 @@ export class ExecutorPorts {
   readonly #back = new Map<number, BackPort>();
   /** The jobs whose ports this daemon has tried to open. A port that was taken then is not tried again. */
   readonly #served = new Set<JobId>();
-  readonly #turns = new Turns();
+  readonly #turns = new KeyedQueue();
   #nextLook: NodeJS.Timeout | undefined;
   #isStopped = false;
 

@@ -1,8 +1,8 @@
-import { carriesCookie, isServerOfView, type JobTree, membersOf } from '../../adapters/process/tree.ts';
-import { type AttemptKey, attemptName } from '../../base/ids.ts';
-import type { Listener } from '../../host/system/port.ts';
-import { system } from '../../host/system/system.ts';
-import { nowMs } from '../runtime/core-loop.ts';
+import { carriesCookie, isServerOfView, type JobTree, membersOf } from '../processes/process-tree.ts';
+import { type AttemptKey, attemptName } from '../util/ids.ts';
+import type { Listener } from '../platform/system/system-interface.ts';
+import { system } from '../platform/system/this-system.ts';
+import { nowMs } from '../platform/core-loop.ts';
 import type { LoopbackHost } from './loopback.ts';
 
 /**

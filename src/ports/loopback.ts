@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, createServer, isIP, type Server, type Socket } from 'node:net';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
+import { messageOf, systemCodeOf } from '../util/errors.ts';
+import type { Logger } from '../util/log.ts';
 
 export type LoopbackHost = '127.0.0.1' | '::1';
 export const LOCALHOST: readonly LoopbackHost[] = ['127.0.0.1', '::1'];

@@ -1,14 +1,14 @@
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { AttemptKey, JobId, NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { Turns } from '../../base/turns.ts';
-import { PORT_MAX } from '../../base/units.ts';
-import { system } from '../../host/system/system.ts';
-import type { ApiResults, ListedPort } from '../../wire/api.ts';
-import type { JobPort } from '../../wire/job-record.ts';
-import { JOBS_ASKED_MAX, type TunnelMessageOf } from '../../wire/tunnels.ts';
-import { nowMs } from '../runtime/core-loop.ts';
+import { MeshError, messageOf } from '../util/errors.ts';
+import type { AttemptKey, JobId, NodeId } from '../util/ids.ts';
+import type { Logger } from '../util/log.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { KeyedQueue } from '../util/keyed-queue.ts';
+import { PORT_MAX } from '../util/units.ts';
+import { system } from '../platform/system/this-system.ts';
+import type { ApiResults, ListedPort } from '../protocol/control-socket.ts';
+import type { JobPort } from '../protocol/job-record.ts';
+import { JOBS_ASKED_MAX, type TunnelMessageOf } from '../protocol/ports.ts';
+import { nowMs } from '../platform/core-loop.ts';
 import { listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
 import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
 
@@ -58,7 +58,7 @@ export class OriginPorts {
   readonly #tunnels: Tunnels;
   readonly #log: Logger;
   readonly #jobs = new Map<JobId, Watched>();
-  readonly #turns = new Turns();
+  readonly #turns = new KeyedQueue();
   /** The nodes whose last list is still being worked on. They are not asked meanwhile. */
   readonly #busy = new Set<NodeId>();
   #timer: NodeJS.Timeout | null = null;

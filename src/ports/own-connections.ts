@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { system } from '../../host/system/system.ts';
+import { system } from '../platform/system/this-system.ts';
 
 /** The system's list of connections may skip an entry if it changes while it is read. */
 const LOOKS_MAX = 3;

@@ -1,6 +1,6 @@
-import { unreachable } from '../../base/assert.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { TunnelMessage } from '../../wire/tunnels.ts';
+import { unreachable } from '../util/assert.ts';
+import type { NodeId } from '../util/ids.ts';
+import type { TunnelMessage } from '../protocol/ports.ts';
 import { ExecutorPorts, type ExecutorPortsOptions } from './executor-ports.ts';
 import { OriginPorts } from './origin-ports.ts';
 import { type TunnelLink, Tunnels } from './tunnels.ts';

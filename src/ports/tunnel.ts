@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
-import type { IncomingStream, OutgoingStream, StreamMux } from '../../wire/stream-mux.ts';
-import { TUNNEL_WINDOW_BYTES } from '../../wire/tunnels.ts';
+import type { IncomingStream, OutgoingStream, StreamMux } from '../protocol/stream-mux.ts';
+import { TUNNEL_WINDOW_BYTES } from '../protocol/ports.ts';
 import { ByteRing } from './byte-ring.ts';
 
 const OFFSET_BYTES = 8;

@@ -1,10 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
-import type { JobId, NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { STREAMS_MAX } from '../../wire/stream-mux.ts';
-import { type TunnelMessageOf, TUNNELS_PROTOCOL } from '../../wire/tunnels.ts';
-import type { Peer } from '../mesh/links.ts';
+import type { JobId, NodeId } from '../util/ids.ts';
+import type { Logger } from '../util/log.ts';
+import { STREAMS_MAX } from '../protocol/stream-mux.ts';
+import { type TunnelMessageOf, TUNNELS_PROTOCOL } from '../protocol/ports.ts';
+import type { Peer } from '../mesh/link-table.ts';
 import { dialLoopback, type LoopbackHost } from './loopback.ts';
 import { Tunnel } from './tunnel.ts';
 

@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
 import { accessSync, constants, mkdirSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
-import { pause } from '../../host/pause.ts';
-import { system } from '../../host/system/system.ts';
+import { messageOf, systemCodeOf } from '../util/errors.ts';
+import type { Logger } from '../util/log.ts';
+import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { pause } from '../platform/pause.ts';
+import { system } from '../platform/system/this-system.ts';
 
 /** File in MESHWORK_HOME that says where the groups are. After a crash, the next runner may run in another group. */
 const PLACE_FILE = 'runner-groups';

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '../util/errors.ts';
 import {
   type Channel,
   CHANNEL_CONTROL,
@@ -8,8 +8,8 @@ import {
   FRAME_BYTES_MAX,
   FrameDecoder,
   type SocketFrame,
-} from '../../wire/framing.ts';
-import { StreamMux } from '../../wire/stream-mux.ts';
+} from '../protocol/framing.ts';
+import { StreamMux } from '../protocol/stream-mux.ts';
 
 export interface FrameSocketHandlers {
   /** Gets one control message, not parsed yet. If it returns a text, that is an error, and the socket is closed. */

@@ -1,9 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
-import { messageOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import { filled } from '../../base/shell-text.ts';
-import { system } from '../../host/system/system.ts';
+import { messageOf } from '../util/errors.ts';
+import type { Logger } from '../util/log.ts';
+import { filled } from '../util/shell-text.ts';
+import { system } from '../platform/system/this-system.ts';
 import MAKE_PIPES from './make-pipes.sh' with { type: 'text' };
 
 /**

@@ -1,15 +1,15 @@
-import { groupIdOf } from '../../base/groups.ts';
-import { type AttemptKey, attemptName, isJobId } from '../../base/ids.ts';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import { SERVER_SIGNS, VIEW_VARIABLE } from '../../base/view-servers.ts';
-import { pause } from '../../host/pause.ts';
-import { DEFAULT_PATIENCE } from '../../core/timings.ts';
+import { groupIdOf } from '../protocol/groups.ts';
+import { type AttemptKey, attemptName, isJobId } from '../util/ids.ts';
+import { messageOf, systemCodeOf } from '../util/errors.ts';
+import type { Logger } from '../util/log.ts';
+import { SERVER_SIGNS, VIEW_VARIABLE } from '../commands/rules/environment/server-tools.ts';
+import { pause } from '../platform/pause.ts';
+import { DEFAULT_PATIENCE } from '../protocol/timings.ts';
 import type { ControlGroup } from './control-groups.ts';
-import { isIdInUse } from '../../host/signals.ts';
-import { lastPid, pidCount, PIDS_MIN } from '../../host/system/linux.ts';
-import type { ProcessRow } from '../../host/system/port.ts';
-import { system } from '../../host/system/system.ts';
+import { isIdInUse } from '../platform/signals.ts';
+import { lastPid, pidCount, PIDS_MIN } from '../platform/system/linux.ts';
+import type { ProcessRow } from '../platform/system/system-interface.ts';
+import { system } from '../platform/system/this-system.ts';
 
 export const COOKIE_NAME = 'MESHWORK_JOB_ID';
 /** Second and later attempts of a job also have this variable, since two attempts may run on nodes of one machine. */

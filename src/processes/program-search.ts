@@ -1,8 +1,8 @@
 import { constants } from 'node:fs';
 import path from 'node:path';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import { userFiles } from '../../host/user-files.ts';
-import type { RunnerRun } from '../../wire/runner.ts';
+import { messageOf, systemCodeOf } from '../util/errors.ts';
+import { userFiles } from '../platform/user-files.ts';
+import type { RunnerRun } from '../protocol/runner.ts';
 
 /** Why a command did not start: a shell would have said so with an exit code, or nothing can be run at all. */
 export type NotStarted =

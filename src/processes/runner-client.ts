@@ -1,13 +1,13 @@
 import type { Socket } from 'node:net';
-import { unreachable } from '../../base/assert.ts';
-import { messageOf } from '../../base/errors.ts';
-import { attemptKey, type AttemptKey, attemptName, type JobId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { within } from '../../host/pause.ts';
-import { Pending } from '../../host/pending.ts';
-import type { KeptAttempt, ReadRequest, Runner, RunHandlers, RunRequest, SteerEnd } from '../../ports/runner.ts';
-import { emptyResult, type RunResult, runResultSchema, type StopSignal } from '../../wire/jobs.ts';
-import type { TerminalSize } from '../../wire/job-spec.ts';
+import { unreachable } from '../util/assert.ts';
+import { messageOf } from '../util/errors.ts';
+import { attemptKey, type AttemptKey, attemptName, type JobId } from '../util/ids.ts';
+import type { Logger } from '../util/log.ts';
+import { within } from '../platform/pause.ts';
+import { Pending } from '../platform/pending-requests.ts';
+import type { KeptAttempt, ReadRequest, Runner, RunHandlers, RunRequest, SteerEnd } from './runner-interface.ts';
+import { emptyResult, type RunResult, runResultSchema, type StopSignal } from '../protocol/jobs.ts';
+import type { TerminalSize } from '../protocol/job-spec.ts';
 import {
   fromRunnerSchema,
   type FromRunner,
@@ -15,14 +15,14 @@ import {
   type ReadEnd,
   type RunnerRefused,
   type ToRunner,
-} from '../../wire/runner.ts';
-import type { Steering } from '../../wire/steering.ts';
-import { encodeStreamHeader, FRAME_ABORT, FRAME_END } from '../../wire/stream-frame.ts';
-import type { StreamMux } from '../../wire/stream-mux.ts';
-import { PROTOCOL_VERSION } from '../../wire/version.ts';
+} from '../protocol/runner.ts';
+import type { Steering } from '../protocol/steering.ts';
+import { encodeStreamHeader, FRAME_ABORT, FRAME_END } from '../protocol/stream-frame.ts';
+import type { StreamMux } from '../protocol/stream-mux.ts';
+import { PROTOCOL_VERSION } from '../protocol/version.ts';
 import { FrameSocket } from './frame-socket.ts';
 import type { ControlGroup } from './control-groups.ts';
-import { killTrees } from './tree.ts';
+import { killTrees } from './process-tree.ts';
 import type { WatchedProcess } from './watched-process.ts';
 
 const CLOSE_DEADLINE_MS = 8000;
@@ -59,7 +59,7 @@ interface OpenAttempt {
   notRun: ((message: string) => void) | null;
 }
 
-/** The daemon's end of `runner.sock`, see `Runner` in src/ports. */
+/** The daemon's end of `runner.sock`, see `Runner` in runner-interface.ts. */
 export class RunnerClient implements RunnerProcess {
   readonly kept: KeptAttempt[] = [];
   heardAtMs = performance.now();

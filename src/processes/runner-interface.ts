@@ -1,9 +1,9 @@
-import type { AttemptKey, JobId } from '../base/ids.ts';
-import type { ItemEnd, RunResult, StopSignal } from '../wire/jobs.ts';
-import type { TerminalSize } from '../wire/job-spec.ts';
-import type { ReadEnd, RunnerRead, RunnerRun } from '../wire/runner.ts';
-import type { Steered, Steering } from '../wire/steering.ts';
-import type { StreamMux } from '../wire/stream-mux.ts';
+import type { AttemptKey, JobId } from '../util/ids.ts';
+import type { ItemEnd, RunResult, StopSignal } from '../protocol/jobs.ts';
+import type { TerminalSize } from '../protocol/job-spec.ts';
+import type { ReadEnd, RunnerRead, RunnerRun } from '../protocol/runner.ts';
+import type { Steered, Steering } from '../protocol/steering.ts';
+import type { StreamMux } from '../protocol/stream-mux.ts';
 
 /** An attempt to run. The runner's client adds the settings that are the same for all. */
 export type RunRequest = Omit<RunnerRun, 't' | 'log_bytes_max' | 'contain'>;

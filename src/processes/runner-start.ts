@@ -2,12 +2,12 @@ import { spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import path from 'node:path';
-import { MeshError, messageOf, systemCodeOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import { pause, within } from '../../host/pause.ts';
-import { DEFAULT_PATIENCE, type Patience } from '../../core/timings.ts';
+import { MeshError, messageOf, systemCodeOf } from '../util/errors.ts';
+import type { Logger } from '../util/log.ts';
+import { pause, within } from '../platform/pause.ts';
+import { DEFAULT_PATIENCE, type Patience } from '../protocol/timings.ts';
 import { groupsLeft } from './control-groups.ts';
-import { lockHolder } from './instance-lock.ts';
+import { lockHolder } from '../platform/storage/instance-lock.ts';
 import { RunnerClient, type RunnerProcess } from './runner-client.ts';
 import { watchChild, type WatchedProcess, watchFound } from './watched-process.ts';
 

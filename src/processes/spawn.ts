@@ -4,15 +4,15 @@ import { Socket } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
 import { closeQuietly, type Pipe } from './pipe-pool.ts';
 import { failed, findExecutable, type NotStarted, type Program } from './program-search.ts';
-import { COOKIE_NAME, cookieOf, MARK_DESCRIPTOR } from './tree.ts';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import type { JobId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { droppedByShell, shellStart } from '../../base/shell-start.ts';
-import { ifThere } from '../../host/if-there.ts';
-import { system } from '../../host/system/system.ts';
-import type { TerminalSize } from '../../wire/job-spec.ts';
-import type { RunnerRun } from '../../wire/runner.ts';
+import { COOKIE_NAME, cookieOf, MARK_DESCRIPTOR } from './process-tree.ts';
+import { messageOf, systemCodeOf } from '../util/errors.ts';
+import type { JobId } from '../util/ids.ts';
+import type { Logger } from '../util/log.ts';
+import { droppedByShell, shellStart } from '../util/shell-start.ts';
+import { ifThere } from '../platform/if-there.ts';
+import { system } from '../platform/system/this-system.ts';
+import type { TerminalSize } from '../protocol/job-spec.ts';
+import type { RunnerRun } from '../protocol/runner.ts';
 
 /** The order for one process. For an item of a group, it has that item's command and id. */
 export type ProcessOrder = RunnerRun & {

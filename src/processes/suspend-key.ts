@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { promisify } from 'node:util';
-import { system } from '../../host/system/system.ts';
+import { system } from '../platform/system/this-system.ts';
 
 const ASK_MS_MAX = 2000;
 const SYSTEM_PATH = '/usr/bin:/bin';

@@ -1,12 +1,12 @@
 import { chownSync, constants, openSync, writeSync } from 'node:fs';
 import { constants as osConstants } from 'node:os';
 import { Readable, Writable } from 'node:stream';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import type { TerminalSize } from '../../wire/job-spec.ts';
-import type { RunnerRun } from '../../wire/runner.ts';
+import { messageOf, systemCodeOf } from '../util/errors.ts';
+import type { Logger } from '../util/log.ts';
+import type { TerminalSize } from '../protocol/job-spec.ts';
+import type { RunnerRun } from '../protocol/runner.ts';
 import { closeQuietly } from './pipe-pool.ts';
-import { isIdInUse } from '../../host/signals.ts';
+import { isIdInUse } from '../platform/signals.ts';
 import { failed, type Program } from './program-search.ts';
 import { type Exit, type ForkPlace, prepareProgram, type Spawned, startFailure, withUmask } from './spawn.ts';
 

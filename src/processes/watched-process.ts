@@ -1,8 +1,8 @@
 import type { ChildProcess } from 'node:child_process';
-import { messageOf } from '../../base/errors.ts';
-import { ifThere } from '../../host/if-there.ts';
-import { pause } from '../../host/pause.ts';
-import { system } from '../../host/system/system.ts';
+import { messageOf } from '../util/errors.ts';
+import { ifThere } from '../platform/if-there.ts';
+import { pause } from '../platform/pause.ts';
+import { system } from '../platform/system/this-system.ts';
 
 const POLL_MS = 20;
 

@@ -14,7 +14,7 @@ export interface Check {
 /** What became of the last attempt to reach an address. */
 export interface DialAnswer {
   readonly address: string;
-  /** `linked`, or the kind of failure (src/ports/links.ts). */
+  /** `linked`, or the kind of failure (src/mesh/transport/link-interface.ts). */
   readonly kind: string;
   readonly message: string;
 }

@@ -1,6 +1,6 @@
 import { z } from 'zod';
-import { isMeshId, type MeshId, NODE_NAME_CHARS_MAX } from '../base/ids.ts';
-import { err, ok, type Result } from '../base/result.ts';
+import { isMeshId, type MeshId, NODE_NAME_CHARS_MAX } from '../util/ids.ts';
+import { err, ok, type Result } from '../util/result.ts';
 import type { ProtocolRange } from './version.ts';
 
 /** Subprotocols of the WebSocket upgrade. Their number is not the version of the messages (version.ts). */

@@ -105,3 +105,6 @@ export const queryMessageSchema = z.discriminatedUnion('t', [
   z.object({ t: z.literal('query.drop'), id }),
 ]);
 export type QueryMessage = z.infer<typeof queryMessageSchema>;
+
+/** A client reads a log's size from these words of a refusal. Earlier releases send them, too, so they must stay. */
+export const sizeText = (bytes: number): string => `has ${bytes} ${bytes === 1 ? 'byte' : 'bytes'};`;

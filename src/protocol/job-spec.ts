@@ -1,8 +1,8 @@
 import { z } from 'zod';
-import { GROUP_ITEMS_MAX } from '../base/groups.ts';
-import { isJobId } from '../base/ids.ts';
-import { FUNCTION_NAME } from '../base/submitter-env.ts';
-import { PORT_MAX } from '../base/units.ts';
+import { GROUP_ITEMS_MAX } from './groups.ts';
+import { isJobId } from '../util/ids.ts';
+import { FUNCTION_NAME } from './inherited-variables.ts';
+import { PORT_MAX } from '../util/units.ts';
 import { ARCH_NAMES, OS_NAMES } from './facts.ts';
 import { nodeIdSchema } from './trust.ts';
 
@@ -101,7 +101,7 @@ export const identitySchema = z.object({ name: identityText.optional(), email: i
 export const PORTS_MAX = 32;
 export const portSchema = z.int().min(1).max(PORT_MAX);
 
-/** What a command inherits besides `env` and `umask`. `ITEMS` in src/node/runtime/job-context.ts has the rules. */
+/** What a command inherits besides `env` and `umask`. `ITEMS` in src/commands/environment/job-context.ts has the rules. */
 const contextSchema = z
   .object({
     /** By the option of `ulimit`, in the units of getrlimit(2). */

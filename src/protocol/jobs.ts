@@ -1,6 +1,6 @@
 import { z } from 'zod';
-import { GROUP_ITEMS_MAX } from '../base/groups.ts';
-import { isJobId, isLeaseId, type JobId, type LeaseId } from '../base/ids.ts';
+import { GROUP_ITEMS_MAX } from './groups.ts';
+import { isJobId, isLeaseId, type JobId, type LeaseId } from '../util/ids.ts';
 import { loadSchema } from './facts.ts';
 import {
   attemptSpecSchema,

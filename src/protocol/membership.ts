@@ -1,6 +1,6 @@
 import { z } from 'zod';
-import { isMeshId, isNodeId, type MeshId, type NodeId } from '../base/ids.ts';
-import { KIB, MS_PER_SECOND } from '../base/units.ts';
+import { isMeshId, isNodeId, type MeshId, type NodeId } from '../util/ids.ts';
+import { KIB, MS_PER_SECOND } from '../util/units.ts';
 import { factsSchema, loadSchema } from './facts.ts';
 
 /** Messages about members, on the control socket between any two linked nodes (docs/protocol.md). */
@@ -103,3 +103,8 @@ export const memberMessageSchema = z.discriminatedUnion('t', [
 ]);
 export type MemberMessage = z.infer<typeof memberMessageSchema>;
 export type MemberMessageOf<T extends MemberMessage['t']> = Extract<MemberMessage, { t: T }>;
+
+export interface DialAddress extends MemberAddress {
+  /** `host` and `port` are those of ssh (0: as its settings say). Known to this node alone, by its user. */
+  readonly ssh?: true;
+}

@@ -1,7 +1,7 @@
 import { z } from 'zod';
-import { assert } from '../base/assert.ts';
-import { base32, isInviteId, isMeshId, isNodeId, type InviteId, type MeshId, type NodeId } from '../base/ids.ts';
-import { err, ok, type Result } from '../base/result.ts';
+import { assert } from '../util/assert.ts';
+import { base32, isInviteId, isMeshId, isNodeId, type InviteId, type MeshId, type NodeId } from '../util/ids.ts';
+import { err, ok, type Result } from '../util/result.ts';
 import { nodeIdSchema, ROLES, statementSchema, type Role } from './trust.ts';
 
 /** So many fit into one frame of 1 MiB. Gossip brings the rest. */

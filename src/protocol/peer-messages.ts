@@ -1,11 +1,11 @@
 import type { z } from 'zod';
-import { err, ok, type Result } from '../base/result.ts';
+import { err, ok, type Result } from '../util/result.ts';
 import { queryMessageSchema, type QueryMessage } from './job-query.ts';
 import { jobMessageSchema, type JobMessage } from './jobs.ts';
 import { memberMessageSchema, type MemberMessage } from './membership.ts';
 import { trustMessageSchema, type TrustMessage } from './trust.ts';
-import { tunnelMessageSchema, type TunnelMessage } from './tunnels.ts';
-import { workspaceMessageSchema, type WorkspaceMessage } from './workspace.ts';
+import { tunnelMessageSchema, type TunnelMessage } from './ports.ts';
+import { workspaceMessageSchema, type WorkspaceMessage } from './tree-session.ts';
 
 export type PeerMessage =
   | { readonly family: 'member'; readonly message: MemberMessage }

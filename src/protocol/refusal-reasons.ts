@@ -1,5 +1,5 @@
-import { ownCommand } from '../../base/own-command.ts';
-import { REASON_CHARS_MAX, REASONS_MAX, type Reason } from '../../wire/jobs.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { REASON_CHARS_MAX, REASONS_MAX, type Reason } from './jobs.ts';
 
 export function reasonOf(code: Reason['code'], text: string): Reason {
   return { code, text: text.length <= REASON_CHARS_MAX ? text : `${text.slice(0, REASON_CHARS_MAX - 1)}…` };

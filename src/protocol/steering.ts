@@ -33,7 +33,7 @@ export type Steering = z.infer<typeof steeringSchema>;
 export const steeredSchema = z.object({
   /** Where its merged output ends now. */
   offset: z.int().nonnegative(),
-  /** The modes that are set at its terminal (src/base/terminal-modes.ts); null if it has no terminal. */
+  /** The modes that are set at its terminal (src/util/terminal-modes.ts); null if it has no terminal. */
   modes: z.array(z.string().max(NAME_CHARS_MAX)).max(MODES_MAX).nullable(),
   stopped: z.boolean(),
   /** For people: why the asker may only look. The executor's daemon adds it. */

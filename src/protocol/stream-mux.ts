@@ -1,4 +1,4 @@
-import { assert } from '../base/assert.ts';
+import { assert } from '../util/assert.ts';
 import {
   creditOf,
   creditPayload,

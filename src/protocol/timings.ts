@@ -1,5 +1,5 @@
 /** Waits whose lengths depend on each other. Those that concern a single module stay there. */
-import { MS_PER_SECOND } from '../base/units.ts';
+import { MS_PER_SECOND } from '../util/units.ts';
 
 /** Each node tells its linked peers its load this often, and sooner where it changed much. */
 export const HEARTBEAT_MS = 2 * MS_PER_SECOND;

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
-import { RULES_CHARS_MAX } from './workspace.ts';
+import { RULES_CHARS_MAX } from './tree-session.ts';
 
 const PARTS_MAX = 16;
 export const RULED_REPOSITORIES_MAX = 1024;

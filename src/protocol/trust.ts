@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { isMeshId, isNodeId, NODE_NAME_CHARS_MAX, type MeshId, type NodeId } from '../base/ids.ts';
+import { isMeshId, isNodeId, NODE_NAME_CHARS_MAX, type MeshId, type NodeId } from '../util/ids.ts';
 
 /**
  * Signed statements about who may do what in a mesh (docs/protocol.md). Every node keeps and verifies all of them. The

@@ -1,4 +1,4 @@
-import { ownCommand } from '../base/own-command.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
 
 /** Version of the messages within one MESHWORK_HOME. It stays at 1: each side ignores fields that it does not know. */
 export const PROTOCOL_VERSION = 1;

@@ -1,13 +1,13 @@
 import { isIPv6 } from 'node:net';
 import { z } from 'zod';
-import { isNodeId, isNodeName, NODE_NAME_CHARS_MAX } from '../../base/ids.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { DURATION_MS_MAX, durationMs, GIB, KIB, MIB, MS_PER_SECOND, parseSize } from '../../base/units.ts';
-import { patternFaults } from '../../core/policy/command-pattern.ts';
-import { DEFAULT_PATIENCE, timingsOf, type Timings } from '../../core/timings.ts';
-import { formatSshUrl, isSshUrl, parseSshDestination } from '../../host/ssh.ts';
-import type { Address } from '../../ports/links.ts';
-import { LABEL_KEY, LABELS_MAX, SLOTS_MAX } from '../../wire/facts.ts';
+import { isNodeId, isNodeName, NODE_NAME_CHARS_MAX } from '../util/ids.ts';
+import { err, ok, type Result } from '../util/result.ts';
+import { DURATION_MS_MAX, durationMs, GIB, KIB, MIB, MS_PER_SECOND, parseSize } from '../util/units.ts';
+import { patternFaults } from './rules/command-pattern.ts';
+import { DEFAULT_PATIENCE, timingsOf, type Timings } from '../protocol/timings.ts';
+import { formatSshUrl, isSshUrl, parseSshDestination } from '../platform/ssh.ts';
+import type { DialAddress } from '../protocol/membership.ts';
+import { LABEL_KEY, LABELS_MAX, SLOTS_MAX } from '../protocol/facts.ts';
 
 export const DEFAULT_PORT = 47_470;
 const PEERS_MAX = 64;
@@ -121,7 +121,7 @@ function absolutePathOrEmpty(what: string) {
 }
 
 const addressSchema = (parse: typeof parseHostPort) =>
-  z.string().transform((text, context): Address => {
+  z.string().transform((text, context): DialAddress => {
     const parsed = parse(text);
     if (parsed.ok) return parsed.value;
     context.addIssue({ code: 'custom', message: parsed.error });
@@ -320,7 +320,7 @@ function settingOf(path: Setting['path'], schema: z.ZodType): Setting {
 }
 
 /** Reads `HOST:PORT`, `[IPV6]:PORT`, or a host alone, which gets the default port. An error says what is accepted. */
-export function parseHostPort(text: string): Result<Address, string> {
+export function parseHostPort(text: string): Result<DialAddress, string> {
   const match = /^(?:\[([^[\]]+)\]|([^\s:[\]/]{1,253}))(?::(\d{1,5}))?$/.exec(text.trim());
   const host = match?.[1] ?? match?.[2];
   const port = match?.[3] === undefined ? DEFAULT_PORT : Number(match[3]);
@@ -330,13 +330,13 @@ export function parseHostPort(text: string): Result<Address, string> {
 }
 
 /** Reads what `parseHostPort` reads, or `ssh://[USER@]HOST[:PORT]` for a node whose port is reached through ssh. */
-export function parsePeerAddress(text: string): Result<Address, string> {
+export function parsePeerAddress(text: string): Result<DialAddress, string> {
   if (!isSshUrl(text.trim())) return parseHostPort(text);
   const parsed = parseSshDestination(text.trim());
   return parsed.ok ? ok({ ...parsed.value, ssh: true }) : parsed;
 }
 
-export function formatHostPort(value: Address): string {
+export function formatHostPort(value: DialAddress): string {
   if (value.ssh === true) return formatSshUrl(value);
   return value.host.includes(':') ? `[${value.host}]:${value.port}` : `${value.host}:${value.port}`;
 }

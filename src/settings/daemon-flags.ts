@@ -1,4 +1,4 @@
-import type { Home } from './home.ts';
+import type { Home } from './home-paths.ts';
 
 /** Most allocations are short-lived: a small young generation saves 15 to 20 MB during a sync (measured). */
 const YOUNG_SPACE = '--max-semi-space-size=4';

@@ -3,12 +3,12 @@ import { linkSync, readFileSync, rmSync, statfsSync, unlinkSync, writeFileSync }
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { z } from 'zod';
-import { readPidNamespace } from '../../host/system/linux.ts';
-import { MeshError, messageOf, systemCodeOf } from '../../base/errors.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { fileFault } from '../../host/file-fault.ts';
-import { ifThere, UNREADABLE } from '../../host/if-there.ts';
-import { system } from '../../host/system/system.ts';
+import { readPidNamespace } from '../platform/system/linux.ts';
+import { MeshError, messageOf, systemCodeOf } from '../util/errors.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
+import { fileFault } from '../platform/file-fault.ts';
+import { ifThere, UNREADABLE } from '../platform/if-there.ts';
+import { system } from '../platform/system/this-system.ts';
 
 /**
  * Makes sure that only one daemon runs on a MESHWORK_HOME. The lock file names its holder by pid, start time, boot and

@@ -14,14 +14,14 @@ import {
 } from 'node:fs';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import envPaths from 'env-paths';
-import { MeshError, messageOf, systemCodeOf } from '../../base/errors.ts';
-import { KIB } from '../../base/units.ts';
-import { currentFolder } from '../../host/current-folder.ts';
-import { fileFault } from '../../host/file-fault.ts';
-import { ifThere } from '../../host/if-there.ts';
-import { removePlainPath } from '../../host/plain-path.ts';
-import { system } from '../../host/system/system.ts';
-import { homeRisk } from './home-risk.ts';
+import { MeshError, messageOf, systemCodeOf } from '../util/errors.ts';
+import { KIB } from '../util/units.ts';
+import { currentFolder } from '../platform/current-folder.ts';
+import { fileFault } from '../platform/file-fault.ts';
+import { ifThere } from '../platform/if-there.ts';
+import { removePlainPath } from '../platform/plain-path.ts';
+import { system } from '../platform/system/this-system.ts';
+import { homeRisk } from './home-permissions.ts';
 
 /** Everything that a node owns, by its path within MESHWORK_HOME. */
 const PLACES = {

@@ -1,9 +1,9 @@
-import { ownCommand } from '../../base/own-command.ts';
+import { ownCommand } from '../util/meshwork-command.ts';
 import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
-import { withParents } from '../../host/with-parents.ts';
-import { system } from '../../host/system/system.ts';
+import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import { withParents } from '../platform/with-parents.ts';
+import { system } from '../platform/system/this-system.ts';
 
 const ROOT_UID = 0;
 /** Linux shows this owner where a container knows no name for the real one, as for folders of its host. */

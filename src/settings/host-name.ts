@@ -1,8 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { ifThere } from '../../host/if-there.ts';
-import { replaceFile } from '../../host/replace-file.ts';
-import type { Home } from './home.ts';
+import { ifThere } from '../platform/if-there.ts';
+import { replaceFile } from '../platform/replace-file.ts';
+import type { Home } from './home-paths.ts';
 
 const NAME_LINE = /^[ \t]*name[ \t]*=.*$/m;
 

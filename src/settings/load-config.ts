@@ -1,5 +1,5 @@
-import { MeshError } from '../../base/errors.ts';
-import { isNodeName, NODE_NAME_CHARS_MAX } from '../../base/ids.ts';
+import { MeshError } from '../util/errors.ts';
+import { isNodeName, NODE_NAME_CHARS_MAX } from '../util/ids.ts';
 import { type Config, configSchema, SECTION_NAMES, type Setting, SETTINGS } from './config-schema.ts';
 import {
   didYouMean,
@@ -9,7 +9,7 @@ import {
   type Table,
   tableOf,
   valueAt,
-} from './settings-file.ts';
+} from './toml-file.ts';
 
 /** Variables with the prefix `MESHWORK_` that are no settings. */
 const OTHER_VARIABLES: ReadonlySet<string> = new Set(['MESHWORK_HOME', 'MESHWORK_FACTS_FILE', 'MESHWORK_JOB_ID']);

@@ -1,12 +1,12 @@
 import { closeSync, constants, fstatSync, openSync, readFileSync } from 'node:fs';
 import { parse as parseToml, TomlError } from 'smol-toml';
 import type { z } from 'zod';
-import { textOfBytes, unifiedText } from '../../base/byte-text.ts';
-import { editDistance } from '../../base/edit-distance.ts';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { MIB } from '../../base/units.ts';
-import { type FileStart, userFiles } from '../../host/user-files.ts';
+import { textOfBytes, unifiedText } from '../util/byte-text.ts';
+import { editDistance } from '../util/edit-distance.ts';
+import { messageOf, systemCodeOf } from '../util/errors.ts';
+import { err, ok, type Result } from '../util/result.ts';
+import { MIB } from '../util/units.ts';
+import { type FileStart, userFiles } from '../platform/user-files.ts';
 
 const SETTINGS_FILE_BYTES_MAX = MIB;
 const SHOWN_CHARS_MAX = 120;

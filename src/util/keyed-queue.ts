@@ -1,5 +1,5 @@
 /** Runs pieces of work with the same name one after the other, in the order in which they came, even if one fails. */
-export class Turns {
+export class KeyedQueue {
   readonly #last = new Map<string, Promise<unknown>>();
 
   async take<T>(name: string, work: () => Promise<T>): Promise<T> {

@@ -1,14 +1,14 @@
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
-import { MeshError } from '../../base/errors.ts';
-import { namesOf } from '../../base/names.ts';
-import { KIB } from '../../base/units.ts';
-import type { ApiClient } from '../../node/api/client.ts';
-import type { ApplyReport, Check, JobRecord } from '../../node/api/types.ts';
-import { environmentOf, jobTemplateOf } from '../batch/job-spec.ts';
+import { MeshError } from '../util/errors.ts';
+import { namesOf } from '../util/name-list.ts';
+import { KIB } from '../util/units.ts';
+import type { ApiClient } from '../client/api-client.ts';
+import type { ApplyReport, Check, JobRecord } from '../client/types.ts';
+import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
 import { Feed } from './feed.ts';
 import { rowOf, shownDeep } from './rows.ts';
-import type { Output, Requests } from './shapes.ts';
+import type { Output, Requests } from './api-types.ts';
 
 /** If more output is new to a page than this, it gets only the end. */
 const OUTPUT_BYTES_MAX = 256 * KIB;

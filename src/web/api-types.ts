@@ -1,4 +1,4 @@
-import type { Check, DiffReport, JobRecord, LoadSample, NodeReport } from '../../node/api/types.ts';
+import type { Check, DiffReport, JobRecord, LoadSample, NodeReport } from '../client/types.ts';
 
 /** What the server of `meshwork ui` and its page tell each other. Texts of other nodes come with controls escaped. */
 

@@ -1,12 +1,12 @@
-import { MeshError, messageOf } from '../../base/errors.ts';
-import { isListed } from '../../base/groups.ts';
-import { namesOf } from '../../base/names.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
-import { within } from '../../host/pause.ts';
-import type { ApiClient } from '../../node/api/client.ts';
-import type { JobRecord, LoadSample, StatusReport } from '../../node/api/types.ts';
+import { MeshError, messageOf } from '../util/errors.ts';
+import { isListed } from '../protocol/groups.ts';
+import { namesOf } from '../util/name-list.ts';
+import { MS_PER_SECOND } from '../util/units.ts';
+import { within } from '../platform/pause.ts';
+import type { ApiClient } from '../client/api-client.ts';
+import type { JobRecord, LoadSample, StatusReport } from '../client/types.ts';
 import { rowOf, shownDeep } from './rows.ts';
-import type { Changes, Row } from './shapes.ts';
+import type { Changes, Row } from './api-types.ts';
 
 /** The oldest jobs beyond so many are forgotten. */
 const ROWS_MAX = 20_000;

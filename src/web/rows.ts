@@ -1,7 +1,7 @@
-import { escapeControls } from '../../base/escape.ts';
-import { hasSucceeded } from '../../node/api/run-object.ts';
-import type { JobRecord } from '../../node/api/types.ts';
-import type { Result, Row } from './shapes.ts';
+import { escapeControls } from '../util/escape.ts';
+import { hasSucceeded } from '../jobs/rules/run-object.ts';
+import type { JobRecord } from '../client/types.ts';
+import type { Result, Row } from './api-types.ts';
 
 const TEXT_CHARS_MAX = 300;
 

@@ -2,9 +2,9 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ifThere } from '../../host/if-there.ts';
-import { system } from '../../host/system/system.ts';
-import { type AnswersOptions, answersOf } from './answers.ts';
+import { ifThere } from '../platform/if-there.ts';
+import { system } from '../platform/system/this-system.ts';
+import { type AnswersOptions, answersOf } from './api-routes.ts';
 import { PageServer } from './server.ts';
 
 const NOT_WRITABLE = ['ENOENT', 'ENOTDIR', 'EACCES', 'EPERM', 'EROFS', 'ENOSPC', 'EDQUOT'];

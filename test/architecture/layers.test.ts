@@ -2,93 +2,53 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 
-/** The layers of ARCHITECTURE.md, checked from the source. A rule here is stated there too. */
+/** The subjects of ARCHITECTURE.md, checked from the source. A rule here is stated there too. */
 const ROOT = resolve(import.meta.dirname, '../../src');
 const FILE_LINES_MAX = 600;
 const BANNED_NAMES = /(^|-)(utils?|helpers?|common|managers?|misc)(-|\.ts$)/;
 
-/** What each layer may import from inside src; its own folder is always allowed. */
-const MAY_IMPORT: Record<string, (target: string, from: string) => boolean> = {
-  base: () => false,
-  // What several layers need of Node.js itself: files that are replaced whole, programs that are asked, pauses.
-  host: (target) => under(target, 'base'),
-  wire: (target) => under(target, 'base'),
-  core: (target) => under(target, 'base', 'wire'),
-  ports: (target) => under(target, 'base', 'wire', 'core'),
-  // The pure rules of workspaces are carried out in a thread of that adapter.
-  adapters: (target, from) =>
-    under(target, 'base', 'host', 'wire', 'ports', TIMINGS) ||
-    (from.startsWith('adapters/workspace/') && under(target, 'core/workspace')),
-  node: (target) => under(target, 'base', 'host', 'wire', 'core', 'ports', 'adapters'),
-  // The engine of batches and the hooks of agents are shared by the fronts, which don't know each other. A hook reads
-  // shell lines by itself, since it must answer at once and without a daemon. So does `map`, to quote arguments.
-  front: (target, from) =>
-    under(target, 'base', 'host', 'node/api', 'front/batch', 'front/agents') ||
-    (under(from, 'front/agents', 'front/cli/map') && under(target, 'core/policy')),
-  runner: (target) => under(target, 'base', 'host', 'wire', 'adapters/process', TIMINGS),
-  'main.ts': () => true,
-  'cli.ts': (target) => under(target, 'host', 'main.ts', 'front/cli/first-word.ts'),
-};
+/** The subjects from the bottom up: a subject imports only those before it. */
+const SUBJECTS =
+  'util protocol platform settings commands processes mesh sync ports jobs client compat daemon agents'.split(' ');
+/** The ways to use the product. They do not know each other, and reach the daemon only through its socket. */
+const INTERFACES = ['cli', 'mcp', 'web'];
+const FOR_INTERFACES = ['util', 'platform', 'client', 'agents', 'commands/rules', 'settings/rules', 'jobs/rules'];
 
-/**
- * Rooms inside of a layer, from the top: a lower one imports nothing of a higher one. Files that lie beside the rooms are
- * above all of them.
- */
-const ROOMS: Record<string, readonly string[]> = {
-  node: [
-    'doctor',
-    'control',
-    'directory',
-    'origin',
-    'executor',
-    'cluster',
-    'tunnels',
-    'old-executors',
-    'old-origins',
-    'projects',
-    'workspaces',
-    'mesh',
-    'api',
-    'runtime',
-  ],
-  'adapters/workspace': [
-    'old-executors',
-    'old-origins',
-    'trees',
-    'packages',
-    'rounds',
-    'shelf',
-    'side',
-    'look',
-    'repository',
-    'git',
-    'files',
-    'patterns',
-  ],
-};
+function mayImport(from: string, target: string): boolean {
+  const [own, other] = [subjectOf(from), subjectOf(target)];
+  if (own === other || own === 'main.ts') return true;
+  if (own === 'cli.ts') return under(target, 'platform', 'main.ts', 'cli/first-word.ts');
+  if (INTERFACES.includes(own) || own === 'agents') return under(target, 'protocol', ...FOR_INTERFACES);
+  if (other === 'compat') return own === 'daemon';
+  return SUBJECTS.includes(other) && SUBJECTS.indexOf(other) < SUBJECTS.indexOf(own);
+}
 
-/** The packages that each layer may use. `node:` stands for Node.js itself. */
+/** The folders of `sync` that run in its thread, from the top: a lower one imports nothing of a higher one. */
+const SYNC_THREAD = 'thread trees packages round shelf endpoint scan repository git files patterns'.split(' ');
+
+/** The packages that each subject may use besides Node.js itself. */
 const MAY_USE: Record<string, RegExp> = {
-  base: /^$/,
-  host: /^node:.*$/,
-  wire: /^zod$/,
-  core: /^unbash$/,
-  ports: /^$/,
-  adapters: /./,
-  node: /^(node:.*|zod|pino|smol-toml|env-paths)$/,
-  front: /^(node:.*|anser|preact.*|commander|diff|execa|jsonc-parser|smol-toml|zod|@modelcontextprotocol\/sdk.*)$/,
-  runner: /^node:.*$/,
-  'main.ts': /^node:.*$/,
-  'cli.ts': /^node:.*$/,
+  protocol: /^zod$/,
+  platform: /^(zod|systeminformation)$/,
+  settings: /^(zod|smol-toml|env-paths)$/,
+  commands: /^(unbash|zod|smol-toml)$/,
+  processes: /^@lydell\/node-pty$/,
+  mesh: /^(zod|ws|bonjour-service.*|@peculiar\/x509|reflect-metadata)$/,
+  sync: /^(zod|diff|smol-toml)$/,
+  jobs: /^zod$/,
+  compat: /^zod$/,
+  daemon: /^(zod|pino)$/,
+  client: /^zod$/,
+  agents: /^(diff|execa|jsonc-parser|smol-toml|zod)$/,
+  cli: /^(commander|diff|execa|zod)$/,
+  mcp: /^(zod|@modelcontextprotocol\/sdk.*)$/,
+  web: /^(anser|preact.*|zod)$/,
 };
 
-/** What the pure layers never name: time, randomness and I/O come in as values. */
-const PURE = ['base', 'wire', 'core', 'ports'];
+/** Pure code never names time, randomness or I/O: these come in as values. */
+const isPure = (path: string): boolean => under(path, 'util', 'protocol') || path.split('/')[1] === 'rules';
 const IMPURE =
   /\b(Date\.now|new Date\(\)|Math\.random|performance\.now|setTimeout|setInterval|setImmediate|queueMicrotask|process\.|console\.)/;
-
-/** Waits that depend on each other are in one file, which every layer above the core may read. */
-const TIMINGS = 'core/timings.ts';
 
 const under = (target: string, ...folders: string[]): boolean =>
   folders.some((folder) => target === folder || target.startsWith(`${folder}/`));
@@ -124,69 +84,54 @@ function read(path: string): Source {
   return { path: relative(ROOT, path), text, code, imports };
 }
 
-const layerOf = (path: string): string => path.split('/')[0] ?? '';
+const subjectOf = (path: string): string => path.split('/')[0] ?? '';
 
 function targetOf(source: Source, specifier: string): string | null {
   return specifier.startsWith('.') ? relative(ROOT, resolve(ROOT, dirname(source.path), specifier)) : null;
 }
 
-describe('the layers', () => {
-  it('has sources in every layer', () => {
-    expect(sources.length).toBeGreaterThan(20);
-    expect(new Set(sources.map((source) => layerOf(source.path)))).toEqual(new Set(Object.keys(MAY_IMPORT)));
+const IMPORTS = sources.flatMap((source) =>
+  source.imports.flatMap(({ specifier }) => {
+    const target = targetOf(source, specifier);
+    return target === null ? [] : [{ from: source.path, target }];
+  }),
+);
+const importsWhere = (isWrong: (from: string, target: string) => boolean): string[] =>
+  IMPORTS.filter(({ from, target }) => isWrong(from, target)).map(({ from, target }) => `${from} imports ${target}`);
+
+describe('the subjects', () => {
+  it('are the folders of src', () => {
+    expect(readdirSync(ROOT).toSorted()).toEqual([...SUBJECTS, ...INTERFACES, 'cli.ts', 'main.ts'].toSorted());
   });
 
-  it('imports only downwards, and no adapter knows another', () => {
-    const wrong = sources.flatMap((source) =>
-      source.imports.flatMap(({ specifier }) => {
-        const target = targetOf(source, specifier);
-        if (target === null) return [];
-        const layer = layerOf(source.path);
-        const own = layer === 'adapters' || layer === 'front' ? source.path.split('/').slice(0, 2).join('/') : layer;
-        return under(target, own) || MAY_IMPORT[layer]?.(target, source.path) === true
-          ? []
-          : [`${source.path} imports ${target}`];
-      }),
+  it('import only downwards, types too', () => {
+    expect(importsWhere((from, target) => !mayImport(from, target))).toEqual([]);
+  });
+
+  it('have rules that import only pure code', () => {
+    expect(importsWhere((from, target) => isPure(from) && !isPure(target))).toEqual([]);
+  });
+
+  it('keep the folders of the sync thread in their order', () => {
+    const levelOf = (path: string): number =>
+      under(path, 'sync') ? SYNC_THREAD.indexOf(path.split('/')[1] ?? '') : -1;
+    const isWrong = (from: string, target: string): boolean =>
+      levelOf(target) >= 0 && levelOf(target) < levelOf(from) && !target.endsWith('-interface.ts');
+    expect(importsWhere(isWrong)).toEqual([]);
+  });
+
+  it('use only their own packages', () => {
+    const wrong = sources.flatMap(({ path, imports }) =>
+      imports
+        .filter(({ specifier }) => !specifier.startsWith('.') && (isPure(path) || !specifier.startsWith('node:')))
+        .filter(({ specifier }) => MAY_USE[subjectOf(path)]?.test(specifier) !== true)
+        .map(({ specifier }) => `${path} uses ${specifier}`),
     );
     expect(wrong).toEqual([]);
   });
 
-  it.each(Object.entries(ROOMS))('keeps the rooms of %s in their order', (layer, rooms) => {
-    const floorOf = (path: string): number => {
-      const [room = '', ...rest] = path.slice(layer.length + 1).split('/');
-      return rest.length === 0 ? -1 : rooms.indexOf(room);
-    };
-    const inside = sources.filter(({ path }) => under(path, layer));
-    const folders = new Set(
-      inside.flatMap(({ path }) =>
-        path
-          .slice(layer.length + 1)
-          .split('/')
-          .slice(0, -1),
-      ),
-    );
-    expect([...folders].toSorted()).toEqual([...rooms].toSorted());
-    const wrong = inside.flatMap((source) =>
-      source.imports
-        .map(({ specifier }) => targetOf(source, specifier))
-        .filter((target) => target !== null && under(target, layer) && floorOf(target) < floorOf(source.path))
-        .map((target) => `${source.path} imports ${target}, which lies above it`),
-    );
-    expect(wrong).toEqual([]);
-  });
-
-  it('uses only the packages of its layer', () => {
-    const wrong = sources.flatMap((source) =>
-      source.imports
-        .filter(({ specifier }) => !specifier.startsWith('.'))
-        .filter(({ specifier }) => MAY_USE[layerOf(source.path)]?.test(specifier) !== true)
-        .map(({ specifier }) => `${source.path} uses ${specifier}`),
-    );
-    expect(wrong).toEqual([]);
-  });
-
-  it("loads little on the CLI's way to the daemon", () => {
-    const loaded = new Set(['main.ts', 'front/cli/program.ts']);
+  it("load little on the CLI's way to the daemon", () => {
+    const loaded = new Set(['main.ts', 'cli/program.ts']);
     for (const path of loaded) {
       const source = sources.find((one) => one.path === path);
       for (const { specifier, typeOnly, isLate } of source?.imports ?? []) {
@@ -197,13 +142,11 @@ describe('the layers', () => {
     expect(packages).toEqual(['commander', 'env-paths']);
   });
 
-  it('has no import cycles, and in src/core/policy not even one of types', () => {
+  it('have no import cycles, not even of types', () => {
     const graph = new Map(
       sources.map((source) => [
         source.path,
-        source.imports
-          .filter(({ typeOnly }) => !typeOnly || under(source.path, 'core/policy'))
-          .flatMap(({ specifier }) => targetOf(source, specifier) ?? []),
+        source.imports.flatMap(({ specifier }) => targetOf(source, specifier) ?? []),
       ]),
     );
     const done = new Set<string>();
@@ -219,9 +162,9 @@ describe('the layers', () => {
 });
 
 describe('the house rules', () => {
-  it('keeps clocks, randomness and I/O out of the pure layers', () => {
+  it('keeps clocks, randomness and I/O out of pure code', () => {
     const wrong = sources
-      .filter((source) => PURE.includes(layerOf(source.path)))
+      .filter((source) => isPure(source.path))
       .flatMap((source) => (IMPURE.test(source.code) ? [`${source.path}: ${IMPURE.exec(source.code)?.[0]}`] : []));
     expect(wrong).toEqual([]);
   });
@@ -260,18 +203,7 @@ describe('the house rules', () => {
         () => path,
       ),
     );
-    expect(asking.toSorted()).toEqual(['adapters/os/system-probe.ts', 'host/system/system.ts']);
-  });
-
-  it('never starts a front without the API: deleting front/mcp breaks nothing else', () => {
-    const wrong = sources.flatMap((source) =>
-      source.imports.flatMap(({ specifier }) => {
-        const target = targetOf(source, specifier);
-        const outside = !under(source.path, 'front/mcp') && source.path !== 'main.ts';
-        return target !== null && under(target, 'front/mcp') && outside ? [`${source.path} imports ${target}`] : [];
-      }),
-    );
-    expect(wrong).toEqual([]);
+    expect(asking.toSorted()).toEqual(['platform/machine/system-probe.ts', 'platform/system/this-system.ts']);
   });
 });
 

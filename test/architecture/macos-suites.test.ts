@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 const OF_LINUX =
   /\bstat -c|\bsetsid |\bsed -i |(?<!usr)\/bin\/(true|false)\b|\btouch -d|\bsha256sum\b|'-printf'|\btimeout \d|fixtures\/(rounds-mesh|same-line|played-project|unlike-machines)/;
 /** These only read shell lines, or are not run without being asked for. */
-const RUNS_NO_LINES = /^test\/(agents|architecture|unit\/(core|front\/agents|node\/(origin|projects)))\//;
+const RUNS_NO_LINES = /^test\/(agents|architecture|unit\/(\w+\/rules|commands|agents|(jobs|sync)\/origin))\//;
 
 const patternOf = (glob: string): RegExp =>
   new RegExp(

@@ -1,24 +1,26 @@
-/** Keeps all code but `src/adapters/workspace/side/only-copy.ts` from removing or replacing a project's files. */
+/** Keeps all code but `src/sync/endpoint/only-copy.ts` from removing or replacing a project's files. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
 
 /** `user-paths.test.ts` keeps the rest of the daemon away from a project's files. */
-const WORKSPACE = resolve(import.meta.dirname, '../../src/adapters/workspace');
+const SOURCES = resolve(import.meta.dirname, '../../src');
+const IN_THREAD = /^(sync\/(?!origin\/|executor\/|rules\/)|compat\/\w+\/thread\/).*\.ts$/;
 
 /** The files that may remove, replace or write to a file, by what they touch. */
 const MAY_DESTROY: Record<string, string> = {
-  "a project's files, for `Side.place` and `Side.clear`":
-    'side/placer side/rewriter side/displaced side/folder-side files/tree-folders',
-  "a project's files, which they only move to a name that is free": 'side/renamer old-origins/placing',
-  'what is in `.git`, by the rules of git': 'repository/* git/index-file git/node-entries',
-  'whole trees, by the limits of their node': 'trees/trees',
-  'mirrors, which are copies of trees on older nodes': 'old-executors/*',
-  'records, contents and staged files in MESHWORK_HOME': `origin-operations executor-operations files/stored-map
-    look/hash-memory shelf/* trees/tree rounds/fetcher side/receipts rounds/texts rounds/project-store rounds/shelving
-    trees/round-count old-origins/arrival old-origins/pack-writer old-origins/ledger old-origins/earlier-records`,
-  'a file of their own, to learn about the disk': 'files/disk-clock look/disk-facts',
-  'a file that their caller names, who is checked in turn': 'files/holes files/file-content',
+  "a project's files, for `Endpoint.place` and `Endpoint.clear`":
+    'sync/endpoint/placer sync/endpoint/in-place-writer sync/endpoint/replaced-files sync/endpoint/folder-endpoint sync/files/tree-folders',
+  "a project's files, which they only move to a name that is free":
+    'sync/endpoint/renamer compat/origins/thread/placing',
+  'what is in `.git`, by the rules of git': 'sync/repository/* sync/git/index-file sync/git/node-entries',
+  'whole trees, by the limits of their node': 'sync/trees/tree-registry',
+  'mirrors, which are copies of trees on older nodes': 'compat/executors/thread/*',
+  'records, contents and staged files in MESHWORK_HOME': `sync/thread/origin-operations sync/thread/executor-operations sync/files/stored-map
+    sync/scan/hash-cache sync/shelf/* sync/trees/tree sync/round/fetcher sync/endpoint/receipts sync/round/agreed-texts sync/round/project-store sync/round/shelf-writer
+    sync/trees/round-count compat/origins/thread/object-spool compat/origins/thread/pack-writer compat/origins/thread/tree-state compat/origins/thread/earlier-records`,
+  'a file of their own, to learn about the disk': 'sync/scan/disk-facts',
+  'a file that their caller names, who is checked in turn': 'sync/files/sparse-files sync/files/file-content',
 };
 const DESTROYS = new RegExp(
   String.raw`import \{[^}]*\b((rm|unlink|rename|f?truncate|cp|copyFile|(write|append)File|writev?)(Sync)?|createWriteStream|` +
@@ -26,26 +28,27 @@ const DESTROYS = new RegExp(
     String.raw`import (\* as )?\w+ from 'node:fs`,
 );
 /** `Map.clear` has no argument, and `Placer.place` is reached only through a side. */
-const CALLS_A_SIDE = /(?<!placer)\.(clear\([^)]|place\()|op: '(place|clear)'|new (Placer|Rewriter)\(/;
+const CALLS_A_SIDE = /(?<!placer)\.(clear\([^)]|place\()|op: '(place|clear)'|new (Placer|InPlaceWriter)\(/;
 const MAY_CALL: Record<string, string> = {
-  'the one function': 'side/only-copy',
-  'what carries out its calls': 'rounds/tree-client trees/served-tree side/folder-side side/placer',
-  'its own method of that name': 'old-origins/fill',
+  'the one function': 'sync/endpoint/only-copy',
+  'what carries out its calls':
+    'sync/round/tree-client sync/trees/tree-server sync/endpoint/folder-endpoint sync/endpoint/placer',
+  'its own method of that name': 'compat/origins/thread/fill',
 };
 
 const filesWith = (pattern: RegExp, allowed: Record<string, string>): string[] => {
   const names = Object.values(allowed).flatMap((list) => list.split(/\s+/));
-  return readdirSync(WORKSPACE, { recursive: true, encoding: 'utf8' })
-    .filter((file) => file.endsWith('.ts') && pattern.test(readFileSync(join(WORKSPACE, file), 'utf8')))
+  return readdirSync(SOURCES, { recursive: true, encoding: 'utf8' })
+    .filter((file) => IN_THREAD.test(file) && pattern.test(readFileSync(join(SOURCES, file), 'utf8')))
     .filter((file) => !names.some((name) => new RegExp(`^${name.replace('*', '.*')}\\.ts$`).test(file)));
 };
 
 it('lets only the listed files remove, replace or write to a file', () => {
-  expect(filesWith(DESTROYS, {})).toContain('side/placer.ts');
+  expect(filesWith(DESTROYS, {})).toContain('sync/endpoint/placer.ts');
   expect(filesWith(DESTROYS, MAY_DESTROY)).toEqual([]);
 });
 
 it('lets only `placeOn` and `clearOn` ask a side to change its files', () => {
-  expect(filesWith(CALLS_A_SIDE, {})).toContain('side/only-copy.ts');
+  expect(filesWith(CALLS_A_SIDE, {})).toContain('sync/endpoint/only-copy.ts');
   expect(filesWith(CALLS_A_SIDE, MAY_CALL)).toEqual([]);
 });

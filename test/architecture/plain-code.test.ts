@@ -7,7 +7,7 @@ const COMMENT = /^\s*(?:\/\/|\/?\*|#\s).*$/gm;
 const FILES = readdirSync(ROOT, { recursive: true, encoding: 'utf8' }).filter((name) => /\.\w+$/.test(name));
 const CODE = FILES.map((name) => ({ name, code: readFileSync(join(ROOT, name), 'utf8').replace(COMMENT, '') }));
 /** These files know Perl as a program of the user's, and never run it. */
-const NAMES_PERL = /^(?:core\/|adapters\/os\/tool-list\.ts$)/;
+const NAMES_PERL = /\/rules\/|^platform\/machine\/version-questions\.ts$/;
 
 const filesWith = (pattern: RegExp): string[] => CODE.filter(({ code }) => pattern.test(code)).map(({ name }) => name);
 

@@ -6,34 +6,34 @@ import { expect, it } from 'vitest';
 const ROOT = resolve(import.meta.dirname, '../..');
 /**
  * The files on the main threads of daemon and runner that may use `node:fs`, by what they touch. No path that a user or a
- * peer names is among that: such a call may never return, and goes through `src/host/user-files.ts`.
+ * peer names is among that: such a call may never return, and goes through `src/platform/user-files.ts`.
  */
 const MAY_TOUCH: Record<string, string> = {
-  'what is in MESHWORK_HOME': `runner/* node/runtime/* adapters/journal/* adapters/tls/* node/old-executors/* node/cluster/*
-    node/old-origins/change-packs node/api/client node/control/server node/daemon node/drain-control node/mesh/node-state
-    node/origin/history-store node/origin/job-values node/projects/book node/projects/secret-decisions
-    node/projects/tree-jobs adapters/process/instance-lock adapters/process/runner-start adapters/process/made-paths
-    adapters/workspace/workspace-thread host/disk-room host/file-fault host/plain-path host/replace-file host/ssh`,
-  'the trees in MESHWORK_HOME': `adapters/workspace/files/* adapters/process/path-views node/workspaces/place
-    node/workspaces/prepare-stamps node/workspaces/sessions`,
-  'descriptors, terminals and control groups': `adapters/process/control-groups adapters/process/pipe-pool
-    adapters/process/spawn adapters/process/suspend-key adapters/process/terminal`,
-  'the system, and the account that runs commands': `host/process-table host/system/* host/run-program adapters/os/cgroup
-    adapters/os/exec-user adapters/os/facts-file adapters/os/hardware adapters/os/listening-ports adapters/os/load
-    adapters/os/login-environment adapters/os/system-probe node/origin/environment-passing`,
-  'the current directory, for fronts only': 'host/current-folder',
-  'any path, on other threads': 'host/user-files',
+  'what is in MESHWORK_HOME': `processes/runner/* settings/* mesh/audit/* daemon/daemon-log daemon/load-history platform/program-hash platform/disk-clock commands/environment/git-identity commands/environment/time-zone platform/storage/* mesh/identity/* compat/executors/* jobs/cluster/*
+    compat/origins/change-packs client/api-client daemon/control/server daemon/daemon daemon/drain-control mesh/stored-state
+    jobs/origin/history-store jobs/origin/variable-files sync/origin/project-registry sync/origin/secret-decisions
+    sync/origin/tree-jobs platform/storage/instance-lock processes/runner-start processes/views/made-paths
+    sync/thread/workspace-thread platform/disk-room platform/file-fault platform/plain-path platform/replace-file platform/ssh`,
+  'the trees in MESHWORK_HOME': `sync/files/* processes/views/path-views sync/executor/project-path
+    sync/executor/prepare-stamps sync/executor/tree-sessions`,
+  'descriptors, terminals and control groups': `processes/control-groups processes/pipe-pool
+    processes/spawn processes/suspend-key processes/terminal`,
+  'the system, and the account that runs commands': `platform/process-table platform/system/* platform/run-program platform/machine/cgroup
+    platform/machine/exec-user platform/machine/facts-file platform/machine/hardware platform/machine/listening-ports platform/machine/load
+    platform/machine/login-environment platform/machine/system-probe jobs/origin/sent-environment`,
+  'the current directory, for fronts only': 'platform/current-folder',
+  'any path, on other threads': 'platform/user-files',
 };
 /** These functions of the files above take any path, so only the named files may call them. */
 const LENT: Record<string, string> = {
-  directoryAsShown: 'host/current-folder',
-  readSettingsFile: 'node/runtime/*',
-  'lookAt|lookThroughLinks|readBytes|readByteText|resolveLinks': 'adapters/workspace/files/* node/workspaces/preparer',
+  directoryAsShown: 'platform/current-folder',
+  readSettingsFile: 'settings/*',
+  'lookAt|lookThroughLinks|readBytes|readByteText|resolveLinks': 'sync/files/* sync/executor/dependency-installer',
 };
 
 const { metafile } = buildSync({
   absWorkingDir: ROOT,
-  entryPoints: ['src/node/daemon.ts', 'src/runner/main.ts'],
+  entryPoints: ['src/daemon/daemon.ts', 'src/processes/runner/main.ts'],
   outdir: 'unwritten',
   bundle: true,
   write: false,

@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { signGrant } from '../../src/adapters/tls/signatures.ts';
-import { systemCodeOf } from '../../src/base/errors.ts';
-import type { JobRecord } from '../../src/wire/job-record.ts';
+import { signGrant } from '../../src/mesh/identity/signatures.ts';
+import { systemCodeOf } from '../../src/util/errors.ts';
+import type { JobRecord } from '../../src/protocol/job-record.ts';
 import { HostileMesh, leaseFor } from '../fixtures/hostile-mesh.ts';
 import {
   type HostileLink,

@@ -1,13 +1,13 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { signGrant, signRevoke } from '../../src/adapters/tls/signatures.ts';
-import type { MeshId } from '../../src/base/ids.ts';
-import { recordBytes } from '../../src/core/membership/record.ts';
-import type { Identity } from '../../src/ports/identity.ts';
-import type { MemberRecord, RecordItem } from '../../src/wire/membership.ts';
-import { decodeToken } from '../../src/wire/pair.ts';
-import { STREAM_CREDIT_BYTES_MAX } from '../../src/wire/stream-mux.ts';
+import { signGrant, signRevoke } from '../../src/mesh/identity/signatures.ts';
+import type { MeshId } from '../../src/util/ids.ts';
+import { recordBytes } from '../../src/mesh/rules/membership/record.ts';
+import type { Identity } from '../../src/mesh/identity/identity-interface.ts';
+import type { MemberRecord, RecordItem } from '../../src/protocol/membership.ts';
+import { decodeToken } from '../../src/protocol/pairing.ts';
+import { STREAM_CREDIT_BYTES_MAX } from '../../src/protocol/stream-mux.ts';
 import { HostileMesh, leaseFor } from '../fixtures/hostile-mesh.ts';
 import {
   frame,

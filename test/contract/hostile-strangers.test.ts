@@ -1,7 +1,7 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { decodeToken, type InviteToken } from '../../src/wire/pair.ts';
+import { decodeToken, type InviteToken } from '../../src/protocol/pairing.ts';
 import {
   frame,
   identityOf,

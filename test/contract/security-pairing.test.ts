@@ -1,5 +1,5 @@
 import { afterAll, describe, expect, it } from 'vitest';
-import { decodeToken, type InviteToken } from '../../src/wire/pair.ts';
+import { decodeToken, type InviteToken } from '../../src/protocol/pairing.ts';
 import { pairRaw } from '../fixtures/hostile-peer.ts';
 import { NodeSet, until, WAIT_MS_MAX, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { makeTestIdentity } from '../fixtures/test-certificate.ts';

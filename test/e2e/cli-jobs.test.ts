@@ -1,8 +1,8 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connectDaemon } from '../../src/node/api/client.ts';
-import { isRunning, resolveHome } from '../../src/node/api/daemon.ts';
+import { connectDaemon } from '../../src/client/api-client.ts';
+import { isRunning, resolveHome } from '../../src/client/daemon-control.ts';
 import { NEW_SESSION } from '../fixtures/new-session.ts';
 import { processesNamed, sleepWords, startProgram, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';

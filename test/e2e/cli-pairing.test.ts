@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { userInfo } from 'node:os';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { decodeToken, encodeToken, type InviteToken } from '../../src/wire/pair.ts';
+import { decodeToken, encodeToken, type InviteToken } from '../../src/protocol/pairing.ts';
 import {
   processesAt,
   processesNamed,

@@ -12,7 +12,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { connectDaemon } from '../../src/node/api/client.ts';
+import { connectDaemon } from '../../src/client/api-client.ts';
 import {
   CLI,
   processesAt,

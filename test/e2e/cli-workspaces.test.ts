@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { RunObject } from '../../src/node/api/types.ts';
+import type { RunObject } from '../../src/client/types.ts';
 import { TestMesh, startProgram, until, type Ran } from '../fixtures/nodes.ts';
 import { soak } from '../fixtures/soak.ts';
 

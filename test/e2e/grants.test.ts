@@ -1,10 +1,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { loadOrCreateIdentity } from '../../src/adapters/tls/identity.ts';
-import { loadRoster, saveRoster } from '../../src/adapters/tls/roster-file.ts';
-import { signGrant } from '../../src/adapters/tls/signatures.ts';
-import type { Grant } from '../../src/wire/trust.ts';
+import { loadOrCreateIdentity } from '../../src/mesh/identity/identity.ts';
+import { loadRoster, saveRoster } from '../../src/mesh/identity/roster-file.ts';
+import { signGrant } from '../../src/mesh/identity/signatures.ts';
+import type { Grant } from '../../src/protocol/trust.ts';
 import { TestMesh, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
 
 /** Grants that end or say more than was asked for, as they are after some weeks: no test waits for that. */

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { GroupEvent, JobRecord, RunObject } from '../../src/node/api/types.ts';
+import type { GroupEvent, JobRecord, RunObject } from '../../src/client/types.ts';
 import { type RunOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { PLAIN_JOB } from '../fixtures/plain-spec.ts';
 import { TypedLine } from '../fixtures/same-line.ts';

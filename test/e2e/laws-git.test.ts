@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import type { RunObject } from '../../src/node/api/types.ts';
+import type { RunObject } from '../../src/client/types.ts';
 import { cleanEnv, isAlive, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 

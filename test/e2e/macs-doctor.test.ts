@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Check } from '../../src/wire/doctor.ts';
+import type { Check } from '../../src/protocol/doctor.ts';
 import { processesAt, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 
 const THINGS = ['files', 'exit code', 'stdin', 'terminal', 'cancel'];

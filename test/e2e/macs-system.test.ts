@@ -2,9 +2,9 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { ifThere } from '../../src/host/if-there.ts';
-import { linkNotices } from '../../src/node/api/links-after-start.ts';
-import type { Check } from '../../src/wire/doctor.ts';
+import { ifThere } from '../../src/platform/if-there.ts';
+import { linkNotices } from '../../src/client/links-after-start.ts';
+import type { Check } from '../../src/protocol/doctor.ts';
 import type { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import {
   CLI,

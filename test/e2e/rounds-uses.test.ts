@@ -6,7 +6,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { NodeId } from '../../src/base/ids.ts';
+import type { NodeId } from '../../src/util/ids.ts';
 import { caselessDisk, lacksCaselessDisk } from '../fixtures/caseless-disk.ts';
 import { filesOf, namesIn } from '../fixtures/folder-state.ts';
 import { lacks } from '../fixtures/needs.ts';

@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { seededRandom } from '../../src/base/random.ts';
+import { seededRandom } from '../../src/util/random.ts';
 import { background, finished, jobSpec, readLog } from '../fixtures/job-rig.ts';
 import { fullMesh, NodeSet, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { sized } from '../fixtures/soak.ts';

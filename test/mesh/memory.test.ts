@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { connectDaemon } from '../../src/node/api/client.ts';
+import { connectDaemon } from '../../src/client/api-client.ts';
 import { jobSpec } from '../fixtures/job-rig.ts';
 import { TestMesh } from '../fixtures/nodes.ts';
 import { soak } from '../fixtures/soak.ts';

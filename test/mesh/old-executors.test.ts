@@ -12,7 +12,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import type { RunObject } from '../../src/node/api/types.ts';
+import type { RunObject } from '../../src/client/types.ts';
 import { CLI, startProgram, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
 import { someOf } from '../fixtures/soak.ts';

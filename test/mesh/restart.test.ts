@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { JobSpec } from '../../src/node/api/types.ts';
+import type { JobSpec } from '../../src/client/types.ts';
 import { jobSpec } from '../fixtures/job-rig.ts';
 import { fullMesh, NodeSet, until, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { someOf } from '../fixtures/soak.ts';

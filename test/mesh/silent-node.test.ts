@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { ifThere } from '../../src/host/if-there.ts';
+import { ifThere } from '../../src/platform/if-there.ts';
 import { processesWith } from '../fixtures/mesh-nodes.ts';
 import { type Ran, type Running, type StatusJson, TestMesh, until } from '../fixtures/nodes.ts';
 import { soak } from '../fixtures/soak.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { MIB } from '../../src/base/units.ts';
+import { MIB } from '../../src/util/units.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, processesAt, startProgram, TestMesh, until, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
 import { sized } from '../fixtures/soak.ts';

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { RunObject } from '../../src/node/api/types.ts';
+import type { RunObject } from '../../src/client/types.ts';
 import { CLI, processesAt, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, THIRD_RELEASE } from '../fixtures/other-builds.ts';
 

@@ -4,7 +4,7 @@ import { chmodSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { TUNNEL_WINDOW_BYTES } from '../../src/wire/tunnels.ts';
+import { TUNNEL_WINDOW_BYTES } from '../../src/protocol/ports.ts';
 import { CHROMIUM, startBrowser } from '../fixtures/browser.ts';
 import { ForeignPeer, type Machine } from '../fixtures/foreign-peer.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';

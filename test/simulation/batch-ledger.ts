@@ -1,7 +1,7 @@
-import { assert } from '../../src/base/assert.ts';
-import type { JobId } from '../../src/base/ids.ts';
-import { isOutcome, type RunReport } from '../../src/node/api/refusal.ts';
-import type { JobSpec } from '../../src/wire/job-spec.ts';
+import { assert } from '../../src/util/assert.ts';
+import type { JobId } from '../../src/util/ids.ts';
+import { isOutcome, type RunReport } from '../../src/client/refusal.ts';
+import type { JobSpec } from '../../src/protocol/job-spec.ts';
 
 /** `leaving` leaves processes behind. A `meeting` item does not end before its partner has begun. */
 export type ItemKind = 'short' | 'slow' | 'failing' | 'unstartable' | 'wordy' | 'leaving' | 'meeting';

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { groupIdOf } from '../../src/base/groups.ts';
-import { pick, type Random, seededRandom } from '../../src/base/random.ts';
-import { KIB } from '../../src/base/units.ts';
-import { Batch } from '../../src/front/batch/batch.ts';
-import type { Halt } from '../../src/front/batch/halt.ts';
-import type { BatchApi, JobOutput } from '../../src/front/batch/job.ts';
+import { groupIdOf } from '../../src/protocol/groups.ts';
+import { pick, type Random, seededRandom } from '../../src/util/random.ts';
+import { KIB } from '../../src/util/units.ts';
+import { Batch } from '../../src/client/batch/batch.ts';
+import type { Halt } from '../../src/client/batch/halt.ts';
+import type { BatchApi, JobOutput } from '../../src/client/batch/batch-job.ts';
 import { lineSpec } from '../fixtures/plain-spec.ts';
 import { BatchLedger, HOME, type Item, type ItemKind, lineOf } from './batch-ledger.ts';
 import { BatchWorld, type BatchWorldSetup } from './batch-world.ts';

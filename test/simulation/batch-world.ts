@@ -1,22 +1,22 @@
-import { assert } from '../../src/base/assert.ts';
-import { attemptName, base32, type JobId, type LeaseId, type MeshId, type NodeId } from '../../src/base/ids.ts';
-import { silentLogger } from '../../src/base/log.ts';
-import type { Random } from '../../src/base/random.ts';
-import type { NodeView } from '../../src/core/scheduling/candidate.ts';
-import { Origin } from '../../src/core/scheduling/origin.ts';
-import { ApiClient } from '../../src/node/api/client.ts';
-import type { ApiConnection } from '../../src/node/api/connection.ts';
-import { groupRefusals } from '../../src/node/executor/groups.ts';
-import type { JobLink } from '../../src/node/executor/streams.ts';
-import { JobBook } from '../../src/node/origin/job-book.ts';
-import type { ProjectCarrier } from '../../src/node/origin/kept-job.ts';
-import { OriginService } from '../../src/node/origin/service.ts';
-import type { Returned } from '../../src/node/projects/job-ends.ts';
-import { CoreLoop } from '../../src/node/runtime/core-loop.ts';
-import { NO_CHANGES } from '../../src/wire/changes.ts';
-import type { Load } from '../../src/wire/facts.ts';
-import type { JobMessage, JobMessageOf } from '../../src/wire/jobs.ts';
-import { StreamMux } from '../../src/wire/stream-mux.ts';
+import { assert } from '../../src/util/assert.ts';
+import { attemptName, base32, type JobId, type LeaseId, type MeshId, type NodeId } from '../../src/util/ids.ts';
+import { silentLogger } from '../../src/util/log.ts';
+import type { Random } from '../../src/util/random.ts';
+import type { NodeView } from '../../src/jobs/rules/scheduling/candidate.ts';
+import { Origin } from '../../src/jobs/rules/scheduling/origin.ts';
+import { ApiClient } from '../../src/client/api-client.ts';
+import type { ApiConnection } from '../../src/client/connection.ts';
+import { groupRefusals } from '../../src/jobs/executor/group-items.ts';
+import type { JobLink } from '../../src/jobs/executor/executor-streams.ts';
+import { JobStore } from '../../src/jobs/origin/job-store.ts';
+import type { ProjectCarrier } from '../../src/jobs/origin/active-job.ts';
+import { OriginService } from '../../src/jobs/origin/origin-service.ts';
+import type { Returned } from '../../src/sync/origin/job-ends.ts';
+import { CoreLoop } from '../../src/platform/core-loop.ts';
+import { NO_CHANGES } from '../../src/protocol/changes.ts';
+import type { Load } from '../../src/protocol/facts.ts';
+import type { JobMessage, JobMessageOf } from '../../src/protocol/jobs.ts';
+import { StreamMux } from '../../src/protocol/stream-mux.ts';
 import { MemoryJournalFile } from '../fixtures/memory-journal.ts';
 import { type BatchLedger, HOME } from './batch-ledger.ts';
 import { framesTo, LocalSocket, SimulatedControl } from './simulated-control.ts';
@@ -235,7 +235,7 @@ export class BatchWorld {
       loop,
       log: silentLogger,
       origin: new Origin({ nodes, rules: RULES, random: this.#random, endsWithClient }),
-      book: new JobBook(file.open(), file.values, { log: silentLogger, ...bounds }),
+      book: new JobStore(file.open(), file.values, { log: silentLogger, ...bounds }),
       self: () => ({ id: machine.id, name: 'n0', mesh: MESH }),
       executor: (node) => (this.#home?.service === service ? this.#linkTo(node) : null),
       factsOf: () => null,

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { JobId } from '../../src/base/ids.ts';
-import type { PlacementRequest } from '../../src/core/scheduling/placement-request.ts';
-import { seededRandom } from '../../src/base/random.ts';
+import type { JobId } from '../../src/util/ids.ts';
+import type { PlacementRequest } from '../../src/commands/rules/placement-request.ts';
+import { seededRandom } from '../../src/util/random.ts';
 import { JobWorld } from './job-world.ts';
 import { SchedulingSimulator } from './scheduling-simulator.ts';
 import { shareOfSeeds } from './seeds.ts';

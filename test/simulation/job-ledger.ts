@@ -1,5 +1,5 @@
-import type { AttemptKey, JobId } from '../../src/base/ids.ts';
-import type { RunResult } from '../../src/wire/jobs.ts';
+import type { AttemptKey, JobId } from '../../src/util/ids.ts';
+import type { RunResult } from '../../src/protocol/jobs.ts';
 
 /** What everybody agreed on when the job was submitted. */
 export interface JobFacts {

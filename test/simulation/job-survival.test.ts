@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { JobId } from '../../src/base/ids.ts';
+import type { JobId } from '../../src/util/ids.ts';
 import { JobWorld, type JobSetup } from './job-world.ts';
 import { shareOfSeeds } from './seeds.ts';
 

@@ -1,9 +1,9 @@
-import { assert } from '../../src/base/assert.ts';
-import { type AttemptKey, base32, type JobId, type LeaseId, makeJobId, type NodeId } from '../../src/base/ids.ts';
-import { seededRandom, type Random } from '../../src/base/random.ts';
-import type { NodeView } from '../../src/core/scheduling/candidate.ts';
-import type { Load } from '../../src/wire/facts.ts';
-import type { JobSpec } from '../../src/wire/job-spec.ts';
+import { assert } from '../../src/util/assert.ts';
+import { type AttemptKey, base32, type JobId, type LeaseId, makeJobId, type NodeId } from '../../src/util/ids.ts';
+import { seededRandom, type Random } from '../../src/util/random.ts';
+import type { NodeView } from '../../src/jobs/rules/scheduling/candidate.ts';
+import type { Load } from '../../src/protocol/facts.ts';
+import type { JobSpec } from '../../src/protocol/job-spec.ts';
 import { MemoryJournalFile } from '../fixtures/memory-journal.ts';
 import { PLAIN_JOB, SHIPPED } from '../fixtures/plain-spec.ts';
 import { JobLedger } from './job-ledger.ts';

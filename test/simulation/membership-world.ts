@@ -1,12 +1,12 @@
-import type { MeshId, NodeId } from '../../src/base/ids.ts';
-import { pick, seededRandom, type Random } from '../../src/base/random.ts';
-import type { Member, MembershipEffect, MembershipInput } from '../../src/core/membership/contract.ts';
-import { DialSchedule, chooseLink } from '../../src/core/membership/dialling.ts';
-import { Membership } from '../../src/core/membership/membership.ts';
-import { FREEZE_LATE_MS } from '../../src/core/membership/member-table.ts';
-import { HEARTBEAT_MS } from '../../src/core/timings.ts';
-import type { Facts } from '../../src/wire/facts.ts';
-import { memberMessageSchema, type MemberAddress, type MemberMessage } from '../../src/wire/membership.ts';
+import type { MeshId, NodeId } from '../../src/util/ids.ts';
+import { pick, seededRandom, type Random } from '../../src/util/random.ts';
+import type { Member, MembershipEffect, MembershipInput } from '../../src/mesh/rules/membership/membership-types.ts';
+import { DialSchedule, chooseLink } from '../../src/mesh/rules/membership/dialling.ts';
+import { Membership } from '../../src/mesh/rules/membership/membership.ts';
+import { FREEZE_LATE_MS } from '../../src/mesh/rules/membership/member-table.ts';
+import { HEARTBEAT_MS } from '../../src/protocol/timings.ts';
+import type { Facts } from '../../src/protocol/facts.ts';
+import { memberMessageSchema, type MemberAddress, type MemberMessage } from '../../src/protocol/membership.ts';
 import { EventQueue } from './event-queue.ts';
 import { MembershipWatch } from './membership-watch.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { pick } from '../../src/base/random.ts';
-import { MEMBER_SILENCE_MS } from '../../src/core/timings.ts';
+import { pick } from '../../src/util/random.ts';
+import { MEMBER_SILENCE_MS } from '../../src/protocol/timings.ts';
 import { sized, someOf } from '../fixtures/soak.ts';
 import { World, type SimNode } from './membership-world.ts';
 import { runSeed, shareOfSeeds } from './seeds.ts';

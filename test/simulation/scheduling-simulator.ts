@@ -1,15 +1,15 @@
-import { assert } from '../../src/base/assert.ts';
-import { base32, makeJobId, type JobId, type LeaseId, type NodeId } from '../../src/base/ids.ts';
-import { seededRandom, type Random } from '../../src/base/random.ts';
-import { Executor } from '../../src/core/jobs/executor.ts';
-import type { AttemptResult, ExecutorInput } from '../../src/core/jobs/executor-state.ts';
-import type { NodeView } from '../../src/core/scheduling/candidate.ts';
-import { Origin } from '../../src/core/scheduling/origin.ts';
-import { HEARTBEAT_MS } from '../../src/core/timings.ts';
-import type { JobResult, OriginInput, Submission } from '../../src/core/scheduling/origin-job.ts';
-import type { PlacementRequest } from '../../src/core/scheduling/placement-request.ts';
-import type { Facts, Load } from '../../src/wire/facts.ts';
-import type { JobMessage } from '../../src/wire/jobs.ts';
+import { assert } from '../../src/util/assert.ts';
+import { base32, makeJobId, type JobId, type LeaseId, type NodeId } from '../../src/util/ids.ts';
+import { seededRandom, type Random } from '../../src/util/random.ts';
+import { Executor } from '../../src/jobs/rules/executor/executor.ts';
+import type { AttemptResult, ExecutorInput } from '../../src/jobs/rules/executor/executor-state.ts';
+import type { NodeView } from '../../src/jobs/rules/scheduling/candidate.ts';
+import { Origin } from '../../src/jobs/rules/scheduling/origin.ts';
+import { HEARTBEAT_MS } from '../../src/protocol/timings.ts';
+import type { JobResult, OriginInput, Submission } from '../../src/jobs/rules/scheduling/origin-job.ts';
+import type { PlacementRequest } from '../../src/commands/rules/placement-request.ts';
+import type { Facts, Load } from '../../src/protocol/facts.ts';
+import type { JobMessage } from '../../src/protocol/jobs.ts';
 import { EventQueue } from './event-queue.ts';
 import { PLAIN_ATTEMPT } from '../fixtures/plain-spec.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { JobId } from '../../src/base/ids.ts';
-import type { PlacementRequest } from '../../src/core/scheduling/placement-request.ts';
+import type { JobId } from '../../src/util/ids.ts';
+import type { PlacementRequest } from '../../src/commands/rules/placement-request.ts';
 import { shareOfSeeds as seeds } from './seeds.ts';
 import { SchedulingSimulator, type NodeSetup } from './scheduling-simulator.ts';
 import { sized } from '../fixtures/soak.ts';

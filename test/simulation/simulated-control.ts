@@ -1,9 +1,9 @@
-import type { JobId } from '../../src/base/ids.ts';
-import type { Random } from '../../src/base/random.ts';
-import { type ApiConnection, connectionLost } from '../../src/node/api/connection.ts';
-import type { OriginService } from '../../src/node/origin/service.ts';
-import type { ApiMethod, ApiParams, GroupEvent, JobEvent } from '../../src/wire/api.ts';
-import { type SendFrame, StreamMux } from '../../src/wire/stream-mux.ts';
+import type { JobId } from '../../src/util/ids.ts';
+import type { Random } from '../../src/util/random.ts';
+import { type ApiConnection, connectionLost } from '../../src/client/connection.ts';
+import type { OriginService } from '../../src/jobs/origin/origin-service.ts';
+import type { ApiMethod, ApiParams, GroupEvent, JobEvent } from '../../src/protocol/control-socket.ts';
+import { type SendFrame, StreamMux } from '../../src/protocol/stream-mux.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
 const DELAY_MS_MAX = 2;

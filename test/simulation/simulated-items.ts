@@ -1,10 +1,10 @@
-import type { Exit } from '../../src/adapters/process/spawn.ts';
-import type { JobId } from '../../src/base/ids.ts';
-import { GroupRun } from '../../src/runner/group.ts';
-import { type Cause, outcomeOf } from '../../src/runner/outcome.ts';
-import type { Command } from '../../src/wire/job-spec.ts';
-import { emptyResult, type ItemEnd, type JobMessageOf, type Outcome, type RunResult } from '../../src/wire/jobs.ts';
-import { type OutgoingStream, STREAM_WINDOW_BYTES, type StreamMux } from '../../src/wire/stream-mux.ts';
+import type { Exit } from '../../src/processes/spawn.ts';
+import type { JobId } from '../../src/util/ids.ts';
+import { GroupRun } from '../../src/processes/runner/group-run.ts';
+import { type Cause, outcomeOf } from '../../src/processes/runner/outcome.ts';
+import type { Command } from '../../src/protocol/job-spec.ts';
+import { emptyResult, type ItemEnd, type JobMessageOf, type Outcome, type RunResult } from '../../src/protocol/jobs.ts';
+import { type OutgoingStream, STREAM_WINDOW_BYTES, type StreamMux } from '../../src/protocol/stream-mux.ts';
 import type { BatchLedger, Item } from './batch-ledger.ts';
 import type { Played } from './simulated-runner.ts';
 import type { VirtualClock } from './virtual-clock.ts';

@@ -1,5 +1,5 @@
-import { assert } from '../../src/base/assert.ts';
-import type { Random } from '../../src/base/random.ts';
+import { assert } from '../../src/util/assert.ts';
+import type { Random } from '../../src/util/random.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
 /** One daemon's ends of its links, by index of the other node. Only called while that daemon is up. */

@@ -1,10 +1,10 @@
 /** What the worlds of jobs and of batches say of their machines and jobs. */
-import type { JobId } from '../../src/base/ids.ts';
-import type { Submission } from '../../src/core/scheduling/origin-job.ts';
-import { SENT_ANYWHERE } from '../../src/core/scheduling/placement-request.ts';
-import type { Facts, Load } from '../../src/wire/facts.ts';
-import type { JobSpec } from '../../src/wire/job-spec.ts';
-import type { JobMessage } from '../../src/wire/jobs.ts';
+import type { JobId } from '../../src/util/ids.ts';
+import type { Submission } from '../../src/jobs/rules/scheduling/origin-job.ts';
+import { SENT_ANYWHERE } from '../../src/commands/rules/placement-request.ts';
+import type { Facts, Load } from '../../src/protocol/facts.ts';
+import type { JobSpec } from '../../src/protocol/job-spec.ts';
+import type { JobMessage } from '../../src/protocol/jobs.ts';
 
 export interface MachineSetup {
   readonly slots: number;

@@ -1,8 +1,8 @@
-import type { JobId, NodeId } from '../../src/base/ids.ts';
-import { silentLogger } from '../../src/base/log.ts';
-import type { Random } from '../../src/base/random.ts';
-import type { NodeView } from '../../src/core/scheduling/candidate.ts';
-import { Origin } from '../../src/core/scheduling/origin.ts';
+import type { JobId, NodeId } from '../../src/util/ids.ts';
+import { silentLogger } from '../../src/util/log.ts';
+import type { Random } from '../../src/util/random.ts';
+import type { NodeView } from '../../src/jobs/rules/scheduling/candidate.ts';
+import { Origin } from '../../src/jobs/rules/scheduling/origin.ts';
 import type {
   AttemptPlace,
   JobResult,
@@ -10,13 +10,13 @@ import type {
   OriginEffect,
   OriginInput,
   Submission,
-} from '../../src/core/scheduling/origin-job.ts';
-import { JobBook } from '../../src/node/origin/job-book.ts';
-import { recordOf } from '../../src/node/origin/job-facts.ts';
-import { looseOf, NOT_PLACED, openEntryOf, placeEntryOf, termsOf } from '../../src/node/origin/kept-job.ts';
-import { restoredOf } from '../../src/node/origin/restore.ts';
-import type { JobSpec } from '../../src/wire/job-spec.ts';
-import type { JobMessage } from '../../src/wire/jobs.ts';
+} from '../../src/jobs/rules/scheduling/origin-job.ts';
+import { JobStore } from '../../src/jobs/origin/job-store.ts';
+import { recordOf } from '../../src/jobs/origin/job-records.ts';
+import { looseOf, NOT_PLACED, openEntryOf, placeEntryOf, termsOf } from '../../src/jobs/origin/active-job.ts';
+import { restoredOf } from '../../src/jobs/origin/restore-jobs.ts';
+import type { JobSpec } from '../../src/protocol/job-spec.ts';
+import type { JobMessage } from '../../src/protocol/jobs.ts';
 import { PLAIN_ATTEMPT } from '../fixtures/plain-spec.ts';
 import type { MemoryJournalFile } from '../fixtures/memory-journal.ts';
 import type { ToldOutcome } from './job-ledger.ts';
@@ -48,7 +48,7 @@ export class SimulatedOrigin {
   readonly machine: Origin;
   readonly sync: SimulatedOriginSync;
   readonly #around: OriginSurroundings;
-  readonly #book: JobBook;
+  readonly #book: JobStore;
   /** Unfinished jobs whose clients have not come back yet. */
   readonly #waiting = new Set<JobId>();
   /** Jobs of a damaged journal that may have been started although nothing says so. */
@@ -66,7 +66,7 @@ export class SimulatedOrigin {
       later: (delayMs, run) => this.#later(delayMs, run),
     });
     const bounds = { keepMax: 10_000, keepDays: 1000, wallMs: () => this.#wallMs };
-    this.#book = new JobBook(file.open(), file.values, { log: silentLogger, ...bounds });
+    this.#book = new JobStore(file.open(), file.values, { log: silentLogger, ...bounds });
     this.#restore();
   }
 

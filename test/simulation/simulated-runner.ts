@@ -1,8 +1,8 @@
-import { assert } from '../../src/base/assert.ts';
-import { type AttemptKey, attemptName, type JobId } from '../../src/base/ids.ts';
-import type { Random } from '../../src/base/random.ts';
-import type { KeptAttempt, RunHandlers } from '../../src/ports/runner.ts';
-import type { ItemEnd, RunResult } from '../../src/wire/jobs.ts';
+import { assert } from '../../src/util/assert.ts';
+import { type AttemptKey, attemptName, type JobId } from '../../src/util/ids.ts';
+import type { Random } from '../../src/util/random.ts';
+import type { KeptAttempt, RunHandlers } from '../../src/processes/runner-interface.ts';
+import type { ItemEnd, RunResult } from '../../src/protocol/jobs.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
 /** What a process does unless it is ended before. */

@@ -1,9 +1,10 @@
-import type { JobId, LeaseId, NodeId } from '../../src/base/ids.ts';
-import type { Random } from '../../src/base/random.ts';
-import type { Executor } from '../../src/core/jobs/executor.ts';
-import type { ExecutorInput, LeaseKey } from '../../src/core/jobs/executor-state.ts';
-import type { AttemptPlace, SyncInput, SyncKey } from '../../src/core/scheduling/origin-job.ts';
-import type { JobMessage } from '../../src/wire/jobs.ts';
+import type { JobId, LeaseId, NodeId } from '../../src/util/ids.ts';
+import type { Random } from '../../src/util/random.ts';
+import type { Executor } from '../../src/jobs/rules/executor/executor.ts';
+import type { ExecutorInput } from '../../src/jobs/rules/executor/executor-state.ts';
+import type { LeaseKey, SyncInput, SyncKey } from '../../src/sync/rules/sync-events.ts';
+import type { AttemptPlace } from '../../src/jobs/rules/scheduling/origin-job.ts';
+import type { JobMessage } from '../../src/protocol/jobs.ts';
 
 /** What `wire/workspace.ts` has, without the files. */
 export type SyncMessage = LeaseKey &

@@ -1,4 +1,4 @@
-import { assert } from '../../src/base/assert.ts';
+import { assert } from '../../src/util/assert.ts';
 import { EventQueue } from './event-queue.ts';
 
 const EVENTS_MAX = 3_000_000;

@@ -1,9 +1,9 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { execa } from 'execa';
-import { MeshError } from '../../../base/errors.ts';
-import { isShimFolder } from '../../../base/shim-folders.ts';
-import { quoteWord } from '../../../core/policy/package-runner.ts';
+import { MeshError } from '../../util/errors.ts';
+import { isShimFolder } from '../../util/shim-folders.ts';
+import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { ANSWER_MS_MAX } from './client.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;

@@ -1,10 +1,10 @@
 import { lstatSync, mkdirSync, readFileSync, readlinkSync, renameSync, rmdirSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { withoutMark } from '../../../base/byte-order-mark.ts';
-import { MeshError } from '../../../base/errors.ts';
-import { ok } from '../../../base/result.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
+import { withoutMark } from '../../util/byte-order-mark.ts';
+import { MeshError } from '../../util/errors.ts';
+import { ok } from '../../util/result.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { placesOf, realFolder } from '../claude-settings.ts';
 import { meetsShim } from './claude-session.ts';
 import type { AgentClient, Change } from './client.ts';

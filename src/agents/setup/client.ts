@@ -1,4 +1,4 @@
-import { MS_PER_SECOND } from '../../../base/units.ts';
+import { MS_PER_SECOND } from '../../util/units.ts';
 
 /** How long a hook or a shell may take in a test. */
 export const ANSWER_MS_MAX = 20 * MS_PER_SECOND;

@@ -1,5 +1,5 @@
 import type { JSONPath } from 'jsonc-parser';
-import { err, ok, type Result } from '../../../base/result.ts';
+import { err, ok, type Result } from '../../util/result.ts';
 import { isTable, readObject, withoutValue, withValue } from './json-text.ts';
 import type { Entry } from './settings-file.ts';
 

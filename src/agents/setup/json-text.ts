@@ -10,9 +10,9 @@ import {
   parseTree,
   printParseErrorCode,
 } from 'jsonc-parser';
-import { BYTE_ORDER_MARK } from '../../../base/byte-order-mark.ts';
-import { messageOf } from '../../../base/errors.ts';
-import { err, ok, type Result } from '../../../base/result.ts';
+import { BYTE_ORDER_MARK } from '../../util/byte-order-mark.ts';
+import { messageOf } from '../../util/errors.ts';
+import { err, ok, type Result } from '../../util/result.ts';
 
 const OPTIONS = { allowTrailingComma: true };
 

@@ -11,11 +11,11 @@ import {
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { createTwoFilesPatch } from 'diff';
-import { BYTE_ORDER_MARK, withoutMark } from '../../../base/byte-order-mark.ts';
-import { MeshError } from '../../../base/errors.ts';
-import { ok, type Result } from '../../../base/result.ts';
-import { ifThere } from '../../../host/if-there.ts';
-import { temporaryOf, writeTemporary } from '../../../host/replace-file.ts';
+import { BYTE_ORDER_MARK, withoutMark } from '../../util/byte-order-mark.ts';
+import { MeshError } from '../../util/errors.ts';
+import { ok, type Result } from '../../util/result.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
 import type { Change } from './client.ts';
 
 /** Something that setup writes into a settings file of a coding agent, and takes out again. '' stands for no file. */

@@ -1,10 +1,10 @@
 import { readlinkSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { MeshError, messageOf } from '../../../base/errors.ts';
-import { MS_PER_SECOND } from '../../../base/units.ts';
-import { ifThere } from '../../../host/if-there.ts';
-import { outputOf } from '../../../host/run-program.ts';
-import type { Check } from '../../../node/api/types.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import { MS_PER_SECOND } from '../../util/units.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { outputOf } from '../../platform/run-program.ts';
+import type { Check } from '../../client/types.ts';
 import { realFolder } from '../claude-settings.ts';
 import { claudeClient } from './claude.ts';
 import type { AgentClient, Change } from './client.ts';

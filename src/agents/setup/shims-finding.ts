@@ -1,8 +1,8 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { isShimFolder } from '../../../base/shim-folders.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import type { Check } from '../../../node/api/types.ts';
+import { isShimFolder } from '../../util/shim-folders.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import type { Check } from '../../client/types.ts';
 import { neededByShims } from '../shims/folder.ts';
 import { startLine } from './by-hand.ts';
 

@@ -12,11 +12,11 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, isAbsolute, join } from 'node:path';
-import { quoted } from '../../../base/shell-text.ts';
-import { isShimFolder, SHIM_FOLDER_PREFIX } from '../../../base/shim-folders.ts';
-import { canonicalName } from '../../../core/policy/command-pattern.ts';
-import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
-import { ensureHome, type Home } from '../../../node/api/home.ts';
+import { quoted } from '../../util/shell-text.ts';
+import { isShimFolder, SHIM_FOLDER_PREFIX } from '../../util/shim-folders.ts';
+import { canonicalName } from '../../settings/rules/command-pattern.ts';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { ensureHome, type Home } from '../../client/home-paths.ts';
 import type { ShimParts } from './rules.ts';
 import type { Shims } from './shell-code.ts';
 

@@ -1,8 +1,8 @@
-import { type CommandPattern, parsePattern, SAME_AS, VERSIONED } from '../../../core/policy/command-pattern.ts';
-import { SHIM_FOLDER_PREFIX } from '../../../base/shim-folders.ts';
-import { defaultClassPatterns, smallSteps } from '../../../core/policy/default-class-patterns.ts';
-import { heavyWords } from '../../../core/policy/heavy-words.ts';
-import { projectLaunchers } from '../../../core/policy/wrappers.ts';
+import { type CommandPattern, parsePattern, SAME_AS, VERSIONED } from '../../settings/rules/command-pattern.ts';
+import { SHIM_FOLDER_PREFIX } from '../../util/shim-folders.ts';
+import { defaultClassPatterns, smallSteps } from '../../commands/rules/default-class-patterns.ts';
+import { heavyWords } from '../../commands/rules/heavy-words.ts';
+import { projectLaunchers } from '../../commands/rules/wrappers.ts';
 
 /** The build derives these from the class lists, so that `meshwork shims` starts quickly. */
 export interface ShimParts {

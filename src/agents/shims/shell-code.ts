@@ -1,6 +1,6 @@
-import { filled, quoted } from '../../../base/shell-text.ts';
-import { SHIM_FOLDER_PREFIX } from '../../../base/shim-folders.ts';
-import { system } from '../../../host/system/system.ts';
+import { filled, quoted } from '../../util/shell-text.ts';
+import { SHIM_FOLDER_PREFIX } from '../../util/shim-folders.ts';
+import { system } from '../../platform/system/this-system.ts';
 import START_FISH from './start.fish' with { type: 'text' };
 import START from './start.sh' with { type: 'text' };
 

@@ -1,13 +1,22 @@
-import { MeshError, messageOf } from '../../../base/errors.ts';
-import { isNodeName, NODE_NAME_CHARS_MAX } from '../../../base/ids.ts';
-import { MIB } from '../../../base/units.ts';
-import { formatSshUrl, parseSshDestination, type SshDestination } from '../../../host/ssh.ts';
-import type { JoinReport, StatusReport } from '../../../node/api/types.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import { isNodeName, NODE_NAME_CHARS_MAX } from '../../util/ids.ts';
+import { MIB } from '../../util/units.ts';
+import { formatSshUrl, parseSshDestination, type SshDestination } from '../../platform/ssh.ts';
+import type { JoinReport, StatusReport } from '../../client/types.ts';
 import { quote } from '../argument-bytes.ts';
 import { ifDown } from '../connect.ts';
-import { type Added, type AddOptions, type Adding, install, link, ownNameIn, orStop, type Steps } from './adding.ts';
+import {
+  type Added,
+  type AddOptions,
+  type Adding,
+  install,
+  link,
+  ownNameIn,
+  orStop,
+  type Steps,
+} from './install-steps.ts';
 import { allowLinkKey } from './link-key.ts';
-import { LOOK_MS_MAX, lookCommand, readLook, type MachineLook } from './machine-look.ts';
+import { LOOK_MS_MAX, surveyCommand, readSurvey, type MachineSurvey } from './machine-survey.ts';
 import type { RemoteNode } from './remote-node.ts';
 import { linksWithoutAgent, SshSession } from './ssh-session.ts';
 import { updateMember } from './update-member.ts';
@@ -92,13 +101,13 @@ function requireFreeName(name: string | undefined, { nodes }: StatusReport, host
 }
 
 /** @throws MeshError if the machine can't be a node, or is in another mesh that has other nodes */
-async function lookAt(ssh: SshSession, before: StatusReport, { host, say }: Adding): Promise<MachineLook> {
-  const { stdout, timedOut } = await ssh.run(lookCommand(quote), { msMax: LOOK_MS_MAX });
+async function lookAt(ssh: SshSession, before: StatusReport, { host, say }: Adding): Promise<MachineSurvey> {
+  const { stdout, timedOut } = await ssh.run(surveyCommand(quote), { msMax: LOOK_MS_MAX });
   if (timedOut) {
     const text = `the login shell of ${host} gave no answer within ${LOOK_MS_MAX / 1000} s; nothing was changed there. See where \`ssh ${host}\` hangs: a profile there, such as ~/.profile, may wait for something`;
     throw new MeshError('timeout', text);
   }
-  const look = readLook(stdout, host);
+  const look = readSurvey(stdout, host);
   if (look.members > 1 && look.meshId !== before.mesh_id) {
     const others = look.members - 1;
     const text = `${host} is in another mesh, with ${others} other ${others === 1 ? 'node' : 'nodes'}; nothing was changed there. Run \`meshwork leave\` there first`;
@@ -111,7 +120,7 @@ async function lookAt(ssh: SshSession, before: StatusReport, { host, say }: Addi
 /** Starts the node, or restarts it with the meshwork that was just installed. */
 async function startNode(
   remote: RemoteNode,
-  { hasHome }: MachineLook,
+  { hasHome }: MachineSurvey,
   before: StatusReport,
   name: string | undefined,
   { host, say, undo }: Adding,
@@ -176,7 +185,7 @@ async function undoSteps(fault: unknown, { host, undo, stop }: Adding): Promise<
   return new MeshError(error.code, `${error.message.replace(/\.$/, '')}. ${state}`, error);
 }
 
-const hintsAfterAdding = ({ findsLocalBin }: MachineLook, host: string, needsAgent: boolean): string[] => [
+const hintsAfterAdding = ({ findsLocalBin }: MachineSurvey, host: string, needsAgent: boolean): string[] => [
   ...(needsAgent
     ? [
         'this link needs your ssh agent, which a daemon that starts with this machine does not have: give it a key of its own with `--link-key`, see "Links through ssh" in docs/cli.md',

@@ -1,9 +1,9 @@
-import { MeshError, messageOf } from '../../../base/errors.ts';
-import type { NodeId } from '../../../base/ids.ts';
-import { pause } from '../../../host/pause.ts';
-import type { ApiClient } from '../../../node/api/client.ts';
-import type { StatusReport } from '../../../node/api/types.ts';
-import type { MachineLook } from './machine-look.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import type { NodeId } from '../../util/ids.ts';
+import { pause } from '../../platform/pause.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import type { StatusReport } from '../../client/types.ts';
+import type { MachineSurvey } from './machine-survey.ts';
 import { RemoteNode } from './remote-node.ts';
 import type { SshSession } from './ssh-session.ts';
 
@@ -47,7 +47,7 @@ export interface Adding {
 /** Copies meshwork to the machine and installs it there, in place of an earlier version. Both can be undone. */
 export async function install(
   ssh: SshSession,
-  look: MachineLook,
+  look: MachineSurvey,
   { cliPath, host, say, undo }: Adding,
 ): Promise<RemoteNode> {
   const remote = new RemoteNode(ssh, host, look);

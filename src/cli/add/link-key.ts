@@ -1,5 +1,5 @@
 import { quote } from '../argument-bytes.ts';
-import type { Adding } from './adding.ts';
+import type { Adding } from './install-steps.ts';
 import { linkKey, type SshSession } from './ssh-session.ts';
 
 /** A script that removes a key from a file. The other keys stay even if the disk is full. */

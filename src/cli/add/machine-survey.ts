@@ -1,10 +1,10 @@
-import { MeshError } from '../../../base/errors.ts';
-import { filled } from '../../../base/shell-text.ts';
-import { KIB, MIB } from '../../../base/units.ts';
-import LOOK from './look.sh' with { type: 'text' };
+import { MeshError } from '../../util/errors.ts';
+import { filled } from '../../util/shell-text.ts';
+import { KIB, MIB } from '../../util/units.ts';
+import LOOK from './survey.sh' with { type: 'text' };
 import type { Build } from './own-package.ts';
 
-export interface MachineLook {
+export interface MachineSurvey {
   /** As Node.js names them: `linux`, `x64`. */
   readonly platform: string;
   readonly arch: string;
@@ -33,12 +33,12 @@ export const LOOK_MS_MAX = 30_000;
 /** look.sh begins each line that counts with this. */
 const MARK = 'meshwork:';
 
-/** Makes the command that prints what `readLook` reads. A login shell only starts `sh`, which runs the script. */
-export const lookCommand = (quote: (text: string) => string): string =>
+/** Makes the command that prints what `readSurvey` reads. A login shell only starts `sh`, which runs the script. */
+export const surveyCommand = (quote: (text: string) => string): string =>
   `MESHWORK_LOOK=${quote(filled(LOOK))}; export MESHWORK_LOOK; exec "\${SHELL:-sh}" -lc 'sh -c "$MESHWORK_LOOK"' </dev/null`;
 
-/** Reads what lookCommand printed. @throws MeshError `refused` if the machine cannot be a node, with the remedy */
-export function readLook(output: string, host: string): MachineLook {
+/** Reads what surveyCommand printed. @throws MeshError `refused` if the machine cannot be a node, with the remedy */
+export function readSurvey(output: string, host: string): MachineSurvey {
   const lines = output.split('\n').filter((line) => line.startsWith(MARK));
   const said = new Map(
     lines.map((line) => {
@@ -49,7 +49,7 @@ export function readLook(output: string, host: string): MachineLook {
   const get = (name: string): string => said.get(name) ?? '';
   const [meshId = '', members = '0'] = get('mesh').split(' ');
   const [version = '', hash = ''] = get('installed').split(' ');
-  const look: MachineLook = {
+  const look: MachineSurvey = {
     platform: get('system').toLowerCase(),
     arch: ARCHS[get('machine')] ?? get('machine'),
     home: get('home'),
@@ -69,7 +69,7 @@ export function readLook(output: string, host: string): MachineLook {
 
 const ARCHS: Readonly<Record<string, string>> = { x86_64: 'x64', amd64: 'x64', aarch64: 'arm64' };
 
-function refuseUnfitMachine(look: MachineLook, host: string): void {
+function refuseUnfitMachine(look: MachineSurvey, host: string): void {
   const refuse = (text: string): never => {
     throw new MeshError('refused', `${host} ${text}; nothing was changed there`);
   };
@@ -87,7 +87,7 @@ function refuseUnfitMachine(look: MachineLook, host: string): void {
 }
 
 /** A command that installs the Node.js version of this machine in ~/.local, which needs no administrator. */
-function installLine({ platform, arch }: MachineLook): string {
+function installLine({ platform, arch }: MachineSurvey): string {
   const name = `node-${process.version}-${platform}-${arch}`;
   const url = `https://nodejs.org/dist/${process.version}/${name}.tar.gz`;
   return `mkdir -p ~/.local && curl -fsSL ${url} | tar -xz -C ~/.local --strip-components=1`;

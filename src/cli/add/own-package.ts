@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { MeshError } from '../../../base/errors.ts';
-import { ifThere } from '../../../host/if-there.ts';
+import { MeshError } from '../../util/errors.ts';
+import { ifThere } from '../../platform/if-there.ts';
 
 interface PackageJson {
   readonly version?: string;

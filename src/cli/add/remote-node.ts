@@ -1,11 +1,11 @@
 import { dirname, join } from 'node:path';
 import { execa } from 'execa';
-import { MeshError, type ErrorCode } from '../../../base/errors.ts';
-import { filled } from '../../../base/shell-text.ts';
-import type { StatusReport } from '../../../node/api/types.ts';
+import { MeshError, type ErrorCode } from '../../util/errors.ts';
+import { filled } from '../../util/shell-text.ts';
+import type { StatusReport } from '../../client/types.ts';
 import { quote } from '../argument-bytes.ts';
 import INSTALL from './install.sh' with { type: 'text' };
-import type { MachineLook } from './machine-look.ts';
+import type { MachineSurvey } from './machine-survey.ts';
 import { addTerminals, copyPackage } from './own-package.ts';
 import type { SshSession } from './ssh-session.ts';
 
@@ -13,11 +13,11 @@ import type { SshSession } from './ssh-session.ts';
 export class RemoteNode {
   readonly #ssh: SshSession;
   readonly #host: string;
-  readonly #look: MachineLook;
+  readonly #look: MachineSurvey;
   readonly #lib: string;
   readonly #bin: string;
 
-  constructor(ssh: SshSession, host: string, look: MachineLook) {
+  constructor(ssh: SshSession, host: string, look: MachineSurvey) {
     this.#ssh = ssh;
     this.#host = host;
     this.#look = look;

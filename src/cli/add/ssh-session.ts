@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { execa } from 'execa';
-import { MeshError, systemCodeOf } from '../../../base/errors.ts';
+import { MeshError, systemCodeOf } from '../../util/errors.ts';
 import { quote } from '../argument-bytes.ts';
 import {
   destinationWords,
@@ -16,7 +16,7 @@ import {
   UNATTENDED,
   type SshDestination,
   type SshFault,
-} from '../../../host/ssh.ts';
+} from '../../platform/ssh.ts';
 
 /** How long the connection outlives a process that was killed and could not end it. */
 const IDLE_S_MAX = 600;

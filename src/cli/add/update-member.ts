@@ -1,11 +1,11 @@
-import { MeshError } from '../../../base/errors.ts';
-import { ownCommand } from '../../../base/own-command.ts';
-import { formatSshUrl, type SshDestination } from '../../../host/ssh.ts';
-import type { StatusReport } from '../../../node/api/types.ts';
+import { MeshError } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { formatSshUrl, type SshDestination } from '../../platform/ssh.ts';
+import type { StatusReport } from '../../client/types.ts';
 import { ifDown } from '../connect.ts';
-import { type AddOptions, type Adding, install, link, ownNameIn, orStop, type Steps } from './adding.ts';
+import { type AddOptions, type Adding, install, link, ownNameIn, orStop, type Steps } from './install-steps.ts';
 import { allowLinkKey } from './link-key.ts';
-import type { MachineLook } from './machine-look.ts';
+import type { MachineSurvey } from './machine-survey.ts';
 import { buildOf } from './own-package.ts';
 import { RemoteNode } from './remote-node.ts';
 import type { SshSession } from './ssh-session.ts';
@@ -18,7 +18,7 @@ export async function updateMember(
   ssh: SshSession,
   to: SshDestination,
   options: AddOptions,
-  { look, before }: { readonly look: MachineLook; readonly before: StatusReport },
+  { look, before }: { readonly look: MachineSurvey; readonly before: StatusReport },
   adding: Adding,
 ): Promise<Steps> {
   const { host, stop, say, undo } = adding;
@@ -57,7 +57,7 @@ export async function updateMember(
 }
 
 /** @throws MeshError if `add` did not install the member's meshwork, or if that is newer than this machine's */
-function checkInstalled({ installed }: MachineLook, version: string, host: string): void {
+function checkInstalled({ installed }: MachineSurvey, version: string, host: string): void {
   if (installed === null) {
     const byHand = `Where its port cannot be reached, \`${ownCommand(`restart --peer ssh://${host}`)}\` links to it through ssh`;
     const text = `${host} is in this mesh already, and its meshwork was not installed by \`add\`; nothing was changed. Update it as it was installed, then run \`meshwork restart\` there. ${byHand}`;

@@ -1,6 +1,6 @@
-import { MeshError, messageOf } from '../../../base/errors.ts';
-import { ownCommand } from '../../../base/own-command.ts';
-import type { JobHandle } from '../../../node/api/client.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import type { JobHandle } from '../../client/api-client.ts';
 import type { JobOptions } from '../job-options.ts';
 import { printError } from '../output.ts';
 import type { LentTerminal } from '../run/terminal.ts';

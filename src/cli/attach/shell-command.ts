@@ -1,15 +1,15 @@
 import { homedir } from 'node:os';
 import { basename } from 'node:path';
 import type { Command } from 'commander';
-import { MeshError } from '../../../base/errors.ts';
-import { ownCommand } from '../../../base/own-command.ts';
-import type { ApiClient } from '../../../node/api/client.ts';
-import type { NodeReport } from '../../../node/api/types.ts';
+import { MeshError } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import type { NodeReport } from '../../client/types.ts';
 import { type CliContext, withApi } from '../connect.ts';
 import { type JobOptions, jobSpecOf } from '../job-options.ts';
 import { printError } from '../output.ts';
 import { runCommand } from '../run/run-command.ts';
-import { example, repeat, type Wiring } from '../wiring.ts';
+import { example, repeat, type Wiring } from '../command-context.ts';
 
 /** Only such a name is put into the line that starts the shell. */
 const SHELL_NAME = /^\w[\w.+-]*$/;

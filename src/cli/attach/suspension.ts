@@ -1,6 +1,6 @@
-import { MeshError, messageOf } from '../../../base/errors.ts';
-import { within } from '../../../host/pause.ts';
-import type { Steered, Steering } from '../../../node/api/types.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import { within } from '../../platform/pause.ts';
+import type { Steered, Steering } from '../../client/types.ts';
 import { printError } from '../output.ts';
 
 /** How long this process waits to hear that the command has stopped. The daemon goes on trying without it. */

@@ -1,12 +1,12 @@
 import type { Command } from 'commander';
-import { MeshError } from '../../../base/errors.ts';
-import type { ApiClient } from '../../../node/api/client.ts';
+import { MeshError } from '../../util/errors.ts';
+import type { ApiClient } from '../../client/api-client.ts';
 import { optionOf, splitAtCommand, takesCommand } from '../command-words.ts';
 import { COMPLETION_SCRIPTS } from './completion-scripts.ts';
 import { withApi, type Connect } from '../connect.ts';
 import { manualPage } from './manual-page.ts';
 import { printLine, printText } from '../output.ts';
-import { example, type Wiring } from '../wiring.ts';
+import { example, type Wiring } from '../command-context.ts';
 
 /** What may follow in a command line. The shell itself completes files, folders and other programs. */
 export type Completion =

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { examplesOf } from '../wiring.ts';
+import { examplesOf } from '../command-context.ts';
 
 /** The manual page, see man(7), with the texts that `--help` shows. */
 export function manualPage(program: Command, version: string): string {

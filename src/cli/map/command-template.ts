@@ -1,6 +1,6 @@
 import { basename, dirname } from 'node:path';
-import { MeshError } from '../../../base/errors.ts';
-import { indexOfMark, markOf, MARKS, type TextPlace, textPlaces } from '../../../core/policy/text-places.ts';
+import { MeshError } from '../../util/errors.ts';
+import { indexOfMark, markOf, MARKS, type TextPlace, textPlaces } from '../../commands/rules/quoting-contexts.ts';
 import { quote } from '../argument-bytes.ts';
 
 export interface Item {

@@ -1,10 +1,10 @@
-import { MeshError } from '../../../base/errors.ts';
-import { escapeControls } from '../../../base/escape.ts';
-import type { ApiClient } from '../../../node/api/client.ts';
-import type { RunReport } from '../../../node/api/refusal.ts';
-import type { JobSpec, NodeReport, StatusReport } from '../../../node/api/types.ts';
-import { Batch } from '../../batch/batch.ts';
-import type { Job } from '../../batch/job.ts';
+import { MeshError } from '../../util/errors.ts';
+import { escapeControls } from '../../util/escape.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import type { RunReport } from '../../client/refusal.ts';
+import type { JobSpec, NodeReport, StatusReport } from '../../client/types.ts';
+import { Batch } from '../../client/batch/batch.ts';
+import type { Job } from '../../client/batch/batch-job.ts';
 import { type Connect, withApi } from '../connect.ts';
 import { jobSpecOf, type JobOptions } from '../job-options.ts';
 import {

@@ -1,8 +1,8 @@
 import { closeSync, fstatSync, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { constants } from 'node:os';
-import { MeshError, messageOf } from '../../../base/errors.ts';
-import { formatSize, MIB, MS_PER_SECOND } from '../../../base/units.ts';
-import type { RunReport } from '../../../node/api/refusal.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import { formatSize, MIB, MS_PER_SECOND } from '../../util/units.ts';
+import type { RunReport } from '../../client/refusal.ts';
 import { exitCodeOf } from '../run/exit-code.ts';
 
 /** The format of GNU parallel's `--joblog`, so that what reads those logs reads ours. */

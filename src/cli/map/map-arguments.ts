@@ -1,7 +1,7 @@
 import type { Readable } from 'node:stream';
 import { TextDecoder } from 'node:util';
-import { escapedText } from '../../../base/byte-text.ts';
-import { KIB } from '../../../base/units.ts';
+import { escapedText } from '../../util/byte-text.ts';
+import { KIB } from '../../util/units.ts';
 import { isUtf8, quote } from '../argument-bytes.ts';
 
 /** Linux takes no longer argument. The rest of a longer line is dropped, and its job is refused. */

@@ -1,9 +1,9 @@
-import { MeshError } from '../../../base/errors.ts';
-import type { RunReport } from '../../../node/api/refusal.ts';
-import type { JobEvent, JobSpec, StopSignal } from '../../../node/api/types.ts';
-import { Batch } from '../../batch/batch.ts';
-import type { Halt } from '../../batch/halt.ts';
-import type { BatchApi, Job, JobOutput } from '../../batch/job.ts';
+import { MeshError } from '../../util/errors.ts';
+import type { RunReport } from '../../client/refusal.ts';
+import type { JobEvent, JobSpec, StopSignal } from '../../client/types.ts';
+import { Batch } from '../../client/batch/batch.ts';
+import type { Halt } from '../../client/batch/halt.ts';
+import type { BatchApi, Job, JobOutput } from '../../client/batch/batch-job.ts';
 import { bytesOfArgument, wellFormed } from '../argument-bytes.ts';
 import { mapExitCode, signalExitCode } from '../run/exit-code.ts';
 import type { CommandTemplate } from './command-template.ts';

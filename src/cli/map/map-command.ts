@@ -1,6 +1,6 @@
-import { MeshError } from '../../../base/errors.ts';
-import type { ApiClient } from '../../../node/api/client.ts';
-import { parseHalt, type Halt } from '../../batch/halt.ts';
+import { MeshError } from '../../util/errors.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import { parseHalt, type Halt } from '../../client/batch/halt.ts';
 import { onSignal } from '../run/exit-code.ts';
 import { namedOpenFiles, openFilesRefusal } from '../run/open-files.ts';
 import { addChanges, NOTHING_SEEN, printChanges } from '../run/changes-view.ts';

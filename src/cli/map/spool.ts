@@ -1,9 +1,9 @@
 import { closeSync, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { MeshError, systemCodeOf } from '../../../base/errors.ts';
-import { HeadTail } from '../../../base/head-tail.ts';
-import { GIB, KIB, MIB } from '../../../base/units.ts';
+import { MeshError, systemCodeOf } from '../../util/errors.ts';
+import { HeadTail } from '../../util/head-and-tail.ts';
+import { GIB, KIB, MIB } from '../../util/units.ts';
 
 export interface SpoolLimits {
   readonly memoryBytesMax: number;

@@ -1,12 +1,12 @@
 import type { Command } from 'commander';
-import { MeshError } from '../../../base/errors.ts';
-import { escapeControls } from '../../../base/escape.ts';
+import { MeshError } from '../../util/errors.ts';
+import { escapeControls } from '../../util/escape.ts';
 import { withDaemon, type CliContext } from '../connect.ts';
-import type { AddOptions } from '../add/adding.ts';
+import type { AddOptions } from '../add/install-steps.ts';
 import { onSignal, signalExitCode } from '../run/exit-code.ts';
 import { printJson, printLine } from '../output.ts';
 import { reportFailure } from '../run/run-report.ts';
-import { example, repeat, type Wiring } from '../wiring.ts';
+import { example, repeat, type Wiring } from '../command-context.ts';
 
 export const addAddCommand = (program: Command, { context, act }: Wiring): void =>
   void example(

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import { MeshError } from '../../../base/errors.ts';
-import { escapeControls } from '../../../base/escape.ts';
-import { type AuditCheck, verifyAudit } from '../../../node/api/audit.ts';
+import { MeshError } from '../../util/errors.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { type AuditCheck, verifyAudit } from '../../client/audit.ts';
 import { type CliContext, type Connect, withApi } from '../connect.ts';
 import { printJson, printLine } from '../output.ts';
-import { example, type Wiring } from '../wiring.ts';
+import { example, type Wiring } from '../command-context.ts';
 
 const EXIT_NOT_WHOLE = 1;
 

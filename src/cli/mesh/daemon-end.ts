@@ -1,8 +1,8 @@
-import { MeshError } from '../../../base/errors.ts';
-import { ownCommand } from '../../../base/own-command.ts';
-import { pause } from '../../../host/pause.ts';
-import type { ApiClient } from '../../../node/api/client.ts';
-import { type Home, installedService, isRunning } from '../../../node/api/daemon.ts';
+import { MeshError } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { pause } from '../../platform/pause.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import { type Home, installedService, isRunning } from '../../client/daemon-control.ts';
 
 /** A daemon ends its jobs within 12 s, and then writes its state to a disk that may be slow. */
 const DOWN_TIMEOUT_MS = 60_000;

@@ -1,19 +1,15 @@
 import type { Command } from 'commander';
-import { escapeControls } from '../../../base/escape.ts';
-import type { Home } from '../../../node/api/daemon.ts';
-import type { Check } from '../../../node/api/types.ts';
+import { escapeControls } from '../../util/escape.ts';
+import type { Check } from '../../client/types.ts';
 import type { CliContext } from '../connect.ts';
 import { colourWanted, printJson, printLine, terminalColumns } from '../output.ts';
 import { onSignal, signalExitCode } from '../run/exit-code.ts';
 import { displayWidth, type Paint, painter, wrapped } from '../text-table.ts';
-import { example, type Wiring } from '../wiring.ts';
+import { type Examine, example, type Wiring } from '../command-context.ts';
 
 const EXIT_FAULTS = 1;
 const MARK = '! ';
 const GAP = '  ';
-
-/** With `trial`, a tiny project is run on each node, unless that is aborted. */
-export type Examine = (home: Home, trial: AbortSignal | null) => Promise<readonly Check[]>;
 
 export function addDoctorCommand(program: Command, { context, act }: Wiring, examine: Examine): void {
   example(

@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
-import { ownCommand } from '../../../base/own-command.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
 import { quote } from '../argument-bytes.ts';
 import { type CliContext, withApi } from '../connect.ts';
 import { printAnswer } from '../output.ts';
-import { example, type Wiring } from '../wiring.ts';
+import { example, type Wiring } from '../command-context.ts';
 
 export function addDrainCommands(program: Command, { context, act }: Wiring): void {
   const which = 'its name, or the start of its id; without it: this node';

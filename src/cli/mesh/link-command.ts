@@ -1,9 +1,9 @@
 import { connect } from 'node:net';
 import type { Command } from 'commander';
-import { MeshError, messageOf } from '../../../base/errors.ts';
-import { ownCommand } from '../../../base/own-command.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
 import { withApi, type CliContext } from '../connect.ts';
-import { example, type Wiring } from '../wiring.ts';
+import { example, type Wiring } from '../command-context.ts';
 
 export const addLinkCommand = (program: Command, { context, act }: Wiring): void =>
   void example(

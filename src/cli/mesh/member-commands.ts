@@ -1,16 +1,16 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { MeshError } from '../../../base/errors.ts';
-import { escapeControls } from '../../../base/escape.ts';
-import { isNodeName, NODE_NAME_CHARS_MAX } from '../../../base/ids.ts';
-import { ownCommand } from '../../../base/own-command.ts';
-import type { ApiClient } from '../../../node/api/client.ts';
-import { checkSettings, installedService, keepName, mergedFlags } from '../../../node/api/daemon.ts';
-import { nodeMeant } from '../../../node/api/nodes.ts';
+import { MeshError } from '../../util/errors.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { isNodeName, NODE_NAME_CHARS_MAX } from '../../util/ids.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import { checkSettings, installedService, keepName, mergedFlags } from '../../client/daemon-control.ts';
+import { nodeMeant } from '../../client/nodes.ts';
 import { type CliContext, ifDown, withApi } from '../connect.ts';
-import { requireYes } from '../consent.ts';
+import { requireYes } from '../ask-yes.ts';
 import { printAnswer } from '../output.ts';
-import { example, type Wiring } from '../wiring.ts';
+import { example, type Wiring } from '../command-context.ts';
 import { restartDaemon } from './restart-command.ts';
 import { flagWords } from './up-flags.ts';
 

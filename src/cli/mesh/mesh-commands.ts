@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs';
-import { MeshError } from '../../../base/errors.ts';
-import { ownCommand } from '../../../base/own-command.ts';
-import { durationMs, formatDuration, parseDuration } from '../../../base/units.ts';
-import type { ApiClient } from '../../../node/api/client.ts';
-import { checkSettings, ensureDaemon, installedService, keepName, removeHome } from '../../../node/api/daemon.ts';
+import { MeshError } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { durationMs, formatDuration, parseDuration } from '../../util/units.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import { checkSettings, ensureDaemon, installedService, keepName, removeHome } from '../../client/daemon-control.ts';
 import { withApi, withDaemon, type CliContext } from '../connect.ts';
 import { bringDown, stopService } from './daemon-end.ts';
 import { commandText } from '../map/map-arguments.ts';

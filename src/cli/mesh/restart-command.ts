@@ -1,9 +1,9 @@
-import { MeshError } from '../../../base/errors.ts';
-import { ownCommand } from '../../../base/own-command.ts';
-import { pause } from '../../../host/pause.ts';
-import type { ApiClient } from '../../../node/api/client.ts';
-import { checkSettings, ensureDaemon, installedService } from '../../../node/api/daemon.ts';
-import type { ApiResults } from '../../../node/api/types.ts';
+import { MeshError } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { pause } from '../../platform/pause.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import { checkSettings, ensureDaemon, installedService } from '../../client/daemon-control.ts';
+import type { ApiResults } from '../../client/types.ts';
 import { withApi, type CliContext } from '../connect.ts';
 import { processGone } from './daemon-end.ts';
 import { printAnswer } from '../output.ts';

@@ -1,13 +1,13 @@
 import type { Command } from 'commander';
-import { MeshError, messageOf } from '../../../base/errors.ts';
-import { ownCommand } from '../../../base/own-command.ts';
-import { checkSettings, ensureDaemon, isUsualHome, settingsOfEnv } from '../../../node/api/daemon.ts';
-import type { NodeService } from '../../../node/api/service.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { checkSettings, ensureDaemon, isUsualHome, settingsOfEnv } from '../../client/daemon-control.ts';
+import type { NodeService } from '../../client/system-service.ts';
 import { quote } from '../argument-bytes.ts';
 import { ifDown, withApi, type CliContext } from '../connect.ts';
 import { printAnswer } from '../output.ts';
 import { release, type Released } from './restart-command.ts';
-import { example, type Wiring } from '../wiring.ts';
+import { example, type Wiring } from '../command-context.ts';
 
 type StartedWith = Pick<Released, 'flags' | 'env'>;
 
@@ -46,7 +46,7 @@ export function addServiceCommand(program: Command, { context, act }: Wiring): v
 
 /** This node's service. `isSystem` matters only if none is installed. Its module is loaded only when it is needed. */
 async function serviceOf(context: CliContext, isSystem = false): Promise<NodeService> {
-  const { NodeService: Service } = await import('../../../node/api/service.ts');
+  const { NodeService: Service } = await import('../../client/system-service.ts');
   return Service.of(context.home, isSystem ? 'system' : 'user');
 }
 
@@ -106,7 +106,7 @@ async function requireInstallable(context: CliContext, service: NodeService, isS
   if (trouble === null) return;
   const text = `${service.manager} can't start this node here (${trouble.replace(/\.$/, '')}); nothing was changed`;
   const settings = await withApi(context.connect, (api) => api.call('settings', {})).catch(ifDown);
-  const { lastingSearchPath } = await import('../../../node/api/service.ts');
+  const { lastingSearchPath } = await import('../../client/system-service.ts');
   const path = `PATH=${quote(lastingSearchPath(process.env['PATH'] ?? ''))}`;
   const up = ['--home', quote(context.home.path), 'up', ...(settings?.flags ?? []).map(quote)];
   const line = ['@reboot', path, itself, ...up].join(' ');
@@ -160,7 +160,7 @@ async function finishInstall(
   const refusal = await service.requestStartAtBoot();
   const startsAt = await whenServiceStarts(service);
   const jobs = released?.jobs_running ?? 0;
-  const { linkNotices } = await import('../../../node/api/links-after-start.ts');
+  const { linkNotices } = await import('../../client/links-after-start.ts');
   const unlinked = await withApi(context.connect, linkNotices).catch((error: unknown) => [
     `the links could not be checked: ${messageOf(error)}`,
   ]);

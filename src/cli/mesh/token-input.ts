@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream';
-import { MeshError } from '../../../base/errors.ts';
-import { ownCommand } from '../../../base/own-command.ts';
+import { MeshError } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
 
 /** Longer than any token with all its addresses. */
 const TOKEN_CHARS_MAX = 4096;
@@ -23,7 +23,7 @@ export async function tokenOf(word: string | undefined, stdin: () => Readable & 
 /** Reads the token from stdin, asking for it at a terminal. Does not wait for the end of stdin, which may stay open. */
 async function readToken(stdin: Readable & { isTTY?: boolean }): Promise<string> {
   if (stdin.isTTY === true) process.stderr.write('Token, as `meshwork invite` printed it: ');
-  const { decodeToken } = await import('../../../node/api/token.ts');
+  const { decodeToken } = await import('../../client/token.ts');
   const mayGoOn = (token: string): boolean => {
     const read = decodeToken(token);
     return !read.ok && read.error.code === 'bad_token' && token.startsWith('mw');

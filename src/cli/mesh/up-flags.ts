@@ -1,6 +1,6 @@
-import { MeshError } from '../../../base/errors.ts';
-import { mergedFlags } from '../../../node/api/daemon.ts';
-import type { SettingsReport } from '../../../node/api/types.ts';
+import { MeshError } from '../../util/errors.ts';
+import { mergedFlags } from '../../client/daemon-control.ts';
+import type { SettingsReport } from '../../client/types.ts';
 
 const DEFAULT_PORT = ':47470';
 

@@ -1,11 +1,11 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { escapeControls } from '../../../base/escape.ts';
-import { literalGlob } from '../../../base/literal-glob.ts';
-import { formatSize } from '../../../base/units.ts';
-import { ifThere } from '../../../host/if-there.ts';
-import { changeCounts } from '../../../node/api/changes.ts';
-import type { Changes, LeftThere } from '../../../node/api/types.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { literalGlob } from '../../util/literal-glob.ts';
+import { formatSize } from '../../util/units.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { changeCounts } from '../../client/changes.ts';
+import type { Changes, LeftThere } from '../../client/types.ts';
 import { printError, stderrColourWanted } from '../output.ts';
 
 const LEFT_SHOWN_MAX = 3;

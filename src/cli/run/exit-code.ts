@@ -1,8 +1,8 @@
 import { closeSync } from 'node:fs';
 import { constants } from 'node:os';
-import { systemCodeOf } from '../../../base/errors.ts';
-import type { RunReport } from '../../../node/api/refusal.ts';
-import type { StopSignal } from '../../../node/api/types.ts';
+import { systemCodeOf } from '../../util/errors.ts';
+import type { RunReport } from '../../client/refusal.ts';
+import type { StopSignal } from '../../client/types.ts';
 
 /** meshwork itself failed, or does not know how the command ended. `docker run` and `env` use 125 in the same way. */
 export const EXIT_MESHWORK = 125;

@@ -1,5 +1,5 @@
-import { escapeControls } from '../../../base/escape.ts';
-import { formatDuration, MS_PER_SECOND } from '../../../base/units.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { formatDuration, MS_PER_SECOND } from '../../util/units.ts';
 import { withApi, type Connect } from '../connect.ts';
 import { commandText } from '../map/map-arguments.ts';
 import { signalExitCode } from './exit-code.ts';

@@ -1,6 +1,6 @@
-import { escapeControls } from '../../../base/escape.ts';
-import { changeCounts } from '../../../node/api/changes.ts';
-import type { RunObject } from '../../../node/api/types.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { changeCounts } from '../../client/changes.ts';
+import type { RunObject } from '../../client/types.ts';
 import type { JobOptions } from '../job-options.ts';
 
 /**

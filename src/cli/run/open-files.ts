@@ -1,7 +1,7 @@
 import { fstatSync, lstatSync, readdirSync, type Stats } from 'node:fs';
-import { MeshError, systemCodeOf } from '../../../base/errors.ts';
-import type { ApiClient } from '../../../node/api/client.ts';
-import { nodeMeant } from '../../../node/api/nodes.ts';
+import { MeshError, systemCodeOf } from '../../util/errors.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import { nodeMeant } from '../../client/nodes.ts';
 import type { JobOptions } from '../job-options.ts';
 
 /**

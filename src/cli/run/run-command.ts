@@ -1,9 +1,9 @@
 import { fstatSync } from 'node:fs';
-import { MeshError } from '../../../base/errors.ts';
-import { ownCommand } from '../../../base/own-command.ts';
-import type { JobSpec, RunObject } from '../../../node/api/types.ts';
-import { shownFolder } from '../../../host/current-folder.ts';
-import { isStdinNull } from '../../../host/shared-streams.ts';
+import { MeshError } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import type { JobSpec, RunObject } from '../../client/types.ts';
+import { shownFolder } from '../../platform/current-folder.ts';
+import { isStdinNull } from '../../platform/shared-streams.ts';
 import { mayRunInPlace, refusalOf, runInPlace, whyInPlace } from './auto-command.ts';
 import { withApi, type Connect } from '../connect.ts';
 import { endAsInterrupted, exitCodeOf, onSignal, signalExitCode } from './exit-code.ts';
@@ -21,7 +21,7 @@ import {
   reportInOneLine,
   reportRefusal,
 } from './run-report.ts';
-import { controlJob, reportLeft } from '../presence/job-control.ts';
+import { controlJob, reportLeft } from '../attach/job-control.ts';
 import { WaitLine } from '../progress-bar.ts';
 import { printTrace, traceOf, tracedInPlace } from './trace-view.ts';
 import { getsTerminal, LentTerminal, terminalSize } from './terminal.ts';

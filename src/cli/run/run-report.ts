@@ -1,10 +1,10 @@
-import { MeshError } from '../../../base/errors.ts';
-import { escapeControls } from '../../../base/escape.ts';
-import { formatDuration } from '../../../base/units.ts';
-import type { ApiClient } from '../../../node/api/client.ts';
-import { adviceOf } from '../../../node/api/node-down.ts';
-import { refusalReport } from '../../../node/api/refusal.ts';
-import type { RunObject } from '../../../node/api/types.ts';
+import { MeshError } from '../../util/errors.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { formatDuration } from '../../util/units.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import { adviceOf } from '../../jobs/rules/node-away-text.ts';
+import { refusalReport } from '../../client/refusal.ts';
+import type { RunObject } from '../../client/types.ts';
 import { printAside } from './changes-view.ts';
 import { EXIT_MESHWORK } from './exit-code.ts';
 import { endLine } from './one-line.ts';

@@ -1,14 +1,14 @@
 import { spawnSync } from 'node:child_process';
 import { PassThrough } from 'node:stream';
-import { MeshError } from '../../../base/errors.ts';
-import { TerminalModes } from '../../../base/terminal-modes.ts';
-import { isStdinNull } from '../../../host/shared-streams.ts';
-import { system } from '../../../host/system/system.ts';
-import type { JobEvent, TerminalSize } from '../../../node/api/types.ts';
+import { MeshError } from '../../util/errors.ts';
+import { TerminalModes } from '../../util/terminal-modes.ts';
+import { isStdinNull } from '../../platform/shared-streams.ts';
+import { system } from '../../platform/system/this-system.ts';
+import type { JobEvent, TerminalSize } from '../../client/types.ts';
 import type { JobOptions } from '../job-options.ts';
 import { noteRawTerminal, printText } from '../output.ts';
-import { LeaveKeys } from '../presence/leave-keys.ts';
-import { type Steer, steerOrTell, Suspension } from '../presence/suspension.ts';
+import { LeaveKeys } from '../attach/leave-keys.ts';
+import { type Steer, steerOrTell, Suspension } from '../attach/suspension.ts';
 
 const CELLS_MAX = 10_000;
 const CTRL_C = 3;

@@ -1,9 +1,9 @@
-import { ownCommand } from '../../../base/own-command.ts';
-import { escapeControls } from '../../../base/escape.ts';
-import { formatDuration, formatSize } from '../../../base/units.ts';
-import type { ApiClient } from '../../../node/api/client.ts';
-import { changeCounts } from '../../../node/api/changes.ts';
-import type { JobTrace, RunObject } from '../../../node/api/types.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { formatDuration, formatSize } from '../../util/units.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import { changeCounts } from '../../client/changes.ts';
+import type { JobTrace, RunObject } from '../../client/types.ts';
 import type { JobOptions } from '../job-options.ts';
 import { painter, textTable } from '../text-table.ts';
 import { printAside } from './changes-view.ts';

@@ -1,10 +1,10 @@
-import { messageOf } from '../../base/errors.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
-import type { ApiClient, JobIo } from '../../node/api/client.ts';
-import { isOutcome, refusalReport, type RunReport } from '../../node/api/refusal.ts';
-import type { JobSpec, StopSignal } from '../../node/api/types.ts';
+import { messageOf } from '../../util/errors.ts';
+import { MS_PER_SECOND } from '../../util/units.ts';
+import type { ApiClient, JobIo } from '../api-client.ts';
+import { isOutcome, refusalReport, type RunReport } from '../refusal.ts';
+import type { JobSpec, StopSignal } from '../types.ts';
 import type { Dispatch, ItemHandle } from './dispatch.ts';
-import type { Waiting } from './lineup.ts';
+import type { Waiting } from './waiting-items.ts';
 
 export type BatchApi = Pick<ApiClient, 'submit' | 'call' | 'closed'>;
 

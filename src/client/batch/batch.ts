@@ -1,13 +1,13 @@
 import { randomBytes } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { makeJobId } from '../../base/ids.ts';
-import { isOutcome, type RunReport } from '../../node/api/refusal.ts';
+import { makeJobId } from '../../util/ids.ts';
+import { isOutcome, type RunReport } from '../refusal.ts';
 import { Dispatch } from './dispatch.ts';
 import { Durations } from './durations.ts';
 import { haltReached, type Halt } from './halt.ts';
-import { Job, type BatchApi, type JobOutput, type JobSource } from './job.ts';
-import { estimates, Lineup } from './lineup.ts';
-import type { StopSignal } from '../../node/api/types.ts';
+import { Job, type BatchApi, type JobOutput, type JobSource } from './batch-job.ts';
+import { estimates, WaitingItems } from './waiting-items.ts';
+import type { StopSignal } from '../types.ts';
 
 /** How many items are read ahead of the next one to be printed. Each costs about a kilobyte of memory. */
 const WINDOW_MAX = 20_000;
@@ -58,7 +58,7 @@ export class Batch<T, O extends JobOutput> {
   readonly #plan: BatchPlan<T, O>;
   readonly #dispatch: Dispatch;
   readonly #startMs = performance.now();
-  readonly #lineup = new Lineup<T>();
+  readonly #lineup = new WaitingItems<T>();
   readonly #durations = new Durations();
   #notLinedUp: { readonly seq: number; readonly item: T }[] = [];
   #isAsking = false;

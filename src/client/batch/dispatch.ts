@@ -1,8 +1,8 @@
-import { MeshError } from '../../base/errors.ts';
-import type { ApiClient, JobHandle, JobIo } from '../../node/api/client.ts';
-import { refusalReport, type RunReport } from '../../node/api/refusal.ts';
-import type { JobSpec, StopSignal } from '../../node/api/types.ts';
-import { GroupFollower, type GroupMember } from './group.ts';
+import { MeshError } from '../../util/errors.ts';
+import type { ApiClient, JobHandle, JobIo } from '../api-client.ts';
+import { refusalReport, type RunReport } from '../refusal.ts';
+import type { JobSpec, StopSignal } from '../types.ts';
+import { GroupFollower, type GroupMember } from './group-follower.ts';
 import { GroupSizes, SHORT_ITEM_MS } from './group-sizes.ts';
 
 /** How many items wait here to be put into groups. */

@@ -1,7 +1,7 @@
-import { MeshError } from '../../base/errors.ts';
-import type { JobIo } from '../../node/api/client.ts';
-import { isOutcome, refusalReport, type RunReport } from '../../node/api/refusal.ts';
-import type { GroupEvent, JobEvent } from '../../node/api/types.ts';
+import { MeshError } from '../../util/errors.ts';
+import type { JobIo } from '../api-client.ts';
+import { isOutcome, refusalReport, type RunReport } from '../refusal.ts';
+import type { GroupEvent, JobEvent } from '../types.ts';
 
 type Handler = JobIo['onStdout'];
 

@@ -1,4 +1,4 @@
-import { GROUP_ITEMS_MAX, GROUP_MS_MAX } from '../../base/groups.ts';
+import { GROUP_ITEMS_MAX, GROUP_MS_MAX } from '../../protocol/groups.ts';
 
 /** Items that take longer than this gain little from a group. */
 export const SHORT_ITEM_MS = 100;

@@ -1,7 +1,7 @@
-import { hasSucceeded } from '../../node/api/run-object.ts';
-import { MeshError } from '../../base/errors.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import type { BatchApi } from './job.ts';
+import { hasSucceeded } from '../../jobs/rules/run-object.ts';
+import { MeshError } from '../../util/errors.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import type { BatchApi } from './batch-job.ts';
 
 /** When a batch gives up, as with GNU parallel's `--halt`: `now` ends the running jobs, `soon` lets them finish. */
 export interface Halt {

@@ -1,6 +1,6 @@
-import { assert } from '../../base/assert.ts';
-import { KIB, MS_PER_SECOND } from '../../base/units.ts';
-import type { BatchApi } from './job.ts';
+import { assert } from '../../util/assert.ts';
+import { KIB, MS_PER_SECOND } from '../../util/units.ts';
+import type { ApiClient } from '../api-client.ts';
 
 export interface Waiting<T> {
   /** The item's number, from 1 in the order given. */
@@ -16,7 +16,7 @@ const TAKEN_MAX = 1024;
  * The items of a batch that wait to be started. The longest are taken first, so that no long job runs on alone at the
  * end (Graham, "Bounds on multiprocessing timing anomalies"). The caller bounds their number.
  */
-export class Lineup<T> {
+export class WaitingItems<T> {
   readonly #inOrder = new Map<number, Waiting<T>>();
   /** Sorted only when needed, the longest last. Jobs that `takeFirst` took may still be in it. */
   #byLength: Waiting<T>[] = [];
@@ -77,7 +77,7 @@ const COMMAND_CHARS_MAX = 4096;
 
 /** Seconds that each command took before; null or no entry if unknown. Never fails, since estimates only save time. */
 export async function estimates(
-  api: Pick<BatchApi, 'call'>,
+  api: Pick<ApiClient, 'call'>,
   cwd: string,
   commands: readonly string[],
 ): Promise<(number | null)[]> {

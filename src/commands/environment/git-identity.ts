@@ -11,15 +11,15 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { bytesOfText } from '../../base/byte-text.ts';
-import type { JobId } from '../../base/ids.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { DAY_MS } from '../../base/units.ts';
-import { type GitSetting, parseGitConfig, parseGitConfigList } from '../../core/workspace/git-config.ts';
-import { runProgram } from '../../host/run-program.ts';
-import { userFiles } from '../../host/user-files.ts';
-import { identitySchema, type JobContext } from '../../wire/job-spec.ts';
-import type { FileLook } from './file-look.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import type { JobId } from '../../util/ids.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { DAY_MS } from '../../util/units.ts';
+import { type GitSetting, parseGitConfig, parseGitConfigList } from '../../protocol/git-config.ts';
+import { runProgram } from '../../platform/run-program.ts';
+import { userFiles } from '../../platform/user-files.ts';
+import { identitySchema, type JobContext } from '../../protocol/job-spec.ts';
+import type { SmallFileReader } from '../../platform/small-file-reader.ts';
 
 type Identity = NonNullable<JobContext['identity']>;
 type Variables = Readonly<Record<string, string>>;
@@ -42,7 +42,7 @@ function globalFiles({ HOME: home = '', XDG_CONFIG_HOME: xdg, GIT_CONFIG_GLOBAL:
 }
 
 /** The settings of files in git's order, with all that they include, whether the condition for that holds or not. */
-async function settingsIn(files: readonly string[], home: string, look: FileLook, left = { files: FILES_MAX }) {
+async function settingsIn(files: readonly string[], home: string, look: SmallFileReader, left = { files: FILES_MAX }) {
   const settings: GitSetting[] = [];
   const texts = await Promise.all(files.map(async (file) => look.text(file)));
   for (const [at, file] of files.entries()) {
@@ -71,7 +71,7 @@ const answers = new RecentMap<string, Promise<Identity | undefined>>(ANSWERS_MAX
  * The name and address that a caller has in git outside of a repository's own settings. Only git can judge an
  * `includeIf`, so if the files have one, git is asked once for each directory and state of the files.
  */
-export async function identityOf(env: Variables, cwd: string, look: FileLook): Promise<Identity | undefined> {
+export async function identityOf(env: Variables, cwd: string, look: SmallFileReader): Promise<Identity | undefined> {
   const files = [...systemFiles(env), ...globalFiles(env)].map((file) => resolve(cwd, file));
   const settings = await settingsIn(files, env['HOME'] ?? '', look);
   const ofAnyFile = identityIn(settings);
@@ -123,7 +123,7 @@ export class IdentityFiles {
    */
   async variables(
     identity: Identity,
-    { job, env, look, keepsGlobal }: { job: JobId; env: Variables; look: FileLook; keepsGlobal: boolean },
+    { job, env, look, keepsGlobal }: { job: JobId; env: Variables; look: SmallFileReader; keepsGlobal: boolean },
   ): Promise<Variables> {
     if (env['GIT_CONFIG_GLOBAL'] !== undefined) return {};
     const home = env['HOME'] ?? '';

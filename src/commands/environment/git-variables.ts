@@ -1,11 +1,11 @@
 import { join, resolve } from 'node:path';
-import { namesOf } from '../../base/names.ts';
-import { isAtOrBelow } from '../../base/path-below.ts';
-import { findOutsidePath } from '../../core/environment/named-paths.ts';
-import type { StaysHere } from '../../core/scheduling/placement-request.ts';
-import { withParents } from '../../host/with-parents.ts';
-import { type FileLook, realPlace } from '../runtime/file-look.ts';
-import type { ToolCall } from './tool-calls.ts';
+import { namesOf } from '../../util/name-list.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import { findOutsidePath } from '../rules/environment/named-paths.ts';
+import type { StaysHere } from '../rules/placement-request.ts';
+import { withParents } from '../../platform/with-parents.ts';
+import { type SmallFileReader, realPlace } from '../../platform/small-file-reader.ts';
+import type { ToolCall } from '../tools/tool-calls.ts';
 
 /**
  * Git tells its hooks by variables which repository and index it works with. Another node gets none of these variables,
@@ -35,7 +35,7 @@ const MESSAGE_FILE = /(?:^|\/)COMMIT_EDITMSG$/;
 interface InHook {
   readonly env: Readonly<Record<string, string>>;
   readonly cwd: string;
-  readonly look: FileLook;
+  readonly look: SmallFileReader;
   readonly calls: readonly ToolCall[];
 }
 
@@ -72,7 +72,7 @@ export async function whatGitHolds(
 }
 
 /** The repository that git finds from a folder if no variable names one (gitrepository-layout(5)). */
-async function repositoryAt(cwd: string, look: FileLook): Promise<Repository | null> {
+async function repositoryAt(cwd: string, look: SmallFileReader): Promise<Repository | null> {
   for (const top of withParents(await realPlace(cwd))) {
     const mark = join(top, '.git');
     if (!(await look.exists(mark))) continue;

@@ -3,13 +3,13 @@
  * knows, completed by the origin, and applied by the node that starts the command. A new item is a field of that type
  * and an entry in `ITEMS`. Variables and umask travel beside the record, where nodes of every release expect them.
  */
-import { MeshError } from '../../base/errors.ts';
-import type { JobId } from '../../base/ids.ts';
-import { fitLimits } from '../../base/limits.ts';
-import { namesOf } from '../../base/names.ts';
-import { exportedFunctions, type Functions, variableOfFunction } from '../../base/submitter-env.ts';
-import { namedFunctions } from '../../core/environment/functions.ts';
-import { ownLimits } from '../../host/system/limits.ts';
+import { MeshError } from '../../util/errors.ts';
+import type { JobId } from '../../util/ids.ts';
+import { fitLimits } from '../../util/ulimits.ts';
+import { namesOf } from '../../util/name-list.ts';
+import { exportedFunctions, type Functions, variableOfFunction } from '../../protocol/inherited-variables.ts';
+import { namedFunctions } from '../rules/environment/shell-functions.ts';
+import { ownLimits } from '../../platform/system/limits.ts';
 import {
   type Command,
   ENV_NAMES_MAX,
@@ -17,9 +17,9 @@ import {
   type JobContext,
   type JobSpec,
   TERMINAL_TYPE,
-} from '../../wire/job-spec.ts';
-import type { Config } from './config-schema.ts';
-import type { FileLook } from './file-look.ts';
+} from '../../protocol/job-spec.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import type { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { type IdentityFiles, identityOf } from './git-identity.ts';
 import { maySet } from './job-environment.ts';
 import { ruleOfZone, zoneOf } from './time-zone.ts';
@@ -32,7 +32,7 @@ interface ContextSource {
   readonly env: Variables;
   readonly login: Variables;
   readonly ports?: JobContext['ports'];
-  readonly look: FileLook;
+  readonly look: SmallFileReader;
 }
 
 /** The node that is asked to run a command. `env` is what the command gets there so far. */
@@ -40,7 +40,7 @@ export interface ContextTarget {
   readonly command: Command;
   readonly env: Variables;
   readonly exec: Pick<Config['exec'], 'mode' | 'deny' | 'env_allow'>;
-  readonly look: FileLook;
+  readonly look: SmallFileReader;
   /**
    * Opens ports that lead back to the origin (in `check` it only tries them), and returns the ports that failed. Absent
    * if the command runs at its origin.

@@ -1,9 +1,9 @@
-import type { JobId } from '../../base/ids.ts';
-import { functionIn, isInheritedVariable, withoutWrappers } from '../../base/submitter-env.ts';
-import { withUsableLocales } from '../../core/environment/locales.ts';
-import type { LoginEnvironment } from '../../ports/system.ts';
-import type { AttemptSpec, ClientEnvironment } from '../../wire/job-spec.ts';
-import type { Config } from './config-schema.ts';
+import type { JobId } from '../../util/ids.ts';
+import { functionIn, isInheritedVariable, withoutWrappers } from '../../protocol/inherited-variables.ts';
+import { withUsableLocales } from '../rules/environment/locales.ts';
+import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
+import type { AttemptSpec, ClientEnvironment } from '../../protocol/job-spec.ts';
+import type { Config } from '../../settings/config-schema.ts';
 
 /** Which variables a submitter may set: names, possibly with a * at the end, or * alone for all. */
 type EnvironmentRules = Pick<Config['exec'], 'mode' | 'env_allow'>;

@@ -1,7 +1,7 @@
-import { UNREADABLE, whenThere } from '../../host/if-there.ts';
-import { userFiles } from '../../host/user-files.ts';
-import { type JobContext, ZONE_NAME, ZONE_RULE } from '../../wire/job-spec.ts';
-import type { FileLook } from './file-look.ts';
+import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
+import { userFiles } from '../../platform/user-files.ts';
+import { type JobContext, ZONE_NAME, ZONE_RULE } from '../../protocol/job-spec.ts';
+import type { SmallFileReader } from '../../platform/small-file-reader.ts';
 
 type Zone = NonNullable<JobContext['zone']>;
 
@@ -10,13 +10,13 @@ const ZONE_FOLDERS = ['/usr/share/zoneinfo', '/etc/zoneinfo', '/usr/lib/zoneinfo
 const UTC: Zone = { name: 'UTC', rule: 'UTC0' };
 
 /** A file of a zone ends with today's rule, in the form that TZ takes without any data (RFC 8536, 3.3). */
-async function ruleIn(file: string, look: FileLook): Promise<string | null> {
+async function ruleIn(file: string, look: SmallFileReader): Promise<string | null> {
   const rule = (await look.text(file))?.split('\n').at(-2) ?? '';
   return ZONE_RULE.test(rule) ? rule : null;
 }
 
 /** The rule that this machine's data have for a zone; null if it has none. */
-export async function ruleOfZone(name: string, look: FileLook): Promise<string | null> {
+export async function ruleOfZone(name: string, look: SmallFileReader): Promise<string | null> {
   for (const folder of ZONE_NAME.test(name) ? ZONE_FOLDERS : []) {
     const rule = await ruleIn(`${folder}/${name}`, look);
     if (rule !== null) return rule;
@@ -25,7 +25,7 @@ export async function ruleOfZone(name: string, look: FileLook): Promise<string |
 }
 
 /** The zone of a process with this value of TZ. Undefined if that value is a rule, which needs no data. */
-export async function zoneOf(tz: string | undefined, look: FileLook): Promise<Zone | undefined> {
+export async function zoneOf(tz: string | undefined, look: SmallFileReader): Promise<Zone | undefined> {
   const named = tz?.replace(/^:/, '') ?? SYSTEM_ZONE;
   if (!named.startsWith('/')) {
     const rule = await ruleOfZone(named, look);

@@ -1,4 +1,4 @@
-import { type CommandArg, lookup, type Operands, operandsOf } from './command-pattern.ts';
+import { type CommandArg, lookup, type Operands, operandsOf } from '../../settings/rules/command-pattern.ts';
 
 /** Returns further names by which a list may call a goal. */
 type NamesOf = (goal: string) => readonly string[];

@@ -1,5 +1,5 @@
-import { assert } from '../../base/assert.ts';
-import { err, ok, type Result } from '../../base/result.ts';
+import { assert } from '../../util/assert.ts';
+import { err, ok, type Result } from '../../util/result.ts';
 import {
   canonicalName,
   type Operands,
@@ -9,11 +9,11 @@ import {
   type CommandArg,
   type CommandClass,
   type CommandPattern,
-} from './command-pattern.ts';
+} from '../../settings/rules/command-pattern.ts';
 import { defaultClassTexts } from './default-class-patterns.ts';
-import { goalsOf } from './goals.ts';
-import type { Command } from '../../wire/job-spec.ts';
-import { asksForHelpOrVersion, RUNNERS, type Verdict } from './command-insight.ts';
+import { goalsOf } from './build-goals.ts';
+import type { Command } from '../../protocol/job-spec.ts';
+import { asksForHelpOrVersion, RUNNERS, type Verdict } from './inner-commands.ts';
 import { walkCommand, type Invocation, type Typed, typedIn, type Walk, type WalkContext } from './command-walk.ts';
 import { type LineNeeds, needsOf } from './line-needs.ts';
 import { scriptCallOf, servesByName } from './package-runner.ts';

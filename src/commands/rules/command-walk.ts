@@ -1,4 +1,4 @@
-import { canonicalName, baseName, type CommandArg } from './command-pattern.ts';
+import { canonicalName, baseName, type CommandArg } from '../../settings/rules/command-pattern.ts';
 import {
   forEachChild,
   type Assignment,
@@ -8,9 +8,9 @@ import {
   type SyntaxNode,
   type Word,
 } from 'unbash';
-import type { Command } from '../../wire/job-spec.ts';
+import type { Command } from '../../protocol/job-spec.ts';
 import { classOfScriptName, quoteWord, scriptCallOf, type ScriptCall } from './package-runner.ts';
-import { lookThrough, NOTHING, SHELLS, type Input, type Insight, type Verdict } from './command-insight.ts';
+import { lookThrough, NOTHING, SHELLS, type Input, type Insight, type Verdict } from './inner-commands.ts';
 import { hasParenthesisAfter, parseShellLine, readWord } from './shell-line.ts';
 import {
   assigned,

@@ -1,7 +1,7 @@
-import { err, ok, type Result } from '../../base/result.ts';
-import { unreachable } from '../../base/assert.ts';
-import type { Command } from '../../wire/job-spec.ts';
-import type { Reason } from '../../wire/jobs.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { unreachable } from '../../util/assert.ts';
+import type { Command } from '../../protocol/job-spec.ts';
+import type { Reason } from '../../protocol/jobs.ts';
 import {
   canonicalName,
   operandsOf,
@@ -9,10 +9,10 @@ import {
   patternMatches,
   type CommandArg,
   type CommandPattern,
-} from './command-pattern.ts';
-import { asksForHelpOrVersion, lookThrough, SHELLS } from './command-insight.ts';
+} from '../../settings/rules/command-pattern.ts';
+import { asksForHelpOrVersion, lookThrough, SHELLS } from './inner-commands.ts';
 import { walkCommand, type Invocation, type Walk } from './command-walk.ts';
-import { goalsOf } from './goals.ts';
+import { goalsOf } from './build-goals.ts';
 import { isPlainCommand } from './shell-line.ts';
 
 /**

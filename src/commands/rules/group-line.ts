@@ -1,4 +1,4 @@
-import type { Command } from '../../wire/job-spec.ts';
+import type { Command } from '../../protocol/job-spec.ts';
 import { quoteWord } from './package-runner.ts';
 
 /**

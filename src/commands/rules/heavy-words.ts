@@ -1,5 +1,5 @@
-import { RUNNERS } from './command-insight.ts';
-import { parsePattern, SAME_AS } from './command-pattern.ts';
+import { RUNNERS } from './inner-commands.ts';
+import { parsePattern, SAME_AS } from '../../settings/rules/command-pattern.ts';
 import { defaultClassPatterns } from './default-class-patterns.ts';
 import { scriptRunners } from './package-runner.ts';
 import { taskRunners } from './wrappers.ts';

@@ -1,4 +1,10 @@
-import { type CommandArg, type CommandClass, canonicalName, lookup, operandsOf } from './command-pattern.ts';
+import {
+  type CommandArg,
+  type CommandClass,
+  canonicalName,
+  lookup,
+  operandsOf,
+} from '../../settings/rules/command-pattern.ts';
 import { classOfScriptName } from './package-runner.ts';
 import { PARALLEL, plainName, unwrap, wrapperOf } from './wrappers.ts';
 

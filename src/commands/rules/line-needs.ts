@@ -1,6 +1,6 @@
-import { canonicalName, type CommandArg } from './command-pattern.ts';
+import { canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
 import type { Invocation, OtherWord, Walk } from './command-walk.ts';
-import { toolsOf } from './needed-tools.ts';
+import { toolsOf } from './tools/needed-tools.ts';
 import {
   type Access,
   COMMON_OPTIONS,

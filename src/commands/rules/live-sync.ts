@@ -1,7 +1,7 @@
-import type { JobSpec } from '../../wire/job-spec.ts';
+import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { Classification } from './classify.ts';
-import { SHELLS } from './command-insight.ts';
-import { canonicalName } from './command-pattern.ts';
+import { SHELLS } from './inner-commands.ts';
+import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import type { Invocation } from './command-walk.ts';
 
 /**

@@ -1,4 +1,4 @@
-import { CONTAINER_CLIENTS } from '../../base/view-servers.ts';
+import { CONTAINER_CLIENTS } from './environment/server-tools.ts';
 
 /** Finds the shell lines that a makefile runs. All conditions count as true, and make's functions as unknown. */
 

@@ -1,4 +1,4 @@
-import { lookup, operandsOf, type CommandArg, type CommandClass } from './command-pattern.ts';
+import { lookup, operandsOf, type CommandArg, type CommandClass } from '../../settings/rules/command-pattern.ts';
 
 export interface ScriptCall {
   /** As typed, for people: `npm run build`. */

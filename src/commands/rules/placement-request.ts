@@ -1,6 +1,6 @@
-import type { NodeId } from '../../base/ids.ts';
-import { type Facts, haveOnePlatform } from '../../wire/facts.ts';
-import type { Requirements, Target } from '../../wire/job-spec.ts';
+import type { NodeId } from '../../util/ids.ts';
+import { type Facts, haveOnePlatform } from '../../protocol/facts.ts';
+import type { Requirements, Target } from '../../protocol/job-spec.ts';
 
 export type JobClass = 'bound' | 'heavy' | 'other' | 'light';
 

@@ -1,5 +1,5 @@
-import { CONTAINER_CLIENTS } from '../../base/view-servers.ts';
-import { canonicalName, operandsOf } from './command-pattern.ts';
+import { CONTAINER_CLIENTS } from './environment/server-tools.ts';
+import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
 import type { Invocation } from './command-walk.ts';
 import { defaultClassTexts } from './default-class-patterns.ts';
 import { scriptCallOf } from './package-runner.ts';

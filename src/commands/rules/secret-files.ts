@@ -1,5 +1,5 @@
-import { nameOf } from '../../wire/tree-path.ts';
-import { bytesOfText, isUtf8 } from '../../base/byte-text.ts';
+import { nameOf } from '../../protocol/tree-path.ts';
+import { bytesOfText, isUtf8 } from '../../util/byte-text.ts';
 
 /** Only untracked files are judged: what git tracks is in every clone already. Paths are bytes as in TreePath. */
 

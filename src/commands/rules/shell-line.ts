@@ -7,7 +7,7 @@ import {
   type Word,
   type WordPart,
 } from 'unbash';
-import type { CommandArg } from './command-pattern.ts';
+import type { CommandArg } from '../../settings/rules/command-pattern.ts';
 
 /**
  * Limit for a line's number of substitutions times its characters. For each `$(`, `<(` or `>(` the parser reads the

@@ -1,7 +1,7 @@
-import type { JobSpec } from '../../wire/job-spec.ts';
+import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { Classification } from './classify.ts';
 import type { Invocation } from './command-walk.ts';
-import { isInteractiveShell } from './live.ts';
+import { isInteractiveShell } from './live-sync.ts';
 
 /** Light commands whose purpose is to wait or to go on for long. */
 const LASTING: ReadonlySet<string> = new Set(['sleep', 'wait', 'read', 'yes', 'suspend']);

@@ -1,5 +1,5 @@
 import type { Assignment, ParameterExpansionPart, SyntaxNode, Word, WordPart } from 'unbash';
-import { baseName, type CommandArg, lookup } from './command-pattern.ts';
+import { baseName, type CommandArg, lookup } from '../../settings/rules/command-pattern.ts';
 import { readWord } from './shell-line.ts';
 
 /** Works out what a shell may make of a word, as far as that tells where a path leads. */

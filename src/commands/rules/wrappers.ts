@@ -1,5 +1,5 @@
-import { unreachable } from '../../base/assert.ts';
-import { type CommandArg, nextOperand } from './command-pattern.ts';
+import { unreachable } from '../../util/assert.ts';
+import { type CommandArg, nextOperand } from '../../settings/rules/command-pattern.ts';
 
 /** Describes a command that runs another one, as `timeout` does, so that `unwrap` finds the inner command. */
 export interface Wrapper {

@@ -1,12 +1,12 @@
 import { dirname, resolve } from 'node:path';
-import type { NodeProbe } from '../../adapters/os/system-probe.ts';
-import type { ToolCaller } from '../../adapters/os/tool-versions.ts';
-import { familyOf } from '../../base/managed-tools.ts';
-import { pinSatisfied } from '../../core/policy/tool-versions.ts';
-import type { PlacementRequest } from '../../core/scheduling/placement-request.ts';
-import { UNSEEN, whenThere } from '../../host/if-there.ts';
-import { userFiles } from '../../host/user-files.ts';
-import { exportedFunctions } from '../../base/submitter-env.ts';
+import type { NodeProbe } from '../../platform/machine/system-probe.ts';
+import type { ToolCaller } from '../../platform/machine/tool-versions.ts';
+import { familyOf } from '../../util/managed-tools.ts';
+import { pinSatisfied } from '../rules/tools/compatible-versions.ts';
+import type { PlacementRequest } from '../rules/placement-request.ts';
+import { UNSEEN, whenThere } from '../../platform/if-there.ts';
+import { userFiles } from '../../platform/user-files.ts';
+import { exportedFunctions } from '../../protocol/inherited-variables.ts';
 
 const OF_A_MANAGER = /\/(?:shims|versions|installs|toolchains|fnm\w*|\.cargo)\//;
 

@@ -1,14 +1,14 @@
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { RecentMap } from '../../base/recent-map.ts';
-import { SHELLS } from '../../core/policy/command-insight.ts';
-import { canonicalName, type CommandArg, operandsOf } from '../../core/policy/command-pattern.ts';
-import { type Invocation, walkCommand } from '../../core/policy/command-walk.ts';
-import { isChange, type NamedFile, needsOf } from '../../core/policy/line-needs.ts';
-import { type Recipes, recipesOf } from '../../core/policy/makefile.ts';
-import { FILLED_IN, pathsOf } from '../../core/policy/word-paths.ts';
-import type { FileLook } from '../runtime/file-look.ts';
-import { readScripts } from './files-above.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { SHELLS } from '../rules/inner-commands.ts';
+import { canonicalName, type CommandArg, operandsOf } from '../../settings/rules/command-pattern.ts';
+import { type Invocation, walkCommand } from '../rules/command-walk.ts';
+import { isChange, type NamedFile, needsOf } from '../rules/line-needs.ts';
+import { type Recipes, recipesOf } from '../rules/makefile.ts';
+import { FILLED_IN, pathsOf } from '../rules/word-paths.ts';
+import type { SmallFileReader } from '../../platform/small-file-reader.ts';
+import { readScripts } from '../package-scripts.ts';
 
 /** A program that a command runs, itself or by way of a package script, a makefile or a shell script. */
 export interface ToolCall {
@@ -61,7 +61,7 @@ const walks = new RecentMap<string, { readonly of: string; readonly found: Follo
 export async function callsOf(
   invocations: readonly Invocation[],
   cwd: string,
-  look: FileLook,
+  look: SmallFileReader,
   env: Variables = {},
 ): Promise<ToolCall[]> {
   const calls: ToolCall[] = [];
@@ -140,7 +140,7 @@ interface Source {
 /** The makefile or shell script that a call runs; null if it runs none. */
 async function sourceOf(
   { program, words, operands, folder, invocation }: ToolCall,
-  look: FileLook,
+  look: SmallFileReader,
 ): Promise<Source | null> {
   if (program === 'make') {
     const named = valueOf(words, MANIFEST_OPTION);
@@ -162,7 +162,12 @@ async function sourceOf(
   return { key: `${folder} ${path}`, text: text.replaceAll(SCRIPT_FOLDER, () => own), goals: null };
 }
 
-async function follow({ key, text, goals }: Source, folder: string, look: FileLook, all: Variables): Promise<Followed> {
+async function follow(
+  { key, text, goals }: Source,
+  folder: string,
+  look: SmallFileReader,
+  all: Variables,
+): Promise<Followed> {
   const scripts = /\b(?:p?npm|yarn|bun)\b/.test(text) ? await readScripts(folder, look) : {};
   const env = Object.fromEntries(Object.entries(all).filter(([name]) => text.includes(name)));
   const of = text + JSON.stringify([scripts, env]);

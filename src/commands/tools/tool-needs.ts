@@ -1,8 +1,8 @@
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import { escapeControls } from '../../base/escape.ts';
-import { namesOf } from '../../base/names.ts';
-import { isAtOrBelow } from '../../base/path-below.ts';
-import type { NamedFile } from '../../core/policy/line-needs.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { namesOf } from '../../util/name-list.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import type { NamedFile } from '../rules/line-needs.ts';
 import {
   type Files,
   type Manifest,
@@ -11,12 +11,12 @@ import {
   type Search,
   SSH_ADDRESS,
   type ToolReads,
-} from '../../core/policy/tool-reads.ts';
-import type { StaysHere } from '../../core/scheduling/placement-request.ts';
-import { withParents } from '../../host/with-parents.ts';
-import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../wire/jobs.ts';
-import { placesOf, readSettings, settingsIn } from '../runtime/user-settings.ts';
-import { filesOutside, type Place, type Tie } from './outside-files.ts';
+} from '../rules/tools/tool-reads.ts';
+import type { StaysHere } from '../rules/placement-request.ts';
+import { withParents } from '../../platform/with-parents.ts';
+import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs.ts';
+import { placesOf, readSettings, settingsIn } from './user-settings.ts';
+import { filesOutside, type Place, type Tie } from '../outside-files.ts';
 import type { ToolCall } from './tool-calls.ts';
 import { STORES, type Surroundings } from './tool-stores.ts';
 

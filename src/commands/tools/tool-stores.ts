@@ -1,15 +1,15 @@
 import { userInfo } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import type { ToolReads } from '../../core/policy/tool-reads.ts';
-import { withoutComments } from '../../core/policy/tool-settings.ts';
-import { withParents } from '../../host/with-parents.ts';
-import type { FileLook } from '../runtime/file-look.ts';
-import type { Reader } from '../runtime/user-settings.ts';
+import type { ToolReads } from '../rules/tools/tool-reads.ts';
+import { withoutComments } from '../rules/tools/tool-settings.ts';
+import { withParents } from '../../platform/with-parents.ts';
+import type { SmallFileReader } from '../../platform/small-file-reader.ts';
+import type { Reader } from './user-settings.ts';
 import type { ToolCall } from './tool-calls.ts';
 
 /** Where a call runs, and how to look around there. */
 export interface Surroundings {
-  readonly look: FileLook;
+  readonly look: SmallFileReader;
   readonly env: Readonly<Record<string, string>>;
   readonly machine: Reader['machine'];
   readonly isInProject: (path: string) => boolean;

@@ -1,15 +1,15 @@
 import { dirname, join, relative, resolve } from 'node:path';
-import { namesOf } from '../../base/names.ts';
-import { isAtOrBelow } from '../../base/path-below.ts';
-import { fitsOnePlatform } from '../../core/environment/variable-tables.ts';
-import { walkCommand } from '../../core/policy/command-walk.ts';
-import { toolsOf } from '../../core/policy/needed-tools.ts';
-import { type Choice, COMPILERS, OWN_FOLDER, readsOf, valuesIn } from '../../core/policy/tool-reads.ts';
-import { withoutComments } from '../../core/policy/tool-settings.ts';
-import { withParents } from '../../host/with-parents.ts';
-import { type FileLook, realPlace } from '../runtime/file-look.ts';
-import { placesOf } from '../runtime/user-settings.ts';
-import { changing, type Place, type Tie, whatItChanges } from './outside-files.ts';
+import { namesOf } from '../../util/name-list.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import { fitsOnePlatform } from '../rules/environment/variable-tables.ts';
+import { walkCommand } from '../rules/command-walk.ts';
+import { toolsOf } from '../rules/tools/needed-tools.ts';
+import { type Choice, COMPILERS, OWN_FOLDER, readsOf, valuesIn } from '../rules/tools/tool-reads.ts';
+import { withoutComments } from '../rules/tools/tool-settings.ts';
+import { withParents } from '../../platform/with-parents.ts';
+import { type SmallFileReader, realPlace } from '../../platform/small-file-reader.ts';
+import { placesOf } from './user-settings.ts';
+import { changing, type Place, type Tie, whatItChanges } from '../outside-files.ts';
 import type { ToolCall } from './tool-calls.ts';
 
 /** Looks up the output paths and the programs that variables and settings choose for the tools of TOOL_READS. */
@@ -25,7 +25,7 @@ const TEMPORARY = /^(?:\/private)?\/(?:tmp|var\/tmp|var\/folders|dev\/shm)\//;
 const STRING_OR_COMMENT = /"(?:[^"\\\n]|\\.){0,1024}"|'[^'\n]{0,1024}'|(?<![^\s,{])(\/\/.*|#.*|\/\*[^]*?(?:\*\/|$))/g;
 
 interface Asked {
-  readonly look: FileLook;
+  readonly look: SmallFileReader;
   readonly env: Variables;
   /** The real paths of the folders that travel. */
   readonly roots: readonly string[];

@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
 import { parse as parseToml, TomlError } from 'smol-toml';
-import { namesOf } from '../../base/names.ts';
-import { looksSecret } from '../../core/environment/variable-tables.ts';
-import { TOOL_READS } from '../../core/policy/tool-reads.ts';
-import type { UserSettings } from '../../core/policy/tool-settings.ts';
-import type { Facts } from '../../wire/facts.ts';
-import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../wire/jobs.ts';
-import { FileLook } from './file-look.ts';
+import { namesOf } from '../../util/name-list.ts';
+import { looksSecret } from '../rules/environment/variable-tables.ts';
+import { TOOL_READS } from '../rules/tools/tool-reads.ts';
+import type { UserSettings } from '../rules/tools/tool-settings.ts';
+import type { Facts } from '../../protocol/facts.ts';
+import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs.ts';
+import { SmallFileReader } from '../../platform/small-file-reader.ts';
 
 /** Compares the settings that tools have in the submitter's home with those in the executor's. Only hashes travel. */
 
@@ -76,7 +76,11 @@ function tomlEntries(text: string): (readonly [string, string])[] {
   }
 }
 
-export async function readSettings(settings: UserSettings, reader: Reader, look: FileLook): Promise<ToolSettings> {
+export async function readSettings(
+  settings: UserSettings,
+  reader: Reader,
+  look: SmallFileReader,
+): Promise<ToolSettings> {
   const places = placesOf(settings, reader.env);
   const texts = await Promise.all(places.map((place) => look.text(place)));
   const at = texts.findIndex((text) => text !== null);
@@ -97,7 +101,7 @@ export function settingsForOlder(all: ToolSettings): ToolSettings {
 
 /** Says for each file in which settings this node differs from a submitter. A file that no entry names is not read. */
 export async function otherSettings(theirs: readonly ToolSettings[], of: Omit<Reader, 'words'>): Promise<string[]> {
-  const look = new FileLook();
+  const look = new SmallFileReader();
   const texts: string[] = [];
   for (const { file, words, hashes } of theirs) {
     const known = settingsNamed(file);

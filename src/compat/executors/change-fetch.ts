@@ -1,11 +1,11 @@
 import { closeSync, openSync, renameSync, rmSync, statSync, writeSync } from 'node:fs';
-import { MeshError } from '../../base/errors.ts';
-import { attemptName, type JobId, type NodeId } from '../../base/ids.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { pause } from '../../host/pause.ts';
-import { STREAM_WINDOW_BYTES } from '../../wire/stream-mux.ts';
-import type { WorkspaceMessageOf } from '../../wire/workspace.ts';
-import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
+import { MeshError } from '../../util/errors.ts';
+import { attemptName, type JobId, type NodeId } from '../../util/ids.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { pause } from '../../platform/pause.ts';
+import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import type { WorkspaceMessageOf } from '../../protocol/tree-session.ts';
+import type { WorkspaceLink } from '../../sync/thread/tree-channel.ts';
 
 const LOOK_AGAIN_MS = 200;
 /** How often in a row the executor may end a read without any new byte. */

@@ -1,22 +1,27 @@
-import { bytesOfText } from '../../base/byte-text.ts';
-import type { JobId, NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { Turns } from '../../base/turns.ts';
-import { type MirrorFiles, type RoundRequest, SPARE_MIRROR, type TreeTerms } from '../../ports/rounds.ts';
-import { SHARED_TREE } from '../../wire/workspace.ts';
-import type { ProjectBook } from '../projects/book.ts';
-import { decisionsOf, isOldExecutor } from '../projects/parts.ts';
-import type { SecretDecisions } from '../projects/secret-decisions.ts';
-import type { TreeJobs } from '../projects/tree-jobs.ts';
-import type { Config } from '../runtime/config-schema.ts';
-import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import type { JobId, NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { KeyedQueue } from '../../util/keyed-queue.ts';
+import {
+  type MirrorFiles,
+  type RoundRequest,
+  SPARE_MIRROR,
+  type TreeTerms,
+} from '../../sync/thread/origin-interface.ts';
+import { SHARED_TREE } from '../../protocol/tree-session.ts';
+import type { ProjectRegistry } from '../../sync/origin/project-registry.ts';
+import { decisionsOf, isOldExecutor } from '../../sync/origin/project-parts.ts';
+import type { SecretDecisions } from '../../sync/origin/secret-decisions.ts';
+import type { TreeJobs } from '../../sync/origin/tree-jobs.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import type { WorkspaceLink } from '../../sync/thread/tree-channel.ts';
 import type { ShippedJobs } from './shipped-jobs.ts';
 
 export interface MirrorsOptions {
   readonly files: MirrorFiles;
   readonly shipped: ShippedJobs;
   readonly jobs: TreeJobs;
-  readonly book: ProjectBook;
+  readonly book: ProjectRegistry;
   readonly secrets: SecretDecisions;
   readonly config: Pick<Config, 'workspaces' | 'jobs'>;
   readonly conflicts: string;
@@ -27,7 +32,7 @@ export interface MirrorsOptions {
 /** What the starts and the ends of jobs on old executors have in common. One mirror serves all jobs of a project there. */
 export class Mirrors {
   readonly options: MirrorsOptions;
-  readonly #turns = new Turns();
+  readonly #turns = new KeyedQueue();
 
   constructor(options: MirrorsOptions) {
     this.options = options;

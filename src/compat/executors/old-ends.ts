@@ -1,16 +1,16 @@
 import { existsSync } from 'node:fs';
-import { OutputGlobs } from '../../adapters/workspace/patterns/output-globs.ts';
-import { bytesOfText } from '../../base/byte-text.ts';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { AttemptKey, JobId, NodeId } from '../../base/ids.ts';
-import { CHANGES_PATIENCE_MS } from '../../core/timings.ts';
-import { bindsProject } from '../../core/workspace/newest-products.ts';
-import { pause } from '../../host/pause.ts';
-import { goneBackText, isOldExecutor, settingsOf } from '../projects/parts.ts';
-import type { RoundOutcome, TreeTerms } from '../../ports/rounds.ts';
-import { cappedChanges, type ChangePack, type Changes, NO_CHANGES, NONE_MORE } from '../../wire/changes.ts';
-import { endedByItself } from '../../wire/jobs.ts';
-import { SHARED_TREE, type WorkspaceMessage } from '../../wire/workspace.ts';
+import { OutputGlobs } from '../../sync/patterns/output-globs.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import type { AttemptKey, JobId, NodeId } from '../../util/ids.ts';
+import { CHANGES_PATIENCE_MS } from '../../protocol/timings.ts';
+import { bindsProject } from '../../sync/rules/newest-products.ts';
+import { pause } from '../../platform/pause.ts';
+import { goneBackText, isOldExecutor, settingsOf } from '../../sync/origin/project-parts.ts';
+import type { RoundOutcome, TreeTerms } from '../../sync/thread/origin-interface.ts';
+import { cappedChanges, type ChangePack, type Changes, NO_CHANGES, NONE_MORE } from '../../protocol/changes.ts';
+import { endedByItself } from '../../protocol/jobs.ts';
+import { SHARED_TREE, type WorkspaceMessage } from '../../protocol/tree-session.ts';
 import {
   APPLY_PATIENCE_MS,
   heldNotice,
@@ -22,11 +22,11 @@ import {
   lostNotice,
   type Returned,
   whyCut,
-} from '../projects/job-ends.ts';
-import { type Rounds, unmatchedNotices } from '../projects/rounds.ts';
-import type { ProjectService } from '../projects/service.ts';
-import type { TreeJobs } from '../projects/tree-jobs.ts';
-import { nowMs } from '../runtime/core-loop.ts';
+} from '../../sync/origin/job-ends.ts';
+import { type Rounds, unmatchedNotices } from '../../sync/origin/round-queue.ts';
+import type { ProjectService } from '../../sync/origin/project-service.ts';
+import type { TreeJobs } from '../../sync/origin/tree-jobs.ts';
+import { nowMs } from '../../platform/core-loop.ts';
 import { ChangeFetch } from './change-fetch.ts';
 import type { Mirrors } from './mirrors.ts';
 import type { OldStarts } from './old-starts.ts';

@@ -1,13 +1,13 @@
-import { MeshError } from '../../base/errors.ts';
-import { attemptName, type NodeId } from '../../base/ids.ts';
-import { SYNC_SIGN_MS } from '../../core/timings.ts';
-import type { Offer, RoundOutcome, RoundProgress, RoundRequest } from '../../ports/rounds.ts';
-import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../wire/stream-mux.ts';
-import { encodeFrameHeader } from '../../wire/packs/workspace-frame.ts';
-import type { WorkspaceMessage, WorkspaceMessageOf, WsOpen } from '../../wire/workspace.ts';
-import { consentedPaths } from '../projects/consented-paths.ts';
-import type { OldStart, OldStarter } from '../projects/job-starts.ts';
-import { goneBackText, isOldExecutor } from '../projects/parts.ts';
+import { MeshError } from '../../util/errors.ts';
+import { attemptName, type NodeId } from '../../util/ids.ts';
+import { SYNC_SIGN_MS } from '../../protocol/timings.ts';
+import type { Offer, RoundOutcome, RoundProgress, RoundRequest } from '../../sync/thread/origin-interface.ts';
+import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import { encodeFrameHeader } from '../packs/workspace-frame.ts';
+import type { WorkspaceMessage, WorkspaceMessageOf, WsOpen } from '../../protocol/tree-session.ts';
+import { consentedPaths } from '../../sync/origin/consented-paths.ts';
+import type { OldStart, OldStarter } from '../../sync/origin/job-starts.ts';
+import { goneBackText, isOldExecutor } from '../../sync/origin/project-parts.ts';
 import type { Mirrors } from './mirrors.ts';
 
 /** How long a transfer may stand still. Other jobs of the project on that node wait for it. */

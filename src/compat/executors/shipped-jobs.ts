@@ -1,18 +1,18 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { messageOf } from '../../base/errors.ts';
-import { type AttemptKey, attemptName, type JobId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { ifThere } from '../../host/if-there.ts';
-import { replaceFile } from '../../host/replace-file.ts';
-import type { Project } from '../../ports/workspace.ts';
-import { attemptShape } from '../../wire/jobs.ts';
-import { manifestHashSchema } from '../../wire/manifest.ts';
-import { nodeIdSchema } from '../../wire/trust.ts';
-import { projectKeySchema } from '../../wire/workspace.ts';
-import type { TreeTerms } from '../../ports/rounds.ts';
-import type { Returned } from '../projects/job-ends.ts';
+import { messageOf } from '../../util/errors.ts';
+import { type AttemptKey, attemptName, type JobId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { replaceFile } from '../../platform/replace-file.ts';
+import type { Project } from '../../sync/thread/executor-interface.ts';
+import { attemptShape } from '../../protocol/jobs.ts';
+import { manifestHashSchema } from '../../protocol/manifest.ts';
+import { nodeIdSchema } from '../../protocol/trust.ts';
+import { projectKeySchema } from '../../protocol/tree-session.ts';
+import type { TreeTerms } from '../../sync/thread/origin-interface.ts';
+import type { Returned } from '../../sync/origin/job-ends.ts';
 
 const texts = z.array(z.string()).readonly().default([]);
 

@@ -1,12 +1,12 @@
 import { closeSync, openSync, readdirSync, readSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import { type AttemptKey, attemptName, type NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { ifThere } from '../../host/if-there.ts';
-import { STREAM_CREDIT_BYTES_MAX, STREAM_WINDOW_BYTES, type StreamMux } from '../../wire/stream-mux.ts';
-import type { WorkspaceMessageOf } from '../../wire/workspace.ts';
-import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
+import { messageOf, systemCodeOf } from '../../util/errors.ts';
+import { type AttemptKey, attemptName, type NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { STREAM_CREDIT_BYTES_MAX, STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
+import type { WorkspaceMessageOf } from '../../protocol/tree-session.ts';
+import type { WorkspaceLink } from '../../sync/thread/tree-channel.ts';
 
 const READ_BYTES = 256 * 1024;
 const DAY_MS = 86_400_000;

@@ -1,9 +1,9 @@
-import { err, ok, type Result } from '../../base/result.ts';
-import type { WorkspaceRefusal } from '../../ports/workspace.ts';
-import { STREAM_CREDIT_BYTES_MAX, type IncomingStream, type StreamMux } from '../../wire/stream-mux.ts';
-import { WorkspaceFrameDecoder, type WorkspaceFrame } from '../../wire/packs/workspace-frame.ts';
-import type { NodeId } from '../../base/ids.ts';
-import { MANIFEST_BYTES_MAX } from '../../wire/workspace.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import type { WorkspaceRefusal } from '../../sync/thread/executor-interface.ts';
+import { STREAM_CREDIT_BYTES_MAX, type IncomingStream, type StreamMux } from '../../protocol/stream-mux.ts';
+import { WorkspaceFrameDecoder, type WorkspaceFrame } from '../packs/workspace-frame.ts';
+import type { NodeId } from '../../util/ids.ts';
+import { MANIFEST_BYTES_MAX } from '../../protocol/tree-session.ts';
 
 const FRAME_HEAD_BYTES = 5;
 /**

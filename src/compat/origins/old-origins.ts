@@ -1,12 +1,12 @@
 import { join } from 'node:path';
-import { messageOf } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { err, ok } from '../../base/result.ts';
-import { CHANGE_PACKS_FOLDER, type OldTalk, type WorkspaceFiles } from '../../ports/workspace.ts';
-import type { WorkspaceMessageOf, WsOpen } from '../../wire/workspace.ts';
-import type { Filler, Progress } from '../workspaces/session.ts';
-import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { err, ok } from '../../util/result.ts';
+import { CHANGE_PACKS_FOLDER, type OldTalk, type WorkspaceFiles } from '../../sync/thread/executor-interface.ts';
+import type { WorkspaceMessageOf, WsOpen } from '../../protocol/tree-session.ts';
+import type { Filler, Progress } from '../../sync/executor/tree-session.ts';
+import type { WorkspaceLink } from '../../sync/thread/tree-channel.ts';
 import { ChangePacks } from './change-packs.ts';
 import { FrameInbox, ManifestBudget } from './frame-inbox.ts';
 

@@ -1,4 +1,4 @@
-import { unreachable } from '../../base/assert.ts';
+import { unreachable } from '../../util/assert.ts';
 import { type ByteReader, Malformed, type ByteWriter } from './byte-codec.ts';
 import {
   CHUNKS_PER_FILE_MAX,
@@ -9,7 +9,7 @@ import {
   TREE_PATH_BYTES_MAX,
   type TreePath,
   WHOLE_FILE_BYTES_MAX,
-} from '../manifest.ts';
+} from '../../protocol/manifest.ts';
 import {
   isAbsoluteLink,
   isPortableLink,
@@ -17,7 +17,7 @@ import {
   parseTreePath,
   shownPath,
   wrongWithKind,
-} from '../tree-path.ts';
+} from '../../protocol/tree-path.ts';
 
 /**
  * Sorted lists of entries and paths in binary form. A path shares as many bytes as it can with the one before it.

@@ -1,7 +1,13 @@
-import { err, ok, type Result } from '../../base/result.ts';
+import { err, ok, type Result } from '../../util/result.ts';
 import { ByteReader, ByteWriter, Malformed } from './byte-codec.ts';
 import { ENTRY_BYTES_TYPICAL, readEntries, readEntriesInSteps, writeEntries } from './entry-codec.ts';
-import { type Chunk, type Manifest, MANIFEST_ENTRIES_MAX, type ManifestEntry, type ObjectHash } from '../manifest.ts';
+import {
+  type Chunk,
+  type Manifest,
+  MANIFEST_ENTRIES_MAX,
+  type ManifestEntry,
+  type ObjectHash,
+} from '../../protocol/manifest.ts';
 
 /** A manifest in binary form: `MWMF`, version, entries (`entry-codec.ts`). Each manifest has exactly one encoding. */
 const MAGIC = 'MWMF';

@@ -1,4 +1,4 @@
-import type { Result } from '../../base/result.ts';
+import type { Result } from '../../util/result.ts';
 import { ByteReader, Malformed } from './byte-codec.ts';
 import { ParentWatch, PathBounds, readEntries, readPaths, sharedPrefixLength } from './entry-codec.ts';
 import { readMagic, refusing } from './manifest-codec.ts';
@@ -8,8 +8,8 @@ import {
   type ManifestEntry,
   type ManifestHash,
   type TreePath,
-} from '../manifest.ts';
-import { shownPath } from '../tree-path.ts';
+} from '../../protocol/manifest.ts';
+import { shownPath } from '../../protocol/tree-path.ts';
 
 /** The difference of two manifests in binary form: `MWMD`, version, hash of the base, removed paths, put entries. */
 const MAGIC = 'MWMD';

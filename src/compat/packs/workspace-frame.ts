@@ -1,5 +1,5 @@
-import { CHANGED_PACK_BYTES_MAX, MANIFEST_BYTES_MAX, PACK_BYTES_MAX } from '../workspace.ts';
-import { err, ok, type Result } from '../../base/result.ts';
+import { CHANGED_PACK_BYTES_MAX, MANIFEST_BYTES_MAX, PACK_BYTES_MAX } from '../../protocol/tree-session.ts';
+import { err, ok, type Result } from '../../util/result.ts';
 
 /**
  * Frames that carry a project's files: `u8 kind | u32 length (big endian) | payload`. First comes at most one MANIFEST

@@ -1,20 +1,20 @@
-import type { NodeId } from '../../base/ids.ts';
-import type { Random } from '../../base/random.ts';
-import type { NodeView } from '../../core/scheduling/candidate.ts';
-import type { Submission } from '../../core/scheduling/origin-job.ts';
-import type { Origin } from '../../core/scheduling/origin.ts';
-import type { JobHistory, ToolRules } from '../../core/scheduling/placement-request.ts';
-import { place, type Placement, type RankedCandidate } from '../../core/scheduling/placement.ts';
-import { isKnownReason } from '../../core/scheduling/reason.ts';
-import type { Expectation } from '../../core/scheduling/score.ts';
-import { reserveMessage } from '../../core/scheduling/slot-search.ts';
-import { pause } from '../../host/pause.ts';
-import { Pending } from '../../host/pending.ts';
-import type { ExplainReport } from '../../wire/api.ts';
-import type { JobMessage, Reason } from '../../wire/jobs.ts';
-import { clusterNotices } from '../cluster/notices.ts';
-import type { PreparedJob } from '../origin/job-preparation.ts';
-import { nowMs } from '../runtime/core-loop.ts';
+import type { NodeId } from '../../util/ids.ts';
+import type { Random } from '../../util/random.ts';
+import type { NodeView } from '../../jobs/rules/scheduling/candidate.ts';
+import type { Submission } from '../../jobs/rules/scheduling/origin-job.ts';
+import type { Origin } from '../../jobs/rules/scheduling/origin.ts';
+import type { JobHistory, ToolRules } from '../../commands/rules/placement-request.ts';
+import { place, type Placement, type RankedCandidate } from '../../jobs/rules/scheduling/placement.ts';
+import { isKnownReason } from '../../protocol/refusal-reasons.ts';
+import type { Expectation } from '../../jobs/rules/scheduling/score.ts';
+import { reserveMessage } from '../../jobs/rules/scheduling/slot-search.ts';
+import { pause } from '../../platform/pause.ts';
+import { Pending } from '../../platform/pending-requests.ts';
+import type { ExplainReport } from '../../protocol/control-socket.ts';
+import type { JobMessage, Reason } from '../../protocol/jobs.ts';
+import { clusterNotices } from '../../jobs/cluster/notices.ts';
+import type { PreparedJob } from '../../jobs/origin/job-preparation.ts';
+import { nowMs } from '../../platform/core-loop.ts';
 
 /** How long a node may take to say whether it would run a job. */
 const ANSWER_MS_MAX = 2000;

@@ -2,13 +2,13 @@ import { setMaxListeners } from 'node:events';
 import { chmodSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { dirname } from 'node:path';
-import { FrameSocket } from '../../adapters/process/frame-socket.ts';
-import { assert } from '../../base/assert.ts';
-import { MeshError, messageOf, systemCodeOf } from '../../base/errors.ts';
-import { groupIdOf } from '../../base/groups.ts';
-import { isJobId, type JobId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { fileFault } from '../../host/file-fault.ts';
+import { FrameSocket } from '../../processes/frame-socket.ts';
+import { assert } from '../../util/assert.ts';
+import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
+import { groupIdOf } from '../../protocol/groups.ts';
+import { isJobId, type JobId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { fileFault } from '../../platform/file-fault.ts';
 import {
   apiHelloSchema,
   apiRequestSchema,
@@ -20,16 +20,16 @@ import {
   type ApiResults,
   type GroupEvent,
   type JobEvent,
-} from '../../wire/api.ts';
-import { FRAME_BYTES_MAX } from '../../wire/framing.ts';
-import { type ClientEnvironment, NESTING_MAX } from '../../wire/job-spec.ts';
-import { PROTOCOL_VERSION } from '../../wire/version.ts';
-import type { PlainMethod } from '../api/connection.ts';
-import type { LogsTarget } from '../directory/output-sink.ts';
-import type { ParentJob } from '../origin/kept-job.ts';
-import type { SubmittedJob } from '../origin/service.ts';
-import type { ClientStreams } from '../origin/streams.ts';
-import { socketAddress } from '../runtime/home.ts';
+} from '../../protocol/control-socket.ts';
+import { FRAME_BYTES_MAX } from '../../protocol/framing.ts';
+import { type ClientEnvironment, NESTING_MAX } from '../../protocol/job-spec.ts';
+import { PROTOCOL_VERSION } from '../../protocol/version.ts';
+import type { PlainMethod } from '../../client/connection.ts';
+import type { LogsTarget } from '../../jobs/queries/output-sink.ts';
+import type { ParentJob } from '../../jobs/origin/active-job.ts';
+import type { SubmittedJob } from '../../jobs/origin/origin-service.ts';
+import type { ClientStreams } from '../../jobs/origin/origin-streams.ts';
+import { socketAddress } from '../../settings/home-paths.ts';
 
 const CLIENTS_MAX = 256;
 const HELLO_TIMEOUT_MS = 5000;
@@ -67,7 +67,7 @@ export interface ApiHandlers extends PlainHandlers {
   logs(params: ApiParams<'logs'>, to: LogsTarget, signal: AbortSignal): Promise<ApiResults['logs']>;
   /** Called for each unfinished foreground job when its client's connection closes. */
   clientGone(job: JobId): void;
-  readonly nesting: NestingBook;
+  readonly nesting: NestedJobs;
 }
 
 export interface ControlServer {
@@ -330,7 +330,7 @@ class ControlSession {
   }
 }
 
-export interface NestingBook {
+export interface NestedJobs {
   /** How many jobs a job is inside of. Null unless the job runs here, or was submitted here and is unfinished. */
   depthOf(job: string): number | null;
   /** Whether `name`, an id or the beginning of one, means a job that the job `parent` itself submitted. */
@@ -341,7 +341,7 @@ export interface NestingBook {
  * Limits what a process inside a job may ask of the daemon; null: it may ask that. This prevents mistakes and is no
  * security boundary, since the client itself names its `parent`.
  */
-export function refusalInsideJob(request: ApiRequest, parent: string | null, book: NestingBook): ApiErrorBody | null {
+export function refusalInsideJob(request: ApiRequest, parent: string | null, book: NestedJobs): ApiErrorBody | null {
   const depth = parent === null ? null : book.depthOf(parent);
   if (parent === null || depth === null) return null;
   const notPermitted = (why: string): ApiErrorBody => ({
@@ -378,7 +378,7 @@ export function refusalInsideJob(request: ApiRequest, parent: string | null, boo
 }
 
 /** The parent of what a client submits, with the depth of the new job; null if the client runs in no known job. */
-export function parentOf(parent: string | null, book: NestingBook): ParentJob | null {
+export function parentOf(parent: string | null, book: NestedJobs): ParentJob | null {
   const depth = parent === null ? null : book.depthOf(parent);
   return parent === null || depth === null ? null : { job: parent as JobId, depth: depth + 1 };
 }

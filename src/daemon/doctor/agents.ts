@@ -1,10 +1,10 @@
 import { existsSync, lstatSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { findExecutable } from '../../adapters/os/tool-scan.ts';
-import { messageOf } from '../../base/errors.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
-import { tableOf } from '../runtime/settings-file.ts';
+import { findExecutable } from '../../platform/machine/path-scan.ts';
+import { messageOf } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { tableOf } from '../../settings/toml-file.ts';
 import { fault, type Finding, well } from './check.ts';
 
 const NAME = 'Claude Code';

@@ -1,4 +1,4 @@
-import type { Check } from '../../wire/doctor.ts';
+import type { Check } from '../../protocol/doctor.ts';
 
 export type Finding = Omit<Check, 'node'>;
 

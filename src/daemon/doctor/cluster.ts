@@ -1,10 +1,10 @@
 import { realpath } from 'node:fs/promises';
-import { resolveExecUser } from '../../adapters/os/exec-user.ts';
-import { captureLoginEnvironment } from '../../adapters/os/login-environment.ts';
-import { findExecutable } from '../../adapters/process/program-search.ts';
-import { notShared, SlurmClient } from '../cluster/slurm-client.ts';
-import type { Config } from '../runtime/config-schema.ts';
-import type { Home } from '../runtime/home.ts';
+import { resolveExecUser } from '../../platform/machine/exec-user.ts';
+import { captureLoginEnvironment } from '../../platform/machine/login-environment.ts';
+import { findExecutable } from '../../processes/program-search.ts';
+import { notShared, SlurmClient } from '../../jobs/cluster/slurm-client.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import type { Home } from '../../settings/home-paths.ts';
 import { advice, commandIn, fault, type Finding, well } from './check.ts';
 
 const NAME = 'cluster';

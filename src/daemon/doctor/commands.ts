@@ -1,19 +1,19 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { resolveExecUser } from '../../adapters/os/exec-user.ts';
-import { captureLoginEnvironment } from '../../adapters/os/login-environment.ts';
-import { findExecutable } from '../../adapters/os/tool-scan.ts';
-import { groupsTrouble } from '../../adapters/process/control-groups.ts';
-import { PathViews } from '../../adapters/process/path-views.ts';
-import { silentLogger } from '../../base/log.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { formatDuration } from '../../base/units.ts';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
-import { outputOf } from '../../host/run-program.ts';
-import { system } from '../../host/system/system.ts';
-import type { LoginEnvironment } from '../../ports/system.ts';
-import type { DoctorReport } from '../../wire/doctor.ts';
-import type { Home } from '../runtime/home.ts';
+import { resolveExecUser } from '../../platform/machine/exec-user.ts';
+import { captureLoginEnvironment } from '../../platform/machine/login-environment.ts';
+import { findExecutable } from '../../platform/machine/path-scan.ts';
+import { groupsTrouble } from '../../processes/control-groups.ts';
+import { PathViews } from '../../processes/views/path-views.ts';
+import { silentLogger } from '../../util/log.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { formatDuration } from '../../util/units.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { outputOf } from '../../platform/run-program.ts';
+import { system } from '../../platform/system/this-system.ts';
+import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
+import type { DoctorReport } from '../../protocol/doctor.ts';
+import type { Home } from '../../settings/home-paths.ts';
 import { fault, type Finding, well } from './check.ts';
 
 /** A login shell that takes longer delays each start of the daemon. */

@@ -1,18 +1,18 @@
 import { readFileSync } from 'node:fs';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { ifThere } from '../../host/if-there.ts';
-import type { DoctorReport } from '../../wire/doctor.ts';
-import type { Home } from '../runtime/home.ts';
-import { holderOf } from '../runtime/lock.ts';
-import { programHash } from '../runtime/program-file.ts';
-import { NODE_VERSION_MIN, VERSION } from '../runtime/version.ts';
-import { type ApiClient, connectDaemon } from '../api/client.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import type { DoctorReport } from '../../protocol/doctor.ts';
+import type { Home } from '../../settings/home-paths.ts';
+import { holderOf } from '../../settings/daemon-lock.ts';
+import { programHash } from '../../platform/program-hash.ts';
+import { NODE_VERSION_MIN, VERSION } from '../../util/version.ts';
+import { type ApiClient, connectDaemon } from '../../client/api-client.ts';
 import { fault, type Finding, well } from './check.ts';
 
 const DAEMON = 'daemon';
 
-export interface DaemonLook {
+export interface DaemonReport {
   readonly finding: Finding;
   readonly api: ApiClient | null;
   /** Null also for a daemon that is too old to tell. */
@@ -20,7 +20,7 @@ export interface DaemonLook {
 }
 
 /** Connects to the daemon and asks for its report. The caller closes `api`, which is null if no daemon answers. */
-export async function lookAtDaemon(home: Home): Promise<DaemonLook> {
+export async function lookAtDaemon(home: Home): Promise<DaemonReport> {
   let api: ApiClient;
   try {
     api = await connectDaemon(home.controlSocket, 'cli');

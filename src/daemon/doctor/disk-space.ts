@@ -1,9 +1,9 @@
 import { existsSync, readFileSync, realpathSync, statfsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { ownCommand } from '../../base/own-command.ts';
-import { formatSize, MIB } from '../../base/units.ts';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
-import type { Home } from '../runtime/home.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { formatSize, MIB } from '../../util/units.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import type { Home } from '../../settings/home-paths.ts';
 import { fault, type Finding, well } from './check.ts';
 
 /** What commands and their output should find free; of a small disk a share of it. */

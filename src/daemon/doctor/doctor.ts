@@ -1,22 +1,22 @@
-import { messageOf } from '../../base/errors.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { fileFault } from '../../host/file-fault.ts';
-import type { Check, DoctorReport } from '../../wire/doctor.ts';
-import { sameNames } from '../mesh/same-names.ts';
-import { configSchema } from '../runtime/config-schema.ts';
-import { nodeName } from '../runtime/config.ts';
-import { firstHostName } from '../runtime/kept-name.ts';
-import type { Home } from '../runtime/home.ts';
-import { meansNoRoute } from '../runtime/local-network.ts';
+import { messageOf } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { fileFault } from '../../platform/file-fault.ts';
+import type { Check, DoctorReport } from '../../protocol/doctor.ts';
+import { sameNames } from '../../mesh/same-names.ts';
+import { configSchema } from '../../settings/config-schema.ts';
+import { nodeName } from '../../settings/load-config.ts';
+import { firstHostName } from '../../settings/host-name.ts';
+import type { Home } from '../../settings/home-paths.ts';
+import { meansNoRoute } from '../../platform/local-network-advice.ts';
 import { claudeFinding } from './agents.ts';
 import { advice, checkOf, commandIn, fault, type Finding, well } from './check.ts';
 import { clusterFinding } from './cluster.ts';
 import { controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
-import { type DaemonLook, lookAtDaemon, nodeVersionFinding } from './daemon.ts';
+import { type DaemonReport, lookAtDaemon, nodeVersionFinding } from './daemon.ts';
 import { multicastFinding, portFinding } from './network.ts';
 import { peerChecks } from './peers.ts';
-import { auditFinding, homeFindings, settingsFindings } from './records.ts';
-import { diskFindings, limitsFinding } from './room.ts';
+import { auditFinding, homeFindings, settingsFindings } from './stored-files.ts';
+import { diskFindings, limitsFinding } from './disk-space.ts';
 import { TRIAL, trialChecks } from './trial.ts';
 
 /**
@@ -29,7 +29,7 @@ export async function examine(
   agents: () => Promise<readonly Finding[]>,
   trial: AbortSignal | null,
 ): Promise<readonly Check[]> {
-  const noLook = (error: unknown): DaemonLook => ({ finding: failedCheck('daemon', error), api: null, report: null });
+  const noLook = (error: unknown): DaemonReport => ({ finding: failedCheck('daemon', error), api: null, report: null });
   const { finding, api, report } = await lookAtDaemon(home).catch(noLook);
   try {
     const settings = await settingsFindings(home);

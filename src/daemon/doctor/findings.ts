@@ -1,15 +1,15 @@
-import { groupsTrouble } from '../../adapters/process/control-groups.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { LoginEnvironment } from '../../ports/system.ts';
-import type { DoctorReport, PeerFindings } from '../../wire/doctor.ts';
-import { isOwnHost } from '../mesh/address-book.ts';
-import { targetOf } from '../mesh/links.ts';
-import type { Mesh } from '../mesh/mesh.ts';
-import type { OpenAuditLog } from '../runtime/audit-log.ts';
-import type { Config } from '../runtime/config-schema.ts';
-import { nowMs } from '../runtime/core-loop.ts';
-import { localNetworkAdvice } from '../runtime/local-network.ts';
-import { programHash } from '../runtime/program-file.ts';
+import { groupsTrouble } from '../../processes/control-groups.ts';
+import type { NodeId } from '../../util/ids.ts';
+import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
+import type { DoctorReport, PeerFindings } from '../../protocol/doctor.ts';
+import { isOwnHost } from '../../mesh/known-addresses.ts';
+import { targetOf } from '../../mesh/link-table.ts';
+import type { Mesh } from '../../mesh/mesh.ts';
+import type { OpenAuditLog } from '../../mesh/audit/audit-log.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import { nowMs } from '../../platform/core-loop.ts';
+import { localNetworkAdvice } from '../../platform/local-network-advice.ts';
+import { programHash } from '../../platform/program-hash.ts';
 
 export interface FindingsOptions {
   readonly name: string;

@@ -1,7 +1,7 @@
-import { ownCommand } from '../../base/own-command.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
 import { connect } from 'node:net';
-import type { DoctorReport } from '../../wire/doctor.ts';
-import { DEFAULT_PORT } from '../runtime/config-schema.ts';
+import type { DoctorReport } from '../../protocol/doctor.ts';
+import { DEFAULT_PORT } from '../../settings/config-schema.ts';
 import { fault, type Finding, well } from './check.ts';
 
 const ANSWER_MS_MAX = 2000;

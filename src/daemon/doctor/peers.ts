@@ -1,13 +1,13 @@
-import { messageOf } from '../../base/errors.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { formatDuration } from '../../base/units.ts';
-import { system } from '../../host/system/system.ts';
-import type { Check, DoctorReport, PeerFindings } from '../../wire/doctor.ts';
-import type { JobSpec } from '../../wire/job-spec.ts';
-import { PROTOCOLS } from '../../wire/version.ts';
-import { mayBeBarred } from '../runtime/local-network.ts';
-import { VERSION } from '../runtime/version.ts';
-import type { ApiClient } from '../api/client.ts';
+import { messageOf } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { formatDuration } from '../../util/units.ts';
+import { system } from '../../platform/system/this-system.ts';
+import type { Check, DoctorReport, PeerFindings } from '../../protocol/doctor.ts';
+import type { JobSpec } from '../../protocol/job-spec.ts';
+import { PROTOCOLS } from '../../protocol/version.ts';
+import { mayBeBarred } from '../../platform/local-network-advice.ts';
+import { VERSION } from '../../util/version.ts';
+import type { ApiClient } from '../../client/api-client.ts';
 import { checkOf, commandIn, fault, type Finding, well } from './check.ts';
 
 /** Tools such as make compare times of files, and invitations run out after minutes. */

@@ -1,18 +1,18 @@
 import { accessSync, constants, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { findProject, homeFolders } from '../../adapters/workspace/look/project-root.ts';
-import { messageOf } from '../../base/errors.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { quoteWord } from '../../core/policy/package-runner.ts';
-import { fileFault } from '../../host/file-fault.ts';
-import { ifThere } from '../../host/if-there.ts';
-import { readProjectSettings } from '../projects/settings.ts';
-import { type Config } from '../runtime/config-schema.ts';
-import { loadConfig } from '../runtime/config.ts';
-import { homeRisk, riskNotice } from '../runtime/home-risk.ts';
-import type { Home } from '../runtime/home.ts';
-import type { DoctorReport } from '../../wire/doctor.ts';
-import { verifyAudit } from '../api/audit.ts';
+import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
+import { messageOf } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { quoteWord } from '../../commands/rules/package-runner.ts';
+import { fileFault } from '../../platform/file-fault.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { readProjectSettings } from '../../sync/origin/project-settings.ts';
+import { type Config } from '../../settings/config-schema.ts';
+import { loadConfig } from '../../settings/load-config.ts';
+import { homeRisk, riskNotice } from '../../settings/home-permissions.ts';
+import type { Home } from '../../settings/home-paths.ts';
+import type { DoctorReport } from '../../protocol/doctor.ts';
+import { verifyAudit } from '../../client/audit.ts';
 import { commandIn, fault, type Finding, well } from './check.ts';
 
 /** Checks config.toml, the environment and .meshwork.toml. `config` is null if no daemon can start with them. */

@@ -1,8 +1,8 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere } from '../../host/if-there.ts';
-import type { RunObject } from '../../wire/api.ts';
-import type { TerminalSize } from '../../wire/job-spec.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import type { RunObject } from '../../protocol/control-socket.ts';
+import type { TerminalSize } from '../../protocol/job-spec.ts';
 
 /** Every byte once, which shows whether any is changed on the way. */
 const BYTES = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));

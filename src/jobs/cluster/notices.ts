@@ -1,5 +1,5 @@
-import { escapeControls } from '../../base/escape.ts';
-import type { NodeView } from '../../core/scheduling/candidate.ts';
+import { escapeControls } from '../../util/escape.ts';
+import type { NodeView } from '../rules/scheduling/candidate.ts';
 
 /** Makes a notice for `status` and `explain` of each reachable node that has something to say about its cluster. */
 export const clusterNotices = (nodes: readonly Pick<NodeView, 'facts' | 'load' | 'reachable'>[]): string[] =>

@@ -1,11 +1,11 @@
 import { realpathSync } from 'node:fs';
-import type { NodeProbe } from '../../adapters/os/system-probe.ts';
-import { MeshError } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import { AS_CHILD, type Launcher } from '../../ports/launcher.ts';
-import type { LoginEnvironment } from '../../ports/system.ts';
-import type { Config } from '../runtime/config-schema.ts';
-import type { Home } from '../runtime/home.ts';
+import type { NodeProbe } from '../../platform/machine/system-probe.ts';
+import { MeshError } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import { AS_CHILD, type Launcher } from '../../processes/launcher-interface.ts';
+import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import type { Home } from '../../settings/home-paths.ts';
 import { launcherOfWords, removeOldLaunches } from './launcher.ts';
 import { Slurm, withoutOwnLoad } from './slurm.ts';
 

@@ -1,4 +1,4 @@
-import { MIB } from '../../base/units.ts';
+import { MIB } from '../../util/units.ts';
 
 /** One line for each machine in each partition. Without `--all`, hidden partitions and their jobs are left out. */
 export const SINFO_WORDS = ['--noheader', '--all', '--Node', '--format=%N|%P|%C|%m|%G|%f|%l'];

@@ -1,10 +1,10 @@
-import { findExecutable } from '../../adapters/process/program-search.ts';
-import { viewTrialWords } from '../../adapters/process/view-making.ts';
-import { escapeControls } from '../../base/escape.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { MIB, MS_PER_SECOND } from '../../base/units.ts';
-import { runProgram } from '../../host/run-program.ts';
+import { findExecutable } from '../../processes/program-search.ts';
+import { viewTrialWords } from '../../processes/views/view-making.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { MIB, MS_PER_SECOND } from '../../util/units.ts';
+import { runProgram } from '../../platform/run-program.ts';
 import { withoutClusterVariables } from './launcher.ts';
 import { type Machine, machinesOf, reasonsOf, SINFO_WORDS, SQUEUE_WORDS } from './slurm-answers.ts';
 import { optionIn, withLoginOptions } from './srun-options.ts';
@@ -17,7 +17,7 @@ const SAID_CHARS_MAX = 160;
 /** Options by which a job takes one task on one machine, whatever the cluster's defaults are. */
 export const ONE_TASK = ['--nodes=1', '--ntasks=1', '--chdir=/'];
 
-interface MachineLook {
+interface MachineSurvey {
   readonly isSeen: boolean;
   /** The first line that the trial of a view printed, if the trial failed. */
   readonly whyNoViews: string | null;
@@ -68,7 +68,7 @@ export class SlurmClient {
    * Runs a tiny job that looks for a folder and tries to make a view.
    * @param waitS how long the job may wait for a machine; null: as long as it takes @returns an error if the job did not run
    */
-  async look(folder: string, waitS: number | null): Promise<Result<MachineLook, string>> {
+  async look(folder: string, waitS: number | null): Promise<Result<MachineSurvey, string>> {
     const patience = waitS === null ? [] : [`--immediate=${waitS}`];
     const own = [...ONE_TASK, '--job-name=meshwork-look', ...patience, '--time=1', '--quiet'];
     const look = [

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
-import { LAUNCH_FILES } from '../../base/launch-files.ts';
-import { MIB } from '../../base/units.ts';
-import type { Launchable } from '../../ports/launcher.ts';
+import { LAUNCH_FILES } from '../../protocol/launch-files.ts';
+import { MIB } from '../../util/units.ts';
+import type { Launchable } from '../../processes/launcher-interface.ts';
 import { ONE_TASK } from './slurm-client.ts';
 import { optionIn, withoutOptions } from './srun-options.ts';
 

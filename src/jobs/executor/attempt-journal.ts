@@ -1,20 +1,20 @@
 import { z } from 'zod';
-import type { MeshId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { MIB } from '../../base/units.ts';
-import { AttemptBook, type KeepBounds } from '../../core/jobs/attempt-book.ts';
-import type { OpenedJournal } from '../../ports/journal.ts';
+import type { MeshId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { MIB } from '../../util/units.ts';
+import { AttemptRecords, type KeepBounds } from '../rules/executor/attempt-records.ts';
+import type { OpenedJournal } from '../../platform/storage/journal-interface.ts';
 import {
   attemptEntrySchema,
   lackingEntrySchema,
   type AttemptEntry,
   type LackingEntry,
-} from '../../wire/journal-entries.ts';
-import { openOrWhy, StateJournal } from '../runtime/state-journal.ts';
+} from '../../protocol/journal-entries.ts';
+import { openOrWhy, StateJournal } from '../../platform/storage/state-journal.ts';
 
 /** The book of the attempts that ran here, and its file: `MESHWORK_HOME/jobs/executor.journal`. */
 export class AttemptJournal {
-  readonly book: AttemptBook;
+  readonly book: AttemptRecords;
   /** What of the journal could not be read, for `status`; null if it is whole. */
   readonly notice: string | null;
   readonly #journal: StateJournal<AttemptEntry | LackingEntry>;
@@ -26,7 +26,7 @@ export class AttemptJournal {
   }
 
   constructor(opened: OpenedJournal | string, bounds: KeepBounds, log: Logger, path: string) {
-    this.book = new AttemptBook(bounds);
+    this.book = new AttemptRecords(bounds);
     this.#journal = new StateJournal(opened, {
       of: 'attempts',
       log,

@@ -1,14 +1,19 @@
-import { messageOf } from '../../base/errors.ts';
-import type { JobId, NodeId } from '../../base/ids.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { droppedByShell, isOfMacLoader, shellStart } from '../../base/shell-start.ts';
-import { reasonOf } from '../../core/scheduling/reason.ts';
-import type { Command } from '../../wire/job-spec.ts';
-import { type JobMessageOf, REASON_CHARS_MAX, SETTINGS_MAX } from '../../wire/jobs.ts';
-import { FileLook } from '../runtime/file-look.ts';
-import { IdentityFiles } from '../runtime/git-identity.ts';
-import { type Applied, applyContext, checkContext, type ContextTarget } from '../runtime/job-context.ts';
-import type { ExecutorServiceOptions, Verdict } from './service-options.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { JobId, NodeId } from '../../util/ids.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { droppedByShell, isOfMacLoader, shellStart } from '../../util/shell-start.ts';
+import { reasonOf } from '../../protocol/refusal-reasons.ts';
+import type { Command } from '../../protocol/job-spec.ts';
+import { type JobMessageOf, REASON_CHARS_MAX, SETTINGS_MAX } from '../../protocol/jobs.ts';
+import { SmallFileReader } from '../../platform/small-file-reader.ts';
+import { IdentityFiles } from '../../commands/environment/git-identity.ts';
+import {
+  type Applied,
+  applyContext,
+  checkContext,
+  type ContextTarget,
+} from '../../commands/environment/job-context.ts';
+import type { ExecutorServiceOptions, Verdict } from './executor-options.ts';
 
 type Variables = ContextTarget['env'];
 export const NOTHING_APPLIED: Required<Applied> = { variables: {}, lines: [] };
@@ -29,7 +34,7 @@ export class Contexts {
   async judge(verdict: Verdict, { context, command }: JobMessageOf<'job.reserve'>, from: NodeId): Promise<Verdict> {
     if (context === undefined || !verdict.ok) return verdict;
     const { exec, login } = this.#options;
-    const at = { command, exec, env: login.env, look: new FileLook(), leadBack: this.#leadBack(from, null) };
+    const at = { command, exec, env: login.env, look: new SmallFileReader(), leadBack: this.#leadBack(from, null) };
     const { notices, refusals } = await checkContext(context, at, this.#isHere(from));
     if (refusals.length > 0) return { ok: false, reasons: refusals.map((text) => reasonOf('not_accepted', text)) };
     const differs = [...notices.map((text) => text.slice(0, REASON_CHARS_MAX)), ...(verdict.differs ?? [])];
@@ -43,7 +48,14 @@ export class Contexts {
     from: NodeId,
   ): Promise<Result<Required<Applied>, string>> {
     const { context = {}, command } = spec;
-    const at = { job, command, env, exec: this.#options.exec, look: new FileLook(), identities: this.#identities };
+    const at = {
+      job,
+      command,
+      env,
+      exec: this.#options.exec,
+      look: new SmallFileReader(),
+      identities: this.#identities,
+    };
     try {
       return ok(await applyContext(context, { ...at, leadBack: this.#leadBack(from, job) }, this.#isHere(from)));
     } catch (error) {

@@ -1,36 +1,38 @@
-import type { JobTree } from '../../adapters/process/tree.ts';
-import { unreachable } from '../../base/assert.ts';
-import { attemptKey, type AttemptKey, attemptName, type JobId, type MeshId, type NodeId } from '../../base/ids.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
-import { endedEntry, startedEntry, type AttemptFacts } from '../../core/jobs/attempt-book.ts';
-import { RUNNER_SILENT } from '../../core/jobs/admission.ts';
-import type { AttemptResult, ExecutorEffect, ExecutorInput, LeaseInput } from '../../core/jobs/executor-state.ts';
-import { whyNoInput } from '../../core/policy/exec-policy.ts';
-import { reasonOf } from '../../core/scheduling/reason.ts';
-import { RESERVE_TIMEOUT_MS } from '../../core/scheduling/slot-search.ts';
-import { pause } from '../../host/pause.ts';
-import { blockedPaths, blockedText, tellIfBlocked } from '../../host/user-files.ts';
-import type { Runner } from '../../ports/runner.ts';
-import { SHOWN_COMMAND_CHARS_MAX, type JobRecord } from '../../wire/job-record.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { type AttemptSpec, type Command, executionOf } from '../../wire/job-spec.ts';
-import { emptyResult, type ItemEnd, type JobMessage, type JobMessageOf, type RunResult } from '../../wire/jobs.ts';
-import type { AttemptEntry } from '../../wire/journal-entries.ts';
-import { groupOrder, GroupItems, OUTCOME_CHARS_MAX, textOf } from './groups.ts';
+import type { JobTree } from '../../processes/process-tree.ts';
+import { unreachable } from '../../util/assert.ts';
+import { attemptKey, type AttemptKey, attemptName, type JobId, type MeshId, type NodeId } from '../../util/ids.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { MS_PER_SECOND } from '../../util/units.ts';
+import { endedEntry, startedEntry, type AttemptFacts } from '../rules/executor/attempt-records.ts';
+import { RUNNER_SILENT } from '../rules/executor/admission.ts';
+import type { AttemptResult, ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
+import type { LeaseInput } from '../../sync/rules/sync-events.ts';
+import { whyNoInput } from '../../commands/rules/exec-policy.ts';
+import { reasonOf } from '../../protocol/refusal-reasons.ts';
+import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
+import { pause } from '../../platform/pause.ts';
+import { blockedPaths, blockedText, tellIfBlocked } from '../../platform/user-files.ts';
+import type { Runner } from '../../processes/runner-interface.ts';
+import { SHOWN_COMMAND_CHARS_MAX, type JobRecord } from '../../protocol/job-record.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { type AttemptSpec, type Command, executionOf } from '../../protocol/job-spec.ts';
+import { emptyResult, type ItemEnd, type JobMessage, type JobMessageOf, type RunResult } from '../../protocol/jobs.ts';
+import type { AttemptEntry } from '../../protocol/journal-entries.ts';
+import { groupOrder, GroupItems, OUTCOME_CHARS_MAX, textOf } from './group-items.ts';
 import { recordOfAttempts } from './job-end.ts';
 import { MemoryWatch } from './memory-watch.ts';
-import { RunnerPulse } from './runner-pulse.ts';
-import type { ExecutorJobs, ExecutorServiceOptions, Verdict } from './service-options.ts';
-import { streamsAreFree, AttemptLinks, type JobLink } from './streams.ts';
-import { RefusalTrail } from '../runtime/audit-log.ts';
-import { nowMs } from '../runtime/core-loop.ts';
-import { COMPACTION_MS } from '../runtime/state-journal.ts';
-import type { Applied } from '../runtime/job-context.ts';
-import { Contexts, NOTHING_APPLIED, withContext } from './contexts.ts';
-import { environmentHere, jobEnvironment } from '../runtime/job-environment.ts';
-import { takeOverWorkspaces, type AttemptWorkspaces } from '../workspaces/sessions.ts';
-import type { ProjectPlace } from '../workspaces/place.ts';
+import { RunnerHeartbeat } from './runner-heartbeat.ts';
+import type { ExecutorJobs, ExecutorServiceOptions, Verdict } from './executor-options.ts';
+import { streamsAreFree, AttemptLinks, type JobLink } from './executor-streams.ts';
+import { RefusalTrail } from '../../mesh/audit/audit-log.ts';
+import { nowMs } from '../../platform/core-loop.ts';
+import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
+import type { Applied } from '../../commands/environment/job-context.ts';
+import { Contexts, NOTHING_APPLIED, withContext } from './caller-contexts.ts';
+import { environmentHere, jobEnvironment } from '../../commands/environment/job-environment.ts';
+import type { AttemptWorkspaces } from '../../sync/executor/tree-sessions.ts';
+import { takeOverWorkspaces } from './take-over-trees.ts';
+import type { ProjectPlace } from '../../sync/executor/project-path.ts';
 
 const CHECK_BLOCKED_MS = RESERVE_TIMEOUT_MS / 2;
 /** How often attempts that are too old are dropped, besides at each attempt's end. */
@@ -57,7 +59,7 @@ export class ExecutorService implements ExecutorJobs {
   /** By attempt, since a dishonest origin may have two attempts of one job run here at once. */
   readonly #running = new Map<string, JobId>();
   readonly #links: AttemptLinks;
-  readonly #pulse: RunnerPulse;
+  readonly #pulse: RunnerHeartbeat;
   readonly #contexts: Contexts;
   /** Attempts that are given to the runner once it answers, with the effects that must wait until then. */
   readonly #held = new Map<string, ExecutorEffect[]>();
@@ -83,7 +85,7 @@ export class ExecutorService implements ExecutorJobs {
     this.#post = post;
     this.#retention = setInterval(() => this.#dropExpired(), RETENTION_MS);
     this.#retention.unref();
-    this.#pulse = new RunnerPulse(options.runner, (answers) => {
+    this.#pulse = new RunnerHeartbeat(options.runner, (answers) => {
       this.#post({ kind: 'runner_answers', answers });
       if (!answers) this.#endOverdue();
     });

@@ -1,9 +1,9 @@
-import { type AttemptKey, attemptKey, attemptName } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import type { ExecutorEffect } from '../../core/jobs/executor-state.ts';
-import type { RunHandlers, RunRequest, Runner } from '../../ports/runner.ts';
-import type { JobMessageOf, RunResult, JobMessage } from '../../wire/jobs.ts';
-import { joinStreams, STREAM_WINDOW_BYTES, type StreamMux } from '../../wire/stream-mux.ts';
+import { type AttemptKey, attemptKey, attemptName } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
+import type { RunHandlers, RunRequest, Runner } from '../../processes/runner-interface.ts';
+import type { JobMessageOf, RunResult, JobMessage } from '../../protocol/jobs.ts';
+import { joinStreams, STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
 
 /** How long the last output of a cancelled attempt waits for its reader. The log keeps what is cut off. */
 const CANCELLED_DRAIN_MS = 1000;

@@ -1,13 +1,13 @@
-import { groupIdOf, itemIdOf, itemIndexOf } from '../../base/groups.ts';
-import { type AttemptKey, attemptName, isJobId, type JobId, type NodeId } from '../../base/ids.ts';
-import type { AttemptBook, AttemptFacts } from '../../core/jobs/attempt-book.ts';
-import { reasonOf } from '../../core/scheduling/reason.ts';
-import type { Launcher } from '../../ports/launcher.ts';
-import type { LogStream } from '../../wire/job-query.ts';
-import type { Command, Group } from '../../wire/job-spec.ts';
-import { emptyResult, type ItemEnd, type Reason, type RunResult } from '../../wire/jobs.ts';
-import type { AuditEntry } from '../runtime/audit-log.ts';
-import type { Config } from '../runtime/config-schema.ts';
+import { groupIdOf, itemIdOf, itemIndexOf } from '../../protocol/groups.ts';
+import { type AttemptKey, attemptName, isJobId, type JobId, type NodeId } from '../../util/ids.ts';
+import type { AttemptRecords, AttemptFacts } from '../rules/executor/attempt-records.ts';
+import { reasonOf } from '../../protocol/refusal-reasons.ts';
+import type { Launcher } from '../../processes/launcher-interface.ts';
+import type { LogStream } from '../../protocol/job-query.ts';
+import type { Command, Group } from '../../protocol/job-spec.ts';
+import { emptyResult, type ItemEnd, type Reason, type RunResult } from '../../protocol/jobs.ts';
+import type { AuditEntry } from '../../mesh/audit/audit-log.ts';
+import type { Config } from '../../settings/config-schema.ts';
 
 export const OUTCOME_CHARS_MAX = 200;
 
@@ -59,13 +59,13 @@ const endEntry = (by: Ending, { outcome, duration_ms: ms }: ItemEnd): AuditEntry
 
 /** What an executor knows of the items of groups. Its book and its journal have only the groups themselves. */
 export class GroupItems {
-  readonly #book: AttemptBook;
+  readonly #book: AttemptRecords;
   /** For each group that runs, how its items start. That is not known for the groups of an earlier daemon. */
   readonly #starts = new Map<string, readonly Start[]>();
   /** For each group whose last item runs, the items before it. */
   readonly #ended = new Map<string, readonly ItemEnd[]>();
 
-  constructor(book: AttemptBook) {
+  constructor(book: AttemptRecords) {
     this.#book = book;
   }
 

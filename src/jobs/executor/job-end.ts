@@ -1,14 +1,14 @@
 import { constants } from 'node:os';
-import { unreachable } from '../../base/assert.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { AttemptFacts } from '../../core/jobs/attempt-book.ts';
-import type { AttemptPlace } from '../../core/scheduling/origin-job.ts';
-import type { Launcher } from '../../ports/launcher.ts';
-import type { JobReason } from '../../wire/api.ts';
-import type { Facts } from '../../wire/facts.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
-import type { Outcome } from '../../wire/jobs.ts';
-import { NO_RECORD } from '../api/run-object.ts';
+import { unreachable } from '../../util/assert.ts';
+import type { NodeId } from '../../util/ids.ts';
+import type { AttemptFacts } from '../rules/executor/attempt-records.ts';
+import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
+import type { Launcher } from '../../processes/launcher-interface.ts';
+import type { JobReason } from '../../protocol/control-socket.ts';
+import type { Facts } from '../../protocol/facts.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import type { Outcome } from '../../protocol/jobs.ts';
+import { NO_RECORD } from '../rules/run-object.ts';
 
 const TIMEOUT_CODE = 124;
 export const CANCELLED_CODE = 130;

@@ -1,10 +1,10 @@
-import { carriesCookie, type JobTree, membersOf } from '../../adapters/process/tree.ts';
-import { attemptKey, type AttemptKey, attemptName } from '../../base/ids.ts';
-import { messageOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import { environmentOf } from '../../host/system/linux.ts';
-import type { ProcessTable } from '../../host/system/port.ts';
-import { system } from '../../host/system/system.ts';
+import { carriesCookie, type JobTree, membersOf } from '../../processes/process-tree.ts';
+import { attemptKey, type AttemptKey, attemptName } from '../../util/ids.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import { environmentOf } from '../../platform/system/linux.ts';
+import type { ProcessTable } from '../../platform/system/system-interface.ts';
+import { system } from '../../platform/system/this-system.ts';
 
 const LOOK_MS_MIN = 1000;
 /** Shorter commands are not worth a look at all processes. */

@@ -1,7 +1,7 @@
-import { makeJobId, type AttemptKey } from '../../base/ids.ts';
-import { every } from '../../host/every.ts';
-import type { Runner } from '../../ports/runner.ts';
-import { nowMs } from '../runtime/core-loop.ts';
+import { makeJobId, type AttemptKey } from '../../util/ids.ts';
+import { every } from '../../platform/intervals.ts';
+import type { Runner } from '../../processes/runner-interface.ts';
+import { nowMs } from '../../platform/core-loop.ts';
 
 const BEAT_MS = 1000;
 /** After so many beats without an answer, the runner counts as silent. A runner that is only busy answers sooner. */
@@ -14,7 +14,7 @@ const NOBODY: AttemptKey = { job: makeJobId(0, new Uint8Array(16)), attempt: 1 }
  * Finds out whether the runner answers: one that is stopped, or waits for a disk that hangs, keeps its connection.
  * Counts beats, not time, so that a pause of this daemon itself does not look like a silent runner.
  */
-export class RunnerPulse {
+export class RunnerHeartbeat {
   readonly #runner: () => Runner | null;
   readonly #onBeat: (answers: boolean) => void;
   readonly stop: () => void;

@@ -1,10 +1,10 @@
-import type { RunnerProcess } from '../../adapters/process/runner-client.ts';
-import { startRunner } from '../../adapters/process/runner-start.ts';
-import { messageOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import type { Patience } from '../../core/timings.ts';
-import type { Runner } from '../../ports/runner.ts';
-import type { Home } from '../runtime/home.ts';
+import type { RunnerProcess } from '../../processes/runner-client.ts';
+import { startRunner } from '../../processes/runner-start.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import type { Patience } from '../../protocol/timings.ts';
+import type { Runner } from '../../processes/runner-interface.ts';
+import type { Home } from '../../settings/home-paths.ts';
 
 const RESTART_MIN_MS = 200;
 const RESTART_MAX_MS = 10_000;

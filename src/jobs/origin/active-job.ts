@@ -1,26 +1,26 @@
-import type { JobId, MeshId, NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import type { AttemptPlace, JobTerms, LooseAttempt } from '../../core/scheduling/origin-job.ts';
-import type { Origin } from '../../core/scheduling/origin.ts';
-import type { StaysHere } from '../../core/scheduling/placement-request.ts';
-import type { GroupEvent, JobEvent, RunObject } from '../../wire/api.ts';
-import type { Facts } from '../../wire/facts.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
-import type { ClientEnvironment, JobContext, JobSpec } from '../../wire/job-spec.ts';
-import type { StopSignal } from '../../wire/jobs.ts';
-import type { OpenEntry, PlaceEntry } from '../../wire/journal-entries.ts';
-import type { StreamMux } from '../../wire/stream-mux.ts';
-import type { LooseEntry } from './job-book-state.ts';
-import type { EnvironmentPassing, PassedEnvironment } from './environment-passing.ts';
-import type { JobBook } from './job-book.ts';
+import type { JobId, MeshId, NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import type { AttemptPlace, JobTerms, LooseAttempt } from '../rules/scheduling/origin-job.ts';
+import type { Origin } from '../rules/scheduling/origin.ts';
+import type { StaysHere } from '../../commands/rules/placement-request.ts';
+import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
+import type { Facts } from '../../protocol/facts.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/job-spec.ts';
+import type { StopSignal } from '../../protocol/jobs.ts';
+import type { OpenEntry, PlaceEntry } from '../../protocol/journal-entries.ts';
+import type { StreamMux } from '../../protocol/stream-mux.ts';
+import type { LooseEntry } from './job-store-state.ts';
+import type { EnvironmentPassing, PassedEnvironment } from './sent-environment.ts';
+import type { JobStore } from './job-store.ts';
 import type { StepTimes } from './job-trace.ts';
 import type { PreparedJob } from './job-preparation.ts';
-import type { OriginStreams } from './streams.ts';
-import type { JobLink } from '../executor/streams.ts';
-import type { JobEnds } from '../projects/job-ends.ts';
-import type { JobStarts } from '../projects/job-starts.ts';
-import type { OriginPorts } from '../tunnels/origin-ports.ts';
-import type { CoreLoop } from '../runtime/core-loop.ts';
+import type { OriginStreams } from './origin-streams.ts';
+import type { JobLink } from '../executor/executor-streams.ts';
+import type { JobEnds } from '../../sync/origin/job-ends.ts';
+import type { JobStarts } from '../../sync/origin/job-starts.ts';
+import type { OriginPorts } from '../../ports/origin-ports.ts';
+import type { CoreLoop } from '../../platform/core-loop.ts';
 
 /** Sends projects' files to executors, and brings changes back. */
 export interface ProjectCarrier {
@@ -34,7 +34,7 @@ export interface OriginServiceOptions {
   readonly loop: CoreLoop;
   readonly origin: Origin;
   readonly log: Logger;
-  readonly book: JobBook;
+  readonly book: JobStore;
   readonly self: () => { readonly id: NodeId; readonly name: string; readonly mesh: MeshId };
   /** The way to an executor; null while there is no link. */
   readonly executor: (node: NodeId) => JobLink | null;

@@ -1,7 +1,7 @@
-import type { Classification } from '../../core/policy/classify.ts';
-import type { MustLeave } from '../../core/scheduling/placement-request.ts';
-import type { ApiResults } from '../../wire/api.ts';
-import type { ClientEnvironment, JobSpec } from '../../wire/job-spec.ts';
+import type { Classification } from '../../commands/rules/classify.ts';
+import type { MustLeave } from '../../commands/rules/placement-request.ts';
+import type { ApiResults } from '../../protocol/control-socket.ts';
+import type { ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
 import { classifyInProject, type PreparationContext, whyItMustLeave } from './job-preparation.ts';
 
 /** Tells a command's class, such as `heavy`, and whether automatic routing leaves it in place. */

@@ -1,17 +1,17 @@
 /** The origin's side of a group: it is one job for the scheduler, and each item that has run gets a record of its own. */
-import { MeshError } from '../../base/errors.ts';
-import { GROUP_ITEMS_MAX, groupIdOf, isListed, itemIdOf, itemIndexOf } from '../../base/groups.ts';
-import type { JobId } from '../../base/ids.ts';
-import { groupLine } from '../../core/policy/group-line.ts';
-import type { JobResult, JobView } from '../../core/scheduling/origin-job.ts';
-import type { GroupEvent } from '../../wire/api.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
-import { COMMAND_CHARS_MAX, type JobSpec } from '../../wire/job-spec.ts';
-import { emptyResult, type Ended, endedByItself, type ItemEnd, type Outcome } from '../../wire/jobs.ts';
-import { runObjectOf } from '../api/run-object.ts';
-import type { Returned } from '../projects/job-ends.ts';
-import { incomplete, withNotice } from './job-facts.ts';
-import type { KeptJob } from './kept-job.ts';
+import { MeshError } from '../../util/errors.ts';
+import { GROUP_ITEMS_MAX, groupIdOf, isListed, itemIdOf, itemIndexOf } from '../../protocol/groups.ts';
+import type { JobId } from '../../util/ids.ts';
+import { groupLine } from '../../commands/rules/group-line.ts';
+import type { JobResult, JobView } from '../rules/scheduling/origin-job.ts';
+import type { GroupEvent } from '../../protocol/control-socket.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import { COMMAND_CHARS_MAX, type JobSpec } from '../../protocol/job-spec.ts';
+import { emptyResult, type Ended, endedByItself, type ItemEnd, type Outcome } from '../../protocol/jobs.ts';
+import { runObjectOf } from '../rules/run-object.ts';
+import type { Returned } from '../../sync/origin/job-ends.ts';
+import { incomplete, withNotice } from './job-records.ts';
+import type { KeptJob } from './active-job.ts';
 
 export type EndedResult = Extract<JobResult, { kind: 'ended' }>;
 

@@ -3,12 +3,12 @@ import { homedir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { z } from 'zod';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
+import { messageOf, systemCodeOf } from '../../util/errors.ts';
+import type { NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { MS_PER_SECOND } from '../../util/units.ts';
 import {
   commandKey,
   type CommandKey,
@@ -20,14 +20,14 @@ import {
   SAMPLES_MAX,
   type HistorySnapshot,
   type Sample,
-} from '../../core/history/duration-history.ts';
-import { MemoryHistory, PEAKS_MAX, type MemorySnapshot } from '../../core/history/memory-history.ts';
-import type { JobHistory } from '../../core/scheduling/placement-request.ts';
-import { replaceFileMeanwhile } from '../../host/replace-file.ts';
-import { userFiles } from '../../host/user-files.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
-import type { Command, JobSpec } from '../../wire/job-spec.ts';
-import { nodeIdSchema } from '../../wire/trust.ts';
+} from '../rules/history/duration-history.ts';
+import { MemoryHistory, PEAKS_MAX, type MemorySnapshot } from '../rules/history/memory-history.ts';
+import type { JobHistory } from '../../commands/rules/placement-request.ts';
+import { replaceFileMeanwhile } from '../../platform/replace-file.ts';
+import { userFiles } from '../../platform/user-files.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import type { Command, JobSpec } from '../../protocol/job-spec.ts';
+import { nodeIdSchema } from '../../protocol/trust.ts';
 
 const WRITE_DELAY_MS = 20_000;
 const ESTIMATES_A_TURN = 100;

@@ -1,46 +1,46 @@
 import { homedir } from 'node:os';
-import type { LocalDirectories } from '../../adapters/os/directories.ts';
-import type { NodeProbe } from '../../adapters/os/system-probe.ts';
-import { unreachable } from '../../base/assert.ts';
-import { MeshError } from '../../base/errors.ts';
-import type { JobId } from '../../base/ids.ts';
-import { familyOf, MANAGED_TOOLS } from '../../base/managed-tools.ts';
-import { isInheritedVariable } from '../../base/submitter-env.ts';
-import { withDefinitions } from '../../core/environment/functions.ts';
-import { type ClassLists, classify, type Classification } from '../../core/policy/classify.ts';
-import { toolsOf } from '../../core/policy/needed-tools.ts';
-import { isChange } from '../../core/policy/line-needs.ts';
-import { isSlotless } from '../../core/policy/slotless.ts';
-import { projectPins } from '../../core/policy/tool-versions.ts';
-import type { Submission } from '../../core/scheduling/origin-job.ts';
+import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
+import type { NodeProbe } from '../../platform/machine/system-probe.ts';
+import { unreachable } from '../../util/assert.ts';
+import { MeshError } from '../../util/errors.ts';
+import type { JobId } from '../../util/ids.ts';
+import { familyOf, MANAGED_TOOLS } from '../../util/managed-tools.ts';
+import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
+import { withDefinitions } from '../../commands/rules/environment/shell-functions.ts';
+import { type ClassLists, classify, type Classification } from '../../commands/rules/classify.ts';
+import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';
+import { isChange } from '../../commands/rules/line-needs.ts';
+import { isSlotless } from '../../commands/rules/slotless.ts';
+import { projectPins } from '../../commands/rules/tools/compatible-versions.ts';
+import type { Submission } from '../rules/scheduling/origin-job.ts';
 import {
   isChosen,
   type MustLeave,
   type PlacementRequest,
   type StaysHere,
-} from '../../core/scheduling/placement-request.ts';
-import { requirementReasons } from '../../core/scheduling/requirements.ts';
-import { UNSEEN, whenThere } from '../../host/if-there.ts';
-import { userFiles } from '../../host/user-files.ts';
-import type { LoginEnvironment } from '../../ports/system.ts';
-import type { ClientEnvironment, JobContext, JobSpec } from '../../wire/job-spec.ts';
-import type { ViewNeeds } from '../../wire/workspace.ts';
+} from '../../commands/rules/placement-request.ts';
+import { requirementReasons } from '../rules/scheduling/requirements.ts';
+import { UNSEEN, whenThere } from '../../platform/if-there.ts';
+import { userFiles } from '../../platform/user-files.ts';
+import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
+import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/job-spec.ts';
+import type { ViewNeeds } from '../../protocol/tree-session.ts';
 import { requiredTools, toolsHere } from '../executor/job-check.ts';
-import type { ProjectService } from '../projects/service.ts';
-import { nowMs } from '../runtime/core-loop.ts';
-import { FileLook } from '../runtime/file-look.ts';
-import { takeContext } from '../runtime/job-context.ts';
-import { toolsAsCalled } from './caller-surroundings.ts';
-import { readPins, readScripts } from './files-above.ts';
-import { whatGitHolds } from './git-variables.ts';
+import type { ProjectService } from '../../sync/origin/project-service.ts';
+import { nowMs } from '../../platform/core-loop.ts';
+import { SmallFileReader } from '../../platform/small-file-reader.ts';
+import { takeContext } from '../../commands/environment/job-context.ts';
+import { toolsAsCalled } from '../../commands/tools/caller-tools.ts';
+import { readPins, readScripts } from '../../commands/package-scripts.ts';
+import { whatGitHolds } from '../../commands/environment/git-variables.ts';
 import type { HistoryStore } from './history-store.ts';
-import { lacking, noticesThere, type Tie, whatItChanges, whatItSurelyChanges } from './outside-files.ts';
-import { NOT_SERVED, type ServerAccess, withServers } from './served-here.ts';
-import { callsOf, directoryFrom } from './tool-calls.ts';
-import { programsChosen, whatToolsChange } from './tool-choices.ts';
-import { viewNeedsOf } from './view-needs.ts';
-import { type Caller, toolSettings, whatIsOutside, whatLocks } from './tool-needs.ts';
-import { VARIABLES_MAX, VARIABLE_CHARS_MAX } from '../../wire/jobs.ts';
+import { lacking, noticesThere, type Tie, whatItChanges, whatItSurelyChanges } from '../../commands/outside-files.ts';
+import { NOT_SERVED, type ServerAccess, withServers } from '../../commands/local-servers.ts';
+import { callsOf, directoryFrom } from '../../commands/tools/tool-calls.ts';
+import { programsChosen, whatToolsChange } from '../../commands/tools/tool-writes.ts';
+import { viewNeedsOf } from '../../commands/view-needs.ts';
+import { type Caller, toolSettings, whatIsOutside, whatLocks } from '../../commands/tools/tool-needs.ts';
+import { VARIABLES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs.ts';
 
 /** Linux takes at most 128 KiB in one argument (MAX_ARG_STRLEN, execve(2)), including the closing NUL. */
 const COMMAND_BYTES_MAX = 131_071;
@@ -323,12 +323,12 @@ async function toolTerms(
 
 /** The items of a batch share a look at the disk for so long. */
 const LOOK_SHARED_MS = 1000;
-let lastLook: { readonly batch: string; readonly atMs: number; readonly look: FileLook } | null = null;
+let lastLook: { readonly batch: string; readonly atMs: number; readonly look: SmallFileReader } | null = null;
 
-function lookFor({ batch }: JobSpec): FileLook {
-  if (batch === undefined) return new FileLook();
+function lookFor({ batch }: JobSpec): SmallFileReader {
+  if (batch === undefined) return new SmallFileReader();
   if (lastLook?.batch !== batch || nowMs() - lastLook.atMs > LOOK_SHARED_MS)
-    lastLook = { batch, atMs: nowMs(), look: new FileLook() };
+    lastLook = { batch, atMs: nowMs(), look: new SmallFileReader() };
   return lastLook.look;
 }
 
@@ -370,7 +370,7 @@ export async function classifyInProject(
   { command: typed, cwd, terminal, env, shell }: JobSpec,
   lists: ClassLists,
   environment: ClientEnvironment | null,
-  look = new FileLook(),
+  look = new SmallFileReader(),
 ): Promise<Classification> {
   const command = shell === true ? INTERACTIVE_SHELL : withDefinitions(typed, environment);
   const variables = { ...environment, ...env };

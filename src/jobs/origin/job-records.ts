@@ -1,14 +1,14 @@
 import { homedir } from 'node:os';
-import { unreachable } from '../../base/assert.ts';
-import { escapeControls } from '../../base/escape.ts';
-import type { JobId, MeshId, NodeId } from '../../base/ids.ts';
-import { isAtOrBelow } from '../../base/path-below.ts';
-import { quoteWord } from '../../core/policy/package-runner.ts';
-import { staysBecause } from '../../core/scheduling/choice.ts';
-import type { AttemptPlace, JobResult, JobView } from '../../core/scheduling/origin-job.ts';
-import type { StaysHere } from '../../core/scheduling/placement-request.ts';
-import { DIFFERENCES_START } from '../../core/workspace/package-differences.ts';
-import type { Facts } from '../../wire/facts.ts';
+import { unreachable } from '../../util/assert.ts';
+import { escapeControls } from '../../util/escape.ts';
+import type { JobId, MeshId, NodeId } from '../../util/ids.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import { quoteWord } from '../../commands/rules/package-runner.ts';
+import { staysBecause } from '../rules/scheduling/eligible-nodes.ts';
+import type { AttemptPlace, JobResult, JobView } from '../rules/scheduling/origin-job.ts';
+import type { StaysHere } from '../../commands/rules/placement-request.ts';
+import { DIFFERENCES_START } from '../../sync/rules/package-differences.ts';
+import type { Facts } from '../../protocol/facts.ts';
 import {
   ERROR_CHARS_MAX,
   NOTICE_CHARS_MAX,
@@ -18,15 +18,15 @@ import {
   TOOLS_MAX,
   WAITS_AT_MAX,
   type JobRecord,
-} from '../../wire/job-record.ts';
-import { PATH_CHARS_MAX, type JobSpec } from '../../wire/job-spec.ts';
-import { ATTEMPTS_MAX, type Ended, type Outcome } from '../../wire/jobs.ts';
-import { isInheritedVariable } from '../../base/submitter-env.ts';
-import { executorDown, isAdviceOn } from '../api/node-down.ts';
-import { NO_RECORD } from '../api/run-object.ts';
+} from '../../protocol/job-record.ts';
+import { PATH_CHARS_MAX, type JobSpec } from '../../protocol/job-spec.ts';
+import { ATTEMPTS_MAX, type Ended, type Outcome } from '../../protocol/jobs.ts';
+import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
+import { executorDown, isAdviceOn } from '../rules/node-away-text.ts';
+import { NO_RECORD } from '../rules/run-object.ts';
 import { CANCELLED_CODE, endOfOutcome, type JobEnd } from '../executor/job-end.ts';
-import type { OutputBytes } from './streams.ts';
-import { isAboutWayBack } from '../runtime/job-context.ts';
+import type { OutputBytes } from './origin-streams.ts';
+import { isAboutWayBack } from '../../commands/environment/job-context.ts';
 
 /** What the daemon knows of a job besides its scheduler. */
 export interface JobFacts {

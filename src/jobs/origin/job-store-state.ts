@@ -1,8 +1,8 @@
-import { unreachable } from '../../base/assert.ts';
-import { attemptName, type JobId, type MeshId } from '../../base/ids.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
-import type { DroppedEntry, OpenEntry, OriginEntry, PlaceEntry } from '../../wire/journal-entries.ts';
+import { unreachable } from '../../util/assert.ts';
+import { attemptName, type JobId, type MeshId } from '../../util/ids.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import type { DroppedEntry, OpenEntry, OriginEntry, PlaceEntry } from '../../protocol/journal-entries.ts';
 
 export const DROPPED_KEPT_MAX = 10_000;
 const NESTED_KNOWN_MAX = 4096;
@@ -16,7 +16,7 @@ export interface LooseEntry {
 }
 
 /** What the entries of an origin's journal add up to. Loading and appending share this code, so they can't disagree. */
-export class JobBookState {
+export class JobStoreState {
   readonly open = new Map<JobId, OpenEntry>();
   /** In the order in which they finished. */
   readonly finished = new Map<JobId, JobRecord>();

@@ -1,21 +1,33 @@
 import { dirname, join } from 'node:path';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { JobId, MeshId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { MIB } from '../../base/units.ts';
-import type { OpenedJournal } from '../../ports/journal.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
-import { originEntrySchema, type DroppedEntry, type OpenEntry, type OriginEntry } from '../../wire/journal-entries.ts';
-import { JobBookState, type LooseEntry } from './job-book-state.ts';
-import { type JobValues, type PartedEntry, partValues, ValueFiles, type ValueStore, withValues } from './job-values.ts';
-import { openOrWhy, StateJournal } from '../runtime/state-journal.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import type { JobId, MeshId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { MIB } from '../../util/units.ts';
+import type { OpenedJournal } from '../../platform/storage/journal-interface.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import {
+  originEntrySchema,
+  type DroppedEntry,
+  type OpenEntry,
+  type OriginEntry,
+} from '../../protocol/journal-entries.ts';
+import { JobStoreState, type LooseEntry } from './job-store-state.ts';
+import {
+  type JobValues,
+  type PartedEntry,
+  partValues,
+  ValueFiles,
+  type ValueStore,
+  withValues,
+} from './variable-files.ts';
+import { openOrWhy, StateJournal } from '../../platform/storage/state-journal.ts';
 
 const REWRITE_BYTES_MIN = 8 * MIB;
 const DAY_MS = 86_400_000;
 /** How many records are dropped at once. Without this limit, a lowered setting could block the daemon for long. */
 const DROPPED_AT_ONCE_MAX = 256;
 
-export interface JobBookOptions {
+export interface JobStoreOptions {
   readonly log: Logger;
   readonly keepMax: number;
   readonly keepDays: number;
@@ -23,20 +35,20 @@ export interface JobBookOptions {
 }
 
 /** The jobs submitted here, on the disk: unfinished ones for the next daemon, and finished ones for `jobs`. */
-export class JobBook {
-  readonly #options: JobBookOptions;
-  readonly #state = new JobBookState();
+export class JobStore {
+  readonly #options: JobStoreOptions;
+  readonly #state = new JobStoreState();
   readonly #journal: StateJournal<OriginEntry>;
   readonly #uncertain: ReadonlySet<JobId>;
   readonly #values: ValueStore;
   readonly #valueless = new Set<JobId>();
 
   /** Never throws: if the journal cannot be opened, the node still runs foreground jobs, and `status` says so. */
-  static open(path: string, options: JobBookOptions): JobBook {
-    return new JobBook(openOrWhy(path), new ValueFiles(join(dirname(path), 'values')), options);
+  static open(path: string, options: JobStoreOptions): JobStore {
+    return new JobStore(openOrWhy(path), new ValueFiles(join(dirname(path), 'values')), options);
   }
 
-  constructor(opened: OpenedJournal | string, values: ValueStore, options: JobBookOptions) {
+  constructor(opened: OpenedJournal | string, values: ValueStore, options: JobStoreOptions) {
     this.#options = options;
     this.#values = values;
     this.#journal = new StateJournal(opened, {

@@ -1,9 +1,9 @@
 /** What the records of earlier jobs add to the answer for a job that has ended. */
-import { timeHereMs, type Work } from '../../core/history/same-work.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
-import { lateText } from '../api/node-down.ts';
-import { hasSucceeded } from '../api/run-object.ts';
-import type { JobBook } from './job-book.ts';
+import { timeHereMs, type Work } from '../rules/history/same-work.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import { lateText } from '../rules/node-away-text.ts';
+import { hasSucceeded } from '../rules/run-object.ts';
+import type { JobStore } from './job-store.ts';
 
 const LATE_TOLD_MAX = 3;
 
@@ -16,7 +16,7 @@ const workOf = (record: JobRecord): Work => ({
  * How long the job's work takes on this node, in ms; null if the job ran here or failed, or no earlier runs show that.
  * @param cwd the job's folder on this node
  */
-export function timeHereOf(record: JobRecord, cwd: string, { finished }: JobBook): number | null {
+export function timeHereOf(record: JobRecord, cwd: string, { finished }: JobStore): number | null {
   const isHere = (one: JobRecord): boolean => one.executed_on_id === record.origin_id;
   if (isHere(record) || !hasSucceeded(record)) return null;
   const here: Work[] = [];
@@ -27,7 +27,7 @@ export function timeHereOf(record: JobRecord, cwd: string, { finished }: JobBook
 }
 
 /** Notices about a project's results that came late and were never reported. Marks these results as reported. */
-export function takeLateNews(project: string | undefined, book: JobBook): string[] {
+export function takeLateNews(project: string | undefined, book: JobStore): string[] {
   const untold: JobRecord[] = [];
   for (const one of book.finished.values()) if (one.untold === true && one.project === project) untold.push(one);
   return untold.slice(0, LATE_TOLD_MAX).map((record) => {

@@ -1,19 +1,17 @@
-import { unreachable } from '../../base/assert.ts';
-import { messageOf } from '../../base/errors.ts';
-import { itemIdOf } from '../../base/groups.ts';
-import type { AttemptKey, JobId, NodeId } from '../../base/ids.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { namedFunctions } from '../../core/environment/functions.ts';
-import type { AttemptPlace, JobResult, OriginEffect, OriginInput } from '../../core/scheduling/origin-job.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
-import { executionOf, type JobContext } from '../../wire/job-spec.ts';
-import { type ItemEnd, type JobMessage, type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../wire/jobs.ts';
-import { STREAM_WINDOW_BYTES } from '../../wire/stream-mux.ts';
-import { isBeforeProtocol4 } from '../../wire/version.ts';
-import { awayText, backText, endedByDown } from '../api/node-down.ts';
-import { runObjectOf } from '../api/run-object.ts';
-import { takeLateNews, timeHereOf } from './earlier-jobs.ts';
+import { unreachable } from '../../util/assert.ts';
+import { messageOf } from '../../util/errors.ts';
+import { itemIdOf } from '../../protocol/groups.ts';
+import type { AttemptKey, JobId, NodeId } from '../../util/ids.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import type { AttemptPlace, JobResult, OriginEffect, OriginInput } from '../rules/scheduling/origin-job.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import { executionOf, type JobContext } from '../../protocol/job-spec.ts';
+import { type ItemEnd, type JobMessage, type JobMessageOf } from '../../protocol/jobs.ts';
+import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import { awayText, backText, endedByDown } from '../rules/node-away-text.ts';
+import { runObjectOf } from '../rules/run-object.ts';
+import { takeLateNews, timeHereOf } from './local-time-estimate.ts';
 import {
   begunEvent,
   begunItems,
@@ -24,7 +22,7 @@ import {
   resultSoFar,
   withReturned,
 } from './groups.ts';
-import { lateRecordOf, otherFolderNotices, outcomeText, recordOf, withNotice } from './job-facts.ts';
+import { lateRecordOf, otherFolderNotices, outcomeText, recordOf, withNotice } from './job-records.ts';
 import {
   markToEnd,
   JOURNAL_DAMAGED,
@@ -34,14 +32,14 @@ import {
   type KeptJob,
   type OriginServiceOptions,
   type Sent,
-} from './kept-job.ts';
-import { OriginStreams, type ClientStreams, type PassedOn } from './streams.ts';
-import type { Returned } from '../projects/job-ends.ts';
-import { StandingNotices } from '../projects/standing-notices.ts';
-import { oddNamesLost } from './environment-passing.ts';
-import { isAboutWayBack, knowsContext, withoutContext } from '../runtime/job-context.ts';
-import { settingsForOlder } from '../runtime/user-settings.ts';
-import { nowMs } from '../runtime/core-loop.ts';
+} from './active-job.ts';
+import { OriginStreams, type ClientStreams, type PassedOn } from './origin-streams.ts';
+import type { Returned } from '../../sync/origin/job-ends.ts';
+import { RepeatedNotices } from '../../sync/origin/repeated-notices.ts';
+import { fittedReserve } from './fitted-reserve.ts';
+import { oddNamesLost } from './sent-environment.ts';
+import { isAboutWayBack, knowsContext, withoutContext } from '../../commands/environment/job-context.ts';
+import { nowMs } from '../../platform/core-loop.ts';
 
 /** How many acknowledgements per node are repeated. Fewer than this can be lost with one link. */
 const ACKS_MAX = 64;
@@ -64,7 +62,7 @@ export class OriginEffects {
   readonly #options: OriginEffectsOptions;
   /** The last acknowledgements of each executor. Those lost with a link are repeated over the next one. */
   readonly #acked = new RecentMap<NodeId, readonly AttemptKey[]>(ACKED_NODES_MAX);
-  readonly #standing = new StandingNotices();
+  readonly #standing = new RepeatedNotices();
 
   constructor(options: OriginEffectsOptions) {
     this.#options = options;
@@ -566,26 +564,15 @@ export class OriginEffects {
     return { ...context, ports: { ...context.ports, back } };
   }
 
-  /** Fits a request for a slot to what that node's release knows, and to the ports that it serves itself. */
-  #reserveAt(node: NodeId, reserve: JobMessageOf<'job.reserve'>): JobMessage {
-    const { command, context, settings } = reserve;
-    const link = this.#options.executor(node);
-    // A node that would not get the functions has no programs of their names either, so it refuses.
-    const named = knowsContext(link) ? [] : Object.keys(namedFunctions(command, context?.functions ?? {}));
-    return {
-      ...reserve,
-      tools: [...reserve.tools, ...named.map((name) => name.slice(0, TOOL_CHARS_MAX))].slice(0, TOOLS_WANTED_MAX),
-      ...(context && { context: this.#contextAt(node, context) }),
-      ...(settings && isBeforeProtocol4(link) && { settings: settings.map(settingsForOlder) }),
-    };
-  }
-
   /** A lost message needs no repetition: the scheduler learns that the link is down, and reservations have a deadline. */
   send(to: NodeId, message: JobMessage): boolean {
     const signal = message.t === 'job.cancel' ? this.#options.jobs.get(message.job)?.stopSignal : null;
+    const link = this.#options.executor(to);
     const whole =
-      message.t === 'job.reserve' ? this.#reserveAt(to, message) : { ...message, ...(signal && { signal }) };
-    const sent = this.#options.executor(to)?.send(whole) ?? false;
+      message.t === 'job.reserve'
+        ? fittedReserve(message, link, this.#contextAt(to, message.context))
+        : { ...message, ...(signal && { signal }) };
+    const sent = link?.send(whole) ?? false;
     if (!sent) this.#options.log.debug('not sent: no link', { to, message: message.t });
     return sent;
   }

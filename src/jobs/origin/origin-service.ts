@@ -1,24 +1,25 @@
 import { randomBytes } from 'node:crypto';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import { groupIdOf, isListed, itemIndexOf } from '../../base/groups.ts';
-import { isJobId, makeJobId, type JobId, type MeshId, type NodeId } from '../../base/ids.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { UNREADABLE, whenThere } from '../../host/if-there.ts';
-import { tellIfBlocked, userFiles } from '../../host/user-files.ts';
-import { droppedAt } from '../../core/jobs/attempt-book.ts';
-import type { OriginEffect, OriginInput, SyncInput, WatchedJob } from '../../core/scheduling/origin-job.ts';
-import { whatKeepsHere } from '../../core/scheduling/placement-request.ts';
-import { RESERVE_TIMEOUT_MS } from '../../core/scheduling/slot-search.ts';
-import type { ApiResults, GroupEvent, JobEvent, RunObject } from '../../wire/api.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
-import type { ClientEnvironment, JobSpec, TerminalSize } from '../../wire/job-spec.ts';
-import type { JobMessage, StopSignal } from '../../wire/jobs.ts';
-import type { OpenEntry } from '../../wire/journal-entries.ts';
-import { awayText, DAEMON_DOWN } from '../api/node-down.ts';
-import { runObjectOf } from '../api/run-object.ts';
-import { OriginEffects } from './effects.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
+import { isJobId, makeJobId, type JobId, type MeshId, type NodeId } from '../../util/ids.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
+import { tellIfBlocked, userFiles } from '../../platform/user-files.ts';
+import { droppedAt } from '../rules/executor/attempt-records.ts';
+import type { OriginEffect, OriginInput, WatchedJob } from '../rules/scheduling/origin-job.ts';
+import type { SyncInput } from '../../sync/rules/sync-events.ts';
+import { whatKeepsHere } from '../../commands/rules/placement-request.ts';
+import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
+import type { ApiResults, GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import type { ClientEnvironment, JobSpec, TerminalSize } from '../../protocol/job-spec.ts';
+import type { JobMessage, StopSignal } from '../../protocol/jobs.ts';
+import type { OpenEntry } from '../../protocol/journal-entries.ts';
+import { awayText, DAEMON_DOWN } from '../rules/node-away-text.ts';
+import { runObjectOf } from '../rules/run-object.ts';
+import { OriginEffects } from './origin-effects.ts';
 import { asSubmitted, eventsOfEnded, itemOf } from './groups.ts';
-import { liveRecordOf, resumedRecordOf, withoutApplyAdvice } from './job-facts.ts';
+import { liveRecordOf, resumedRecordOf, withoutApplyAdvice } from './job-records.ts';
 import type { PreparedJob } from './job-preparation.ts';
 import { StepTimes } from './job-trace.ts';
 import {
@@ -33,13 +34,13 @@ import {
   type OriginServiceOptions,
   type ParentJob,
   sentOf,
-} from './kept-job.ts';
-import { OriginRestore } from './restore.ts';
-import { OriginStreams, type ClientStreams, type OutputBytes } from './streams.ts';
-import type { SentFiles } from '../projects/job-starts.ts';
-import { nowMs } from '../runtime/core-loop.ts';
-import { wayBackAhead } from '../runtime/job-context.ts';
-import { COMPACTION_MS } from '../runtime/state-journal.ts';
+} from './active-job.ts';
+import { OriginRestore } from './restore-jobs.ts';
+import { OriginStreams, type ClientStreams, type OutputBytes } from './origin-streams.ts';
+import type { SentFiles } from '../../sync/origin/job-starts.ts';
+import { nowMs } from '../../platform/core-loop.ts';
+import { wayBackAhead } from '../../commands/environment/job-context.ts';
+import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 
 const WAITS_MAX = 4096;
 /** How long a background submission waits until nodes have answered, or count as silent (see `#waitForFirstAnswer`). */

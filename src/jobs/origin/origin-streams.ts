@@ -3,7 +3,7 @@ import {
   type IncomingStream,
   type OutgoingStream,
   type StreamMux,
-} from '../../wire/stream-mux.ts';
+} from '../../protocol/stream-mux.ts';
 import { StdinBuffer, type StdinEvents } from './stdin-buffer.ts';
 
 /** The front's streams of a job on the control socket. The front opened them when it submitted the job. */

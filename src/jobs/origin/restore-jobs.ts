@@ -1,9 +1,9 @@
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { JobId } from '../../base/ids.ts';
-import type { JobResult, JobView, OriginInput, RestoredJob, Submission } from '../../core/scheduling/origin-job.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
-import type { OpenEntry } from '../../wire/journal-entries.ts';
-import { liveRecordOf } from './job-facts.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import type { JobId } from '../../util/ids.ts';
+import type { JobResult, JobView, OriginInput, RestoredJob, Submission } from '../rules/scheduling/origin-job.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import type { OpenEntry } from '../../protocol/journal-entries.ts';
+import { liveRecordOf } from './job-records.ts';
 import {
   markToEnd,
   JOURNAL_DAMAGED,
@@ -15,8 +15,8 @@ import {
   VALUES_LOST,
   type KeptJob,
   type OriginServiceOptions,
-} from './kept-job.ts';
-import { nowMs } from '../runtime/core-loop.ts';
+} from './active-job.ts';
+import { nowMs } from '../../platform/core-loop.ts';
 
 export interface OriginRestoreOptions extends OriginServiceOptions {
   readonly jobs: Map<JobId, KeptJob>;

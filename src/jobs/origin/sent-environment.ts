@@ -1,17 +1,23 @@
 import { readdirSync } from 'node:fs';
-import { MeshError } from '../../base/errors.ts';
-import type { JobId, NodeId } from '../../base/ids.ts';
-import { namesOf } from '../../base/names.ts';
-import { isLocaleVariable } from '../../core/environment/locales.ts';
-import { noticesOf, type PassedOn, passOn, type Submitter, variablesThere } from '../../core/environment/passed-on.ts';
-import type { SecretDecision } from '../../core/workspace/secret-files.ts';
-import type { LoginEnvironment } from '../../ports/system.ts';
-import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../wire/job-spec.ts';
-import { isBeforeProtocol4 } from '../../wire/version.ts';
-import type { SecretDecisions } from '../projects/secret-decisions.ts';
-import type { ProjectService } from '../projects/service.ts';
-import { StandingNotices } from '../projects/standing-notices.ts';
-import { nowMs } from '../runtime/core-loop.ts';
+import { MeshError } from '../../util/errors.ts';
+import type { JobId, NodeId } from '../../util/ids.ts';
+import { namesOf } from '../../util/name-list.ts';
+import { isLocaleVariable } from '../../commands/rules/environment/locales.ts';
+import {
+  noticesOf,
+  type PassedOn,
+  passOn,
+  type Submitter,
+  variablesThere,
+} from '../../commands/rules/environment/sent-variables.ts';
+import type { SecretDecision } from '../../commands/rules/secret-files.ts';
+import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
+import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
+import { isBeforeProtocol4 } from '../../protocol/version.ts';
+import type { SecretDecisions } from '../../sync/origin/secret-decisions.ts';
+import type { ProjectService } from '../../sync/origin/project-service.ts';
+import { RepeatedNotices } from '../../sync/origin/repeated-notices.ts';
+import { nowMs } from '../../platform/core-loop.ts';
 
 const TOP_NAMES_MS = 1000;
 
@@ -52,7 +58,7 @@ export function oddNamesLost(link: { readonly protocol?: number }, odd: AttemptS
 /** Decides which variables of a submitter go to another node: no secrets without consent, and none right only here. */
 export class EnvironmentPassing {
   readonly #options: EnvironmentPassingOptions;
-  readonly #standing = new StandingNotices();
+  readonly #standing = new RepeatedNotices();
   #topNames: ReadonlySet<string> = new Set();
   #topNamesMs = Number.NEGATIVE_INFINITY;
   /** The jobs of a batch have one environment, which takes half a millisecond to look through. */

@@ -1,10 +1,10 @@
-import { assert } from '../../base/assert.ts';
+import { assert } from '../../util/assert.ts';
 import {
   STREAM_WINDOW_BYTES,
   type IncomingStream,
   type OutgoingStream,
   type StreamMux,
-} from '../../wire/stream-mux.ts';
+} from '../../protocol/stream-mux.ts';
 
 /** Sent stdin that is kept to be sent again: each of two hops to the process may lose one window. */
 const KEPT_BYTES_MAX = 2 * STREAM_WINDOW_BYTES;

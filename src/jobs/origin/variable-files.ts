@@ -2,13 +2,13 @@ import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { isJobId, type JobId } from '../../base/ids.ts';
-import { isInheritedVariable } from '../../base/submitter-env.ts';
-import { ifThere, UNREADABLE } from '../../host/if-there.ts';
-import { replaceFile, replaceFileMeanwhile, temporaryOf } from '../../host/replace-file.ts';
-import { clientEnvironmentSchema } from '../../wire/job-spec.ts';
-import { jobIdSchema } from '../../wire/jobs.ts';
-import type { OpenEntry, OriginEntry } from '../../wire/journal-entries.ts';
+import { isJobId, type JobId } from '../../util/ids.ts';
+import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { replaceFile, replaceFileMeanwhile, temporaryOf } from '../../platform/replace-file.ts';
+import { clientEnvironmentSchema } from '../../protocol/job-spec.ts';
+import { jobIdSchema } from '../../protocol/jobs.ts';
+import type { OpenEntry, OriginEntry } from '../../protocol/journal-entries.ts';
 
 const valuesSchema = z.strictObject({
   job: jobIdSchema,

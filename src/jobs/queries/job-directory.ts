@@ -1,12 +1,12 @@
 import { setMaxListeners } from 'node:events';
-import { MeshError, type ErrorCode } from '../../base/errors.ts';
-import { isJobId, type JobId, type NodeId } from '../../base/ids.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { pause } from '../../host/pause.ts';
-import type { ApiResults, JobsReport } from '../../wire/api.ts';
-import type { JobAnswer, PlainQuestion } from '../../wire/job-query.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
+import { MeshError } from '../../util/errors.ts';
+import { isJobId, type JobId, type NodeId } from '../../util/ids.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { pause } from '../../platform/pause.ts';
+import type { ApiResults, JobsReport } from '../../protocol/control-socket.ts';
+import type { JobAnswer, PlainQuestion } from '../../protocol/job-query.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
 import {
   contested,
   endOf,
@@ -17,10 +17,10 @@ import {
   toldBy,
   withinBytes,
   type Told,
-} from './lists.ts';
+} from './merge-lists.ts';
 import type { OwnJobs } from './own-jobs.ts';
-import type { JobQuestions } from './questions.ts';
-import { withWaits } from './waits.ts';
+import { errorOf, type JobQuestions } from './peer-questions.ts';
+import { withWaits } from './queue-reasons.ts';
 
 /** How long a member may take to answer where the answer can do without it. */
 const ANSWER_MS_MAX = 2000;
@@ -286,26 +286,6 @@ function ambiguous(prefix: string, told: readonly Told[], unsent: number): MeshE
     'job_ambiguous',
     `several jobs begin with ${prefix}: ${shown.join(', ')}${more}; give more of the id`,
   );
-}
-
-/** Error codes that a member's answer may carry. Any other comes from a newer version and becomes `refused`. */
-const ANSWER_CODES: readonly string[] = [
-  'bad_argument',
-  'not_permitted',
-  'protocol_mismatch',
-  'job_unknown',
-  'job_expired',
-  'job_finished',
-  'job_unreachable',
-  'offset_out_of_range',
-  'limit',
-  'io',
-  'internal',
-] satisfies readonly ErrorCode[];
-
-export function errorOf(answer: Extract<JobAnswer, { kind: 'error' }>): MeshError {
-  const code = ANSWER_CODES.includes(answer.code) ? (answer.code as ErrorCode) : 'refused';
-  return new MeshError(code, answer.message);
 }
 
 /** Says which nodes would know more about a job that is out of reach. */

@@ -1,12 +1,12 @@
-import { pause } from '../../host/pause.ts';
-import { MeshError } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { ApiParams, ApiResults } from '../../wire/api.ts';
-import type { JobAnswer, LogRead } from '../../wire/job-query.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
-import { STREAM_WINDOW_BYTES, type StreamMux } from '../../wire/stream-mux.ts';
-import { errorOf, UNREACHABLE_MS_MAX, type JobDirectory } from './directory.ts';
-import type { JobQuestions } from './questions.ts';
+import { pause } from '../../platform/pause.ts';
+import { MeshError } from '../../util/errors.ts';
+import type { NodeId } from '../../util/ids.ts';
+import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
+import type { JobAnswer, LogRead } from '../../protocol/job-query.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import { STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
+import { UNREACHABLE_MS_MAX, type JobDirectory } from './job-directory.ts';
+import { errorOf, type JobQuestions } from './peer-questions.ts';
 import type { OutputSink, SourceEnd } from './output-sink.ts';
 import { errorAnswer, type OwnJobs } from './own-jobs.ts';
 

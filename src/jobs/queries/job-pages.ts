@@ -1,10 +1,10 @@
-import { MeshError } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { ApiParams, ApiResults } from '../../wire/api.ts';
-import { JOBS_LISTED_MAX, type JobAnswer, type WatchQuestion } from '../../wire/job-query.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
-import { errorOf, type JobDirectory } from './directory.ts';
-import { withinBytes } from './lists.ts';
+import { MeshError } from '../../util/errors.ts';
+import type { NodeId } from '../../util/ids.ts';
+import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
+import { JOBS_LISTED_MAX, type JobAnswer, type JobQuestion, type WatchQuestion } from '../../protocol/job-query.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import { errorOf } from './peer-questions.ts';
+import { withinBytes } from './merge-lists.ts';
 
 /** The page of `meshwork ui` watches each node: it asks again and again what has changed there. */
 
@@ -24,7 +24,7 @@ export function watchedPage(records: readonly JobRecord[], { since_ms: sinceMs, 
 
 /** Asks a node, maybe this one. A node of an earlier release tells only its newest jobs. @throws MeshError */
 export async function watchNode(
-  directory: JobDirectory,
+  directory: { ask(node: NodeId, question: JobQuestion, waitMs: number, signal: AbortSignal): Promise<JobAnswer> },
   { node, ...asked }: ApiParams<'watch'>,
   protocol: number | undefined,
   signal: AbortSignal,

@@ -1,7 +1,7 @@
-import type { JobId, NodeId } from '../../base/ids.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { JOBS_LISTED_MAX, type PlainQuestion } from '../../wire/job-query.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
+import type { JobId, NodeId } from '../../util/ids.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { JOBS_LISTED_MAX, type PlainQuestion } from '../../protocol/job-query.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
 
 /** Size of a list of records as JSON. It leaves room for the rest of the message in a frame of 1 MiB. */
 const RECORDS_BYTES_MAX = 640 * 1024;

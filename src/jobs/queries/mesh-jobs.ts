@@ -1,22 +1,22 @@
-import { isJobId, type NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import type { Runner } from '../../ports/runner.ts';
-import type { ApiParams, ApiResults } from '../../wire/api.ts';
-import type { DrainQuestion, JobAnswer, LoadOfDay, QueryMessage } from '../../wire/job-query.ts';
-import { JobAnswers } from './answers.ts';
-import { JobDirectory } from './directory.ts';
+import { isJobId, type NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import type { Runner } from '../../processes/runner-interface.ts';
+import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
+import type { DrainQuestion, JobAnswer, LoadOfDay, QueryMessage } from '../../protocol/job-query.ts';
+import { JobAnswers } from './peer-answers.ts';
+import { JobDirectory } from './job-directory.ts';
 import { OutputSink, type LogsTarget } from './output-sink.ts';
-import { JobOutput } from './output.ts';
+import { JobOutput } from './job-output.ts';
 import { OwnJobs, RunnerOutput } from './own-jobs.ts';
-import { JobQuestions } from './questions.ts';
+import { JobQuestions } from './peer-questions.ts';
 import { OwnSteering } from './own-steering.ts';
 import { JobSteering } from './steering.ts';
-import { watchNode } from './watch.ts';
-import type { AuditLog } from '../runtime/audit-log.ts';
-import type { Config } from '../runtime/config-schema.ts';
-import type { ExecutorJobs } from '../executor/service-options.ts';
-import type { Mesh } from '../mesh/mesh.ts';
-import type { OriginJobs } from '../origin/service.ts';
+import { watchNode } from './job-pages.ts';
+import type { AuditLog } from '../../mesh/audit/audit-log.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import type { ExecutorJobs } from '../executor/executor-options.ts';
+import type { Mesh } from '../../mesh/mesh.ts';
+import type { OriginJobs } from '../origin/origin-service.ts';
 
 /** How long a member may take to end jobs, and to remove files. */
 const FORGET_MS_MAX = 20_000;

@@ -3,7 +3,7 @@ import {
   type IncomingStream,
   type OutgoingStream,
   type StreamMux,
-} from '../../wire/stream-mux.ts';
+} from '../../protocol/stream-mux.ts';
 
 /** `ended`: the source is complete. `lost`: its stream broke off or was stopped. `gone`: the sink's reader left. */
 export type SourceEnd = 'ended' | 'lost' | 'gone';

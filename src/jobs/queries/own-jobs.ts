@@ -1,16 +1,22 @@
-import { unreachable } from '../../base/assert.ts';
-import type { AttemptKey, JobId, MeshId, NodeId } from '../../base/ids.ts';
-import type { Runner } from '../../ports/runner.ts';
-import type { JobAnswer, LoadOfDay, LogStream, PlainQuestion, ReadQuestion } from '../../wire/job-query.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
-import type { ReadEnd } from '../../wire/runner.ts';
-import { STREAM_WINDOW_BYTES } from '../../wire/stream-mux.ts';
-import { sizeText } from '../api/log-tail.ts';
-import { endOf, listRecords, mergeTold, toldBy, withinBytes } from './lists.ts';
+import { unreachable } from '../../util/assert.ts';
+import type { AttemptKey, JobId, MeshId, NodeId } from '../../util/ids.ts';
+import type { Runner } from '../../processes/runner-interface.ts';
+import {
+  type JobAnswer,
+  type LoadOfDay,
+  type LogStream,
+  type PlainQuestion,
+  type ReadQuestion,
+  sizeText,
+} from '../../protocol/job-query.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import type { ReadEnd } from '../../protocol/runner.ts';
+import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import { endOf, listRecords, mergeTold, toldBy, withinBytes } from './merge-lists.ts';
 import type { OutputSink } from './output-sink.ts';
-import { watchedPage } from './watch.ts';
-import type { ExecutorJobs } from '../executor/service-options.ts';
-import type { OriginJobs } from '../origin/service.ts';
+import { watchedPage } from './job-pages.ts';
+import type { ExecutorJobs } from '../executor/executor-options.ts';
+import type { OriginJobs } from '../origin/origin-service.ts';
 
 export interface OwnJobsOptions {
   readonly origin: OriginJobs;

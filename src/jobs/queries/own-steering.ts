@@ -1,11 +1,11 @@
-import { type AttemptKey, attemptName, type NodeId } from '../../base/ids.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import type { Runner } from '../../ports/runner.ts';
-import type { JobAnswer, SteerQuestion } from '../../wire/job-query.ts';
+import { type AttemptKey, attemptName, type NodeId } from '../../util/ids.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import type { Runner } from '../../processes/runner-interface.ts';
+import type { JobAnswer, SteerQuestion } from '../../protocol/job-query.ts';
 import { type AcceptContext, whyNotSteered } from '../executor/job-check.ts';
-import type { ExecutorJobs } from '../executor/service-options.ts';
-import type { Mesh } from '../mesh/mesh.ts';
-import type { AuditLog } from '../runtime/audit-log.ts';
+import type { ExecutorJobs } from '../executor/executor-options.ts';
+import type { Mesh } from '../../mesh/mesh.ts';
+import type { AuditLog } from '../../mesh/audit/audit-log.ts';
 import { errorAnswer } from './own-jobs.ts';
 
 /** The audit log gets one line for each job and node that types into it. So many of these pairs are remembered. */

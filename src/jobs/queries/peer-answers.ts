@@ -1,7 +1,7 @@
-import { messageOf } from '../../base/errors.ts';
-import { isJobId, type NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { TokenBucket } from '../../base/token-bucket.ts';
+import { messageOf } from '../../util/errors.ts';
+import { isJobId, type NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { TokenBucket } from '../../util/token-bucket.ts';
 import type {
   DrainQuestion,
   JobAnswer,
@@ -9,9 +9,9 @@ import type {
   QueryMessage,
   ReadQuestion,
   SteerQuestion,
-} from '../../wire/job-query.ts';
-import type { StreamMux } from '../../wire/stream-mux.ts';
-import { nowMs } from '../runtime/core-loop.ts';
+} from '../../protocol/job-query.ts';
+import type { StreamMux } from '../../protocol/stream-mux.ts';
+import { nowMs } from '../../platform/core-loop.ts';
 import { OutputSink } from './output-sink.ts';
 import { errorAnswer, type OwnJobs } from './own-jobs.ts';
 

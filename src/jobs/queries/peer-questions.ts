@@ -1,6 +1,7 @@
-import type { NodeId } from '../../base/ids.ts';
-import { Pending } from '../../host/pending.ts';
-import type { JobAnswer, JobQuestion, QueryMessage } from '../../wire/job-query.ts';
+import { type ErrorCode, MeshError } from '../../util/errors.ts';
+import type { NodeId } from '../../util/ids.ts';
+import { Pending } from '../../platform/pending-requests.ts';
+import type { JobAnswer, JobQuestion, QueryMessage } from '../../protocol/job-query.ts';
 
 /** Unanswered questions of this node to all members together. */
 const OPEN_MAX = 1024;
@@ -106,4 +107,24 @@ export class JobQuestions {
     clearTimeout(this.#awaitedLinks.get(node));
     this.#awaitedLinks.delete(node);
   }
+}
+
+/** Error codes that a member's answer may carry. Any other comes from a newer version and becomes `refused`. */
+const ANSWER_CODES: readonly string[] = [
+  'bad_argument',
+  'not_permitted',
+  'protocol_mismatch',
+  'job_unknown',
+  'job_expired',
+  'job_finished',
+  'job_unreachable',
+  'offset_out_of_range',
+  'limit',
+  'io',
+  'internal',
+] satisfies readonly ErrorCode[];
+
+export function errorOf(answer: Extract<JobAnswer, { kind: 'error' }>): MeshError {
+  const code = ANSWER_CODES.includes(answer.code) ? (answer.code as ErrorCode) : 'refused';
+  return new MeshError(code, answer.message);
 }

@@ -1,5 +1,5 @@
-import type { ListedJob } from '../../wire/api.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
+import type { ListedJob } from '../../protocol/control-socket.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
 
 const WAITS_FOR_MAX = 16;
 

@@ -1,15 +1,15 @@
-import { MeshError } from '../../base/errors.ts';
-import type { JobId, NodeId } from '../../base/ids.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { pause } from '../../host/pause.ts';
-import type { ApiParams } from '../../wire/api.ts';
-import type { JobAnswer } from '../../wire/job-query.ts';
-import { type Steered, type Steering, STEERING_PROTOCOL } from '../../wire/steering.ts';
-import { errorOf, type JobDirectory } from './directory.ts';
-import { endOf } from './lists.ts';
+import { MeshError } from '../../util/errors.ts';
+import type { JobId, NodeId } from '../../util/ids.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { pause } from '../../platform/pause.ts';
+import type { ApiParams } from '../../protocol/control-socket.ts';
+import type { JobAnswer } from '../../protocol/job-query.ts';
+import { type Steered, type Steering, STEERING_PROTOCOL } from '../../protocol/steering.ts';
+import type { JobDirectory } from './job-directory.ts';
+import { errorOf, type JobQuestions } from './peer-questions.ts';
+import { endOf } from './merge-lists.ts';
 import { errorAnswer } from './own-jobs.ts';
 import type { OwnSteering } from './own-steering.ts';
-import type { JobQuestions } from './questions.ts';
 
 const ANSWER_MS_MAX = 10_000;
 const TRY_AGAIN_MS = 200;

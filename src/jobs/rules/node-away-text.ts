@@ -1,6 +1,6 @@
-import { ownCommand } from '../../base/own-command.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
-import type { Away, JobRecord } from '../../wire/job-record.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { MS_PER_SECOND } from '../../util/units.ts';
+import type { Away, JobRecord } from '../../protocol/job-record.ts';
 
 export const DAEMON_DOWN = 'the daemon of this node went down: what had been started of the command was ended';
 

@@ -1,7 +1,7 @@
-import { ownCommand } from '../../base/own-command.ts';
-import type { RunObject } from '../../wire/api.ts';
-import type { Changes } from '../../wire/changes.ts';
-import type { JobRecord } from '../../wire/job-record.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import type { RunObject } from '../../protocol/control-socket.ts';
+import type { Changes } from '../../protocol/changes.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
 
 /** Not imported from `wire/changes.ts`: the command line would load zod with it. */
 const NO_CHANGES: Changes = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };

@@ -1,14 +1,14 @@
-import { messageOf } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { TokenBucket } from '../../base/token-bucket.ts';
-import { fileFault } from '../../host/file-fault.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { TokenBucket } from '../../util/token-bucket.ts';
+import { fileFault } from '../../platform/file-fault.ts';
 import { chainedLine, checkAudit, hashOf } from './audit-chain.ts';
 import { type Gap, gapEntry } from './audit-gap.ts';
 import { requireFile } from './audit-segments.ts';
-import { BoundedFile } from './bounded-file.ts';
+import { BoundedFile } from '../../platform/storage/rotating-file.ts';
 
 const COMMAND_CHARS_MAX = 4000;
 

@@ -1,10 +1,10 @@
 import { closeSync, constants, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { MeshError } from '../../base/errors.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { KIB, MIB } from '../../base/units.ts';
-import { fileFault } from '../../host/file-fault.ts';
-import { ifThere } from '../../host/if-there.ts';
+import { MeshError } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { KIB, MIB } from '../../util/units.ts';
+import { fileFault } from '../../platform/file-fault.ts';
+import { ifThere } from '../../platform/if-there.ts';
 
 const NEWLINE = 0x0a;
 const READ_BYTES = 64 * KIB;

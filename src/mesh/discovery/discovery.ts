@@ -1,11 +1,11 @@
 import { Worker } from 'node:worker_threads';
 import type { Readable } from 'node:stream';
-import { assert, unreachable } from '../../base/assert.ts';
-import { messageOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
-import type { Announcement, Discovery, DiscoveryHandlers, DiscoveryState } from '../../ports/discovery.ts';
-import { fromThreadSchema, MESSAGE_CHARS_MAX, type ThreadSettings, type ToThread } from './protocol.ts';
+import { assert, unreachable } from '../../util/assert.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import { MS_PER_SECOND } from '../../util/units.ts';
+import type { Announcement, Discovery, DiscoveryHandlers, DiscoveryState } from './discovery-interface.ts';
+import { fromThreadSchema, MESSAGE_CHARS_MAX, type ThreadSettings, type ToThread } from './worker-messages.ts';
 
 export interface DiscoveryTiming {
   readonly pingMs: number;

@@ -1,8 +1,8 @@
 import { isIP } from 'node:net';
-import { isNodeId, isNodeName } from '../../base/ids.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { TokenBucket } from '../../base/token-bucket.ts';
-import type { PeerHint } from '../../ports/discovery.ts';
+import { isNodeId, isNodeName } from '../../util/ids.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { TokenBucket } from '../../util/token-bucket.ts';
+import type { PeerHint } from './discovery-interface.ts';
 
 /** Number of announcements remembered. The one not heard for the longest time is dropped first. */
 export const KNOWN_MAX = 256;

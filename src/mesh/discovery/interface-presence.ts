@@ -2,13 +2,13 @@ import { createSocket, type RemoteInfo, type Socket } from 'node:dgram';
 import { EventEmitter } from 'node:events';
 import { isIPv6 } from 'node:net';
 import { Bonjour, type Browser, type Service } from 'bonjour-service';
-import { assert } from '../../base/assert.ts';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
+import { assert } from '../../util/assert.ts';
+import { messageOf, systemCodeOf } from '../../util/errors.ts';
+import { MS_PER_SECOND } from '../../util/units.ts';
 import type { DatagramGate } from './datagram-gate.ts';
 import type { Sighting } from './hint-filter.ts';
 import type { LinkInterface } from './interfaces.ts';
-import type { ThreadSettings } from './protocol.ts';
+import type { ThreadSettings } from './worker-messages.ts';
 import type { QuerySchedule } from './query-schedule.ts';
 
 const SERVICE = { type: 'meshwork', protocol: 'tcp' } as const;

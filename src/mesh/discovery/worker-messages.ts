@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { isNodeName } from '../../base/ids.ts';
+import { isNodeName } from '../../util/ids.ts';
 
 /** Messages between the daemon and its mDNS thread, which are checked, since that thread reads the network. */
 export const MESSAGE_CHARS_MAX = 500;

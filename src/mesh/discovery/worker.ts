@@ -1,13 +1,13 @@
 /** Entry point of the mDNS thread. It keeps errors of the library and floods of forged names away from the daemon. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { assert, unreachable } from '../../base/assert.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
+import { assert, unreachable } from '../../util/assert.ts';
+import { MS_PER_SECOND } from '../../util/units.ts';
 import { DatagramGate } from './datagram-gate.ts';
 import { HintFilter, type Sighting } from './hint-filter.ts';
 import { InterfacePresence } from './interface-presence.ts';
 import { isLoopback, listInterfaces, type LinkInterface } from './interfaces.ts';
 import { QuerySchedule } from './query-schedule.ts';
-import { MESSAGE_CHARS_MAX, type FromThread, type ThreadSettings, type ToThread } from './protocol.ts';
+import { MESSAGE_CHARS_MAX, type FromThread, type ThreadSettings, type ToThread } from './worker-messages.ts';
 
 /** Time between two checks of the interfaces and due queries. It is random, so that nodes don't ask all at once. */
 const ROUND_MS_MIN = 10 * MS_PER_SECOND;

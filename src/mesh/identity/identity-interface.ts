@@ -1,4 +1,4 @@
-import type { NodeId } from '../base/ids.ts';
+import type { NodeId } from '../../util/ids.ts';
 
 /** This node's key. The private half never leaves the adapter that made it. */
 export interface Identity {

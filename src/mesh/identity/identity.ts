@@ -20,11 +20,11 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { MeshError, messageOf, systemCodeOf } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import { fileFault } from '../../host/file-fault.ts';
-import { syncFolder } from '../../host/replace-file.ts';
-import type { Identity } from '../../ports/identity.ts';
+import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
+import type { NodeId } from '../../util/ids.ts';
+import { fileFault } from '../../platform/file-fault.ts';
+import { syncFolder } from '../../platform/replace-file.ts';
+import type { Identity } from './identity-interface.ts';
 import { nodeIdOf } from './signatures.ts';
 
 const IDENTITY_DIR_MODE = 0o700;

@@ -1,8 +1,8 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
-import { base32, isInviteId, type InviteId, type NodeId } from '../../base/ids.ts';
-import { assert } from '../../base/assert.ts';
-import { PAIR_EXPORTER_BYTES } from '../../wire/hello.ts';
-import { INVITE_ID_BYTES, INVITE_SECRET_BYTES } from '../../wire/pair.ts';
+import { base32, isInviteId, type InviteId, type NodeId } from '../../util/ids.ts';
+import { assert } from '../../util/assert.ts';
+import { PAIR_EXPORTER_BYTES } from '../../protocol/hello.ts';
+import { INVITE_ID_BYTES, INVITE_SECRET_BYTES } from '../../protocol/pairing.ts';
 
 /** A proof is valid only for this TLS session, these two nodes and this invitation. */
 export interface PairProofInput {

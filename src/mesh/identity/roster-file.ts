@@ -1,10 +1,10 @@
 import { readFileSync, statSync } from 'node:fs';
 import { z } from 'zod';
-import { MeshError, messageOf, systemCodeOf } from '../../base/errors.ts';
-import type { MeshId } from '../../base/ids.ts';
-import { MIB } from '../../base/units.ts';
-import { replaceFile } from '../../host/replace-file.ts';
-import { meshIdSchema, statementSchema, STATEMENTS_MAX, type Statement } from '../../wire/trust.ts';
+import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
+import type { MeshId } from '../../util/ids.ts';
+import { MIB } from '../../util/units.ts';
+import { replaceFile } from '../../platform/replace-file.ts';
+import { meshIdSchema, statementSchema, STATEMENTS_MAX, type Statement } from '../../protocol/trust.ts';
 import { type Genuine, verifySet } from './signatures.ts';
 
 /** The largest set of statements takes about 5 MiB. */

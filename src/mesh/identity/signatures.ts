@@ -1,7 +1,7 @@
 import { createHash, createPublicKey, verify, type KeyObject } from 'node:crypto';
-import { assert } from '../../base/assert.ts';
-import { base32, isMeshId, type MeshId, type NodeId } from '../../base/ids.ts';
-import type { Identity } from '../../ports/identity.ts';
+import { assert } from '../../util/assert.ts';
+import { base32, isMeshId, type MeshId, type NodeId } from '../../util/ids.ts';
+import type { Identity } from './identity-interface.ts';
 import {
   hashedText,
   ROLES,
@@ -12,7 +12,7 @@ import {
   type StatementHash,
   type UnsignedGrant,
   type UnsignedRevoke,
-} from '../../wire/trust.ts';
+} from '../../protocol/trust.ts';
 
 const SIGNATURE_BYTES = 64;
 /** RFC 8410 §4: `SEQUENCE { SEQUENCE { OID 1.3.101.112 } BIT STRING (33) }`, followed by the 32 bytes of the key. */

@@ -1,7 +1,7 @@
-import { editDistance } from '../../base/edit-distance.ts';
-import type { ErrorCode } from '../../base/errors.ts';
-import { NODE_ID_PREFIX_CHARS_MIN, type NodeId } from '../../base/ids.ts';
-import { err, ok, type Result } from '../../base/result.ts';
+import { editDistance } from '../../util/edit-distance.ts';
+import type { ErrorCode } from '../../util/errors.ts';
+import { NODE_ID_PREFIX_CHARS_MIN, type NodeId } from '../../util/ids.ts';
+import { err, ok, type Result } from '../../util/result.ts';
 
 interface Named {
   readonly id: NodeId;

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/ids.ts';
-import { TokenBucket } from '../../base/token-bucket.ts';
+import type { NodeId } from '../../util/ids.ts';
+import { TokenBucket } from '../../util/token-bucket.ts';
 import { addressGroup } from './address-text.ts';
 
 /** Limits for the connections of one address that have not shown a trusted key: open ones, and failures per second. */

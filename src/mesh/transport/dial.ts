@@ -1,12 +1,12 @@
 import type { IncomingMessage } from 'node:http';
 import { connect, type TLSSocket } from 'node:tls';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { pause } from '../../host/pause.ts';
-import type { Address, DialFailure } from '../../ports/links.ts';
-import { type HelloFault, type HelloRefusal, REVOKED_TEXT } from '../../wire/hello.ts';
-import { mismatchText, type ProtocolRange } from '../../wire/version.ts';
+import { messageOf, systemCodeOf } from '../../util/errors.ts';
+import type { NodeId } from '../../util/ids.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { pause } from '../../platform/pause.ts';
+import type { Address, DialFailure } from './link-interface.ts';
+import { type HelloFault, type HelloRefusal, REVOKED_TEXT } from '../../protocol/hello.ts';
+import { mismatchText, type ProtocolRange } from '../../protocol/version.ts';
 import { formatAddress, normaliseHost } from './address-text.ts';
 import { openSshPipe } from './ssh-pipe.ts';
 import { HANDSHAKE_MS, type LocalPeer, type PeerKey, peerKeyOf, tlsOptionsOf } from './tls-peer.ts';
@@ -37,10 +37,10 @@ export interface SecureConnection {
 }
 
 /** Checks the other node's key before any application data is sent to it. Null accepts the key. */
-export type JudgeKey = (key: PeerKey) => DialFailure | null;
+export type ClassifierKey = (key: PeerKey) => DialFailure | null;
 
 /** The rule for links: the key must be trusted, not our own, and the expected one if there is one. */
-export function judgeForLink({ local, at }: Dial, expectedPeer: NodeId | null): JudgeKey {
+export function judgeForLink({ local, at }: Dial, expectedPeer: NodeId | null): ClassifierKey {
   return (key) => {
     if (expectedPeer !== null && key.peer !== expectedPeer) return wrongKey(expectedPeer, key.peer, at);
     if (key.peer === local.nodeId) return { kind: 'other', message: `${at} is this node itself` };
@@ -51,7 +51,7 @@ export function judgeForLink({ local, at }: Dial, expectedPeer: NodeId | null): 
 }
 
 /** The rule for pairings and for a link's second socket: exactly this key. */
-export function judgeForKey({ at }: Dial, expected: NodeId): JudgeKey {
+export function judgeForKey({ at }: Dial, expected: NodeId): ClassifierKey {
   return (key) => (key.peer === expected ? null : wrongKey(expected, key.peer, at));
 }
 
@@ -69,7 +69,7 @@ const SSH_HANDSHAKE_MS = 15_000;
 export async function connectSecure(
   dial: Dial,
   knock: string,
-  judge: JudgeKey,
+  judge: ClassifierKey,
 ): Promise<Result<SecureConnection, DialFailure>> {
   for (;;) {
     const outcome = await tryConnect(dial, knock, judge);
@@ -86,7 +86,7 @@ export async function connectSecure(
 async function tryConnect(
   dial: Dial,
   knock: string,
-  judge: JudgeKey,
+  judge: ClassifierKey,
 ): Promise<Result<SecureConnection, DialFailure> | 'cut'> {
   const { local, host, port, at } = dial;
   const handshakeMs = dial.ssh === true ? SSH_HANDSHAKE_MS : HANDSHAKE_MS;

@@ -1,11 +1,11 @@
 import type { WebSocket } from 'ws';
-import type { NodeId } from '../../base/ids.ts';
-import type { ListenOptions, PeerRefusal } from '../../ports/links.ts';
-import { type Hello, type HelloFault, type HelloRefusal, readHello } from '../../wire/hello.ts';
-import { commonProtocol, PROTOCOLS, protocolsText, type ProtocolRange } from '../../wire/version.ts';
+import type { NodeId } from '../../util/ids.ts';
+import type { ListenOptions, PeerRefusal } from './link-interface.ts';
+import { type Hello, type HelloFault, type HelloRefusal, readHello } from '../../protocol/hello.ts';
+import { commonProtocol, PROTOCOLS, protocolsText, type ProtocolRange } from '../../protocol/version.ts';
 import type { InboundConnection } from './inbound-connection.ts';
 import type { PeerBounds } from './admission-gate.ts';
-import { type LinkBooks, PeerSocketLink } from './peer-socket-link.ts';
+import { type LinkState, PeerSocketLink } from './peer-socket-link.ts';
 import type { RefusalLog } from './refusal-log.ts';
 import { helloOf, type LocalPeer, type PeerKey } from './tls-peer.ts';
 import {
@@ -22,7 +22,7 @@ const LINK_UP_MS = 5_000;
 
 export interface HalfLinksOptions extends Pick<ListenOptions, 'onLink' | 'onRefused'> {
   readonly local: LocalPeer;
-  readonly books: LinkBooks;
+  readonly books: LinkState;
   readonly bounds: PeerBounds;
   readonly refusals: RefusalLog;
 }

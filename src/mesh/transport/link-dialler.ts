@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { type RawData, WebSocket } from 'ws';
-import { base32 } from '../../base/ids.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import type { DialFailure, PeerLink } from '../../ports/links.ts';
+import { base32 } from '../../util/ids.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import type { DialFailure, PeerLink } from './link-interface.ts';
 import {
   BULK_SUBPROTOCOL,
   CONTROL_SUBPROTOCOL,
@@ -11,7 +11,7 @@ import {
   LINK_PATH,
   type PAIR_SUBPROTOCOL,
   readHelloAnswer,
-} from '../../wire/hello.ts';
+} from '../../protocol/hello.ts';
 import {
   commonProtocol,
   PROTOCOLS,
@@ -19,7 +19,7 @@ import {
   protocolsOf,
   protocolsText,
   type ProtocolRange,
-} from '../../wire/version.ts';
+} from '../../protocol/version.ts';
 import {
   connectSecure,
   type Dial,
@@ -29,13 +29,13 @@ import {
   failureOfStatus,
   judgeForKey,
   judgeForLink,
-  type JudgeKey,
+  type ClassifierKey,
   onDue,
   remoteOf,
   type SecureConnection,
 } from './dial.ts';
 import { knockOf } from './knock.ts';
-import { type LinkBooks, PeerSocketLink } from './peer-socket-link.ts';
+import { type LinkState, PeerSocketLink } from './peer-socket-link.ts';
 import { helloOf } from './tls-peer.ts';
 import { bytesOf, CLOSE_HELLO_REFUSED, CLOSE_TOO_LATE, closeSocket, closeText, SOCKET_OPTIONS } from './web-socket.ts';
 
@@ -45,10 +45,10 @@ type Connecting = Promise<Result<SecureConnection, DialFailure>>;
 export async function dialLink(
   dial: Dial,
   expectedPeer: PeerLink['peer'] | null,
-  books: LinkBooks,
+  books: LinkState,
 ): Promise<Result<PeerLink, DialFailure>> {
   const knock = knockOf(dial.local.hello().mesh);
-  const connect = (judge: JudgeKey): Connecting => connectSecure(dial, knock, judge);
+  const connect = (judge: ClassifierKey): Connecting => connectSecure(dial, knock, judge);
   const judge = judgeForLink(dial, expectedPeer);
   if (dial.ssh !== true) {
     const first = await connect(judge);
@@ -71,7 +71,7 @@ export async function dialLink(
 /** Makes the link over a first connection, and calls `connectSecond` once the peer has answered the hello. */
 async function linkOver(
   dial: Dial,
-  books: LinkBooks,
+  books: LinkState,
   first: SecureConnection,
   connectSecond: (peer: PeerLink['peer']) => Connecting,
 ): Promise<Result<PeerLink, DialFailure>> {
@@ -157,7 +157,7 @@ async function exchangeHello(
   { socket: control, protocol }: OpenedSocket,
   connection: SecureConnection,
   linkId: string,
-  books: LinkBooks,
+  books: LinkState,
 ): Promise<Result<PeerSocketLink, DialFailure>> {
   const { local, at } = dial;
   const { mesh } = local.hello();

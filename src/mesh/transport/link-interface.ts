@@ -1,7 +1,7 @@
-import type { MeshId, NodeId } from '../base/ids.ts';
-import type { Result } from '../base/result.ts';
-import type { DialAddress } from '../core/membership/dialling.ts';
-import type { ProtocolRange } from '../wire/version.ts';
+import type { MeshId, NodeId } from '../../util/ids.ts';
+import type { Result } from '../../util/result.ts';
+import type { DialAddress } from '../../protocol/membership.ts';
+import type { ProtocolRange } from '../../protocol/version.ts';
 
 /** An authenticated link to a peer: a control socket and a bulk socket, both after their hello. */
 export interface PeerLink {
@@ -99,7 +99,7 @@ export interface Listening {
   close(): Promise<void>;
 }
 
-/** The part of an AbortSignal that a transport needs. `src/ports` has no types of Node.js. */
+/** The part of an AbortSignal that a transport needs. */
 export interface CancelSignal {
   readonly aborted: boolean;
   addEventListener(type: 'abort', listener: () => void, options?: { readonly once?: boolean }): void;

@@ -3,11 +3,11 @@ import { type AddressInfo, createServer as createNetServer, type Socket } from '
 import type { Duplex } from 'node:stream';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { MeshError, messageOf, systemCodeOf } from '../../base/errors.ts';
-import type { LogFields } from '../../base/log.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { KIB } from '../../base/units.ts';
-import type { Listening, ListenOptions } from '../../ports/links.ts';
+import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
+import type { LogFields } from '../../util/log.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { KIB } from '../../util/units.ts';
+import type { Listening, ListenOptions } from './link-interface.ts';
 import {
   BULK_SUBPROTOCOL,
   CONTROL_SUBPROTOCOL,
@@ -17,8 +17,8 @@ import {
   PAIR_REQUEST_BYTES_MAX,
   PAIR_SUBPROTOCOL,
   REVOKED_TEXT,
-} from '../../wire/hello.ts';
-import { commonProtocol, PROTOCOLS, PROTOCOLS_HEADER, protocolsOf, protocolsText } from '../../wire/version.ts';
+} from '../../protocol/hello.ts';
+import { commonProtocol, PROTOCOLS, PROTOCOLS_HEADER, protocolsOf, protocolsText } from '../../protocol/version.ts';
 import { formatAddress } from './address-text.ts';
 import type { AdmissionGate, Ticket } from './admission-gate.ts';
 import { HalfLinks, type HalfLinksOptions } from './half-links.ts';

@@ -1,9 +1,9 @@
 import type { WebSocket } from 'ws';
-import { assert } from '../../base/assert.ts';
-import { messageOf } from '../../base/errors.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import type { DialFailure, PairContext, PairOptions } from '../../ports/links.ts';
-import { PAIR_REQUEST_BYTES_MAX, PAIR_SUBPROTOCOL } from '../../wire/hello.ts';
+import { assert } from '../../util/assert.ts';
+import { messageOf } from '../../util/errors.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import type { DialFailure, PairContext, PairOptions } from './link-interface.ts';
+import { PAIR_REQUEST_BYTES_MAX, PAIR_SUBPROTOCOL } from '../../protocol/hello.ts';
 import { connectSecure, type Dial, judgeForKey, onDue, remoteOf } from './dial.ts';
 import { openSocket } from './link-dialler.ts';
 import { exporterOf, HANDSHAKE_MS } from './tls-peer.ts';

@@ -1,9 +1,9 @@
 import type { RawData, WebSocket } from 'ws';
-import { assert } from '../../base/assert.ts';
-import { MIB } from '../../base/units.ts';
-import { every } from '../../host/every.ts';
-import type { PeerLink, PeerLinkHandlers } from '../../ports/links.ts';
-import type { Hello } from '../../wire/hello.ts';
+import { assert } from '../../util/assert.ts';
+import { MIB } from '../../util/units.ts';
+import { every } from '../../platform/intervals.ts';
+import type { PeerLink, PeerLinkHandlers } from './link-interface.ts';
+import type { Hello } from '../../protocol/hello.ts';
 import type { PeerKey } from './tls-peer.ts';
 import {
   bytesOf,
@@ -30,7 +30,7 @@ export interface KeepaliveTimes {
 }
 
 /** Shared by all links of a transport. */
-export interface LinkBooks {
+export interface LinkState {
   readonly keepalive: KeepaliveTimes;
   readonly links: Set<PeerSocketLink>;
 }
@@ -40,7 +40,7 @@ export interface LinkFacts {
   readonly hello: Hello;
   readonly dialledByUs: boolean;
   readonly remoteAddress: string;
-  readonly books: LinkBooks;
+  readonly books: LinkState;
   /** Called before the attached handlers. */
   readonly onClosed?: () => void;
 }

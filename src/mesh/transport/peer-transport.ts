@@ -1,8 +1,8 @@
-import type { NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { err, type Result } from '../../base/result.ts';
-import { formatSshUrl } from '../../host/ssh.ts';
+import type { NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { err, type Result } from '../../util/result.ts';
+import { formatSshUrl } from '../../platform/ssh.ts';
 import type {
   Address,
   CancelSignal,
@@ -13,15 +13,15 @@ import type {
   PairOptions,
   PeerLink,
   PeerTransport,
-} from '../../ports/links.ts';
+} from './link-interface.ts';
 import { AdmissionGate, PeerBounds } from './admission-gate.ts';
-import { LINK_PING_MS, LINK_SILENCE_MS } from '../../core/timings.ts';
+import { LINK_PING_MS, LINK_SILENCE_MS } from '../../protocol/timings.ts';
 import { formatAddress } from './address-text.ts';
 import type { Dial } from './dial.ts';
 import { dialLink } from './link-dialler.ts';
 import { LinkListener } from './link-listener.ts';
 import { PAIR_MS, pairWith } from './pairing.ts';
-import type { KeepaliveTimes, LinkBooks } from './peer-socket-link.ts';
+import type { KeepaliveTimes, LinkState } from './peer-socket-link.ts';
 import { RefusalLog } from './refusal-log.ts';
 import type { LocalPeer } from './tls-peer.ts';
 
@@ -39,7 +39,7 @@ const REFUSED_LOGINS_MAX = 256;
 /** Connects nodes by links over WebSockets in mutual TLS 1.3. The daemon has one transport for all peers. */
 export class WebSocketTransport implements PeerTransport {
   readonly #local: PeerTransportOptions;
-  readonly #books: LinkBooks;
+  readonly #books: LinkState;
   readonly #refusals: RefusalLog;
   readonly #gate = new AdmissionGate();
   readonly #bounds = new PeerBounds();

@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process';
 import { Duplex } from 'node:stream';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import { escapeControls } from '../../base/escape.ts';
-import { destinationWords, keyWords, REMOTE_LINK, sshFaultOf, SSH_FAILED, UNATTENDED } from '../../host/ssh.ts';
-import type { Address, DialFailure } from '../../ports/links.ts';
+import { messageOf, systemCodeOf } from '../../util/errors.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { destinationWords, keyWords, REMOTE_LINK, sshFaultOf, SSH_FAILED, UNATTENDED } from '../../platform/ssh.ts';
+import type { Address, DialFailure } from './link-interface.ts';
 import { LINGER_MS } from './web-socket.ts';
 
 const SAID_CHARS_MAX = 1000;

@@ -1,8 +1,8 @@
 import { constants, type KeyObject } from 'node:crypto';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
-import type { NodeId } from '../../base/ids.ts';
-import type { HelloFacts, Trust } from '../../ports/links.ts';
-import { type Hello, PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../wire/hello.ts';
+import type { NodeId } from '../../util/ids.ts';
+import type { HelloFacts, Trust } from './link-interface.ts';
+import { type Hello, PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../protocol/hello.ts';
 
 /** Time from TCP accept to the finished upgrade; when dialling, from TCP connect to the end of TLS. */
 export const HANDSHAKE_MS = 5_000;

@@ -1,5 +1,5 @@
 import type { RawData, WebSocket } from 'ws';
-import { MIB } from '../../base/units.ts';
+import { MIB } from '../../util/units.ts';
 
 export const MESSAGE_BYTES_MAX = MIB;
 const FRAGMENTS_MAX = 64;

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { ifThere, UNREADABLE } from '../../host/if-there.ts';
+import { ifThere, UNREADABLE } from '../if-there.ts';
 
 /** Limits that control groups set for this process (containers, systemd slices). `node:os` does not know them. */
 export interface CgroupLimits {

@@ -1,11 +1,11 @@
 import { isAbsolute, join, relative } from 'node:path';
-import { MeshError, systemCodeOf } from '../../base/errors.ts';
-import { UNREADABLE, whenThere } from '../../host/if-there.ts';
-import type { Directories } from '../../ports/system.ts';
-import type { CwdEvidence } from '../../wire/job-spec.ts';
+import { MeshError, systemCodeOf } from '../../util/errors.ts';
+import { UNREADABLE, whenThere } from '../if-there.ts';
+import type { Directories } from './machine-interface.ts';
+import type { CwdEvidence } from '../../protocol/job-spec.ts';
 import { createGitCheckouts, type GitCheckout, type GitCheckouts } from './git-checkout.ts';
-import { userFiles } from '../../host/user-files.ts';
-import { system } from '../../host/system/system.ts';
+import { userFiles } from '../user-files.ts';
+import { system } from '../system/this-system.ts';
 
 export interface DirectoriesOptions {
   readonly home: string;

@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { userInfo } from 'node:os';
-import { MeshError, systemCodeOf } from '../../base/errors.ts';
-import { outputOf } from '../../host/run-program.ts';
-import { system } from '../../host/system/system.ts';
-import { findExecutable } from './tool-scan.ts';
+import { MeshError, systemCodeOf } from '../../util/errors.ts';
+import { outputOf } from '../run-program.ts';
+import { system } from '../system/this-system.ts';
+import { findExecutable } from './path-scan.ts';
 
 export interface ExecUser {
   readonly name: string;

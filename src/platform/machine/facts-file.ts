@@ -1,9 +1,9 @@
 import { readFileSync, statSync } from 'node:fs';
 import { z } from 'zod';
-import { MeshError, messageOf, systemCodeOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import type { DetectedFacts, MeasuredLoad } from '../../ports/system.ts';
-import { factsSchema, loadSchema } from '../../wire/facts.ts';
+import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import type { DetectedFacts, MeasuredLoad } from './machine-interface.ts';
+import { factsSchema, loadSchema } from '../../protocol/facts.ts';
 
 /** Content of MESHWORK_FACTS_FILE. `tools` replaces all detected tools, so that one of them can be missing. */
 const overridesSchema = z

@@ -1,8 +1,8 @@
 import { dirname, join, relative } from 'node:path';
-import { UNSEEN, whenThere } from '../../host/if-there.ts';
-import { type ProgramEnd, runProgram } from '../../host/run-program.ts';
-import { userFiles } from '../../host/user-files.ts';
-import { findExecutable } from './tool-scan.ts';
+import { UNSEEN, whenThere } from '../if-there.ts';
+import { type ProgramEnd, runProgram } from '../run-program.ts';
+import { userFiles } from '../user-files.ts';
+import { findExecutable } from './path-scan.ts';
 
 /** A directory's place in a git work tree, and whether its files are those of a commit, apart from ignored ones. */
 export interface GitCheckout {

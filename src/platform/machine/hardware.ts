@@ -1,10 +1,10 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { UNREADABLE, whenThere } from '../../host/if-there.ts';
-import { outputOf } from '../../host/run-program.ts';
-import { system } from '../../host/system/system.ts';
-import { GPUS_MAX } from '../../wire/facts.ts';
+import { UNREADABLE, whenThere } from '../if-there.ts';
+import { outputOf } from '../run-program.ts';
+import { system } from '../system/this-system.ts';
+import { GPUS_MAX } from '../../protocol/facts.ts';
 
 const LOOK_TIMEOUT_MS = 3000;
 const NAME_CHARS_MAX = 128;

@@ -1,11 +1,11 @@
 import { dirname, join } from 'node:path';
-import type { JobId } from '../../base/ids.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { installedName, MANAGED_TOOLS, toolOfPlugin } from '../../base/managed-tools.ts';
-import { UNREADABLE, whenThere } from '../../host/if-there.ts';
-import { userFiles } from '../../host/user-files.ts';
-import { KNOWN_TOOLS } from './tool-list.ts';
-import { findExecutable } from './tool-scan.ts';
+import type { JobId } from '../../util/ids.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { installedName, MANAGED_TOOLS, toolOfPlugin } from '../../util/managed-tools.ts';
+import { UNREADABLE, whenThere } from '../if-there.ts';
+import { userFiles } from '../user-files.ts';
+import { KNOWN_TOOLS } from './version-questions.ts';
+import { findExecutable } from './path-scan.ts';
 
 type Environment = Readonly<Record<string, string>>;
 

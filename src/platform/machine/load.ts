@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { cpus, freemem, loadavg, totalmem } from 'node:os';
 import { join } from 'node:path';
-import { ifThere, UNREADABLE } from '../../host/if-there.ts';
-import type { MemoryReading } from '../../host/system/port.ts';
-import type { MeasuredLoad } from '../../ports/system.ts';
+import { ifThere, UNREADABLE } from '../if-there.ts';
+import type { MemoryReading } from '../system/system-interface.ts';
+import type { MeasuredLoad } from './machine-interface.ts';
 import { type CgroupLimits, findCgroupLimits } from './cgroup.ts';
 
 export interface LoadSampler {

@@ -2,12 +2,12 @@ import { randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
 import { access, stat } from 'node:fs/promises';
 import { basename } from 'node:path';
-import { UNSEEN, whenThere } from '../../host/if-there.ts';
-import { type ProgramEnd, runProgram } from '../../host/run-program.ts';
-import { system } from '../../host/system/system.ts';
-import type { LoginEnvironment } from '../../ports/system.ts';
+import { UNSEEN, whenThere } from '../if-there.ts';
+import { type ProgramEnd, runProgram } from '../run-program.ts';
+import { system } from '../system/this-system.ts';
+import type { LoginEnvironment } from './machine-interface.ts';
 import type { ExecUser } from './exec-user.ts';
-import { pathDirectories } from './tool-scan.ts';
+import { pathDirectories } from './path-scan.ts';
 
 /** Profiles may start version managers, which takes seconds on a busy machine. If they are killed, locks may remain. */
 const LOGIN_SHELL_TIMEOUT_MS = 10_000;

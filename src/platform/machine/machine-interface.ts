@@ -1,5 +1,5 @@
-import type { Facts, Load } from '../wire/facts.ts';
-import type { CwdEvidence } from '../wire/job-spec.ts';
+import type { Facts, Load } from '../../protocol/facts.ts';
+import type { CwdEvidence } from '../../protocol/job-spec.ts';
 
 export type MeasuredLoad = Omit<
   Load,

@@ -1,10 +1,10 @@
 import { constants } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
-import { isShimFolder } from '../../base/shim-folders.ts';
-import { UNREADABLE, whenThere } from '../../host/if-there.ts';
-import { userFiles } from '../../host/user-files.ts';
-import { TOOLS_MAX } from '../../wire/facts.ts';
-import { KNOWN_TOOLS } from './tool-list.ts';
+import { isShimFolder } from '../../util/shim-folders.ts';
+import { UNREADABLE, whenThere } from '../if-there.ts';
+import { userFiles } from '../user-files.ts';
+import { TOOLS_MAX } from '../../protocol/facts.ts';
+import { KNOWN_TOOLS } from './version-questions.ts';
 
 const PATH_DIRECTORIES_MAX = 64;
 const PATH_ENTRIES_MAX = 20_000;

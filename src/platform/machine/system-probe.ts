@@ -1,17 +1,17 @@
 import { existsSync } from 'node:fs';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import { UNREADABLE, whenThere } from '../../host/if-there.ts';
-import type { MemoryReading } from '../../host/system/port.ts';
-import { userFiles } from '../../host/user-files.ts';
-import { system } from '../../host/system/system.ts';
-import type { DetectedFacts, MeasuredLoad, SystemProbe } from '../../ports/system.ts';
-import { ARCH_NAMES, OS_NAMES, type ArchName, type OsName, TOOLS_MAX } from '../../wire/facts.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import { UNREADABLE, whenThere } from '../if-there.ts';
+import type { MemoryReading } from '../system/system-interface.ts';
+import { userFiles } from '../user-files.ts';
+import { system } from '../system/this-system.ts';
+import type { DetectedFacts, MeasuredLoad, SystemProbe } from './machine-interface.ts';
+import { ARCH_NAMES, OS_NAMES, type ArchName, type OsName, TOOLS_MAX } from '../../protocol/facts.ts';
 import { type FactsFile, openFactsFile, overrideFacts, overrideLoad } from './facts-file.ts';
 import { detectGpus } from './hardware.ts';
 import { createLoadSampler } from './load.ts';
-import { KNOWN_TOOLS } from './tool-list.ts';
-import { findExecutable, pathStamp, scanTools } from './tool-scan.ts';
+import { KNOWN_TOOLS } from './version-questions.ts';
+import { findExecutable, pathStamp, scanTools } from './path-scan.ts';
 import { createToolVersions, isShim, type ToolCaller } from './tool-versions.ts';
 import { InstalledVersions } from './installed-versions.ts';
 

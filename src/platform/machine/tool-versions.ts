@@ -1,12 +1,12 @@
 import { basename, dirname, join } from 'node:path';
 import { z } from 'zod';
-import { messageOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { UNSEEN, whenThere } from '../../host/if-there.ts';
-import { runProgram } from '../../host/run-program.ts';
-import { throughShell, userFiles } from '../../host/user-files.ts';
-import { QUIET_ENVIRONMENT, VERSION_QUESTIONS, type VersionQuestion } from './tool-list.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { UNSEEN, whenThere } from '../if-there.ts';
+import { runProgram } from '../run-program.ts';
+import { throughShell, userFiles } from '../user-files.ts';
+import { QUIET_ENVIRONMENT, VERSION_QUESTIONS, type VersionQuestion } from './version-questions.ts';
 
 const VERSION_TIMEOUT_MS = 3000;
 const QUESTIONS_AT_ONCE = 2;

@@ -1,9 +1,9 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
-import { messageOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import type { System } from '../../host/system/port.ts';
-import { system } from '../../host/system/system.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import type { System } from '../system/system-interface.ts';
+import { system } from '../system/this-system.ts';
 
 /** systemd refuses it for as long as nobody is logged in, for example. */
 const RETRY_MS = 600_000;

@@ -1,5 +1,5 @@
 import { realpathSync } from 'node:fs';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
+import { ifThere, UNSEEN } from '../if-there.ts';
 
 /** Package managers that remove the folder of a version at an upgrade, and keep a link to the one in use. */
 const LINKS: readonly (readonly [folder: RegExp, link: string])[] = [

@@ -1,8 +1,8 @@
 import { existsSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, join } from 'node:path';
-import type { ProgramEnd } from '../../host/run-program.ts';
-import { pause } from '../../host/pause.ts';
+import type { ProgramEnd } from '../run-program.ts';
+import { pause } from '../pause.ts';
 import { launchdPlist } from './launchd-plist.ts';
 import {
   outputOnSuccess,

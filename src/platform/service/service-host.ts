@@ -1,5 +1,5 @@
-import { MeshError } from '../../base/errors.ts';
-import { type ProgramEnd, runProgram } from '../../host/run-program.ts';
+import { MeshError } from '../../util/errors.ts';
+import { type ProgramEnd, runProgram } from '../run-program.ts';
 
 /** Whose service manager starts the daemon: the account's own, or that of the whole machine, as root. */
 export type ServiceScope = 'user' | 'system';

@@ -1,7 +1,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import type { ProgramEnd } from '../../host/run-program.ts';
+import type { ProgramEnd } from '../run-program.ts';
 import {
   outputOnSuccess,
   askManager,

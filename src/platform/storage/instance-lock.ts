@@ -1,7 +1,7 @@
 import { linkSync, readFileSync, renameSync, unlinkSync, writeFileSync } from 'node:fs';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import { ifThere } from '../../host/if-there.ts';
-import { system } from '../../host/system/system.ts';
+import { messageOf, systemCodeOf } from '../../util/errors.ts';
+import { ifThere } from '../if-there.ts';
+import { system } from '../system/this-system.ts';
 
 const ATTEMPTS_MAX = 10;
 

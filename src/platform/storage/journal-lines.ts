@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import type { JournalDamage } from '../../ports/journal.ts';
+import type { JournalDamage } from './journal-interface.ts';
 
 /** A record is a line `crc32 of the JSON (8 hex digits) SPACE json NEWLINE`. So damage affects only single lines. */
 const HEADER_BYTES = 9;

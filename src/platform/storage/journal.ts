@@ -14,12 +14,12 @@ import {
 } from 'node:fs';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
-import { assert } from '../../base/assert.ts';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import { MIB } from '../../base/units.ts';
-import { fileFault } from '../../host/file-fault.ts';
-import { syncFolder } from '../../host/replace-file.ts';
-import type { Journal, JournalDamage, OpenedJournal } from '../../ports/journal.ts';
+import { assert } from '../../util/assert.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import { MIB } from '../../util/units.ts';
+import { fileFault } from '../file-fault.ts';
+import { syncFolder } from '../replace-file.ts';
+import type { Journal, JournalDamage, OpenedJournal } from './journal-interface.ts';
 import { decodeJournal, encodeEntry } from './journal-lines.ts';
 
 /** Last resort: the owner of a journal rewrites it long before. */

@@ -1,8 +1,8 @@
 import type { z } from 'zod';
-import { openJournal } from '../../adapters/journal/journal.ts';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import type { Journal, OpenedJournal } from '../../ports/journal.ts';
+import { openJournal } from './journal.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import type { Journal, OpenedJournal } from './journal-interface.ts';
 
 const REWRITE_GROWTH = 2;
 const DAMAGE_LOGGED_MAX = 20;

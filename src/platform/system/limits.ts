@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
-import { type Limits, LIMITS, limitsToCarry, UNLIMITED } from '../../base/limits.ts';
+import { type Limits, LIMITS, limitsToCarry, UNLIMITED } from '../../util/ulimits.ts';
 import { ifThere, UNSEEN } from '../if-there.ts';
-import { system } from './system.ts';
+import { system } from './this-system.ts';
 
 const amountOf = (told: unknown): number => (Number.isSafeInteger(Number(told)) ? Number(told) : UNLIMITED);
 

@@ -1,8 +1,8 @@
 import { promises, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { KIB } from '../../base/units.ts';
+import { KIB } from '../../util/units.ts';
 import { ifThere, UNREADABLE, UNSEEN, whenThere } from '../if-there.ts';
-import type { FileToAsk, Listener, ProcessRow, ProcessTable, System } from './port.ts';
+import type { FileToAsk, Listener, ProcessRow, ProcessTable, System } from './system-interface.ts';
 
 const DIGITS = /^[0-9]+$/;
 /** No Linux has fewer, unless somebody lowered pid_max. */

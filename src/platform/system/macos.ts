@@ -1,11 +1,11 @@
 import { execFile, spawnSync } from 'node:child_process';
 import { statfsSync } from 'node:fs';
 import { totalmem } from 'node:os';
-import { MeshError } from '../../base/errors.ts';
-import { KIB, MIB } from '../../base/units.ts';
+import { MeshError } from '../../util/errors.ts';
+import { KIB, MIB } from '../../util/units.ts';
 import { pause } from '../pause.ts';
 import { isIdInUse } from '../signals.ts';
-import type { FileToAsk, Listener, MemoryReading, ProcessRow, ProcessTable, System } from './port.ts';
+import type { FileToAsk, Listener, MemoryReading, ProcessRow, ProcessTable, System } from './system-interface.ts';
 
 const PS = '/bin/ps';
 const LSOF = '/usr/sbin/lsof';

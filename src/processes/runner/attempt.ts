@@ -1,39 +1,32 @@
-import { attemptName } from '../base/ids.ts';
-import { messageOf } from '../base/errors.ts';
-import type { Logger } from '../base/log.ts';
-import { DURATION_MS_MAX } from '../base/units.ts';
-import { closeQuietly, type PipePool } from '../adapters/process/pipe-pool.ts';
-import type { ControlGroup, ControlGroups } from '../adapters/process/control-groups.ts';
-import { findProgram, type Lookup, type NotStarted, type Program } from '../adapters/process/program-search.ts';
-import {
-  type Exit,
-  type ForkPlace,
-  pipesNeeded,
-  type ProcessOrder,
-  type Spawned,
-  spawnCommand,
-} from '../adapters/process/spawn.ts';
+import { attemptName } from '../../util/ids.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import { DURATION_MS_MAX } from '../../util/units.ts';
+import { closeQuietly, type PipePool } from '../pipe-pool.ts';
+import type { ControlGroup, ControlGroups } from '../control-groups.ts';
+import { findProgram, type Lookup, type NotStarted, type Program } from '../program-search.ts';
+import { type Exit, type ForkPlace, pipesNeeded, type ProcessOrder, type Spawned, spawnCommand } from '../spawn.ts';
 import {
   LEFTOVER_COMPUTE_MS_MAX,
   LEFTOVER_GRACE_MS,
   LEFTOVER_SETTLE_MS,
   leftBehind,
   TreeHunt,
-} from '../adapters/process/tree.ts';
-import { spawnTerminal } from '../adapters/process/terminal.ts';
-import { pause } from '../host/pause.ts';
-import { pipeReaderAt } from '../host/system/linux.ts';
-import type { ProcessRow } from '../host/system/port.ts';
-import { tellIfBlocked, throughShell } from '../host/user-files.ts';
-import type { LogStream } from '../wire/job-query.ts';
-import type { TerminalSize } from '../wire/job-spec.ts';
-import type { ItemEnd, Outcome, RunResult, StopSignal } from '../wire/jobs.ts';
-import type { RunnerRun } from '../wire/runner.ts';
-import type { Steered, Steering } from '../wire/steering.ts';
-import type { StreamMux } from '../wire/stream-mux.ts';
+} from '../process-tree.ts';
+import { spawnTerminal } from '../terminal.ts';
+import { pause } from '../../platform/pause.ts';
+import { pipeReaderAt } from '../../platform/system/linux.ts';
+import type { ProcessRow } from '../../platform/system/system-interface.ts';
+import { tellIfBlocked, throughShell } from '../../platform/user-files.ts';
+import type { LogStream } from '../../protocol/job-query.ts';
+import type { TerminalSize } from '../../protocol/job-spec.ts';
+import type { ItemEnd, Outcome, RunResult, StopSignal } from '../../protocol/jobs.ts';
+import type { RunnerRun } from '../../protocol/runner.ts';
+import type { Steered, Steering } from '../../protocol/steering.ts';
+import type { StreamMux } from '../../protocol/stream-mux.ts';
 import { AttemptOutput } from './attempt-output.ts';
 import { Launch } from './cluster/launch.ts';
-import { GroupRun } from './group.ts';
+import { GroupRun } from './group-run.ts';
 import { type Cause, outcomeOf } from './outcome.ts';
 import { offsetIn } from './output-log.ts';
 import { OutputPump, StdinPump } from './pumps.ts';

@@ -1,16 +1,16 @@
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import type { ControlGroup } from '../adapters/process/control-groups.ts';
-import { killTrees } from '../adapters/process/tree.ts';
-import { messageOf } from '../base/errors.ts';
-import { attemptKey, type AttemptKey, attemptName, isJobId } from '../base/ids.ts';
+import type { ControlGroup } from '../control-groups.ts';
+import { killTrees } from '../process-tree.ts';
+import { messageOf } from '../../util/errors.ts';
+import { attemptKey, type AttemptKey, attemptName, isJobId } from '../../util/ids.ts';
 import { Attempt, type AttemptHost } from './attempt.ts';
 import { LogReader } from './log-reader.ts';
 import { parseResult } from './orders.ts';
 import { OutputLog, removeOutputLog } from './output-log.ts';
-import type { RunResult } from '../wire/jobs.ts';
-import type { FromRunner, ReadEnd, RunnerRead, RunnerRun } from '../wire/runner.ts';
-import { type StreamMux, STREAMS_MAX } from '../wire/stream-mux.ts';
+import type { RunResult } from '../../protocol/jobs.ts';
+import type { FromRunner, ReadEnd, RunnerRead, RunnerRun } from '../../protocol/runner.ts';
+import { type StreamMux, STREAMS_MAX } from '../../protocol/stream-mux.ts';
 
 /** Each attempt needs up to three streams; the fourth is spare. */
 const ATTEMPTS_OPEN_MAX = STREAMS_MAX / 4;

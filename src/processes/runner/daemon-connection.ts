@@ -1,11 +1,11 @@
 import { rmSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
-import { unreachable } from '../base/assert.ts';
-import { messageOf } from '../base/errors.ts';
-import type { ControlGroup } from '../adapters/process/control-groups.ts';
-import { FrameSocket } from '../adapters/process/frame-socket.ts';
-import type { ToRunner, ToRunnerOf } from '../wire/runner.ts';
-import { PROTOCOL_VERSION } from '../wire/version.ts';
+import { unreachable } from '../../util/assert.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { ControlGroup } from '../control-groups.ts';
+import { FrameSocket } from '../frame-socket.ts';
+import type { ToRunner, ToRunnerOf } from '../../protocol/runner.ts';
+import { PROTOCOL_VERSION } from '../../protocol/version.ts';
 import { Attempts, type AttemptsOptions } from './attempts.ts';
 import { parseOrder } from './orders.ts';
 

@@ -1,8 +1,8 @@
-import { assert } from '../base/assert.ts';
-import { GROUP_MS_MAX, itemIdOf, SLOW_ITEM_MS } from '../base/groups.ts';
-import type { JobId } from '../base/ids.ts';
-import type { Command, Group } from '../wire/job-spec.ts';
-import type { ItemEnd, RunResult } from '../wire/jobs.ts';
+import { assert } from '../../util/assert.ts';
+import { GROUP_MS_MAX, itemIdOf, SLOW_ITEM_MS } from '../../protocol/groups.ts';
+import type { JobId } from '../../util/ids.ts';
+import type { Command, Group } from '../../protocol/job-spec.ts';
+import type { ItemEnd, RunResult } from '../../protocol/jobs.ts';
 
 /** With more output than this an item is the last one, since a front keeps output until it knows whose it is. */
 const OUTPUT_BYTES_MAX = 1024 * 1024;

@@ -1,5 +1,5 @@
 import { closeSync, openSync, readSync } from 'node:fs';
-import { messageOf } from '../base/errors.ts';
+import { messageOf } from '../../util/errors.ts';
 import {
   RECORD_BYTES_MAX,
   RECORD_HEADER_BYTES,
@@ -10,9 +10,9 @@ import {
   SEGMENT_HEADER_BYTES,
 } from './log-segment.ts';
 import { type LogFollower, offsetIn, type OutputLog, type OutputStream, type Place } from './output-log.ts';
-import type { LogStream } from '../wire/job-query.ts';
-import type { ReadEnd, RunnerRead } from '../wire/runner.ts';
-import type { OutgoingStream, StreamMux } from '../wire/stream-mux.ts';
+import type { LogStream } from '../../protocol/job-query.ts';
+import type { ReadEnd, RunnerRead } from '../../protocol/runner.ts';
+import type { OutgoingStream, StreamMux } from '../../protocol/stream-mux.ts';
 
 const QUEUED_BYTES_MAX = 2 * 1024 * 1024;
 /**

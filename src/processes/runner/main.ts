@@ -2,15 +2,15 @@
 import { randomBytes } from 'node:crypto';
 import { closeSync, readdirSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import path from 'node:path';
-import { ControlGroups, groupsLeft } from '../adapters/process/control-groups.ts';
-import { type LockResult, takeLock } from '../adapters/process/instance-lock.ts';
-import { PipePool } from '../adapters/process/pipe-pool.ts';
-import { messageOf, systemCodeOf } from '../base/errors.ts';
-import type { LogFields, Logger } from '../base/log.ts';
-import { system } from '../host/system/system.ts';
-import { DEFAULT_PATIENCE } from '../core/timings.ts';
-import { dieIfBlocked } from '../host/user-files.ts';
-import { Service } from './service.ts';
+import { ControlGroups, groupsLeft } from '../control-groups.ts';
+import { type LockResult, takeLock } from '../../platform/storage/instance-lock.ts';
+import { PipePool } from '../pipe-pool.ts';
+import { messageOf, systemCodeOf } from '../../util/errors.ts';
+import type { LogFields, Logger } from '../../util/log.ts';
+import { system } from '../../platform/system/this-system.ts';
+import { DEFAULT_PATIENCE } from '../../protocol/timings.ts';
+import { dieIfBlocked } from '../../platform/user-files.ts';
+import { Service } from './daemon-connection.ts';
 
 /** An earlier runner may still be ending its process trees (SIGTERM, 5 s, SIGKILL). */
 const LOCK_DEADLINE_MS = 8000;

@@ -1,7 +1,7 @@
-import { isJobId, type JobId } from '../base/ids.ts';
-import type { ItemEnd, Outcome, RunResult } from '../wire/jobs.ts';
-import type { RunnerRefused, RunnerRun, ToRunner } from '../wire/runner.ts';
-import type { Steering } from '../wire/steering.ts';
+import { isJobId, type JobId } from '../../util/ids.ts';
+import type { ItemEnd, Outcome, RunResult } from '../../protocol/jobs.ts';
+import type { RunnerRefused, RunnerRun, ToRunner } from '../../protocol/runner.ts';
+import type { Steering } from '../../protocol/steering.ts';
 
 /** Checks orders without zod, which would take most of the runner's memory. A test compares it with wire/runner.ts. */
 type Fields = Readonly<Record<string, unknown>>;

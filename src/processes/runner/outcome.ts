@@ -1,5 +1,5 @@
-import type { Exit } from '../adapters/process/spawn.ts';
-import type { Outcome } from '../wire/jobs.ts';
+import type { Exit } from '../spawn.ts';
+import type { Outcome } from '../../protocol/jobs.ts';
 
 /** What has ended a command: itself, its time limit, or a request. */
 export type Cause = 'exited' | 'timeout' | 'cancelled';

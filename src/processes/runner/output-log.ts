@@ -1,11 +1,11 @@
 import { closeSync, ftruncateSync, mkdirSync, openSync, readdirSync, rmSync, unlinkSync, writevSync } from 'node:fs';
 import path from 'node:path';
-import { assert } from '../base/assert.ts';
-import { messageOf } from '../base/errors.ts';
-import type { Logger } from '../base/log.ts';
-import { roomOnDisk } from '../host/disk-room.ts';
-import { ifThere } from '../host/if-there.ts';
-import type { LogStream } from '../wire/job-query.ts';
+import { assert } from '../../util/assert.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import { roomOnDisk } from '../../platform/disk-room.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import type { LogStream } from '../../protocol/job-query.ts';
 import {
   encodeRecordHeader,
   encodeSegmentHeader,

@@ -1,9 +1,9 @@
 import type { Readable, Writable } from 'node:stream';
-import { messageOf, systemCodeOf } from '../base/errors.ts';
-import type { Logger } from '../base/log.ts';
+import { messageOf, systemCodeOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
 import type { AttemptOutput } from './attempt-output.ts';
 import type { OutputStream } from './output-log.ts';
-import type { IncomingStream, StreamMux } from '../wire/stream-mux.ts';
+import type { IncomingStream, StreamMux } from '../../protocol/stream-mux.ts';
 
 /** After the process tree has gone, a pipe that is silent this long is held open by a process outside the tree. */
 const DRAIN_IDLE_MS = 250;

@@ -1,14 +1,14 @@
-import type { Spawned } from '../adapters/process/spawn.ts';
-import { suspendKeyOf } from '../adapters/process/suspend-key.ts';
-import type { TreeHunt } from '../adapters/process/tree.ts';
-import { unreachable } from '../base/assert.ts';
-import { messageOf } from '../base/errors.ts';
-import type { Logger } from '../base/log.ts';
-import { RecentMap } from '../base/recent-map.ts';
-import { TerminalModes } from '../base/terminal-modes.ts';
-import { pause } from '../host/pause.ts';
-import type { TerminalSize } from '../wire/job-spec.ts';
-import type { Steered, Steering } from '../wire/steering.ts';
+import type { Spawned } from '../spawn.ts';
+import { suspendKeyOf } from '../suspend-key.ts';
+import type { TreeHunt } from '../process-tree.ts';
+import { unreachable } from '../../util/assert.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { TerminalModes } from '../../util/terminal-modes.ts';
+import { pause } from '../../platform/pause.ts';
+import type { TerminalSize } from '../../protocol/job-spec.ts';
+import type { Steered, Steering } from '../../protocol/steering.ts';
 
 const TYPISTS_MAX = 64;
 const WAITING_BYTES_MAX = 8 * 1024 * 1024;

@@ -1,16 +1,16 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { systemCodeOf } from '../../base/errors.ts';
-import { Turns } from '../../base/turns.ts';
-import { ifThere, UNSEEN, whenThere } from '../../host/if-there.ts';
-import { replaceFile } from '../../host/replace-file.ts';
-import { userFiles } from '../../host/user-files.ts';
+import { systemCodeOf } from '../../util/errors.ts';
+import { KeyedQueue } from '../../util/keyed-queue.ts';
+import { ifThere, UNSEEN, whenThere } from '../../platform/if-there.ts';
+import { replaceFile } from '../../platform/replace-file.ts';
+import { userFiles } from '../../platform/user-files.ts';
 
 /** Lists and removes what was made outside of MESHWORK_HOME to show other nodes' projects at their own paths. */
 export class MadePaths {
   readonly #list: string;
   /** By path, since two commands may ask for the same link at once. */
-  readonly #turns = new Turns();
+  readonly #turns = new KeyedQueue();
   #isWanted = false;
 
   /** @param list a file with one line for each path: the topmost folder or link made for it, a tab, the path */

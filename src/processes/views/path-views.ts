@@ -4,18 +4,23 @@ import { chownSync, lstatSync, mkdirSync, realpathSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { messageOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import { isAtOrBelow } from '../../base/path-below.ts';
-import { keptFolderOf, type ServerPlaces, VIEW_VARIABLE, withPlaces } from '../../base/view-servers.ts';
-import { ifThere, UNSEEN } from '../../host/if-there.ts';
-import { runProgram } from '../../host/run-program.ts';
-import { system } from '../../host/system/system.ts';
-import type { OtherMachines } from '../../ports/launcher.ts';
-import type { ShownFolder } from '../../ports/workspace.ts';
-import type { Command } from '../../wire/job-spec.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import {
+  keptFolderOf,
+  type ServerPlaces,
+  VIEW_VARIABLE,
+  withPlaces,
+} from '../../commands/rules/environment/server-tools.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { runProgram } from '../../platform/run-program.ts';
+import { system } from '../../platform/system/this-system.ts';
+import type { OtherMachines } from '../launcher-interface.ts';
+import type { ShownFolder } from '../rules/shown-folder.ts';
+import type { Command } from '../../protocol/job-spec.ts';
 import { MadePaths, topmostMissing } from './made-paths.ts';
-import { findExecutable } from './program-search.ts';
+import { findExecutable } from '../program-search.ts';
 import {
   holderArguments,
   serverVariables,

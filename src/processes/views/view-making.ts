@@ -1,15 +1,15 @@
 /** The command lines that make a view: one that a sleeping process keeps, or one that a command makes for itself. */
 import { join, relative } from 'node:path';
-import { isAtOrBelow } from '../../base/path-below.ts';
-import { shellStart } from '../../base/shell-start.ts';
-import { filled, quoted } from '../../base/shell-text.ts';
-import { isShimFolder } from '../../base/shim-folders.ts';
-import { SERVER_VARIABLES, VIEW_VARIABLE, withPlaces } from '../../base/view-servers.ts';
-import type { ShownFolder } from '../../ports/workspace.ts';
-import type { Command } from '../../wire/job-spec.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import { shellStart } from '../../util/shell-start.ts';
+import { filled, quoted } from '../../util/shell-text.ts';
+import { isShimFolder } from '../../util/shim-folders.ts';
+import { SERVER_VARIABLES, VIEW_VARIABLE, withPlaces } from '../../commands/rules/environment/server-tools.ts';
+import type { ShownFolder } from '../rules/shown-folder.ts';
+import type { Command } from '../../protocol/job-spec.ts';
 import { IGNORE_SIGNALS, ownFolderScript } from './view-scripts.ts';
-import MAKE_VIEW from './view/make.sh' with { type: 'text' };
-import OWN_VIEW from './view/own-view.sh' with { type: 'text' };
+import MAKE_VIEW from './make.sh' with { type: 'text' };
+import OWN_VIEW from './own-view.sh' with { type: 'text' };
 
 /** An ordinary account can't make this path, as it can't make /Users, so the trial needs all that a view may need. */
 const TRIAL_PATH = '/meshwork-trial';

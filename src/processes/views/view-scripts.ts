@@ -2,7 +2,7 @@
  * The shell scripts that lie in a view's own folder, and keep its commands from servers outside. Their variables begin
  * with `mw_`, since an assignment would also change an exported variable of the same name.
  */
-import { filled, quoted } from '../../base/shell-text.ts';
+import { filled, quoted } from '../../util/shell-text.ts';
 import {
   APPENDED_WORDS,
   CONTAINER_CLIENTS,
@@ -12,10 +12,10 @@ import {
   SERVER_WRAPPERS,
   VIEW_VARIABLE,
   withPlaces,
-} from '../../base/view-servers.ts';
-import END from './view/end.sh' with { type: 'text' };
-import ENTER from './view/enter.sh' with { type: 'text' };
-import WRAPPER from './view/wrapper.sh' with { type: 'text' };
+} from '../../commands/rules/environment/server-tools.ts';
+import END from './end.sh' with { type: 'text' };
+import ENTER from './enter.sh' with { type: 'text' };
+import WRAPPER from './wrapper.sh' with { type: 'text' };
 
 /** A loop beside a command must survive the signals for the command's process group, such as SIGUSR1. */
 export const IGNORE_SIGNALS = "trap '' HUP INT QUIT PIPE ALRM TERM TSTP USR1 USR2";

@@ -1,8 +1,8 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
-import { MeshError, messageOf } from '../../../base/errors.ts';
-import { KIB } from '../../../base/units.ts';
-import { CALL_BYTES_MAX } from '../../../wire/tree-calls.ts';
-import { zeroBytesIn } from '../files/holes.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import { KIB } from '../../util/units.ts';
+import { CALL_BYTES_MAX } from '../../protocol/tree-calls.ts';
+import { zeroBytesIn } from '../files/sparse-files.ts';
 
 /** A call or an answer as bytes: `u8 flags | u32 length of the JSON (big endian) | JSON | body`. */
 

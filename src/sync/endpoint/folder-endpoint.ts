@@ -13,13 +13,13 @@ import {
   statSync,
 } from 'node:fs';
 import { basename, join } from 'node:path';
-import { bytesOfText } from '../../../base/byte-text.ts';
-import { MeshError } from '../../../base/errors.ts';
-import { MIB } from '../../../base/units.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import { system } from '../../../host/system/system.ts';
-import { type Entry, FOLDER_MODE_BITS } from '../../../wire/entry.ts';
-import type { Chunk } from '../../../wire/manifest.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { MeshError } from '../../util/errors.ts';
+import { MIB } from '../../util/units.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { system } from '../../platform/system/this-system.ts';
+import { type Entry, FOLDER_MODE_BITS } from '../../protocol/file-entry.ts';
+import type { Chunk } from '../../protocol/manifest.ts';
 import {
   BODY_BYTES_MAX,
   type Hashed,
@@ -27,20 +27,20 @@ import {
   type Placed,
   type Placing,
   type ToHash,
-} from '../../../wire/tree-calls.ts';
-import { folderOf, nameOf } from '../../../wire/tree-path.ts';
+} from '../../protocol/tree-calls.ts';
+import { folderOf, nameOf } from '../../protocol/tree-path.ts';
 import { listFolder } from '../files/byte-files.ts';
 import { ContentChunks } from '../files/chunker.ts';
-import { CLOCKS_APART_MS, TICK_MS, waitForDiskClock } from '../files/disk-clock.ts';
+import { CLOCKS_APART_MS, TICK_MS, waitForDiskClock } from '../../platform/disk-clock.ts';
 import { hashing, openRegular, readAt, withReadable } from '../files/file-content.ts';
-import { writeWithHoles } from '../files/holes.ts';
+import { writeWithHoles } from '../files/sparse-files.ts';
 import { at, Remover, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
-import { Turn } from '../files/turn.ts';
-import { timeUsOf } from '../look/lookers.ts';
-import { Displaced } from './displaced.ts';
+import { TimeSlice } from '../files/time-slice.ts';
+import { timeUsOf } from '../scan/scanners.ts';
+import { ReplacedFiles } from './replaced-files.ts';
 import { type Memory, Placer } from './placer.ts';
 import { Receipts } from './receipts.ts';
-import { Rewriter } from './rewriter.ts';
+import { InPlaceWriter } from './in-place-writer.ts';
 
 const READ_BYTES = MIB;
 /** Asking whether the turn is over costs as much as a system call, so it is done once for this many files. */
@@ -53,7 +53,7 @@ const RESUMABLE_MS_MAX = 3_600_000;
 const reading = Buffer.allocUnsafeSlow(READ_BYTES);
 
 /** What a round does with the files of one side. The other side is reached through `TreeClient`. */
-export interface Side {
+export interface Endpoint {
   /** Null for a file that is gone, shorter than it was, or can't be read. */
   hash(files: readonly ToHash[]): Promise<readonly (Hashed | null)[]>;
   /** Those of the files that a process has open for writing. */
@@ -75,7 +75,7 @@ export interface Side {
   ): Promise<readonly Placed[]>;
 }
 
-export interface FolderSideOptions {
+export interface FolderEndpointOptions {
   readonly side: 'here' | 'there';
   readonly root: string;
   /** A folder in MESHWORK_HOME for this side alone. */
@@ -94,21 +94,21 @@ export interface OpenFile {
 }
 
 /** The files of a project's folder or of a tree on this machine. Nothing is read or written through a link. */
-export class FolderSide implements Side {
+export class FolderEndpoint implements Endpoint {
   readonly receipts: Receipts;
-  readonly #options: FolderSideOptions;
-  readonly #displaced: Displaced;
-  readonly #rewriter: Rewriter;
+  readonly #options: FolderEndpointOptions;
+  readonly #displaced: ReplacedFiles;
+  readonly #rewriter: InPlaceWriter;
   readonly #staging: string;
   #hasStaging = false;
   #stagedCount = 0;
   #newestPlacedMs = 0;
 
-  constructor(options: FolderSideOptions) {
+  constructor(options: FolderEndpointOptions) {
     this.#options = options;
-    this.#displaced = new Displaced(bytesOfText(options.root), join(options.own, 'displaced'));
+    this.#displaced = new ReplacedFiles(bytesOfText(options.root), join(options.own, 'displaced'));
     this.#staging = join(options.own, 'staged');
-    this.#rewriter = new Rewriter(join(options.own, 'rewrites'));
+    this.#rewriter = new InPlaceWriter(join(options.own, 'rewrites'));
     this.receipts = new Receipts(join(options.own, 'receipts'));
     this.receipts.complete();
     if (this.#rewriter.isSettled) this.#clearStaging();
@@ -160,7 +160,7 @@ export class FolderSide implements Side {
   }
 
   async hash(files: readonly ToHash[]): Promise<readonly (Hashed | null)[]> {
-    const turn = new Turn();
+    const turn = new TimeSlice();
     return this.withFiles(async (open) => {
       const hashed: (Hashed | null)[] = [];
       for (const wanted of files) {
@@ -221,7 +221,7 @@ export class FolderSide implements Side {
       if (file === null) return [];
       try {
         const chunks = new ContentChunks();
-        const turn = new Turn();
+        const turn = new TimeSlice();
         for (let done = 0; done < file.stat.size; done += READ_BYTES) {
           chunks.add(readAt(file.fd, done, Math.min(READ_BYTES, file.stat.size - done), reading));
           if (turn.isOver()) await turn.pass();
@@ -238,7 +238,7 @@ export class FolderSide implements Side {
     try {
       let [position, used] = [offset, 0];
       return await this.withFiles(async (open) => {
-        const turn = new Turn();
+        const turn = new TimeSlice();
         for (const part of parts) {
           const size = typeof part === 'number' ? part : part.size;
           if (typeof part !== 'number' && size > READ_BYTES) return false;
@@ -261,7 +261,7 @@ export class FolderSide implements Side {
 
   /** The number and size of the files at and below each path that were written since then, of COUNTED_MAX in all. */
   async written(paths: readonly string[], sinceMs: number): Promise<{ files: number; bytes: number }[]> {
-    const turn = new Turn();
+    const turn = new TimeSlice();
     let counted = 0;
     return this.#withFolders(async (folders) => {
       const sums = [];
@@ -286,7 +286,7 @@ export class FolderSide implements Side {
   async hashOfStaged(name: string): Promise<string> {
     const fd = openSync(this.staged(name), constants.O_RDONLY);
     try {
-      return (await new Turn().runInTurns(hashing(fd))).hash;
+      return (await new TimeSlice().runInTurns(hashing(fd))).hash;
     } finally {
       closeSync(fd);
     }
@@ -300,7 +300,7 @@ export class FolderSide implements Side {
         const prefix = folders.enter(folderOf(path));
         if (prefix === null) continue;
         folders.unlock();
-        if (remover !== null) await remover.removeInTurns(prefix, [nameOf(path)], new Turn());
+        if (remover !== null) await remover.removeInTurns(prefix, [nameOf(path)], new TimeSlice());
         // What can't be removed keeps its folder, which the round allows for.
         else ifThere(() => rmSync(at(prefix, nameOf(path)), { recursive: true, force: true }), UNSEEN);
       }
@@ -328,7 +328,7 @@ export class FolderSide implements Side {
           receipts: this.receipts,
         };
         const placer = new Placer({ ...this.#options, ...own, folders, isQuiet, latestUs });
-        const turn = new Turn();
+        const turn = new TimeSlice();
         const placed: Placed[] = [];
         let used = 0;
         for (const placing of placings) {

@@ -1,11 +1,11 @@
 import { closeSync, constants, fstatSync, ftruncateSync, futimesSync, openSync, rmSync, type Stats } from 'node:fs';
-import { KIB } from '../../../base/units.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
+import { KIB } from '../../util/units.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { readAt, writeWhole } from '../files/file-content.ts';
-import { writeWithHoles, zeroBytesIn } from '../files/holes.ts';
+import { writeWithHoles, zeroBytesIn } from '../files/sparse-files.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { TreeFolders } from '../files/tree-folders.ts';
-import { timeUsOf } from '../look/lookers.ts';
+import { timeUsOf } from '../scan/scanners.ts';
 
 const BLOCK_BYTES = 256 * KIB;
 const WRITE = constants.O_RDWR | constants.O_NOFOLLOW | constants.O_NONBLOCK;
@@ -25,7 +25,7 @@ interface Note extends Pick<Stats, 'ino' | 'size'> {
  * Writes files in place, so that watchers and `tail -f` go on. As in a database's rollback journal, the blocks that
  * change are kept and noted first. A write that a full disk or a crash cuts off is taken back before the next look.
  */
-export class Rewriter {
+export class InPlaceWriter {
   readonly #notes: StoredMap<Note>;
 
   constructor(file: string) {

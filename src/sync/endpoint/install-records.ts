@@ -1,14 +1,14 @@
 import { type BigIntStats, lstatSync, realpathSync } from 'node:fs';
-import { textOfBytes } from '../../../base/byte-text.ts';
-import { type FileAt, timeOf } from '../../../core/workspace/rounds/states.ts';
-import { codeFolderOf, isUvRecord } from '../../../core/workspace/sent-dependencies.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import type { UvRecord } from '../../../wire/tree-calls.ts';
-import { below, folderOf } from '../../../wire/tree-path.ts';
+import { textOfBytes } from '../../util/byte-text.ts';
+import { type FileAt, timeOf } from '../rules/round/path-states.ts';
+import { codeFolderOf, isUvRecord } from '../rules/sent-dependencies.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import type { UvRecord } from '../../protocol/tree-calls.ts';
+import { below, folderOf } from '../../protocol/tree-path.ts';
 import { nativePath, readByteText } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
-import type { FolderSide } from './folder-side.ts';
+import type { FolderEndpoint } from './folder-endpoint.ts';
 import { clearOn, placeOn } from './only-copy.ts';
 
 /**
@@ -77,7 +77,7 @@ function ownTextOf(root: string, { text, source, times, ofPnpm }: UvRecord): str
     .replace(`"src":${times[1]}`, `"src":${made}`);
 }
 
-export async function writeUvRecords(root: string, side: FolderSide, records: readonly UvRecord[]): Promise<void> {
+export async function writeUvRecords(root: string, side: FolderEndpoint, records: readonly UvRecord[]): Promise<void> {
   for (const record of records) {
     const { path, ofPnpm } = record;
     const bytes = Buffer.from(ownTextOf(root, record), 'latin1');

@@ -1,11 +1,11 @@
-import { hasSameContent } from '../../../core/workspace/rounds/states.ts';
-import type { Entry } from '../../../wire/entry.ts';
-import type { Placed, Placing } from '../../../wire/tree-calls.ts';
-import type { Side } from './folder-side.ts';
+import { hasSameContent } from '../rules/round/path-states.ts';
+import type { Entry } from '../../protocol/file-entry.ts';
+import type { Placed, Placing } from '../../protocol/tree-calls.ts';
+import type { Endpoint } from './folder-endpoint.ts';
 
 /**
  * The only copy of something is never destroyed. Whatever removes or overwrites a project's files, here or in a tree,
- * passes `mayGo`. `test/architecture/only-copy.test.ts` keeps other code from calling `Side.place` and `Side.clear`.
+ * passes `mayGo`. `test/architecture/only-copy.test.ts` keeps other code from calling `Endpoint.place` and `Endpoint.clear`.
  */
 
 /** Why nothing is lost if a content goes. */
@@ -42,9 +42,9 @@ interface PlaceCall {
   readonly intend?: (placings: readonly Placing[]) => void;
 }
 
-/** `Side.place`, for the placings that destroy no only copy. */
+/** `Endpoint.place`, for the placings that destroy no only copy. */
 export function placeOn(
-  side: Side,
+  side: Endpoint,
   { placings, body, areClocksApart, id, intend }: PlaceCall,
   whySpare: WhySpare,
 ): Promise<readonly Placed[]> {
@@ -64,6 +64,6 @@ export function placeOn(
 }
 
 /** Removes those of the paths that are spare, with all that is in them. */
-export function clearOn(side: Side, paths: readonly string[], whySpare: WhySpare): Promise<void> {
+export function clearOn(side: Endpoint, paths: readonly string[], whySpare: WhySpare): Promise<void> {
   return side.clear(paths.filter((path) => mayGo({ path }, whySpare)));
 }

@@ -19,23 +19,23 @@ import {
   unlinkSync,
   utimesSync,
 } from 'node:fs';
-import { systemCodeOf } from '../../../base/errors.ts';
-import { isNamedAsInstalled } from '../../../core/workspace/sent-dependencies.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import { type Entry, type FileEntry, FOLDER_MODE_BITS, type FolderEntry } from '../../../wire/entry.ts';
-import type { Placed, Placing } from '../../../wire/tree-calls.ts';
-import { folderOf, nameOf } from '../../../wire/tree-path.ts';
+import { systemCodeOf } from '../../util/errors.ts';
+import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { type Entry, type FileEntry, FOLDER_MODE_BITS, type FolderEntry } from '../../protocol/file-entry.ts';
+import type { Placed, Placing } from '../../protocol/tree-calls.ts';
+import { folderOf, nameOf } from '../../protocol/tree-path.ts';
 import { isTemporary, pathOf } from '../files/byte-files.ts';
 import { hashing, isDiskFull, openRegular, withReadable } from '../files/file-content.ts';
 import { freshStat } from '../files/fresh-stat.ts';
-import { copyWithHoles, writeFileWithHoles, writeWithHoles } from '../files/holes.ts';
+import { copyWithHoles, writeFileWithHoles, writeWithHoles } from '../files/sparse-files.ts';
 import { at, ownerFor, type TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
-import { runAtOnce } from '../files/turn.ts';
-import type { Looker } from '../look/look.ts';
-import { timeUsOf } from '../look/lookers.ts';
-import { type Displaced, NO_LINKS, OTHER_DISK } from './displaced.ts';
+import { runAtOnce } from '../files/time-slice.ts';
+import type { Scanner } from '../scan/scan-types.ts';
+import { timeUsOf } from '../scan/scanners.ts';
+import { type ReplacedFiles, NO_LINKS, OTHER_DISK } from './replaced-files.ts';
 import type { Receipts } from './receipts.ts';
-import type { Rewriter } from './rewriter.ts';
+import type { InPlaceWriter } from './in-place-writer.ts';
 
 const US_PER_SECOND = 1_000_000;
 const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
@@ -45,15 +45,15 @@ const RACED: readonly string[] = ['EEXIST', 'ENOENT', 'ENOTDIR', 'EISDIR', 'ELOO
 /** A program that runs, a read-only file, and one for whose second copy there is no room are replaced instead. */
 const NOT_IN_PLACE: readonly string[] = ['ETXTBSY', 'EACCES', 'EPERM', 'ENOSPC', 'EDQUOT'];
 
-export type Memory = Pick<Looker<never, never>, 'known' | 'note' | 'noteFolder'>;
+export type Memory = Pick<Scanner<never, never>, 'known' | 'note' | 'noteFolder'>;
 
 export interface PlacerOptions {
   readonly side: 'here' | 'there';
   readonly folders: TreeFolders;
   readonly memory: Memory;
-  readonly displaced: Displaced;
+  readonly displaced: ReplacedFiles;
   readonly receipts: Receipts;
-  readonly rewriter: Rewriter;
+  readonly rewriter: InPlaceWriter;
   readonly owner: TreeOwner;
   /** The path of a staged file of that name, or of a new one. */
   readonly staged: (name?: string) => string;

@@ -10,12 +10,12 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { bytesOfText } from '../../../base/byte-text.ts';
-import { ifThere } from '../../../host/if-there.ts';
-import { RECEIPT } from '../../../wire/tree-calls.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { RECEIPT } from '../../protocol/tree-calls.ts';
 import { lookAt } from '../files/byte-files.ts';
 import { writeWhole } from '../files/file-content.ts';
-import { identityOf } from '../look/disk-facts.ts';
+import { identityOf } from '../scan/disk-facts.ts';
 
 /**
  * A side's record of which placings of a call it has carried out. A receipt is a file with one character for each

@@ -9,12 +9,12 @@ import {
   rmSync,
   type Stats,
 } from 'node:fs';
-import { bytesOfText } from '../../../base/byte-text.ts';
-import { systemCodeOf } from '../../../base/errors.ts';
-import { MIB } from '../../../base/units.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import { system } from '../../../host/system/system.ts';
-import { below, folderOf } from '../../../wire/tree-path.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { systemCodeOf } from '../../util/errors.ts';
+import { MIB } from '../../util/units.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { system } from '../../platform/system/this-system.ts';
+import { below, folderOf } from '../../protocol/tree-path.ts';
 import { lookAt, pathOf, readBytes, temporaryName } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import { StoredMap } from '../files/stored-map.ts';
@@ -42,7 +42,7 @@ interface Note {
  * one just before; what it still writes is a change. Files lie in the side's private folder, or in the project
  * if that is on another disk.
  */
-export class Displaced {
+export class ReplacedFiles {
   readonly #root: string;
   readonly #folder: string;
   /** By the absolute path, as bytes, at which a file lies now. */

@@ -1,6 +1,6 @@
-import type { Entries, Entry, OutReason } from '../../../wire/entry.ts';
-import type { Placed, Placing } from '../../../wire/tree-calls.ts';
-import { isAlike } from '../look/ledger.ts';
+import type { Entries, Entry, OutReason } from '../../protocol/file-entry.ts';
+import type { Placed, Placing } from '../../protocol/tree-calls.ts';
+import { isAlike } from '../scan/snapshot-map.ts';
 
 export type Difference = readonly [path: string, entry: Entry | null][];
 

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
-import { textOfBytes } from '../../base/byte-text.ts';
-import { filled } from '../../base/shell-text.ts';
-import { quoteWord } from '../../core/policy/package-runner.ts';
-import type { PrepareStep } from '../../wire/workspace.ts';
+import { textOfBytes } from '../../util/byte-text.ts';
+import { filled } from '../../util/shell-text.ts';
+import { quoteWord } from '../../commands/rules/package-runner.ts';
+import type { PrepareStep } from '../../protocol/tree-session.ts';
 import FUNCTIONS from './copy.sh' with { type: 'text' };
 
 const wordOf = (tree: string, path: string): string => quoteWord(join(tree, textOfBytes(path)));

@@ -1,37 +1,37 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import type { NodeProbe } from '../../adapters/os/system-probe.ts';
-import { killTrees } from '../../adapters/process/tree.ts';
-import { lookAt } from '../../adapters/workspace/files/byte-files.ts';
-import { bytesOfText, textOfBytes } from '../../base/byte-text.ts';
-import { escapeControls } from '../../base/escape.ts';
-import { makeJobId, type NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { namesOf } from '../../base/names.ts';
-import { isBroughtBy } from '../../base/managed-tools.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { Turns } from '../../base/turns.ts';
-import { formatDuration } from '../../base/units.ts';
-import { judge } from '../../core/policy/exec-policy.ts';
-import { makersOf, recipeOf } from '../../core/workspace/dependency-recipes.ts';
+import type { NodeProbe } from '../../platform/machine/system-probe.ts';
+import { killTrees } from '../../processes/process-tree.ts';
+import { lookAt } from '../files/byte-files.ts';
+import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { makeJobId, type NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { namesOf } from '../../util/name-list.ts';
+import { isBroughtBy } from '../../util/managed-tools.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { KeyedQueue } from '../../util/keyed-queue.ts';
+import { formatDuration } from '../../util/units.ts';
+import { judge } from '../../commands/rules/exec-policy.ts';
+import { makersOf, recipeOf } from '../rules/dependency-recipes.ts';
 import {
   amendingLine,
   DIFFERENCES_START,
   differencesOf,
   differencesText,
   isUntouched,
-} from '../../core/workspace/package-differences.ts';
-import type { Runner, RunRequest } from '../../ports/runner.ts';
-import type { LoginEnvironment } from '../../ports/system.ts';
-import type { OpenedWorkspace, SiblingTree, WorkspaceFiles, WorkspaceRefusal } from '../../ports/workspace.ts';
-import { shownPath } from '../../wire/tree-path.ts';
-import type { InstalledPackage, PrepareStep, TreeWish } from '../../wire/workspace.ts';
-import type { AuditLog } from '../runtime/audit-log.ts';
-import type { Config } from '../runtime/config-schema.ts';
-import { jobEnvironment } from '../runtime/job-environment.ts';
-import { afterRemoving, copyBuildLine, copyLine } from './copy-line.ts';
+} from '../rules/package-differences.ts';
+import type { Runner, RunRequest } from '../../processes/runner-interface.ts';
+import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
+import type { OpenedWorkspace, SiblingTree, WorkspaceFiles, WorkspaceRefusal } from '../thread/executor-interface.ts';
+import { shownPath } from '../../protocol/tree-path.ts';
+import type { InstalledPackage, PrepareStep, TreeWish } from '../../protocol/tree-session.ts';
+import type { AuditLog } from '../../mesh/audit/audit-log.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import { jobEnvironment } from '../../commands/environment/job-environment.ts';
+import { afterRemoving, copyBuildLine, copyLine } from './copy-build-folder.ts';
 import { InstallReader } from './install-reader.ts';
-import type { ProjectPlace } from './place.ts';
+import type { ProjectPlace } from './project-path.ts';
 import { runPreparation } from './prepare-run.ts';
 import {
   ENTRIES_MAX,
@@ -88,12 +88,12 @@ interface Ready {
 }
 
 /** Prepares dependencies as any job runs on this node: with its policy, its account and its environment. */
-export class WorkspacePreparer {
+export class DependencyInstaller {
   /** The job ids of the running steps. Nobody has submitted these jobs. */
   readonly running = new Set<string>();
   readonly #options: WorkspacePreparerOptions;
   /** A tree has one preparation at a time, since the commands that share it wait for the same dependencies. */
-  readonly #turns = new Turns();
+  readonly #turns = new KeyedQueue();
   readonly #reader: InstallReader;
 
   constructor(options: WorkspacePreparerOptions) {

@@ -1,6 +1,6 @@
-import { RecentMap } from '../../base/recent-map.ts';
-import { Turns } from '../../base/turns.ts';
-import type { InstallRequest, PackageMemory, ReadInstall, WorkspaceFiles } from '../../ports/workspace.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { KeyedQueue } from '../../util/keyed-queue.ts';
+import type { InstallRequest, PackageMemory, ReadInstall, WorkspaceFiles } from '../thread/executor-interface.ts';
 
 const REMEMBERED_MAX = 32;
 
@@ -8,7 +8,7 @@ const REMEMBERED_MAX = 32;
 export class InstallReader {
   readonly #files: Pick<WorkspaceFiles, 'readInstall'>;
   readonly #memories = new RecentMap<string, PackageMemory>(REMEMBERED_MAX);
-  readonly #turns = new Turns();
+  readonly #turns = new KeyedQueue();
 
   constructor(files: Pick<WorkspaceFiles, 'readInstall'>) {
     this.#files = files;

@@ -1,10 +1,10 @@
-import { unreachable } from '../../base/assert.ts';
-import { escapeControls } from '../../base/escape.ts';
-import { HeadTail } from '../../base/head-tail.ts';
-import { formatDuration, KIB, MS_PER_SECOND } from '../../base/units.ts';
-import type { Runner, RunRequest } from '../../ports/runner.ts';
-import type { RunResult } from '../../wire/jobs.ts';
-import { STREAM_WINDOW_BYTES } from '../../wire/stream-mux.ts';
+import { unreachable } from '../../util/assert.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { HeadTail } from '../../util/head-and-tail.ts';
+import { formatDuration, KIB, MS_PER_SECOND } from '../../util/units.ts';
+import type { Runner, RunRequest } from '../../processes/runner-interface.ts';
+import type { RunResult } from '../../protocol/jobs.ts';
+import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 
 /** The time limit of one step allows for downloads and native builds of large projects. */
 const STEP_MS_MAX = 30 * 60_000;

@@ -1,13 +1,13 @@
 import { hash as digest } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { z } from 'zod';
-import type { NodeProbe } from '../../adapters/os/system-probe.ts';
-import { findExecutable } from '../../adapters/os/tool-scan.ts';
-import { isBroughtBy } from '../../base/managed-tools.ts';
-import { isJobId } from '../../base/ids.ts';
-import { recipeOf } from '../../core/workspace/dependency-recipes.ts';
-import { whenThere } from '../../host/if-there.ts';
-import { type InstalledPackage, PREPARE_INPUTS_MAX, type PrepareStep } from '../../wire/workspace.ts';
+import type { NodeProbe } from '../../platform/machine/system-probe.ts';
+import { findExecutable } from '../../platform/machine/path-scan.ts';
+import { isBroughtBy } from '../../util/managed-tools.ts';
+import { isJobId } from '../../util/ids.ts';
+import { recipeOf } from '../rules/dependency-recipes.ts';
+import { whenThere } from '../../platform/if-there.ts';
+import { type InstalledPackage, PREPARE_INPUTS_MAX, type PrepareStep } from '../../protocol/tree-session.ts';
 
 /** A note of this name beside each tree tells which steps were run in the tree, and on which inputs. */
 export const NOTE = 'prepare';

@@ -1,24 +1,18 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
-import type { PathViews } from '../../adapters/process/path-views.ts';
-import { TreeFolders, type TreeOwner } from '../../adapters/workspace/files/tree-folders.ts';
-import { textOfBytes } from '../../base/byte-text.ts';
-import { messageOf } from '../../base/errors.ts';
-import { isAtOrBelow } from '../../base/path-below.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import {
-  belowHome,
-  type ShownFolder,
-  shownFolders,
-  translated,
-  whyNotShown,
-  withHomeSpelledOut,
-} from '../../core/workspace/own-path.ts';
-import { ifThere, UNREADABLE, whenThere } from '../../host/if-there.ts';
-import { userFiles } from '../../host/user-files.ts';
-import type { Command } from '../../wire/job-spec.ts';
-import { parseTreePath } from '../../wire/tree-path.ts';
-import type { TreeWish, ViewNeeds } from '../../wire/workspace.ts';
+import type { PathViews } from '../../processes/views/path-views.ts';
+import { TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
+import { textOfBytes } from '../../util/byte-text.ts';
+import { messageOf } from '../../util/errors.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { belowHome, shownFolders, translated, whyNotShown, withHomeSpelledOut } from '../rules/own-path.ts';
+import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
+import { ifThere, UNREADABLE, whenThere } from '../../platform/if-there.ts';
+import { userFiles } from '../../platform/user-files.ts';
+import type { Command } from '../../protocol/job-spec.ts';
+import { parseTreePath } from '../../protocol/tree-path.ts';
+import type { TreeWish, ViewNeeds } from '../../protocol/tree-session.ts';
 
 /** How a command sees the project that it works on. */
 export interface ProjectPlace {

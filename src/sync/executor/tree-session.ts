@@ -1,22 +1,22 @@
 import { basename } from 'node:path';
-import type { PathViews } from '../../adapters/process/path-views.ts';
-import type { TreeOwner } from '../../adapters/workspace/files/tree-folders.ts';
-import { messageOf } from '../../base/errors.ts';
-import { attemptKey, type NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { UNREADABLE, whenThere } from '../../host/if-there.ts';
-import { tellIfBlocked, userFiles } from '../../host/user-files.ts';
-import type { LeaseInput, LeaseKey } from '../../core/jobs/executor-state.ts';
-import { SYNC_SIGN_MS } from '../../core/timings.ts';
-import type { OldJob, OpenedWorkspace, WorkspaceFiles, WorkspaceRefusal } from '../../ports/workspace.ts';
-import { REASON_CHARS_MAX } from '../../wire/jobs.ts';
-import type { WorkspaceMessageOf, WsOpen } from '../../wire/workspace.ts';
-import type { Config } from '../runtime/config-schema.ts';
-import { nowMs } from '../runtime/core-loop.ts';
-import { type AskedPlace, folderWithin, placeOf, type ProjectPlace, whatShunsView } from './place.ts';
-import { type WorkspacePreparer, wrongStepPath } from './preparer.ts';
-import type { WorkspaceLink } from './tree-channel.ts';
+import type { PathViews } from '../../processes/views/path-views.ts';
+import type { TreeOwner } from '../files/tree-folders.ts';
+import { messageOf } from '../../util/errors.ts';
+import { attemptKey, type NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
+import { tellIfBlocked, userFiles } from '../../platform/user-files.ts';
+import type { LeaseInput, LeaseKey } from '../rules/sync-events.ts';
+import { SYNC_SIGN_MS } from '../../protocol/timings.ts';
+import type { OldJob, OpenedWorkspace, WorkspaceFiles, WorkspaceRefusal } from '../thread/executor-interface.ts';
+import { REASON_CHARS_MAX } from '../../protocol/jobs.ts';
+import type { WorkspaceMessageOf, WsOpen } from '../../protocol/tree-session.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import { nowMs } from '../../platform/core-loop.ts';
+import { type AskedPlace, folderWithin, placeOf, type ProjectPlace, whatShunsView } from './project-path.ts';
+import { type DependencyInstaller, wrongStepPath } from './dependency-installer.ts';
+import type { WorkspaceLink } from '../thread/tree-channel.ts';
 
 const PROGRESS_MS_MIN = 200;
 const NOTICES_MAX = 16;
@@ -40,7 +40,7 @@ export interface Filler {
 
 export interface SessionOptions {
   readonly files: WorkspaceFiles;
-  readonly preparer: WorkspacePreparer;
+  readonly preparer: DependencyInstaller;
   readonly log: Logger;
   readonly user: TreeOwner;
   readonly exec: Pick<Config['exec'], 'mode'>;

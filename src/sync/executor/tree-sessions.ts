@@ -1,14 +1,13 @@
 import { existsSync } from 'node:fs';
-import { unreachable } from '../../base/assert.ts';
-import { messageOf } from '../../base/errors.ts';
-import { type AttemptKey, attemptKey, attemptName, type NodeId } from '../../base/ids.ts';
-import type { AttemptFacts, RunnerHas } from '../../core/jobs/attempt-book.ts';
-import type { AttemptResult, LeaseKey } from '../../core/jobs/executor-state.ts';
-import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../wire/changes.ts';
-import { emptyResult, endedByItself, type Outcome, REASON_CHARS_MAX } from '../../wire/jobs.ts';
-import type { WorkspaceMessageOf } from '../../wire/workspace.ts';
-import { placeOf, type ProjectPlace } from './place.ts';
-import { wrongStepPath } from './preparer.ts';
+import { unreachable } from '../../util/assert.ts';
+import { messageOf } from '../../util/errors.ts';
+import { type AttemptKey, attemptKey, attemptName, type NodeId } from '../../util/ids.ts';
+import type { LeaseKey } from '../rules/sync-events.ts';
+import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../protocol/changes.ts';
+import { endedByItself, type Outcome, REASON_CHARS_MAX } from '../../protocol/jobs.ts';
+import type { WorkspaceMessageOf } from '../../protocol/tree-session.ts';
+import { placeOf, type ProjectPlace } from './project-path.ts';
+import { wrongStepPath } from './dependency-installer.ts';
 import {
   letGo,
   type SessionNote,
@@ -16,8 +15,8 @@ import {
   type TakenTree,
   type Wish,
   WorkspaceSession,
-} from './session.ts';
-import { serveChannel, type WorkspaceLink } from './tree-channel.ts';
+} from './tree-session.ts';
+import { serveChannel, type WorkspaceLink } from '../thread/tree-channel.ts';
 
 /** Slots bound running sessions; this also counts those that are still letting go of their trees. */
 const SESSIONS_MAX = 1024;
@@ -170,7 +169,7 @@ export class WorkspaceSessions {
   }
 
   /** See `changed_dependencies` of an attempt's result. Never throws. */
-  async changedDependencies(key: AttemptKey): Promise<Pick<AttemptResult, 'changed_dependencies'>> {
+  async changedDependencies(key: AttemptKey): Promise<{ readonly changed_dependencies?: string }> {
     try {
       const names = await this.#inUse.get(attemptName(key))?.changesSince?.();
       return names ? { changed_dependencies: names.slice(0, REASON_CHARS_MAX) } : {};
@@ -210,26 +209,4 @@ export class WorkspaceSessions {
     if (session.ready !== null) this.#sessions.delete(attemptName(session.key));
     session.close(why);
   }
-}
-
-/**
- * Takes over the trees of an earlier daemon's attempts, and collects the changes of those that no longer run.
- * @param kept those that the runner knows @returns these with their changes, and the others as ended in an unknown way
- */
-export async function takeOverWorkspaces(
-  running: readonly AttemptFacts[],
-  kept: readonly RunnerHas[],
-  workspaces: AttemptWorkspaces,
-): Promise<readonly RunnerHas[]> {
-  const inTrees = running.filter(({ cwd }) => workspaces.isWithin(cwd));
-  await workspaces.restore(inTrees);
-  const all = new Map(kept.map((one) => [attemptName(one), one]));
-  for (const key of inTrees.map(attemptKey)) {
-    const known = all.get(attemptName(key));
-    if (known?.kind === 'running') continue;
-    const result = known?.result ?? emptyResult({ kind: 'unknown', message: 'the runner that ran it is gone' });
-    const changes = await workspaces.collect(key, result.outcome);
-    all.set(attemptName(key), { kind: 'ended', ...key, result: { ...result, changes } });
-  }
-  return [...all.values()];
 }

@@ -11,8 +11,8 @@ import {
   type Stats,
 } from 'node:fs';
 import { hash } from 'node:crypto';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import { RULES_CHARS_MAX } from '../../../wire/workspace.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { RULES_CHARS_MAX } from '../../protocol/tree-session.ts';
 import { freshStat } from './fresh-stat.ts';
 
 // These functions take paths as strings with one character per byte, since file names need not be UTF-8.

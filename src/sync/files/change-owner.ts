@@ -1,5 +1,5 @@
 import { closeSync, fchownSync, lchownSync, lstatSync, openSync } from 'node:fs';
-import { ifThere } from '../../../host/if-there.ts';
+import { ifThere } from '../../platform/if-there.ts';
 import { at, entriesIn, FOLDER_FLAGS, prefixOf, type TreeOwner } from './tree-folders.ts';
 
 /**

@@ -1,8 +1,8 @@
 import { createHash, hash as digest } from 'node:crypto';
 import { chmodSync, closeSync, constants, fstatSync, openSync, readSync, writeSync, type Stats } from 'node:fs';
-import { systemCodeOf } from '../../../base/errors.ts';
-import type { ObjectHash } from '../../../wire/manifest.ts';
-import type { Turn } from './turn.ts';
+import { systemCodeOf } from '../../util/errors.ts';
+import type { ObjectHash } from '../../protocol/manifest.ts';
+import type { TimeSlice } from './time-slice.ts';
 
 /** O_NONBLOCK: opening a FIFO that took a file's place must not wait for a writer. */
 export const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
@@ -68,7 +68,7 @@ export function* hashing(
 }
 
 /** Hashes with pauses for other operations, also a file that a job has made unreadable. Null if there is no regular file. */
-export async function hashFileInTurns(where: Buffer, mode: number, turn: Turn): Promise<ObjectHash | null> {
+export async function hashFileInTurns(where: Buffer, mode: number, turn: TimeSlice): Promise<ObjectHash | null> {
   const open = withReadable(where, mode, () => openRegular(where));
   if (open === null) return null;
   try {

@@ -1,7 +1,7 @@
 import { chmodSync, lstatSync, type Stats } from 'node:fs';
-import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { listNames, lookAt, pathOf } from './byte-files.ts';
-import type { Turn } from './turn.ts';
+import type { TimeSlice } from './time-slice.ts';
 
 /** A folder's mode may keep its own owner out. Then a round unlocks the folder for as long as it works in it. */
 
@@ -42,7 +42,7 @@ export function unlock(folder: string | Buffer, stat: Stats, needed: number): ((
  * If a folder is locked, gives its owner back the use of it and of all in it, for good. This is for the folders of a
  * tree whose modes do not travel, since no later round would unlock them. @param top one character per byte
  */
-export async function unlockForGood(top: string, turn: Turn): Promise<void> {
+export async function unlockForGood(top: string, turn: TimeSlice): Promise<void> {
   const first = lookAt(top);
   for (const ahead = first?.isDirectory() === true && isLocked(first, OWNER_ALL) ? [top] : []; ahead.length > 0;) {
     const path = ahead.pop() ?? top;

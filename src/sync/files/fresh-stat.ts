@@ -1,6 +1,6 @@
 import { accessSync, closeSync, constants, lstatSync, readdirSync, statfsSync, type Stats } from 'node:fs';
-import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
-import { system } from '../../../host/system/system.ts';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { system } from '../../platform/system/this-system.ts';
 import { openRegular, readAt } from './file-content.ts';
 
 const IF_THERE = { throwIfNoEntry: false } as const;

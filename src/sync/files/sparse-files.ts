@@ -1,5 +1,5 @@
 import { closeSync, constants, copyFileSync, fstatSync, ftruncateSync, openSync, statSync } from 'node:fs';
-import { KIB, MIB } from '../../../base/units.ts';
+import { KIB, MIB } from '../../util/units.ts';
 import { readAt, writeWhole } from './file-content.ts';
 
 /** Node.js can't ask where a file has holes. So every block of zeros in a new file becomes a hole. */

@@ -1,7 +1,7 @@
 import { appendFileSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { ifThere } from '../../../host/if-there.ts';
-import { replaceFile } from '../../../host/replace-file.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { replaceFile } from '../../platform/replace-file.ts';
 
 /** The file is written anew once it holds this many outdated pairs more than the map has entries. */
 const OUTDATED_MIN = 1024;

@@ -9,7 +9,7 @@ export function runAtOnce<T>(steps: Generator<void, T>): T {
 }
 
 /** Lets long operations pause now and then, so that other operations of the thread go on. */
-export class Turn {
+export class TimeSlice {
   #sinceMs = performance.now();
 
   /** Asking the clock costs as much as an `lstat`, so call this only every few files. */

@@ -16,13 +16,13 @@ import {
   type Dirent,
   type Stats,
 } from 'node:fs';
-import { bytesOfText } from '../../../base/byte-text.ts';
-import { systemCodeOf } from '../../../base/errors.ts';
-import { ifThere } from '../../../host/if-there.ts';
-import { folderOf, nameOf } from '../../../wire/tree-path.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { systemCodeOf } from '../../util/errors.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { folderOf, nameOf } from '../../protocol/tree-path.ts';
 import { nativePath } from './byte-files.ts';
 import { OWNER_ALL, OWNER_READS, unlock } from './folder-modes.ts';
-import type { Turn } from './turn.ts';
+import type { TimeSlice } from './time-slice.ts';
 
 /** Owner of the files in a tree; null if that is this process's own user. */
 export type TreeOwner = { readonly uid: number; readonly gid: number } | null;
@@ -261,7 +261,7 @@ export class Remover {
     if (leftovers === 'removed') for (const name of this.#leftovers()) this.remove(this.#trash, name);
   }
 
-  async emptyInTurns(turn: Turn): Promise<void> {
+  async emptyInTurns(turn: TimeSlice): Promise<void> {
     await this.removeInTurns(this.#trash, this.#leftovers(), turn);
   }
 
@@ -277,7 +277,7 @@ export class Remover {
   }
 
   /** Moves the entries to the trash at once, then deletes them with pauses for other operations. */
-  removeInTurns(prefix: string, names: readonly string[], turn: Turn): Promise<number> {
+  removeInTurns(prefix: string, names: readonly string[], turn: TimeSlice): Promise<number> {
     return this.removeMoved(this.moveAway(prefix, names), turn);
   }
 
@@ -289,7 +289,7 @@ export class Remover {
   }
 
   /** The second half of `removeInTurns`. @returns how many files and folders were removed */
-  async removeMoved(moved: readonly string[], turn: Turn): Promise<number> {
+  async removeMoved(moved: readonly string[], turn: TimeSlice): Promise<number> {
     let removed = 0;
     for (const name of moved) {
       for (const count of this.#removeInSteps(this.#trash, name)) {

@@ -1,8 +1,8 @@
-import { textOfBytes } from '../../../base/byte-text.ts';
-import { escapeControls } from '../../../base/escape.ts';
-import type { GitSetting } from '../../../core/workspace/git-config.ts';
-import { foldersAbove } from '../../../core/workspace/rounds/states.ts';
-import { below } from '../../../wire/tree-path.ts';
+import { textOfBytes } from '../../util/byte-text.ts';
+import { escapeControls } from '../../util/escape.ts';
+import type { GitSetting } from '../../protocol/git-config.ts';
+import { foldersAbove } from '../rules/round/path-states.ts';
+import { below } from '../../protocol/tree-path.ts';
 import { readIgnoreFile } from '../files/byte-files.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 

@@ -2,11 +2,11 @@ import { hash } from 'node:crypto';
 import { chownSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { err, ok, type Result } from '../../../base/result.ts';
-import { INDEX } from '../../../core/workspace/git-state.ts';
-import { OBJECT_BYTES, type ObjectFormat } from '../../../wire/git-calls.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { INDEX } from '../rules/git-state.ts';
+import { OBJECT_BYTES, type ObjectFormat } from '../../protocol/git-calls.ts';
 import { lookThroughLinks, pathOf, readBytes } from '../files/byte-files.ts';
-import type { Git } from './command.ts';
+import type { Git } from './run-git.ts';
 
 /** An index of this size describes about a million files. With a larger one, `.git` is not sent. */
 export const GIT_INDEX_BYTES_MAX = 256 * 1024 * 1024;

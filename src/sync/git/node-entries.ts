@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
 import { appendFileSync, readFileSync } from 'node:fs';
-import { INDEX, objectsOf } from '../../../core/workspace/git-state.ts';
-import { ifThere } from '../../../host/if-there.ts';
-import { foldedPath } from '../../../wire/tree-path.ts';
+import { INDEX, objectsOf } from '../rules/git-state.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { foldedPath } from '../../protocol/tree-path.ts';
 import { pathOf, readByteText } from '../files/byte-files.ts';
 import { addIndex, type GitIndex, pathsInIndex } from './index-file.ts';
-import type { GitPlaces } from './places.ts';
+import type { GitPlaces } from './git-folders.ts';
 
 /**
  * A tracked file goes along without a question, but an entry of the index that a node made is not the user's word. Such

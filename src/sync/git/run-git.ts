@@ -1,9 +1,9 @@
 import { spawn, type SpawnOptions } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
-import { messageOf, systemCodeOf } from '../../../base/errors.ts';
-import { escapeControls } from '../../../base/escape.ts';
-import { err, ok, type Result } from '../../../base/result.ts';
-import { signalGroup } from '../../../host/signals.ts';
+import { messageOf, systemCodeOf } from '../../util/errors.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { signalGroup } from '../../platform/signals.ts';
 
 const GIT_TIMEOUT_MS = 60_000;
 /** This is enough for about five million paths. */

@@ -1,13 +1,13 @@
 import { relative, resolve } from 'node:path';
-import { bytesOfText, textOfBytes } from '../../base/byte-text.ts';
-import { escapeControls } from '../../base/escape.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { directoryAt, type Typed } from '../../core/policy/command-walk.ts';
-import { quoteWord } from '../../core/policy/package-runner.ts';
-import { fromDotName } from '../../core/workspace/steering-files.ts';
-import type { ProjectFacts } from '../../ports/workspace.ts';
-import type { TreePath } from '../../wire/manifest.ts';
-import { isProtected, parseChangedPath } from '../../wire/tree-path.ts';
+import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { directoryAt, type Typed } from '../../commands/rules/command-walk.ts';
+import { quoteWord } from '../../commands/rules/package-runner.ts';
+import { fromDotName } from '../rules/tool-config-files.ts';
+import type { ProjectFacts } from '../thread/executor-interface.ts';
+import type { TreePath } from '../../protocol/manifest.ts';
+import { isProtected, parseChangedPath } from '../../protocol/tree-path.ts';
 
 /** Of the paths that a command names, only so many count. Changes of the others wait for `meshwork apply`. */
 const CONSENTED_MAX = 64;

@@ -1,20 +1,20 @@
-import { bytesOfText } from '../../base/byte-text.ts';
-import type { NodeId } from '../../base/ids.ts';
-import { namesOf } from '../../base/names.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { MIB } from '../../base/units.ts';
-import { looksSecret } from '../../core/environment/variable-tables.ts';
-import { UNREADABLE, whenThere } from '../../host/if-there.ts';
-import { userFiles } from '../../host/user-files.ts';
-import type { Survey } from '../../ports/rounds.ts';
-import type { Project, ReadInstall, WorkspaceFiles } from '../../ports/workspace.ts';
-import { nameOf } from '../../wire/tree-path.ts';
-import type { PrepareStep } from '../../wire/workspace.ts';
-import { nowMs } from '../runtime/core-loop.ts';
-import { InstallReader } from '../workspaces/install-reader.ts';
-import { PROJECTS_MAX } from './book.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import type { NodeId } from '../../util/ids.ts';
+import { namesOf } from '../../util/name-list.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { MIB } from '../../util/units.ts';
+import { looksSecret } from '../../commands/rules/environment/variable-tables.ts';
+import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
+import { userFiles } from '../../platform/user-files.ts';
+import type { Survey } from '../thread/origin-interface.ts';
+import type { Project, ReadInstall, WorkspaceFiles } from '../thread/executor-interface.ts';
+import { nameOf } from '../../protocol/tree-path.ts';
+import type { PrepareStep } from '../../protocol/tree-session.ts';
+import { nowMs } from '../../platform/core-loop.ts';
+import { InstallReader } from '../executor/install-reader.ts';
+import { PROJECTS_MAX } from './project-registry.ts';
 import { sendCommand } from './consented-paths.ts';
-import type { ProjectSettings } from './settings.ts';
+import type { ProjectSettings } from './project-settings.ts';
 
 /** A node whose install differed is asked again after this time, since somebody may have mended it there. */
 const DIFFERS_MS = 10 * 60_000;

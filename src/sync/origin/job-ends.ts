@@ -1,16 +1,16 @@
-import { MeshError } from '../../base/errors.ts';
-import type { AttemptKey, JobId, NodeId } from '../../base/ids.ts';
-import { namesOf } from '../../base/names.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { CHANGES_PATIENCE_MS } from '../../core/timings.ts';
-import { pause } from '../../host/pause.ts';
-import { otherPlaceText, type RoundOutcome } from '../../ports/rounds.ts';
-import { type Changes, NO_CHANGES } from '../../wire/changes.ts';
-import { type Ended, endedByItself, type Outcome } from '../../wire/jobs.ts';
-import { nowMs } from '../runtime/core-loop.ts';
+import { MeshError } from '../../util/errors.ts';
+import type { AttemptKey, JobId, NodeId } from '../../util/ids.ts';
+import { namesOf } from '../../util/name-list.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { CHANGES_PATIENCE_MS } from '../../protocol/timings.ts';
+import { pause } from '../../platform/pause.ts';
+import { otherPlaceText, type RoundOutcome } from '../thread/origin-interface.ts';
+import { type Changes, NO_CHANGES } from '../../protocol/changes.ts';
+import { type Ended, endedByItself, type Outcome } from '../../protocol/jobs.ts';
+import { nowMs } from '../../platform/core-loop.ts';
 import { sendCommand } from './consented-paths.ts';
-import { fromOwnFolder } from './parts.ts';
-import type { Rounds, Wish } from './rounds.ts';
+import { fromOwnFolder } from './project-parts.ts';
+import type { Rounds, Wish } from './round-queue.ts';
 import type { TreeJob, TreeJobs } from './tree-jobs.ts';
 
 /** `meshwork apply` waits less for a node than the end of a job does, since it can be repeated. */

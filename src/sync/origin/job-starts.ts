@@ -1,18 +1,18 @@
 import { basename } from 'node:path';
-import { hashOf } from '../../adapters/workspace/files/file-content.ts';
-import { unreachable } from '../../base/assert.ts';
-import { bytesOfText } from '../../base/byte-text.ts';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { JobId, NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { formatDuration, MS_PER_SECOND } from '../../base/units.ts';
-import type { AttemptPlace, SyncInput, SyncKey } from '../../core/scheduling/origin-job.ts';
-import { reasonOf } from '../../core/scheduling/reason.ts';
-import { tellIfBlocked } from '../../host/user-files.ts';
-import type { Receiver } from '../../core/workspace/sent-dependencies.ts';
-import type { RoundFault, RoundOutcome, RoundProgress, TreeTerms } from '../../ports/rounds.ts';
-import { NO_CHANGES } from '../../wire/changes.ts';
-import type { ClientEnvironment, JobSpec } from '../../wire/job-spec.ts';
+import { hashOf } from '../files/file-content.ts';
+import { unreachable } from '../../util/assert.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import type { JobId, LeaseId, NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { formatDuration, MS_PER_SECOND } from '../../util/units.ts';
+import type { SyncInput, SyncKey } from '../rules/sync-events.ts';
+import { reasonOf } from '../../protocol/refusal-reasons.ts';
+import { tellIfBlocked } from '../../platform/user-files.ts';
+import type { Receiver } from '../rules/sent-dependencies.ts';
+import type { RoundFault, RoundOutcome, RoundProgress, TreeTerms } from '../thread/origin-interface.ts';
+import { NO_CHANGES } from '../../protocol/changes.ts';
+import type { ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
 import {
   GONE_MAX,
   PREPARE_STEPS_MAX,
@@ -20,19 +20,19 @@ import {
   SHARED_TREE,
   type TreeWish,
   type WorkspaceMessageOf,
-} from '../../wire/workspace.ts';
-import { nowMs } from '../runtime/core-loop.ts';
-import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
-import type { ProjectBook } from './book.ts';
+} from '../../protocol/tree-session.ts';
+import { nowMs } from '../../platform/core-loop.ts';
+import type { WorkspaceLink } from '../thread/tree-channel.ts';
+import type { ProjectRegistry } from './project-registry.ts';
 import { consentedPaths, withheldFrom } from './consented-paths.ts';
 import { type Comparison, withWithheld } from './installs.ts';
 import { missingBuilds } from './missing-builds.ts';
-import { rootsOf } from './parts.ts';
+import { rootsOf } from './project-parts.ts';
 import { preparationMark, unpreparedNotice } from './preparation-plan.ts';
-import type { Rounds, Wish } from './rounds.ts';
-import { buildsNamedBy, dependenciesTo, type JobProject, type ProjectService } from './service.ts';
-import { StandingNotices } from './standing-notices.ts';
-import { uncarriedNotices } from './uncarried.ts';
+import type { Rounds, Wish } from './round-queue.ts';
+import { buildsNamedBy, dependenciesTo, type JobProject, type ProjectService } from './project-service.ts';
+import { RepeatedNotices } from './repeated-notices.ts';
+import { uncarriedNotices } from './unsent-paths.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 
 const WITHHELD_MAX = 64;
@@ -75,7 +75,7 @@ export interface JobStartsOptions {
   readonly projects: ProjectService;
   readonly rounds: Rounds;
   readonly jobs: TreeJobs;
-  readonly book: ProjectBook;
+  readonly book: ProjectRegistry;
   readonly log: Logger;
   readonly link: (node: NodeId) => WorkspaceLink | null;
   readonly hasThisPlatform: (node: NodeId) => boolean;
@@ -117,7 +117,7 @@ export class JobStarts {
   readonly #starts = new Map<JobId, Start>();
   /** The rounds under way that follow a preparation, by their trees. */
   readonly #restoring = new Map<string, Promise<RoundOutcome>>();
-  readonly #standing = new StandingNotices();
+  readonly #standing = new RepeatedNotices();
 
   constructor(options: JobStartsOptions) {
     this.#options = options;
@@ -127,7 +127,7 @@ export class JobStarts {
   begin(
     job: JobId,
     attempt: number,
-    { node, name, lease }: AttemptPlace,
+    { node, name, lease }: { readonly node: NodeId; readonly name: string; readonly lease: LeaseId },
     spec: JobSpec,
     environment: ClientEnvironment = {},
   ): void {

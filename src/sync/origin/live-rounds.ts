@@ -1,8 +1,8 @@
-import type { JobId } from '../../base/ids.ts';
-import type { TreeTerms } from '../../ports/rounds.ts';
-import { isUnchanged } from '../../wire/changes.ts';
-import { nowMs } from '../runtime/core-loop.ts';
-import type { Rounds } from './rounds.ts';
+import type { JobId } from '../../util/ids.ts';
+import type { TreeTerms } from '../thread/origin-interface.ts';
+import { isUnchanged } from '../../protocol/changes.ts';
+import { nowMs } from '../../platform/core-loop.ts';
+import type { Rounds } from './round-queue.ts';
 import { treeIdOf, type TreeJobs } from './tree-jobs.ts';
 
 const TICK_MS = 1000;
@@ -26,7 +26,7 @@ interface Ticked {
 }
 
 /** Asks for a round every second with each tree in which jobs run, and for a last one after a batch. */
-export class Ticker {
+export class LiveRounds {
   readonly #options: TickerOptions;
   readonly #trees = new Map<string, Ticked>();
   #timer: NodeJS.Timeout | null = null;

@@ -1,11 +1,11 @@
 import { join, relative } from 'node:path';
-import { bytesOfText } from '../../base/byte-text.ts';
-import { literalGlob } from '../../base/literal-glob.ts';
-import type { SecretDecision } from '../../core/workspace/secret-files.ts';
-import { quoteWord } from '../../core/policy/package-runner.ts';
-import type { Project } from '../../ports/workspace.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { literalGlob } from '../../util/literal-glob.ts';
+import type { SecretDecision } from '../../commands/rules/secret-files.ts';
+import { quoteWord } from '../../commands/rules/package-runner.ts';
+import type { Project } from '../thread/executor-interface.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
-import { readProjectSettings, type ProjectSettings } from './settings.ts';
+import { readProjectSettings, type ProjectSettings } from './project-settings.ts';
 
 /** `--sync` may join several folders. These functions make the settings of the command's own relative to the root. */
 

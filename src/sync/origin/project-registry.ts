@@ -1,19 +1,19 @@
 import { mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { z } from 'zod';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { namesOf } from '../../base/names.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { isAtOrBelow } from '../../base/path-below.ts';
-import { replaceFile } from '../../host/replace-file.ts';
-import { blockedPaths, userFiles } from '../../host/user-files.ts';
-import type { TreeTerms } from '../../ports/rounds.ts';
-import type { Project } from '../../ports/workspace.ts';
-import { PATH_CHARS_MAX } from '../../wire/job-spec.ts';
-import { nodeIdSchema } from '../../wire/trust.ts';
-import { projectKeySchema } from '../../wire/workspace.ts';
+import { messageOf, systemCodeOf } from '../../util/errors.ts';
+import type { NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { namesOf } from '../../util/name-list.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import { replaceFile } from '../../platform/replace-file.ts';
+import { blockedPaths, userFiles } from '../../platform/user-files.ts';
+import type { TreeTerms } from '../thread/origin-interface.ts';
+import type { Project } from '../thread/executor-interface.ts';
+import { PATH_CHARS_MAX } from '../../protocol/job-spec.ts';
+import { nodeIdSchema } from '../../protocol/trust.ts';
+import { projectKeySchema } from '../../protocol/tree-session.ts';
 
 export const PROJECTS_MAX = 256;
 const NODES_MAX = 32;
@@ -48,7 +48,7 @@ type Named = Pick<Project, 'key' | 'root'>;
 const fileSchema = z.array(factsSchema).max(PROJECTS_MAX);
 
 /** Remembers facts about this node's projects in `MESHWORK_HOME/workspaces/projects.json`. */
-export class ProjectBook {
+export class ProjectRegistry {
   readonly #path: string;
   readonly #log: Logger;
   readonly #projects = new RecentMap<string, ProjectFacts>(PROJECTS_MAX);

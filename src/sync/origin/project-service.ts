@@ -1,50 +1,50 @@
 import { join, posix, relative, resolve } from 'node:path';
-import { namesOf } from '../../base/names.ts';
-import { bytesOfText, textOfBytes } from '../../base/byte-text.ts';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { JobId, NodeId } from '../../base/ids.ts';
-import { literalGlob } from '../../base/literal-glob.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { Turns } from '../../base/turns.ts';
-import { formatSize } from '../../base/units.ts';
-import { userFiles, whenAnswering } from '../../host/user-files.ts';
-import type { Classification } from '../../core/policy/classify.ts';
-import { type Purpose, wordsWithoutTask } from '../../core/policy/purpose.ts';
-import { isLive } from '../../core/policy/live.ts';
-import type { Typed } from '../../core/policy/command-walk.ts';
-import { lookupNode } from '../../core/scheduling/node-lookup.ts';
+import { namesOf } from '../../util/name-list.ts';
+import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import type { JobId, NodeId } from '../../util/ids.ts';
+import { literalGlob } from '../../util/literal-glob.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { KeyedQueue } from '../../util/keyed-queue.ts';
+import { formatSize } from '../../util/units.ts';
+import { userFiles, whenAnswering } from '../../platform/user-files.ts';
+import type { Classification } from '../../commands/rules/classify.ts';
+import { type Purpose, wordsWithoutTask } from '../../commands/rules/purpose.ts';
+import { isLive } from '../../commands/rules/live-sync.ts';
+import type { Typed } from '../../commands/rules/command-walk.ts';
+import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import {
   isChosen,
   type PlacementRequest,
   SENT_ANYWHERE,
   type StaysHere,
   type WorkspaceTerms,
-} from '../../core/scheduling/placement-request.ts';
-import { FILLED_IN, pathsOf } from '../../core/policy/word-paths.ts';
-import { namesPath } from '../../core/workspace/own-path.ts';
-import { isInProduct } from '../../core/workspace/newest-products.ts';
-import type { PrepareRefusal } from '../../core/workspace/prepare-steps.ts';
-import { BEST_RECEIVER, type Passage, passageOf, type Receiver } from '../../core/workspace/sent-dependencies.ts';
-import type { Budget } from '../../core/workspace/rounds/scope.ts';
-import type { Lacks, ProjectFiles, Survey, SurveyRequest } from '../../ports/rounds.ts';
-import type { Project, ScanRefusal, ScanRequest, WorkspaceFiles } from '../../ports/workspace.ts';
-import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../wire/changes.ts';
-import type { JobSpec, SyncSpec } from '../../wire/job-spec.ts';
-import type { PrepareStep, ViewNeeds } from '../../wire/workspace.ts';
-import { PROJECTS_MAX, type ProjectBook } from './book.ts';
+} from '../../commands/rules/placement-request.ts';
+import { FILLED_IN, pathsOf } from '../../commands/rules/word-paths.ts';
+import { namesPath } from '../rules/own-path.ts';
+import { isInProduct } from '../rules/newest-products.ts';
+import type { PrepareRefusal } from '../rules/prepare-steps.ts';
+import { BEST_RECEIVER, type Passage, passageOf, type Receiver } from '../rules/sent-dependencies.ts';
+import type { Budget } from '../rules/round/carried-products.ts';
+import type { Lacks, ProjectFiles, Survey, SurveyRequest } from '../thread/origin-interface.ts';
+import type { Project, ScanRefusal, ScanRequest, WorkspaceFiles } from '../thread/executor-interface.ts';
+import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/changes.ts';
+import type { JobSpec, SyncSpec } from '../../protocol/job-spec.ts';
+import type { PrepareStep, ViewNeeds } from '../../protocol/tree-session.ts';
+import { PROJECTS_MAX, type ProjectRegistry } from './project-registry.ts';
 import { Installs } from './installs.ts';
 import { needsPreparation, planPreparation, preparationMark, preparationNotice } from './preparation-plan.ts';
-import type { Wish } from './rounds.ts';
+import type { Wish } from './round-queue.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
-import type { ExplainReport } from '../../wire/api.ts';
+import type { ExplainReport } from '../../protocol/control-socket.ts';
 import { sendCommand } from './consented-paths.ts';
-import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './parts.ts';
-import { leadsUp, type ProjectSettings } from './settings.ts';
-import { uncarriedNotices, whyUncarried } from './uncarried.ts';
-import type { Config } from '../runtime/config-schema.ts';
-import { nowMs } from '../runtime/core-loop.ts';
+import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './project-parts.ts';
+import { leadsUp, type ProjectSettings } from './project-settings.ts';
+import { uncarriedNotices, whyUncarried } from './unsent-paths.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import { nowMs } from '../../platform/core-loop.ts';
 
 /** If a scan is older than this, the project is scanned again before its files are sent, unless the scan itself was slow. */
 const SCAN_AGE_MS_MAX = 1000;
@@ -54,7 +54,7 @@ const NAMES_SHOWN_MAX = 5;
 
 export interface ProjectServiceOptions {
   readonly files: Pick<ProjectFiles, 'findProject' | 'survey'> & Pick<WorkspaceFiles, 'readInstall'>;
-  readonly book: ProjectBook;
+  readonly book: ProjectRegistry;
   readonly secrets: SecretDecisions;
   readonly config: Pick<Config, 'workspaces' | 'sync'>;
   readonly self: () => { readonly id: NodeId; readonly name: string };
@@ -526,7 +526,7 @@ type ScanResult = Result<Scanned, ScanRefusal>;
 /** Runs one scan at a time for each request. All for whom a scan begins late enough share it. */
 export class ScanQueue {
   readonly #files: Pick<ProjectFiles, 'survey'>;
-  readonly #turns = new Turns();
+  readonly #turns = new KeyedQueue();
   readonly #last = new RecentMap<string, { atMs: number; readonly done: Promise<ScanResult> }>(PROJECTS_MAX);
 
   constructor(files: Pick<ProjectFiles, 'survey'>) {

@@ -1,13 +1,13 @@
-import type { JobId } from '../../base/ids.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import type { Command } from '../../wire/job-spec.ts';
+import type { JobId } from '../../util/ids.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import type { Command } from '../../protocol/job-spec.ts';
 
 /** Notices that hold for every job of a project are repeated after this time. */
 const AGAIN_MS = 30 * 60_000;
 const KEPT_MAX = 256;
 
 /** Decides which notices a job repeats: a batch of a thousand jobs would say each a thousand times. */
-export class StandingNotices {
+export class RepeatedNotices {
   readonly #told = new RecentMap<string, { readonly job: JobId; readonly atMs: number }>(KEPT_MAX);
 
   /** The notices to show now; they count as told. A command that names git gets all: they may explain its output. */

@@ -1,10 +1,10 @@
-import { bytesOfText } from '../../base/byte-text.ts';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { JobId, NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { namesOf } from '../../base/names.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { bindsProject } from '../../core/workspace/newest-products.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import type { JobId, NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { namesOf } from '../../util/name-list.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { bindsProject } from '../rules/newest-products.ts';
 import type {
   Ask,
   ProjectFiles,
@@ -14,15 +14,15 @@ import type {
   RoundProgress,
   RoundRequest,
   TreeTerms,
-} from '../../ports/rounds.ts';
-import type { Project, ScanRequest } from '../../ports/workspace.ts';
-import { isUnchanged, joinedChanges, NO_CHANGES } from '../../wire/changes.ts';
-import { SHARED_TREE } from '../../wire/workspace.ts';
-import type { Config } from '../runtime/config-schema.ts';
-import { nowMs } from '../runtime/core-loop.ts';
-import { TreeChannel, type WorkspaceLink } from '../workspaces/tree-channel.ts';
-import type { ProjectBook } from './book.ts';
-import { decisionsOf, goneBackText, isOldExecutor } from './parts.ts';
+} from '../thread/origin-interface.ts';
+import type { Project, ScanRequest } from '../thread/executor-interface.ts';
+import { isUnchanged, joinedChanges, NO_CHANGES } from '../../protocol/changes.ts';
+import { SHARED_TREE } from '../../protocol/tree-session.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import { nowMs } from '../../platform/core-loop.ts';
+import { TreeChannel, type WorkspaceLink } from '../thread/tree-channel.ts';
+import type { ProjectRegistry } from './project-registry.ts';
+import { decisionsOf, goneBackText, isOldExecutor } from './project-parts.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 
@@ -39,7 +39,7 @@ const NOTICES_MAX = 16;
 export interface RoundsOptions {
   readonly files: Pick<ProjectFiles, 'round'>;
   readonly jobs: TreeJobs;
-  readonly book: ProjectBook;
+  readonly book: ProjectRegistry;
   readonly secrets: SecretDecisions;
   readonly config: Pick<Config, 'workspaces'>;
   readonly conflicts: string;

@@ -1,11 +1,11 @@
 import { readFileSync, statSync } from 'node:fs';
 import { z } from 'zod';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import { isAtOrBelow } from '../../base/path-below.ts';
-import type { SecretDecision } from '../../core/workspace/secret-files.ts';
-import { fileFault } from '../../host/file-fault.ts';
-import { TREE_PATH_BYTES_MAX } from '../../wire/manifest.ts';
-import { writeWhole } from './book.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import type { SecretDecision } from '../../commands/rules/secret-files.ts';
+import { fileFault } from '../../platform/file-fault.ts';
+import { TREE_PATH_BYTES_MAX } from '../../protocol/manifest.ts';
+import { writeWhole } from './project-registry.ts';
 
 const ROOTS_MAX = 1024;
 const FILES_MAX = 1024;

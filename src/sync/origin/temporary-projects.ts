@@ -1,15 +1,15 @@
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { pause } from '../../host/pause.ts';
-import type { ProjectFiles } from '../../ports/rounds.ts';
-import type { Project } from '../../ports/workspace.ts';
-import type { ApiParams, ApiResults } from '../../wire/api.ts';
-import { GONE_MAX } from '../../wire/workspace.ts';
-import { nowMs } from '../runtime/core-loop.ts';
-import type { WorkspaceLink } from '../workspaces/tree-channel.ts';
-import type { ProjectBook } from './book.ts';
-import type { ProjectService } from './service.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import type { NodeId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { pause } from '../../platform/pause.ts';
+import type { ProjectFiles } from '../thread/origin-interface.ts';
+import type { Project } from '../thread/executor-interface.ts';
+import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
+import { GONE_MAX } from '../../protocol/tree-session.ts';
+import { nowMs } from '../../platform/core-loop.ts';
+import type { WorkspaceLink } from '../thread/tree-channel.ts';
+import type { ProjectRegistry } from './project-registry.ts';
+import type { ProjectService } from './project-service.ts';
 import type { TreeJobs } from './tree-jobs.ts';
 
 const OPEN_MAX = 256;
@@ -23,14 +23,14 @@ const ANSWER_AFTER_MS = 250;
 export interface PassingProjectsOptions {
   readonly files: Pick<ProjectFiles, 'findProject' | 'forgetProject'>;
   readonly projects: Pick<ProjectService, 'jobsOf'>;
-  readonly book: ProjectBook;
+  readonly book: ProjectRegistry;
   readonly jobs: TreeJobs;
   readonly log: Logger;
   readonly link: (node: NodeId) => WorkspaceLink | null;
 }
 
 /** Projects that last only as long as the client that made them, such as those of `doctor --try`. No node keeps them. */
-export class PassingProjects {
+export class TemporaryProjects {
   readonly #options: PassingProjectsOptions;
   /** By the root that the client has named. */
   readonly #open = new Map<string, Project>();

@@ -1,12 +1,12 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf } from '../../base/errors.ts';
-import { type AttemptKey, attemptName, type JobId } from '../../base/ids.ts';
-import type { Logger } from '../../base/log.ts';
-import { fileFault } from '../../host/file-fault.ts';
-import { replaceFile } from '../../host/replace-file.ts';
-import type { RoundJob, TreeTerms } from '../../ports/rounds.ts';
-import type { Changes } from '../../wire/changes.ts';
+import { messageOf } from '../../util/errors.ts';
+import { type AttemptKey, attemptName, type JobId } from '../../util/ids.ts';
+import type { Logger } from '../../util/log.ts';
+import { fileFault } from '../../platform/file-fault.ts';
+import { replaceFile } from '../../platform/replace-file.ts';
+import type { RoundJob, TreeTerms } from '../thread/origin-interface.ts';
+import type { Changes } from '../../protocol/changes.ts';
 
 /** How many files of the folder are read at a start: as many as jobs are kept (jobs.keep_max). */
 const JOBS_MAX = 10_000;

@@ -1,11 +1,11 @@
 import { join, relative, resolve, sep } from 'node:path';
-import { textOfBytes } from '../../base/byte-text.ts';
-import { isAtOrBelow } from '../../base/path-below.ts';
-import type { NamedFile } from '../../core/policy/line-needs.ts';
-import type { StaysHere } from '../../core/scheduling/placement-request.ts';
-import type { Survey } from '../../ports/rounds.ts';
-import type { Project } from '../../ports/workspace.ts';
-import { fromOwnFolder, rootsOf } from './parts.ts';
+import { textOfBytes } from '../../util/byte-text.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import type { NamedFile } from '../../commands/rules/line-needs.ts';
+import type { StaysHere } from '../../commands/rules/placement-request.ts';
+import type { Survey } from '../thread/origin-interface.ts';
+import type { Project } from '../thread/executor-interface.ts';
+import { fromOwnFolder, rootsOf } from './project-parts.ts';
 
 /** Finds the paths in a project that a command names but no round carries. */
 

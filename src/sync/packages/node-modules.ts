@@ -2,17 +2,17 @@ import { createHash } from 'node:crypto';
 import { closeSync, readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
 import { z } from 'zod';
-import { isAtOrBelow } from '../../../base/path-below.ts';
-import { KIB, MIB } from '../../../base/units.ts';
-import { HEAD_BYTES, isMachineCode } from '../../../core/workspace/machine-code.ts';
-import { isCacheName } from '../../../core/workspace/tool-caches.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import type { PackageMemory, ReadPackage } from '../../../ports/workspace.ts';
-import type { InstalledPackage } from '../../../wire/workspace.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import { KIB, MIB } from '../../util/units.ts';
+import { HEAD_BYTES, isMachineCode } from '../rules/machine-code.ts';
+import { isCacheName } from '../rules/tool-caches.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import type { PackageMemory, ReadPackage } from '../thread/executor-interface.ts';
+import type { InstalledPackage } from '../../protocol/tree-session.ts';
 import { type FolderEntry, listFolder, lookAt, pathOf, readBytes } from '../files/byte-files.ts';
 import { openRegular, readAt } from '../files/file-content.ts';
-import type { Turn } from '../files/turn.ts';
-import { type Ground, linkTo, printOf, withAllNeeded } from './ground.ts';
+import type { TimeSlice } from '../files/time-slice.ts';
+import { type Ground, linkTo, printOf, withAllNeeded } from './package-source.ts';
 
 /** After so many files, a look passes over the packages whose own folder has not changed. */
 const LOOKED_FILES_MAX = 20_000;
@@ -53,10 +53,10 @@ export class NodeModules {
   readonly #links: InstalledPackage[] = [];
   readonly #ground: Ground;
   readonly #before: ReadonlyMap<string, ReadPackage>;
-  readonly #turn: Turn;
+  readonly #turn: TimeSlice;
   #lookedFiles = 0;
 
-  constructor(ground: Ground, before: PackageMemory, turn: Turn) {
+  constructor(ground: Ground, before: PackageMemory, turn: TimeSlice) {
     this.#ground = ground;
     this.#before = new Map(before);
     this.#turn = turn;
@@ -169,7 +169,7 @@ function filesIn(place: string, folder: string): string[] {
 async function contentsOf(
   place: string,
   files: readonly string[],
-  turn: Turn,
+  turn: TimeSlice,
 ): Promise<Pick<InstalledPackage, 'hash' | 'is_native'>> {
   const hash = createHash('sha256');
   let isNative = false;

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { posix } from 'node:path';
-import { isAtOrBelow } from '../../../base/path-below.ts';
-import type { InstalledPackage } from '../../../wire/workspace.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import type { InstalledPackage } from '../../protocol/tree-session.ts';
 
 const PRINT_CHARS = 10;
 

@@ -1,11 +1,11 @@
 import { posix } from 'node:path';
 import { parse, TomlError } from 'smol-toml';
 import { z } from 'zod';
-import { MIB } from '../../../base/units.ts';
-import { editableFolderOf } from '../../../core/workspace/sent-dependencies.ts';
-import type { InstalledPackage } from '../../../wire/workspace.ts';
+import { MIB } from '../../util/units.ts';
+import { editableFolderOf } from '../rules/sent-dependencies.ts';
+import type { InstalledPackage } from '../../protocol/tree-session.ts';
 import { listFolder, readBytes } from '../files/byte-files.ts';
-import { type Ground, linkTo, printOf, withAllNeeded } from './ground.ts';
+import { type Ground, linkTo, printOf, withAllNeeded } from './package-source.ts';
 
 const TEXT_BYTES_MAX = 32 * MIB;
 /** A new environment has these or not, depending on the tool and the version of Python. */

@@ -1,11 +1,11 @@
 import { posix } from 'node:path';
-import { bytesOfText } from '../../../base/byte-text.ts';
-import { isAtOrBelow } from '../../../base/path-below.ts';
-import type { InstallRequest, PackageMemory, ReadInstall } from '../../../ports/workspace.ts';
-import { below, nameOf } from '../../../wire/tree-path.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import type { InstallRequest, PackageMemory, ReadInstall } from '../thread/executor-interface.ts';
+import { below, nameOf } from '../../protocol/tree-path.ts';
 import { lookAt, resolveLinks } from '../files/byte-files.ts';
-import { Turn } from '../files/turn.ts';
-import { printOf } from './ground.ts';
+import { TimeSlice } from '../files/time-slice.ts';
+import { printOf } from './package-source.ts';
 import { NodeModules } from './node-modules.ts';
 import { NpmScripts } from './npm-scripts.ts';
 import { pythonPackages, uvOptions } from './python.ts';
@@ -21,7 +21,7 @@ export async function readInstall(request: InstallRequest, before: PackageMemory
   // A link in a tree must not make this node tell of its other files.
   const isReadable = (path: string): boolean => !isTree || isAtOrBelow(root, resolveLinks(`${root}/${path}`) ?? '');
   const [folders, inputs] = [step.makes.filter(isReadable), step.inputs.filter(isReadable)];
-  const modules = new NodeModules(ground, before, new Turn());
+  const modules = new NodeModules(ground, before, new TimeSlice());
   for (const folder of folders) if (nameOf(folder) === 'node_modules') await modules.read(folder);
   const found = [
     ...modules.packages(step.folder),

@@ -1,4 +1,4 @@
-import { ownCommand } from '../../../base/own-command.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
 import {
   areSplit,
   branchOf,
@@ -26,18 +26,18 @@ import {
   textOf,
   withDelta,
   withoutUncommitted,
-} from '../../../core/workspace/git-state.ts';
-import { judgeSecret } from '../../../core/workspace/secret-files.ts';
-import type { GitMarks } from '../../../wire/git-calls.ts';
-import { below, foldedPath, isWithin, shownPath } from '../../../wire/tree-path.ts';
+} from '../rules/git-state.ts';
+import { judgeSecret } from '../../commands/rules/secret-files.ts';
+import type { GitMarks } from '../../protocol/git-calls.ts';
+import { below, foldedPath, isWithin, shownPath } from '../../protocol/tree-path.ts';
 import { listNames, lookAt } from '../files/byte-files.ts';
 import { noteNodeEntries } from '../git/node-entries.ts';
 import { onlyIgnoresMore } from '../patterns/ignore-matcher.ts';
-import type { AgreedStates } from './agreed.ts';
+import type { AgreedStates } from './agreed-states.ts';
 import { GitFailure } from './failure.ts';
 import { changeOf, type GitChange, isWorthKeeping, pinChange, shownGit } from './git-shelf.ts';
-import { entriesOf, reconcile } from './merging.ts';
-import { move } from './moving.ts';
+import { entriesOf, reconcile } from './reconcile-refs.ts';
+import { move } from './move-refs.ts';
 import type { NodeRepository, NodeSnapshot } from './node-repository.ts';
 import type { Repositories } from './repositories.ts';
 import type { Repository, Snapshot } from './repository.ts';

@@ -1,4 +1,4 @@
-import { messageOf, systemCodeOf } from '../../../base/errors.ts';
+import { messageOf, systemCodeOf } from '../../util/errors.ts';
 
 /** Git's part of a round can't be done for one repository. Its message is for people; files travel all the same. */
 export class GitFailure extends Error {}

@@ -1,17 +1,17 @@
-import { RecentMap } from '../../../base/recent-map.ts';
-import type { GitMarks } from '../../../wire/git-calls.ts';
-import { wrongWithFilePath } from '../../../wire/tree-path.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import type { GitMarks } from '../../protocol/git-calls.ts';
+import { wrongWithFilePath } from '../../protocol/tree-path.ts';
 import { lookAt } from '../files/byte-files.ts';
 import { wordsOfFailure } from './failure.ts';
-import { refreshIndex } from './moving.ts';
-import { type GitSideOptions, Repositories } from './repositories.ts';
+import { refreshIndex } from './move-refs.ts';
+import { type GitEndpointOptions, Repositories } from './repositories.ts';
 import type { Repository } from './repository.ts';
-import { GitServer } from './serving.ts';
+import { GitServer } from './git-server.ts';
 
 const REMEMBERED_MAX = 1024;
 
 /** The repositories of the user's folder, or of a tree on an executor. They are named by their folders, in bytes. */
-export class GitSide {
+export class GitEndpoint {
   readonly repositories: Repositories;
   /** This holds when rounds told a notice or met a failure, so that they don't repeat it every second. */
   readonly lastMs = new RecentMap<string, number>(REMEMBERED_MAX);
@@ -19,7 +19,7 @@ export class GitSide {
   readonly tidied = new WeakSet<Repository>();
   readonly #server: GitServer;
 
-  constructor(options: GitSideOptions) {
+  constructor(options: GitEndpointOptions) {
     this.repositories = new Repositories(options);
     this.#server = new GitServer(this.repositories);
   }

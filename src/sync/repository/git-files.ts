@@ -12,14 +12,14 @@ import {
   type Stats,
   writeFileSync,
 } from 'node:fs';
-import { GIT_FILE_BYTES_MAX } from '../../../core/workspace/git-state.ts';
-import { ifThere } from '../../../host/if-there.ts';
-import { GIT_PIECE_BYTES } from '../../../wire/git-calls.ts';
-import { folderOf, shownPath } from '../../../wire/tree-path.ts';
+import { GIT_FILE_BYTES_MAX } from '../rules/git-state.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { GIT_PIECE_BYTES } from '../../protocol/git-calls.ts';
+import { folderOf, shownPath } from '../../protocol/tree-path.ts';
 import { lookAt, lookThroughLinks, pathOf, readBytes, resolveLinks } from '../files/byte-files.ts';
-import { isSettled } from '../files/disk-clock.ts';
+import { isSettled } from '../../platform/disk-clock.ts';
 import { GitFailure } from './failure.ts';
-import { noteLeftovers } from './leftovers.ts';
+import { noteLeftovers } from './stale-locks.ts';
 
 const NO_HARD_LINKS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', 'EXDEV', 'EACCES'];
 

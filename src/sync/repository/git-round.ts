@@ -1,20 +1,20 @@
-import { type GitState, withDelta } from '../../../core/workspace/git-state.ts';
-import { type At, foldersAbove } from '../../../core/workspace/rounds/states.ts';
-import type { GitMarks } from '../../../wire/git-calls.ts';
-import { below } from '../../../wire/tree-path.ts';
+import { type GitState, withDelta } from '../rules/git-state.ts';
+import { type At, foldersAbove } from '../rules/round/path-states.ts';
+import type { GitMarks } from '../../protocol/git-calls.ts';
+import { below } from '../../protocol/tree-path.ts';
 import type { StoredMap } from '../files/stored-map.ts';
-import { GIT_IS_MISSING } from '../git/command.ts';
-import { AgreedStates, type GitAgreed } from './agreed.ts';
+import { GIT_IS_MISSING } from '../git/run-git.ts';
+import { AgreedStates, type GitAgreed } from './agreed-states.ts';
 import { type CommittedFile, Exchange, type ExchangeContext } from './exchange.ts';
 import { wordsOfFailure } from './failure.ts';
 import { beforeOf, type GitChange, shownGit } from './git-shelf.ts';
-import type { GitSide } from './git-side.ts';
-import { type GitCall, GitLink, LinkLost } from './link.ts';
+import type { GitEndpoint } from './git-endpoint.ts';
+import { type GitCall, GitLink, LinkLost } from './link-lost.ts';
 import { NodeRepository } from './node-repository.ts';
 import { asInOwnCommits } from './own-commits.ts';
 import { removeShelfRef } from './packs.ts';
 
-export type { GitAgreed } from './agreed.ts';
+export type { GitAgreed } from './agreed-states.ts';
 
 /** After two failures in a row with the same marks, a repository rests this long: each try may send a large pack. */
 const REST_MS = 60_000;
@@ -22,7 +22,7 @@ const REST_MS = 60_000;
 const REPEAT_MS = 60 * 60_000;
 
 export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mode' | 'tell' | 'shelve' | 'withheld'> {
-  readonly here: GitSide;
+  readonly here: GitEndpoint;
   readonly there: GitCall;
   /** All packs that the node sends in this round may have this size together. */
   readonly bytesMax: number;

@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { constants, copyFileSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { RecentMap } from '../../../base/recent-map.ts';
-import { describesDisk, writeGitConfig } from '../../../core/workspace/git-config.ts';
-import { CONFIG, deltaOf, type GitDelta, isRef, NO_STATE, withDelta } from '../../../core/workspace/git-state.ts';
-import { ifThere } from '../../../host/if-there.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { describesDisk, writeGitConfig } from '../../protocol/git-config.ts';
+import { CONFIG, deltaOf, type GitDelta, isRef, NO_STATE, withDelta } from '../rules/git-state.ts';
+import { ifThere } from '../../platform/if-there.ts';
 import {
   type GitAnswer,
   gitCallSchema,
@@ -14,11 +14,11 @@ import {
   objectIdsSchema,
   packOrderSchema,
   type ReadAnswer,
-} from '../../../wire/git-calls.ts';
+} from '../../protocol/git-calls.ts';
 import { pathOf } from '../files/byte-files.ts';
 import { GitFailure, wordsOfFailure } from './failure.ts';
 import { digestOf, readPiece, withFile } from './git-files.ts';
-import { endRebase, move } from './moving.ts';
+import { endRebase, move } from './move-refs.ts';
 import { readPack, writePack } from './packs.ts';
 import type { Repositories } from './repositories.ts';
 import type { Repository, Snapshot } from './repository.ts';

@@ -1,6 +1,6 @@
-import { textOfBytes } from '../../../base/byte-text.ts';
-import { escapeControls } from '../../../base/escape.ts';
-import { err, ok, type Result } from '../../../base/result.ts';
+import { textOfBytes } from '../../util/byte-text.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { err, ok, type Result } from '../../util/result.ts';
 import {
   BRANCHES,
   CONFIG,
@@ -20,12 +20,12 @@ import {
   shortName,
   SYMBOLIC,
   withDelta,
-} from '../../../core/workspace/git-state.ts';
-import { below, shownPath } from '../../../wire/tree-path.ts';
+} from '../rules/git-state.ts';
+import { below, shownPath } from '../../protocol/tree-path.ts';
 import { GitFailure, wordsOfFailure } from './failure.ts';
-import type { GitSide } from './git-side.ts';
-import { reconcile } from './merging.ts';
-import { move } from './moving.ts';
+import type { GitEndpoint } from './git-endpoint.ts';
+import { reconcile } from './reconcile-refs.ts';
+import { move } from './move-refs.ts';
 import { pin } from './packs.ts';
 import type { Repository } from './repository.ts';
 
@@ -68,7 +68,7 @@ type PreparedGitChange = { carryOut(): Promise<GitChange | null> };
 
 /** Decides how a change from the shelf fits what is here now, or says why it is refused. Nothing is moved yet. */
 export async function prepareGitChange(
-  here: GitSide,
+  here: GitEndpoint,
   change: GitChange,
   direction: 'apply' | 'undo',
   tell: (notice: string) => void,
@@ -134,7 +134,7 @@ async function checkObjects(repository: Repository, values: GitDelta): Promise<v
 }
 
 /** Describes refs with the subjects of their commits, stashes and settings in a few lines, and names the rest. */
-export async function describeGitChange(here: GitSide, change: GitChange): Promise<string> {
+export async function describeGitChange(here: GitEndpoint, change: GitChange): Promise<string> {
   const refs = change.keys.filter(([key]) => isRef(key) || key === 'HEAD');
   const ids = refs
     .slice(0, LINES_MAX)

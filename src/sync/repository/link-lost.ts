@@ -1,11 +1,11 @@
 import { fstatSync, writeFileSync } from 'node:fs';
 import type { z } from 'zod';
-import { escapeControls } from '../../../base/escape.ts';
-import { GIT_PIECE_BYTES, gitAnswerSchema, type GitRequest } from '../../../wire/git-calls.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { GIT_PIECE_BYTES, gitAnswerSchema, type GitRequest } from '../../protocol/git-calls.ts';
 import { GitFailure } from './failure.ts';
 import { readPiece, withFile } from './git-files.ts';
 
-/** Reaches `GitSide.serve` there, and throws if the link is lost. */
+/** Reaches `GitEndpoint.serve` there, and throws if the link is lost. */
 export type GitCall = (args: unknown, body?: Uint8Array) => Promise<{ value: unknown; body: Uint8Array }>;
 
 /** This is enough for an index of two million files. */

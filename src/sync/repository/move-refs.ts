@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { renameSync, lutimesSync } from 'node:fs';
-import { isUtf8 } from '../../../base/byte-text.ts';
+import { isUtf8 } from '../../util/byte-text.ts';
 import {
   BRANCHES,
   CONFIG,
@@ -19,14 +19,14 @@ import {
   stagesOf,
   SYMBOLIC,
   withDelta,
-} from '../../../core/workspace/git-state.ts';
-import { OBJECT_BYTES } from '../../../wire/git-calls.ts';
-import { STASH_LOG } from '../../../wire/tree-path.ts';
+} from '../rules/git-state.ts';
+import { OBJECT_BYTES } from '../../protocol/git-calls.ts';
+import { STASH_LOG } from '../../protocol/tree-path.ts';
 import { listNames, lookAt, pathOf } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX } from '../git/index-file.ts';
 import { GitFailure } from './failure.ts';
 import { digestOf, stampOf } from './git-files.ts';
-import { noteLeftovers } from './leftovers.ts';
+import { noteLeftovers } from './stale-locks.ts';
 import { ROOT_REFS, writeStashes } from './reftables.ts';
 import type { Repository, Snapshot } from './repository.ts';
 import { END_OF_EXCLUDES, UNDER_WAY } from './state-reader.ts';

@@ -11,11 +11,11 @@ import {
   onlyGoesThere,
   tipsOf,
   withDelta,
-} from '../../../core/workspace/git-state.ts';
-import { moveAnswerSchema, OBJECT_BYTES, objectIdsSchema, readAnswerSchema } from '../../../wire/git-calls.ts';
+} from '../rules/git-state.ts';
+import { moveAnswerSchema, OBJECT_BYTES, objectIdsSchema, readAnswerSchema } from '../../protocol/git-calls.ts';
 import { pathOf } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
-import type { GitLink } from './link.ts';
+import type { GitLink } from './link-lost.ts';
 import { type Needs, needsOf, packFiles, packLooseObjects, receive, writePack } from './packs.ts';
 import type { Repositories } from './repositories.ts';
 import type { Repository, Snapshot } from './repository.ts';

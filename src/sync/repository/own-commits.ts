@@ -1,16 +1,8 @@
-import { MIB } from '../../../base/units.ts';
-import {
-  branchOf,
-  commitOf,
-  type GitState,
-  INDEX,
-  objectsOf,
-  stagesOf,
-  tipsOf,
-} from '../../../core/workspace/git-state.ts';
-import type { At } from '../../../core/workspace/rounds/states.ts';
+import { MIB } from '../../util/units.ts';
+import { branchOf, commitOf, type GitState, INDEX, objectsOf, stagesOf, tipsOf } from '../rules/git-state.ts';
+import type { At } from '../rules/round/path-states.ts';
 import { hashOf } from '../files/file-content.ts';
-import { entriesOf } from './merging.ts';
+import { entriesOf } from './reconcile-refs.ts';
 import type { Repository } from './repository.ts';
 
 /** Tells which changes of a job only bring back what the user's own commits have, as a checkout or a stash does. */

@@ -13,9 +13,9 @@ import {
   stagesOf,
   textOf,
   tipsOf,
-} from '../../../core/workspace/git-state.ts';
-import type { PackOrder } from '../../../wire/git-calls.ts';
-import { shownPath } from '../../../wire/tree-path.ts';
+} from '../rules/git-state.ts';
+import type { PackOrder } from '../../protocol/git-calls.ts';
+import { shownPath } from '../../protocol/tree-path.ts';
 import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
 import { withFile } from './git-files.ts';

@@ -13,8 +13,8 @@ import {
   shortName,
   stagesOf,
   TAGS,
-} from '../../../core/workspace/git-state.ts';
-import { isText, mergeEnds, TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
+} from '../rules/git-state.ts';
+import { isText, mergeEnds, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import type { Repository } from './repository.ts';
 
 /** Joins what both sides did in git. Only plumbing is used, so no merge driver, hook or signing program runs. */

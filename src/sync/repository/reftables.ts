@@ -1,8 +1,11 @@
-import { isUtf8 } from '../../../base/byte-text.ts';
-import { FILE, firstWord, linesOf, SYMBOLIC } from '../../../core/workspace/git-state.ts';
-import type { Repository } from './repository.ts';
+import { isUtf8 } from '../../util/byte-text.ts';
+import { FILE, firstWord, linesOf, SYMBOLIC } from '../rules/git-state.ts';
 
 /** Reads and writes, by git's plumbing, what a repository with reftables does not keep in files of their own. */
+
+interface RunsGit {
+  run(args: readonly string[], options?: { readonly env: Record<string, string> }): Promise<string>;
+}
 
 /** Of the files that a state has, these are refs there. */
 export const ROOT_REFS = ['ORIG_HEAD', 'CHERRY_PICK_HEAD', 'REVERT_HEAD', 'MERGE_AUTOSTASH'];
@@ -11,7 +14,7 @@ const STASHES = ['log', '-g', '--no-show-signature', '--date=raw', '--format=%H 
 
 /** Returns HEAD, the refs that `travels` accepts, the stashes and ROOT_REFS, as keys and values of a state. */
 export async function readReftables(
-  repository: Repository,
+  repository: RunsGit,
   travels: (ref: string) => boolean,
 ): Promise<Map<string, string>> {
   const state = new Map<string, string>();
@@ -27,7 +30,7 @@ export async function readReftables(
 }
 
 /** Adds the new stashes before it drops the others, so that none is missing at any moment. */
-export async function writeStashes(repository: Repository, old: string[], wanted: string[]): Promise<void> {
+export async function writeStashes(repository: RunsGit, old: string[], wanted: string[]): Promise<void> {
   let kept = 0;
   const dropped = old.flatMap((line, at) => (firstWord(line) === firstWord(wanted[kept] ?? '') && ++kept ? [] : [at]));
   for (const line of wanted.slice(kept)) {

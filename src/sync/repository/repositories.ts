@@ -1,16 +1,16 @@
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { foldersAbove } from '../../../core/workspace/rounds/states.ts';
-import { bytesOfText, isUtf8, textOfBytes } from '../../../base/byte-text.ts';
-import { isRepositoryFolder, type ObjectFormat } from '../../../wire/git-calls.ts';
+import { foldersAbove } from '../rules/round/path-states.ts';
+import { bytesOfText, isUtf8, textOfBytes } from '../../util/byte-text.ts';
+import { isRepositoryFolder, type ObjectFormat } from '../../protocol/git-calls.ts';
 import { lookAt, pathOf, resolveLinks } from '../files/byte-files.ts';
-import { createGit } from '../git/command.ts';
-import { gitPlacesOf } from '../git/places.ts';
+import { createGit } from '../git/run-git.ts';
+import { gitPlacesOf } from '../git/git-folders.ts';
 import { GitFailure } from './failure.ts';
 import { Repository } from './repository.ts';
 
-export interface GitSideOptions {
+export interface GitEndpointOptions {
   readonly root: string;
   /** This folder in MESHWORK_HOME belongs to this side alone, and is made when needed. */
   readonly scratch: string;
@@ -20,10 +20,10 @@ export interface GitSideOptions {
 
 /** Finds, makes and removes the repositories of one side by their folders. None is reached through a link. */
 export class Repositories {
-  readonly #options: GitSideOptions;
+  readonly #options: GitEndpointOptions;
   readonly #known = new Map<string, Repository>();
 
-  constructor(options: GitSideOptions) {
+  constructor(options: GitEndpointOptions) {
     this.#options = options;
   }
 

@@ -1,32 +1,24 @@
 import { posix } from 'node:path';
-import { isUtf8, textOfBytes } from '../../../base/byte-text.ts';
+import { isUtf8, textOfBytes } from '../../util/byte-text.ts';
 import {
   allowedValues,
   describesDisk,
   type GitSetting,
   parseGitConfigList,
   refusedKeys,
-} from '../../../core/workspace/git-config.ts';
-import {
-  CONFIG,
-  EXCLUDE,
-  type GitState,
-  linesOf,
-  REFUSED,
-  SYMBOLIC,
-  textOf,
-} from '../../../core/workspace/git-state.ts';
-import type { ObjectFormat } from '../../../wire/git-calls.ts';
-import { shownPath } from '../../../wire/tree-path.ts';
+} from '../../protocol/git-config.ts';
+import { CONFIG, EXCLUDE, type GitState, linesOf, REFUSED, SYMBOLIC, textOf } from '../rules/git-state.ts';
+import type { ObjectFormat } from '../../protocol/git-calls.ts';
+import { shownPath } from '../../protocol/tree-path.ts';
 import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
-import { createGit, foreignOwner, type Git, type GitResult, type GitStreams } from '../git/command.ts';
+import { createGit, foreignOwner, type Git, type GitResult, type GitStreams } from '../git/run-git.ts';
 import { addIndex, type GitIndex, readGitIndex } from '../git/index-file.ts';
-import type { GitPlaces } from '../git/places.ts';
+import type { GitPlaces } from '../git/git-folders.ts';
 import { GitFailure } from './failure.ts';
 import { GitFiles, type Seen } from './git-files.ts';
 import { readReftables } from './reftables.ts';
 import { SettingsFiles } from './settings-files.ts';
-import { isRefThatTravels, type Look, StateReader } from './state-reader.ts';
+import { isRefThatTravels, type Scan, StateReader } from './state-reader.ts';
 
 /** These make the repository's form, which is fixed when it is made. */
 const FORM: ReadonlySet<string> = new Set(['core.bare', 'core.repositoryformatversion', 'extensions.objectformat']);
@@ -84,7 +76,7 @@ export class Repository {
     this.#reader = new StateReader(places, this.files, this.settingsFiles, isHere);
   }
 
-  look(): Look {
+  look(): Scan {
     return this.#reader.look();
   }
 
@@ -199,7 +191,7 @@ export class Repository {
   }
 
   /** Asks git for the settings that hold here, also the user's own. Which files it includes can depend on the branch. */
-  async #listSettings({ settings }: Look, head: string): Promise<readonly GitSetting[]> {
+  async #listSettings({ settings }: Scan, head: string): Promise<readonly GitSetting[]> {
     const digest =
       settings.digest + (settings.value.some(({ key }) => key.startsWith('includeif.onbranch:')) ? head : '');
     if (this.#listed?.digest !== digest) {
@@ -209,7 +201,7 @@ export class Repository {
     return this.#listed.value;
   }
 
-  async #convertIndex(look: Look): Promise<GitIndex> {
+  async #convertIndex(look: Scan): Promise<GitIndex> {
     // Unlike `files`, `readGitIndex` would follow a link in a job's tree.
     if (this.files.read(`${this.places.own}/index`, Infinity) === null) throw new GitFailure("its index can't be read");
     const run: Git['run'] = (args, env = {}) => this.attempt(args, { env });

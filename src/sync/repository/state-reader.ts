@@ -1,4 +1,4 @@
-import { MIB } from '../../../base/units.ts';
+import { MIB } from '../../util/units.ts';
 import {
   EXCLUDE,
   FILE,
@@ -9,12 +9,12 @@ import {
   OWN_FILES,
   SHARED_FILES,
   SYMBOLIC,
-} from '../../../core/workspace/git-state.ts';
-import { type GitMarks, OBJECT_BYTES, type ObjectFormat } from '../../../wire/git-calls.ts';
-import { STASH_LOG } from '../../../wire/tree-path.ts';
+} from '../rules/git-state.ts';
+import { type GitMarks, OBJECT_BYTES, type ObjectFormat } from '../../protocol/git-calls.ts';
+import { STASH_LOG } from '../../protocol/tree-path.ts';
 import { listFolder, listNames, lookAt, resolveLinks } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, type GitIndex, parseGitIndex } from '../git/index-file.ts';
-import { type GitPlaces, TABLES_LIST } from '../git/places.ts';
+import { type GitPlaces, TABLES_LIST } from '../git/git-folders.ts';
 import { digestOf, type GitFiles, Remembered, type Seen } from './git-files.ts';
 import type { SettingsFiles, SettingsSeen } from './settings-files.ts';
 
@@ -37,7 +37,7 @@ interface RefFolder {
 }
 
 /** What the files of a repository said at one moment. The mark is made of their contents, not of their times. */
-export interface Look {
+export interface Scan {
   readonly mark: string;
   readonly busy: GitMarks[string]['busy'];
   readonly format: ObjectFormat;
@@ -67,7 +67,7 @@ export class StateReader {
     this.#isHere = isHere;
   }
 
-  look(): Look {
+  look(): Scan {
     const { own, shared } = this.#places;
     const names = new Set(listNames(own));
     const settings = this.#isHere ? this.#settings.all() : this.#settings.own();

@@ -7,13 +7,13 @@ import {
   mergeEnds,
   mergeKindOf,
   TEXT_BYTES_MAX,
-} from '../../../core/workspace/rounds/merging.ts';
-import { type FileAt, fileOf, filesOf, type States, timeOf } from '../../../core/workspace/rounds/states.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import type { Entry, FileEntry } from '../../../wire/entry.ts';
+} from '../rules/round/merge-kinds.ts';
+import { type FileAt, fileOf, filesOf, type States, timeOf } from '../rules/round/path-states.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import type { Entry, FileEntry } from '../../protocol/file-entry.ts';
 import { hashOf, readAt } from '../files/file-content.ts';
-import { createGit } from '../git/command.ts';
-import { isUnchanged, type Side } from '../side/folder-side.ts';
+import { createGit } from '../git/run-git.ts';
+import { isUnchanged, type Endpoint } from '../endpoint/folder-endpoint.ts';
 import type { ProjectStore } from './project-store.ts';
 
 /** Hashes, keeps and merges contents of the project's folder here. */
@@ -22,7 +22,7 @@ import type { ProjectStore } from './project-store.ts';
 const UNWRITTEN_BYTES_MAX = 8 * TEXT_BYTES_MAX;
 
 /** Gives their hashes to those of the files that have none yet. */
-export async function hashUnread(side: Side, entries: Map<string, Entry>, paths: Iterable<string>): Promise<void> {
+export async function hashUnread(side: Endpoint, entries: Map<string, Entry>, paths: Iterable<string>): Promise<void> {
   const files = filesOf(entries, paths).filter(({ entry }) => entry.hash === null);
   const hashed = await side.hash(files.map(({ path, entry }) => ({ ...entry, path, prefixBytes: 0 })));
   for (const [at, { path, entry }] of files.entries()) entries.set(path, { ...entry, hash: hashed[at]?.hash ?? null });

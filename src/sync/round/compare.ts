@@ -1,25 +1,25 @@
 import { randomBytes } from 'node:crypto';
-import { ownCommand } from '../../../base/own-command.ts';
-import { stampOf } from '../../../core/workspace/rounds/renames.ts';
-import { type Budget, type Scope, scopeOf } from '../../../core/workspace/rounds/scope.ts';
-import { fileOf, isLog, isSame, seemsTheSame, sizeOf } from '../../../core/workspace/rounds/states.ts';
-import { isNamedAsInstalled } from '../../../core/workspace/sent-dependencies.ts';
-import { pause } from '../../../host/pause.ts';
-import type { RoundRequest } from '../../../ports/rounds.ts';
-import type { Entries, Entry } from '../../../wire/entry.ts';
-import type { GitMarks } from '../../../wire/git-calls.ts';
-import { isWithin } from '../../../wire/tree-path.ts';
-import { CLOCKS_APART_MS } from '../files/disk-clock.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { stampOf } from '../rules/round/renames.ts';
+import { type Budget, type Scope, scopeOf } from '../rules/round/carried-products.ts';
+import { fileOf, isLog, isSame, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
+import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
+import { pause } from '../../platform/pause.ts';
+import type { RoundRequest } from '../thread/origin-interface.ts';
+import type { Entries, Entry } from '../../protocol/file-entry.ts';
+import type { GitMarks } from '../../protocol/git-calls.ts';
+import { isWithin } from '../../protocol/tree-path.ts';
+import { CLOCKS_APART_MS } from '../../platform/disk-clock.ts';
 import { hashOf } from '../files/file-content.ts';
-import type { LookHere } from '../look/look.ts';
-import { NO_BYTES } from '../side/call-frame.ts';
-import type { Side } from '../side/folder-side.ts';
-import { BATCH_BYTES } from './carry.ts';
-import { withoutStaying } from './installed.ts';
+import type { ScanHere } from '../scan/scan-types.ts';
+import { NO_BYTES } from '../endpoint/call-frame.ts';
+import type { Endpoint } from '../endpoint/folder-endpoint.ts';
+import { BATCH_BYTES } from './pipeline.ts';
+import { withoutStaying } from './kept-dependencies.ts';
 import { settle, settleHere } from './intentions.ts';
 import type { Pair, ProjectStore } from './project-store.ts';
 import type { Report } from './report.ts';
-import { type LookThere, RoundError, type TreeClient } from './tree-client.ts';
+import { type ScanThere, RoundError, type TreeClient } from './tree-client.ts';
 
 /** The first step of a round: it looks at both sides, and finds out what differs. */
 
@@ -41,9 +41,9 @@ export interface RoundParts {
   readonly report: Report;
 }
 
-export interface Looks {
-  readonly here: LookHere;
-  readonly there: LookThere;
+export interface Scans {
+  readonly here: ScanHere;
+  readonly there: ScanThere;
   readonly marksHere: GitMarks;
   readonly lookedMs: number;
   /** Another folder has taken the place of the one for which earlier jobs worked. */
@@ -53,7 +53,7 @@ export interface Looks {
 }
 
 /** Looks at both sides at a moment when git is at work on neither. @throws RoundError `rests` if there is none */
-export async function lookAtBoth(parts: RoundParts): Promise<Looks> {
+export async function scanBoth(parts: RoundParts): Promise<Scans> {
   const { request, store, pair } = parts;
   const { scan, nodeName, isTick, isThorough, jobs, prepared, installed, kind } = request;
   const depth = isTick ? 'hinted' : 'watched';
@@ -125,7 +125,7 @@ async function lookThere(
   parts: RoundParts,
   call: Parameters<TreeClient['look']>[0],
   isAgain = false,
-): Promise<LookThere> {
+): Promise<ScanThere> {
   const { store, pair, tree } = parts;
   const { count: last = null, nextCount: unconfirmed } = pair.facts;
   const number = String(Number.parseInt(last ?? '0', 10) + 1).padStart(COUNT_DIGITS, '0');
@@ -146,7 +146,7 @@ async function lookThere(
 }
 
 /** A mirror stands for a node that knows no modes of folders, so none are compared or placed. */
-function asCompared<Look extends { readonly entries: Entries }>({ isMirror }: RoundRequest, look: Look): Look {
+function asCompared<Scan extends { readonly entries: Entries }>({ isMirror }: RoundRequest, look: Scan): Scan {
   if (isMirror !== true) return look;
   const entries = new Map(look.entries);
   for (const [path, entry] of entries) if (entry.kind === 'folder') entries.set(path, { ...entry, mode: undefined });
@@ -154,7 +154,7 @@ function asCompared<Look extends { readonly entries: Entries }>({ isMirror }: Ro
 }
 
 /** Whether a repository that is new there may be made here. The rules here decide, whatever the node says. */
-function mayTravel({ git }: ProjectStore, here: LookHere, folder: string): boolean {
+function mayTravel({ git }: ProjectStore, here: ScanHere, folder: string): boolean {
   if (!here.treeRules.git || git.repositories.hasDotGit(folder)) return false;
   return folder === '' || (!here.leavesOut(folder, true) && here.topOf(folder, true) === null);
 }
@@ -175,7 +175,7 @@ export interface Compared extends Scope {
 }
 
 /** Finds the paths that the round exchanges, and hashes those whose content decides. */
-export async function compare(parts: RoundParts, looks: Looks): Promise<Compared> {
+export async function compare(parts: RoundParts, looks: Scans): Promise<Compared> {
   const { request, store, pair, tree } = parts;
   const isStateless = request.kind === 'overwrite' || pair.facts.identities?.there !== looks.there.identity;
   if (isStateless) beginAnew(parts, looks);
@@ -240,7 +240,7 @@ export async function compare(parts: RoundParts, looks: Looks): Promise<Compared
  * Finds the sources that a preparation may have changed or deleted there. They wait while it runs, and never come home.
  * If changes of commands may lie in the tree, too, only those in the folders that it makes are taken for its own.
  */
-function changedByPreparation({ request, pair }: RoundParts, looks: Looks, scope: Scope): string[] {
+function changedByPreparation({ request, pair }: RoundParts, looks: Scans, scope: Scope): string[] {
   const preparing = request.jobs.filter(({ isPreparing }) => isPreparing).map(({ job }) => job);
   if (preparing.length === 0) return [];
   const all = [...request.jobs.map(({ job }) => job), ...looks.there.running];
@@ -255,7 +255,7 @@ function changedByPreparation({ request, pair }: RoundParts, looks: Looks, scope
     .filter((path) => ((isAlone && !isOfEarlierJob(path)) || isWithin(path, made)) && !isWithin(path, owed));
 }
 
-const boundOf = (look: LookHere) => ({
+const boundOf = (look: ScanHere) => ({
   out: look.out,
   repositories: look.repositories,
   foldsNames: look.foldsNames,
@@ -265,7 +265,7 @@ const boundOf = (look: LookHere) => ({
 });
 
 /** Without an agreed state, all in the tree counts as an older version from here, except what was changed since a round. */
-function beginAnew({ request, pair }: RoundParts, { here, there }: Looks): void {
+function beginAnew({ request, pair }: RoundParts, { here, there }: Scans): void {
   const [isKept, begun] = [request.kind !== 'overwrite', `${here.identity} ${there.identity}`];
   // What a first round had placed when it was cut off stays agreed.
   const placed = new Map(isKept && pair.facts.begun === begun ? pair.agreed.all : []);
@@ -283,7 +283,7 @@ function beginAnew({ request, pair }: RoundParts, { here, there }: Looks): void 
 }
 
 /** A secret that is sent can be read there by its owner alone. */
-function withPrivateSecrets({ entries, secrets }: LookHere): Entries {
+function withPrivateSecrets({ entries, secrets }: ScanHere): Entries {
   if (secrets.size === 0) return entries;
   const sent = new Map(entries);
   for (const path of secrets) {
@@ -320,7 +320,7 @@ function toHashThere({ agreed, here, there, changed }: Scope, { kind, jobs }: Ro
 
 const hasGrown = (entry: Entry, old: Entry | undefined): boolean => old?.kind === 'file' && sizeOf(entry) > old.size;
 
-async function hashOn(side: Side, scope: Scope, seen: Entries, paths: readonly string[]) {
+async function hashOn(side: Endpoint, scope: Scope, seen: Entries, paths: readonly string[]) {
   const files = paths.flatMap((path) => {
     const entry = fileOf(seen.get(path));
     return entry === undefined ? [] : [{ path, entry, old: fileOf(scope.agreed.get(path)) }];

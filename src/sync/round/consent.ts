@@ -1,18 +1,18 @@
-import { bytesOfText, unifiedText } from '../../../base/byte-text.ts';
-import { KIB } from '../../../base/units.ts';
-import { isDependencyFolder, tellingLocks } from '../../../core/workspace/dependency-recipes.ts';
-import { fileOf, filesOf, foldersAbove, pathsWhere, type States } from '../../../core/workspace/rounds/states.ts';
-import { changedThere, type WaitRules } from '../../../core/workspace/rounds/waiting.ts';
-import { judgeSteering, readsLikeSettings } from '../../../core/workspace/steering-files.ts';
-import type { OutReason } from '../../../wire/entry.ts';
-import { below, folderOf, isWithin, nameOf } from '../../../wire/tree-path.ts';
-import { RULES_CHARS_MAX } from '../../../wire/workspace.ts';
+import { bytesOfText, unifiedText } from '../../util/byte-text.ts';
+import { KIB } from '../../util/units.ts';
+import { isDependencyFolder, tellingLocks } from '../rules/dependency-recipes.ts';
+import { fileOf, filesOf, foldersAbove, pathsWhere, type States } from '../rules/round/path-states.ts';
+import { changedThere, type WaitRules } from '../rules/round/held-changes.ts';
+import { judgeSteering, readsLikeSettings } from '../rules/tool-config-files.ts';
+import type { OutReason } from '../../protocol/file-entry.ts';
+import { below, folderOf, isWithin, nameOf } from '../../protocol/tree-path.ts';
+import { RULES_CHARS_MAX } from '../../protocol/tree-session.ts';
 import { lookAt, readIgnoreFile } from '../files/byte-files.ts';
-import { IGNORE_FILE } from '../look/judge.ts';
-import type { LookHere } from '../look/look.ts';
+import { IGNORE_FILE } from '../scan/path-classifier.ts';
+import type { ScanHere } from '../scan/scan-types.ts';
 import { ignoreChange, onlyIgnoresMore } from '../patterns/ignore-matcher.ts';
-import type { RoundParts } from './compare.ts';
-import type { Situation } from './decide.ts';
+import type { Compared, RoundParts, Scans } from './compare.ts';
+import type { RoundJob } from '../thread/origin-interface.ts';
 import type { Fetcher } from './fetcher.ts';
 
 /** Finds the changes there that need the user's consent for what they say: looser rules, and settings of tools. */
@@ -22,7 +22,7 @@ const RULE_FILES: ReadonlySet<string> = new Set(['.gitignore', IGNORE_FILE, '.me
 const nameInAnyCase = (path: string): string => nameOf(path).toLowerCase();
 
 /** What is here and has not gone to the tree: what the look leaves out, caches aside, and unagreed ignored files. */
-export function withheldIn(here: LookHere, agreed: States['agreed']): Map<string, OutReason | 'unsent'> {
+export function withheldIn(here: ScanHere, agreed: States['agreed']): Map<string, OutReason | 'unsent'> {
   const withheld = new Map<string, OutReason | 'unsent'>();
   for (const [path, { top }] of here.entries) if (top !== undefined && !agreed.has(path)) withheld.set(top, 'unsent');
   for (const [path, why] of here.out) if (why !== 'cache') withheld.set(path, why);
@@ -31,7 +31,7 @@ export function withheldIn(here: LookHere, agreed: States['agreed']): Map<string
 
 export async function judgeContents(
   { store, request }: RoundParts,
-  { states, jobs, looks: { here: look } }: Situation,
+  { states, jobs, looks: { here: look } }: { states: Compared; jobs: readonly RoundJob[]; looks: Scans },
   fetcher: Fetcher,
 ): Promise<Pick<WaitRules, 'loosened' | 'readLikeSettings'>> {
   if (request.kind !== 'full') return {};

@@ -1,8 +1,8 @@
-import { bytesOfText } from '../../../base/byte-text.ts';
-import { mergeKindOf } from '../../../core/workspace/rounds/merging.ts';
-import { notOutward, postponedPaths, stuckWhileOpen } from '../../../core/workspace/rounds/postponed.ts';
-import { type Loser, reconcile, type Reconciled } from '../../../core/workspace/rounds/reconcile.ts';
-import { newestStaying } from '../../../core/workspace/rounds/scope.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { mergeKindOf } from '../rules/round/merge-kinds.ts';
+import { notOutward, postponedPaths, stuckWhileOpen } from '../rules/round/postponed.ts';
+import { type Loser, reconcile, type Reconciled } from '../rules/round/reconcile.ts';
+import { newestStaying } from '../rules/round/carried-products.ts';
 import {
   type At,
   fileOf,
@@ -18,8 +18,8 @@ import {
   type Units,
   unitsOf,
   withUnits,
-} from '../../../core/workspace/rounds/states.ts';
-import { AHEAD_US_MAX, raiseSources, type TimeRules } from '../../../core/workspace/rounds/times.ts';
+} from '../rules/round/path-states.ts';
+import { AHEAD_US_MAX, raiseSources, type TimeRules } from '../rules/round/file-times.ts';
 import {
   changedThere,
   needsWarning,
@@ -27,24 +27,24 @@ import {
   type Waiting,
   waitingChanges,
   type WaitRules,
-} from '../../../core/workspace/rounds/waiting.ts';
-import type { RoundJob } from '../../../ports/rounds.ts';
-import type { FileEntry } from '../../../wire/entry.ts';
-import { isProtected } from '../../../wire/tree-path.ts';
-import { mayBeSince } from '../files/disk-clock.ts';
+} from '../rules/round/held-changes.ts';
+import type { RoundJob } from '../thread/origin-interface.ts';
+import type { FileEntry } from '../../protocol/file-entry.ts';
+import { isProtected } from '../../protocol/tree-path.ts';
+import { mayBeSince } from '../../platform/disk-clock.ts';
 import { isLfsPointer, lfsMatcher, mayBeLfsPointer } from '../git/filters.ts';
 import type { GitRound } from '../repository/git-round.ts';
-import type { Compared, Looks, RoundParts } from './compare.ts';
+import type { Compared, Scans, RoundParts } from './compare.ts';
 import { judgeContents } from './consent.ts';
 import { Fetcher, type Wanted } from './fetcher.ts';
 import type { MadeThere, ProjectStore } from './project-store.ts';
-import { comesWithTwin } from './send.ts';
-import { mergeFile } from './texts.ts';
+import { comesWithTwin } from './place-there.ts';
+import { mergeFile } from './agreed-texts.ts';
 
 /** The second step of a round: it asks the rules, and gets them what they need: merged texts, open files, contents. */
 
 export interface Situation extends Pick<WaitRules, 'verdict' | 'isSplit'> {
-  readonly looks: Looks;
+  readonly looks: Scans;
   readonly states: Compared;
   readonly jobs: readonly RoundJob[];
   readonly git: GitRound;

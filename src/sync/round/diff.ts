@@ -1,12 +1,12 @@
-import { textOfBytes } from '../../../base/byte-text.ts';
-import { KIB } from '../../../base/units.ts';
-import { TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
-import { type At, fileOf, isFileOrLink, isNewFolderMode, looksTheSame } from '../../../core/workspace/rounds/states.ts';
-import type { DiffFile, DiffReport } from '../../../wire/api.ts';
+import { textOfBytes } from '../../util/byte-text.ts';
+import { KIB } from '../../util/units.ts';
+import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
+import { type At, fileOf, isFileOrLink, isNewFolderMode, looksTheSame } from '../rules/round/path-states.ts';
+import type { DiffFile, DiffReport } from '../../protocol/control-socket.ts';
 import { unifiedDiff, type Version } from '../files/unified-diff.ts';
 import { describeGitChange } from '../repository/git-shelf.ts';
 import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
-import { NO_BYTES } from '../side/call-frame.ts';
+import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { ProjectStore } from './project-store.ts';
 import { Report } from './report.ts';
 

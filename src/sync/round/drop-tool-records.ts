@@ -1,20 +1,20 @@
 import { readdirSync } from 'node:fs';
-import { bytesOfText } from '../../../base/byte-text.ts';
-import { outdatedRecords } from '../../../core/workspace/rounds/records.ts';
-import { fileOf, pathsWhere, type SideName, timeOf } from '../../../core/workspace/rounds/states.ts';
-import { recordOf } from '../../../core/workspace/tool-caches.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import type { Entry } from '../../../wire/entry.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { outdatedRecords } from '../rules/round/tool-records.ts';
+import { fileOf, pathsWhere, type SideName, timeOf } from '../rules/round/path-states.ts';
+import { recordOf } from '../rules/tool-caches.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import type { Entry } from '../../protocol/file-entry.ts';
 import { nativePath } from '../files/byte-files.ts';
-import type { Side } from '../side/folder-side.ts';
-import { clearOn } from '../side/only-copy.ts';
-import { bringHere } from './bring.ts';
+import type { Endpoint } from '../endpoint/folder-endpoint.ts';
+import { clearOn } from '../endpoint/only-copy.ts';
+import { bringHere } from './place-here.ts';
 import type { RoundParts } from './compare.ts';
 import type { Decided, Situation } from './decide.ts';
-import { shelve } from './home.ts';
-import type { Shelving } from './shelving.ts';
-import { spareByShelf } from './spare.ts';
-import { hashUnread } from './texts.ts';
+import { shelve } from './shelve-changes.ts';
+import type { Shelving } from './shelf-writer.ts';
+import { spareByShelf } from './shelf-copies.ts';
+import { hashUnread } from './agreed-texts.ts';
 
 /** A tool writes its record after its products, or at most so long before. */
 const RECORD_EARLIER_US_MAX = 60_000_000;
@@ -52,7 +52,7 @@ export async function dropRecords(parts: RoundParts, situation: Situation, decid
 }
 
 /** Leaves out the records that a tool is writing right now. */
-async function notInUse(side: Side, files: readonly string[]): Promise<string[]> {
+async function notInUse(side: Endpoint, files: readonly string[]): Promise<string[]> {
   const used = new Set((files.length === 0 ? [] : await side.writing(files)).map(recordOf));
   return files.filter((path) => !used.has(recordOf(path)));
 }

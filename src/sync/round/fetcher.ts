@@ -1,13 +1,13 @@
 import { readFileSync, rmSync, statfsSync } from 'node:fs';
-import { formatSize } from '../../../base/units.ts';
-import { isText, TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
-import { type FileAt, fileOf } from '../../../core/workspace/rounds/states.ts';
-import type { Entries, FileEntry } from '../../../wire/entry.ts';
-import type { Placing } from '../../../wire/tree-calls.ts';
+import { formatSize } from '../../util/units.ts';
+import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
+import { type FileAt, fileOf } from '../rules/round/path-states.ts';
+import type { Entries, FileEntry } from '../../protocol/file-entry.ts';
+import type { Placing } from '../../protocol/tree-calls.ts';
 import { hashOf } from '../files/file-content.ts';
-import { writeFileWithHoles } from '../files/holes.ts';
-import { resumableName } from '../side/folder-side.ts';
-import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './carry.ts';
+import { writeFileWithHoles } from '../files/sparse-files.ts';
+import { resumableName } from '../endpoint/folder-endpoint.ts';
+import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './pipeline.ts';
 import type { RoundParts } from './compare.ts';
 
 export interface Wanted extends FileAt {

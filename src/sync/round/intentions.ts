@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
-import { hasLinesOf, TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
-import { type At, fileOf, looksTheSame, seemsTheSame, sizeOf } from '../../../core/workspace/rounds/states.ts';
-import type { Entries } from '../../../wire/entry.ts';
-import { type Placed, type Placing, RECEIPT } from '../../../wire/tree-calls.ts';
+import { hasLinesOf, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
+import { type At, fileOf, looksTheSame, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
+import type { Entries } from '../../protocol/file-entry.ts';
+import { type Placed, type Placing, RECEIPT } from '../../protocol/tree-calls.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
-import { NO_BYTES } from '../side/call-frame.ts';
-import type { Side } from '../side/folder-side.ts';
+import { NO_BYTES } from '../endpoint/call-frame.ts';
+import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import type { Intent, Intention, Pair, ProjectStore } from './project-store.ts';
 
 /**
@@ -79,7 +79,7 @@ export async function settleHere(store: ProjectStore): Promise<void> {
 }
 
 interface Found {
-  readonly side: Side;
+  readonly side: Endpoint;
   readonly entries: Entries;
   /** One for each open intention, in their order. A node before protocol 4 has none. */
   readonly receipts?: readonly string[] | undefined;

@@ -1,14 +1,14 @@
-import { bytesOfText } from '../../../base/byte-text.ts';
-import { isNamedAsInstalled, PNPM_STATE } from '../../../core/workspace/sent-dependencies.ts';
-import { filesOf, pathsWhere } from '../../../core/workspace/rounds/states.ts';
-import type { RoundRequest } from '../../../ports/rounds.ts';
-import type { Entries, Entry } from '../../../wire/entry.ts';
-import { below, folderOf, isWithin, nameOf } from '../../../wire/tree-path.ts';
-import type { LookHere } from '../look/look.ts';
-import { clearOn } from '../side/only-copy.ts';
-import { readPnpmStates, readUvRecords } from '../side/uv-records.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { isNamedAsInstalled, PNPM_STATE } from '../rules/sent-dependencies.ts';
+import { filesOf, pathsWhere } from '../rules/round/path-states.ts';
+import type { RoundRequest } from '../thread/origin-interface.ts';
+import type { Entries, Entry } from '../../protocol/file-entry.ts';
+import { below, folderOf, isWithin, nameOf } from '../../protocol/tree-path.ts';
+import type { ScanHere } from '../scan/scan-types.ts';
+import { clearOn } from '../endpoint/only-copy.ts';
+import { readPnpmStates, readUvRecords } from '../endpoint/install-records.ts';
 import type { Pair } from './project-store.ts';
-import type { LookThere, TreeClient } from './tree-client.ts';
+import type { ScanThere, TreeClient } from './tree-client.ts';
 
 /** A look here lists the installed dependencies, whatever the node. This file fits that look to one tree. */
 
@@ -18,25 +18,25 @@ interface Parts {
   readonly tree: TreeClient;
 }
 
-type Lists = Pick<LookHere, 'entries' | 'out'>;
+type Lists = Pick<ScanHere, 'entries' | 'out'>;
 
 /** Rounds tell by the very same lists that nothing has changed. */
-const fitted = new WeakMap<Entries, { readonly of: LookHere['out']; readonly key: string; readonly lists: Lists }>();
+const fitted = new WeakMap<Entries, { readonly of: ScanHere['out']; readonly key: string; readonly lists: Lists }>();
 
 const travels = ({ installed = [], prepared }: RoundRequest, folder: string): boolean =>
   installed.includes(nameOf(folder)) && !prepared.includes(folder);
 
-const installedIn = (here: LookHere): string[] =>
+const installedIn = (here: ScanHere): string[] =>
   here.facts.dependencies.map(({ folder }) => bytesOfText(folder)).filter((folder) => here.isInstalled(folder));
 
 /** Folders that the tree has from an install of its own. File by file, the two installs would only be mixed. */
-function madeThere({ request, pair }: Parts, here: LookHere, there: LookThere): string[] {
+function madeThere({ request, pair }: Parts, here: ScanHere, there: ScanThere): string[] {
   if (request.kind === 'overwrite' || pair.facts.identities?.there !== there.identity) return [];
   return installedIn(here).filter((top) => there.entries.get(top)?.top === top && !pair.agreed.all.has(top));
 }
 
 /** The look with those dependencies `out` that don't pass between here and this tree. */
-export function withoutStaying(parts: Parts, here: LookHere, there: LookThere): LookHere {
+export function withoutStaying(parts: Parts, here: ScanHere, there: ScanThere): ScanHere {
   const unlike = madeThere(parts, here, there);
   const stays = (top: string | null): boolean =>
     top !== null && here.isInstalled(top) && (!travels(parts.request, top) || unlike.includes(top));
@@ -66,7 +66,7 @@ function listsWithout({ entries, out }: Lists, folders: readonly string[]): List
  * Before a job starts in an idle tree, removes there what a recipe made and is now sent, and the other way round.
  * @returns whether there was such a folder
  */
-export async function clearOtherInstalls(parts: Parts, here: LookHere, there: LookThere): Promise<boolean> {
+export async function clearOtherInstalls(parts: Parts, here: ScanHere, there: ScanThere): Promise<boolean> {
   const { request, pair, tree } = parts;
   if (request.starting.length === 0 || request.jobs.length + there.running.length > 0) return false;
   const wasSent = (why: string, top: string): boolean =>
@@ -80,7 +80,7 @@ export async function clearOtherInstalls(parts: Parts, here: LookHere, there: Lo
 }
 
 /** Lets uv and pnpm there take the packages that were sent for as new as they take them here. */
-export function sendUvRecords({ request, tree }: Parts, here: LookHere): Promise<void> {
+export function sendUvRecords({ request, tree }: Parts, here: ScanHere): Promise<void> {
   const caches = pathsWhere(here.out, (why) => why === 'cache');
   const root = bytesOfText(request.scan.project.root);
   const tops = request.isSamePlace || !tree.speaks(4) ? [] : installedIn(here);

@@ -9,22 +9,22 @@ import {
   pathsWhere,
   seemsTheSame,
   timeOf,
-} from '../../../core/workspace/rounds/states.ts';
-import { OLDEST_US } from '../../../core/workspace/rounds/times.ts';
-import { waitingChanges } from '../../../core/workspace/rounds/waiting.ts';
-import type { Entry } from '../../../wire/entry.ts';
-import type { Placed } from '../../../wire/tree-calls.ts';
-import { isWithin } from '../../../wire/tree-path.ts';
+} from '../rules/round/path-states.ts';
+import { OLDEST_US } from '../rules/round/file-times.ts';
+import { waitingChanges } from '../rules/round/held-changes.ts';
+import type { Entry } from '../../protocol/file-entry.ts';
+import type { Placed } from '../../protocol/tree-calls.ts';
+import { isWithin } from '../../protocol/tree-path.ts';
 import { OutputGlobs } from '../patterns/output-globs.ts';
-import { bringHere } from './bring.ts';
+import { bringHere } from './place-here.ts';
 import type { Compared, RoundParts } from './compare.ts';
 import { type Situation, startOf, waitRulesOf } from './decide.ts';
 import { Fetcher } from './fetcher.ts';
-import { shelve } from './home.ts';
+import { shelve } from './shelve-changes.ts';
 import { wordFor } from './report.ts';
-import type { Shelving } from './shelving.ts';
-import { spareInRound } from './spare.ts';
-import { hashUnread } from './texts.ts';
+import type { Shelving } from './shelf-writer.ts';
+import { spareInRound } from './shelf-copies.ts';
+import { hashUnread } from './agreed-texts.ts';
 
 interface Outputs {
   readonly unplaced: ReadonlyMap<string, Exclude<Placed, true>>;

@@ -1,13 +1,13 @@
-import { formatDuration } from '../../../base/units.ts';
-import { bindsProject } from '../../../core/workspace/newest-products.ts';
-import { leftThereOf, newestBound } from '../../../core/workspace/rounds/scope.ts';
-import { isSame, pathsWhere, withUnits } from '../../../core/workspace/rounds/states.ts';
-import { otherPlaceText, type RoundOutcome, type RoundRequest } from '../../../ports/rounds.ts';
-import type { LeftThere } from '../../../wire/changes.ts';
-import { PATHS_PER_CALL_MAX } from '../../../wire/tree-calls.ts';
-import { shownPath } from '../../../wire/tree-path.ts';
-import { SHARED_TREE } from '../../../wire/workspace.ts';
-import type { Compared, Looks, RoundParts } from './compare.ts';
+import { formatDuration } from '../../util/units.ts';
+import { bindsProject } from '../rules/newest-products.ts';
+import { leftThereOf, newestBound } from '../rules/round/carried-products.ts';
+import { isSame, pathsWhere, withUnits } from '../rules/round/path-states.ts';
+import { otherPlaceText, type RoundOutcome, type RoundRequest } from '../thread/origin-interface.ts';
+import type { LeftThere } from '../../protocol/changes.ts';
+import { PATHS_PER_CALL_MAX } from '../../protocol/tree-calls.ts';
+import { shownPath } from '../../protocol/tree-path.ts';
+import { SHARED_TREE } from '../../protocol/tree-session.ts';
+import type { Compared, Scans, RoundParts } from './compare.ts';
 import { type Decided, type Situation, startOf } from './decide.ts';
 import { quoted, Report, wordFor } from './report.ts';
 
@@ -70,7 +70,7 @@ export async function tellOfLeft(
 /** Tells of dependencies that a command has made there, or that were removed only here. Commands there use them. */
 function tellOfInstalls(
   { request, report, pair }: Pick<RoundParts, 'request' | 'report' | 'pair'>,
-  looks: Looks,
+  looks: Scans,
 ): void {
   const isExpected = (path: string): boolean =>
     looks.here.entries.has(path) || looks.here.out.has(path) || request.prepared.includes(path);
@@ -82,7 +82,7 @@ function tellOfInstalls(
 }
 
 /** What `.meshworkignore` names, and was made there by these jobs or by earlier ones. Routing follows it. */
-export function unlistedProducts({ request, report }: RoundParts, looks: Looks): LeftThere[] {
+export function unlistedProducts({ request, report }: RoundParts, looks: Scans): LeftThere[] {
   const earlier = request.newerThere.filter((path) => report.leftThere.every((left) => left.path !== path));
   // Their size is not known any more. Several files stand for something that a command may need.
   const all = [...report.leftThere, ...earlier.map((path) => ({ path, files: 2, bytes: 0 }))];
@@ -90,7 +90,7 @@ export function unlistedProducts({ request, report }: RoundParts, looks: Looks):
 }
 
 /** Whether commands have made files in the tree that no round brings, other than builds. No limit may then remove it. */
-export function holdsOnlyCopies({ tree }: RoundRequest, states: Compared, { there }: Looks): boolean {
+export function holdsOnlyCopies({ tree }: RoundRequest, states: Compared, { there }: Scans): boolean {
   const isMadeThere = (why: string, path: string): boolean =>
     (why === 'ignore_file' || why === 'too_many') &&
     !states.agreed.has(path) &&

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
-import { MIB } from '../../../base/units.ts';
-import { CHUNK_BYTES_MAX } from '../../../wire/manifest.ts';
-import { PATHS_PER_CALL_MAX, type Piece, PIECE_BYTES } from '../../../wire/tree-calls.ts';
-import { NO_BYTES } from '../side/call-frame.ts';
-import type { Side } from '../side/folder-side.ts';
+import { MIB } from '../../util/units.ts';
+import { CHUNK_BYTES_MAX } from '../../protocol/manifest.ts';
+import { PATHS_PER_CALL_MAX, type Piece, PIECE_BYTES } from '../../protocol/tree-calls.ts';
+import { NO_BYTES } from '../endpoint/call-frame.ts';
+import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 
 /** Carries contents from one side to the other, in either direction. */
 
@@ -42,8 +42,8 @@ export class Pipeline {
 }
 
 export interface LargeCopy extends Piece {
-  readonly from: Side;
-  readonly to: Side;
+  readonly from: Endpoint;
+  readonly to: Endpoint;
   readonly name: string;
   /** A file that the receiver has: with the same content (`isSame`), or an earlier version. */
   readonly like: { readonly path: string; readonly isSame: boolean } | null;

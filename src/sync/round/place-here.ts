@@ -1,8 +1,8 @@
-import { inPlacingOrder } from '../../../core/workspace/rounds/reconcile.ts';
-import { type At, fileOf, isSame, looksTheSame } from '../../../core/workspace/rounds/states.ts';
-import type { Placed, Placing } from '../../../wire/tree-calls.ts';
-import { NO_BYTES } from '../side/call-frame.ts';
-import { placeOn, type WhySpare } from '../side/only-copy.ts';
+import { inPlacingOrder } from '../rules/round/reconcile.ts';
+import { type At, fileOf, isSame, looksTheSame } from '../rules/round/path-states.ts';
+import type { Placed, Placing } from '../../protocol/tree-calls.ts';
+import { NO_BYTES } from '../endpoint/call-frame.ts';
+import { placeOn, type WhySpare } from '../endpoint/only-copy.ts';
 import { intendedCall, type Purpose } from './intentions.ts';
 import type { ProjectStore } from './project-store.ts';
 import type { Report } from './report.ts';

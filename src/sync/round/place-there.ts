@@ -1,24 +1,16 @@
 import { closeSync } from 'node:fs';
-import { systemCodeOf } from '../../../base/errors.ts';
-import { isText } from '../../../core/workspace/rounds/merging.ts';
-import { inPlacingOrder } from '../../../core/workspace/rounds/reconcile.ts';
-import {
-  type At,
-  fileOf,
-  hasSameContent,
-  isLog,
-  isSame,
-  seemsTheSame,
-  sizeOf,
-} from '../../../core/workspace/rounds/states.ts';
-import type { FileEntry } from '../../../wire/entry.ts';
-import { BODY_BYTES_MAX, type Placed, type Placing } from '../../../wire/tree-calls.ts';
-import { isSettled } from '../files/disk-clock.ts';
+import { systemCodeOf } from '../../util/errors.ts';
+import { isText } from '../rules/round/merge-kinds.ts';
+import { inPlacingOrder } from '../rules/round/reconcile.ts';
+import { type At, fileOf, hasSameContent, isLog, isSame, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
+import type { FileEntry } from '../../protocol/file-entry.ts';
+import { BODY_BYTES_MAX, type Placed, type Placing } from '../../protocol/tree-calls.ts';
+import { isSettled } from '../../platform/disk-clock.ts';
 import { hashOf, readAt } from '../files/file-content.ts';
-import { timeUsOf } from '../look/lookers.ts';
-import { isUnchanged, type OpenFile, resumableName } from '../side/folder-side.ts';
-import { placeOn, type WhySpare } from '../side/only-copy.ts';
-import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './carry.ts';
+import { timeUsOf } from '../scan/scanners.ts';
+import { isUnchanged, type OpenFile, resumableName } from '../endpoint/folder-endpoint.ts';
+import { placeOn, type WhySpare } from '../endpoint/only-copy.ts';
+import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './pipeline.ts';
 import type { Compared, RoundParts } from './compare.ts';
 import { likeOf } from './fetcher.ts';
 import { type IntendedCall, intendedCall } from './intentions.ts';

@@ -1,21 +1,21 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
-import { RecentMap } from '../../../base/recent-map.ts';
-import type { Rename } from '../../../core/workspace/rounds/renames.ts';
-import type { At, SideName } from '../../../core/workspace/rounds/states.ts';
-import { ifThere } from '../../../host/if-there.ts';
-import { replaceFile } from '../../../host/replace-file.ts';
-import type { Project, ScanRequest } from '../../../ports/workspace.ts';
-import type { Entry } from '../../../wire/entry.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import type { Rename } from '../rules/round/renames.ts';
+import type { At, SideName } from '../rules/round/path-states.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { replaceFile } from '../../platform/replace-file.ts';
+import type { Project, ScanRequest } from '../thread/executor-interface.ts';
+import type { Entry } from '../../protocol/file-entry.ts';
 import { StoredMap } from '../files/stored-map.ts';
-import type { Looker, LookHere } from '../look/look.ts';
-import { lookerHere } from '../look/lookers.ts';
+import type { Scanner, ScanHere } from '../scan/scan-types.ts';
+import { scannerHere } from '../scan/scanners.ts';
 import { agreedRepositories, type GitAgreed } from '../repository/git-round.ts';
-import { GitSide } from '../repository/git-side.ts';
-import { Contents } from '../shelf/contents.ts';
+import { GitEndpoint } from '../repository/git-endpoint.ts';
+import { Contents } from '../shelf/content-store.ts';
 import { Shelf, type ShelfFile } from '../shelf/shelf.ts';
-import { FolderSide } from '../side/folder-side.ts';
-import type { TreeList } from '../side/tree-list.ts';
+import { FolderEndpoint } from '../endpoint/folder-endpoint.ts';
+import type { TreeList } from '../endpoint/tree-list.ts';
 
 /** Agreed states of one project that stay in memory. */
 const PAIRS_IN_MEMORY_MAX = 16;
@@ -56,9 +56,9 @@ export class ProjectStore {
   readonly project: Project;
   readonly folder: string;
   readonly env: Readonly<Record<string, string>>;
-  readonly looker: Looker<ScanRequest, LookHere>;
-  readonly side: FolderSide;
-  readonly git: GitSide;
+  readonly looker: Scanner<ScanRequest, ScanHere>;
+  readonly side: FolderEndpoint;
+  readonly git: GitEndpoint;
   readonly contents: Contents;
   readonly shelf: Shelf;
   readonly made: StoredMap<MadeThere>;
@@ -77,8 +77,8 @@ export class ProjectStore {
     // A project that was renamed keeps its store, which names the root that was there last.
     const [stored, text] = [ifThere(() => readFileSync(file, 'utf8')), JSON.stringify(project)];
     if (stored === null || (stored !== text && existsSync(root))) replaceFile(file, text);
-    this.looker = lookerHere({ root, memory: join(folder, 'look'), env });
-    this.side = new FolderSide({
+    this.looker = scannerHere({ root, memory: join(folder, 'look'), env });
+    this.side = new FolderEndpoint({
       side: 'here',
       root,
       own: folder,
@@ -86,7 +86,7 @@ export class ProjectStore {
       owner: null,
       isQuiet: () => false,
     });
-    this.git = new GitSide({ root, scratch: join(folder, 'git'), env, side: 'here' });
+    this.git = new GitEndpoint({ root, scratch: join(folder, 'git'), env, side: 'here' });
     this.contents = new Contents(join(folder, 'contents'));
     this.shelf = new Shelf(join(folder, SHELF_FILE));
     this.made = new StoredMap(join(folder, 'made'));
@@ -149,7 +149,7 @@ export function identitiesIn(folder: string): string[] {
 }
 
 export interface PairFacts {
-  /** The folder and the tree for which the agreed state holds; see `Look.identity`. */
+  /** The folder and the tree for which the agreed state holds; see `Scan.identity`. */
   readonly identities: Readonly<Record<SideName, string>> | null;
   /** The identities of both sides, while a first round between them has not come to its end. */
   readonly begun?: string | undefined;

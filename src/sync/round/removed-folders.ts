@@ -1,9 +1,9 @@
-import { bytesOfText } from '../../../base/byte-text.ts';
-import { type At, foldersAbove, isFileOrLink, pathsWhere } from '../../../core/workspace/rounds/states.ts';
-import { folderOf, isWithin, shownPath } from '../../../wire/tree-path.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { type At, foldersAbove, isFileOrLink, pathsWhere } from '../rules/round/path-states.ts';
+import { folderOf, isWithin, shownPath } from '../../protocol/tree-path.ts';
 import { lookAt } from '../files/byte-files.ts';
-import type { Look } from '../look/look.ts';
-import { clearOn } from '../side/only-copy.ts';
+import type { Scan } from '../scan/scan-types.ts';
+import { clearOn } from '../endpoint/only-copy.ts';
 import type { RoundParts } from './compare.ts';
 import { type Situation, startOf } from './decide.ts';
 import { namesOfPaths, quoted } from './report.ts';
@@ -18,7 +18,7 @@ import { RoundError } from './tree-client.ts';
 const DERIVED = /(?:^|\/)(?:__pycache__|\.(?:mypy|ruff|pytest)_cache|\.eslintcache|\.DS_Store|\._[^/]*|[^/]*\.pyc)$/;
 
 type Plan = ReadonlyMap<string, At>;
-type Lists = Pick<Look, 'entries' | 'out'>;
+type Lists = Pick<Scan, 'entries' | 'out'>;
 
 /** Finds what the plan leaves in the folders that it removes on one side. @param goes picks what goes all the same */
 function leftovers({ entries, out }: Lists, plan: Plan, goes: (path: string, why: string) => boolean) {

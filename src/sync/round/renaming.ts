@@ -1,4 +1,4 @@
-import { bytesOfText } from '../../../base/byte-text.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
 import {
   afterRenames,
   type Moved,
@@ -8,32 +8,32 @@ import {
   renamedFiles,
   renamedFolders,
   renamedPath,
-} from '../../../core/workspace/rounds/renames.ts';
-import { type At, fileOf, FOLDER, foldersAbove, type SideName } from '../../../core/workspace/rounds/states.ts';
-import { waitingChanges } from '../../../core/workspace/rounds/waiting.ts';
-import { DecidedSecrets, judgeSecret } from '../../../core/workspace/secret-files.ts';
-import { isEnvironment } from '../../../core/workspace/sent-dependencies.ts';
-import { fromDotName } from '../../../core/workspace/steering-files.ts';
-import type { ScanRequest } from '../../../ports/workspace.ts';
-import type { Entries, OutReason } from '../../../wire/entry.ts';
-import { folderOf, nameOf } from '../../../wire/tree-path.ts';
+} from '../rules/round/renames.ts';
+import { type At, fileOf, FOLDER, foldersAbove, type SideName } from '../rules/round/path-states.ts';
+import { waitingChanges } from '../rules/round/held-changes.ts';
+import { DecidedSecrets, judgeSecret } from '../../commands/rules/secret-files.ts';
+import { isEnvironment } from '../rules/sent-dependencies.ts';
+import { fromDotName } from '../rules/tool-config-files.ts';
+import type { ScanRequest } from '../thread/executor-interface.ts';
+import type { Entries, OutReason } from '../../protocol/file-entry.ts';
+import { folderOf, nameOf } from '../../protocol/tree-path.ts';
 import { lookAt, readIgnoreFile } from '../files/byte-files.ts';
 import { OWNER_READS } from '../files/folder-modes.ts';
 import type { StoredMap } from '../files/stored-map.ts';
-import type { LookHere } from '../look/look.ts';
+import type { ScanHere } from '../scan/scan-types.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
-import { NO_BYTES } from '../side/call-frame.ts';
-import { placeOn } from '../side/only-copy.ts';
-import { renameAll } from '../side/renamer.ts';
-import type { Compared, Looks, RoundParts } from './compare.ts';
+import { NO_BYTES } from '../endpoint/call-frame.ts';
+import { placeOn } from '../endpoint/only-copy.ts';
+import { renameAll } from '../endpoint/renamer.ts';
+import type { Compared, Scans, RoundParts } from './compare.ts';
 import { withheldIn } from './consent.ts';
 import { type Situation, waitRulesOf } from './decide.ts';
 import { Fetcher } from './fetcher.ts';
-import { shelve } from './home.ts';
+import { shelve } from './shelve-changes.ts';
 import type { ProjectStore } from './project-store.ts';
 import type { Report } from './report.ts';
-import type { Shelving } from './shelving.ts';
+import type { Shelving } from './shelf-writer.ts';
 
 /**
  * Makes one side's renames on the other side, and gives the agreed state the new names. A folder moves before anything
@@ -48,7 +48,7 @@ const canRenameThere = ({ request, tree }: RoundParts): boolean =>
   request.isMirror !== true && tree.speaks(RENAMES_PROTOCOL);
 
 /** Finds out which renames a round that was cut off has made. Call it before the looks are compared. */
-export function settleRenames(parts: RoundParts, looks: Looks): void {
+export function settleRenames(parts: RoundParts, looks: Scans): void {
   const { renaming } = parts.pair.facts;
   if (renaming === undefined) return;
   const { entries, out } = looks[renaming.on];
@@ -121,11 +121,11 @@ export async function renameFolders(parts: RoundParts, situation: Situation, she
   return brought.length > 0;
 }
 
-const leavesOut = (here: LookHere, path: string): boolean =>
+const leavesOut = (here: ScanHere, path: string): boolean =>
   here.out.has(path) || here.leavesOut(path, true) || here.leavesOut(path, false);
 
 /** Whether what the user keeps on one side would still be kept there by its new name. */
-function staysOut(here: LookHere, { secrets }: ScanRequest, { from, to, value: why }: Moved<OutReason>): boolean {
+function staysOut(here: ScanHere, { secrets }: ScanRequest, { from, to, value: why }: Moved<OutReason>): boolean {
   if (why === 'ignore_file' || why === 'option') return leavesOut(here, to);
   if (why !== 'secret') return why !== 'work_tree';
   const [verdict, decided] = [judgeSecret(to, false), new DecidedSecrets(secrets)];
@@ -234,7 +234,7 @@ function renewBuilt({ pair }: RoundParts, states: Compared, on: SideName, made: 
 /** After `undo` or `apply` has moved the files of a folder, all else in it follows. @param here the look from before */
 export async function moveRest(
   { store, scan, report, isUndo }: { store: ProjectStore; scan: ScanRequest; report: Report; isUndo: boolean },
-  here: LookHere,
+  here: ScanHere,
   taken: readonly ShelfFile[],
 ): Promise<void> {
   const half = (isAfter: boolean): Entries =>

@@ -1,10 +1,10 @@
-import { textOfBytes } from '../../../base/byte-text.ts';
-import { namesOf } from '../../../base/names.ts';
-import { ownCommand } from '../../../base/own-command.ts';
-import { type At, isFileOrLink, isNewFolderMode } from '../../../core/workspace/rounds/states.ts';
-import { isNamedAsInstalled } from '../../../core/workspace/sent-dependencies.ts';
-import { cappedChanges, type Changes, type LeftThere } from '../../../wire/changes.ts';
-import { folderOf } from '../../../wire/tree-path.ts';
+import { textOfBytes } from '../../util/byte-text.ts';
+import { namesOf } from '../../util/name-list.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { type At, isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
+import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
+import { cappedChanges, type Changes, type LeftThere } from '../../protocol/changes.ts';
+import { folderOf } from '../../protocol/tree-path.ts';
 
 const NOTICES_MAX = 16;
 /** If more paths change in a folder of dependencies, that folder stands for them, so that they crowd out no source. */

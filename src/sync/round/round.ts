@@ -1,31 +1,31 @@
-import { textOfBytes } from '../../../base/byte-text.ts';
-import { MeshError, messageOf, systemCodeOf } from '../../../base/errors.ts';
-import { leftThereOf } from '../../../core/workspace/rounds/scope.ts';
-import { type At, fileOf, isFileOrLink, isSame, looksTheSame } from '../../../core/workspace/rounds/states.ts';
-import { SourceTimes } from '../../../core/workspace/rounds/times.ts';
-import { changedThere, verdictOn, type WaitReason } from '../../../core/workspace/rounds/waiting.ts';
-import { fullDiskFault } from '../../../host/file-fault.ts';
-import type { Ask, RoundFault, RoundOutcome, RoundRequest } from '../../../ports/rounds.ts';
-import type { Entry } from '../../../wire/entry.ts';
-import type { Placed } from '../../../wire/tree-calls.ts';
-import { folderOf, isWithin, shownPath } from '../../../wire/tree-path.ts';
+import { textOfBytes } from '../../util/byte-text.ts';
+import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
+import { leftThereOf } from '../rules/round/carried-products.ts';
+import { type At, fileOf, isFileOrLink, isSame, looksTheSame } from '../rules/round/path-states.ts';
+import { SourceTimes } from '../rules/round/file-times.ts';
+import { changedThere, verdictOn, type WaitReason } from '../rules/round/held-changes.ts';
+import { fullDiskFault } from '../../platform/file-fault.ts';
+import type { Ask, RoundFault, RoundOutcome, RoundRequest } from '../thread/origin-interface.ts';
+import type { Entry } from '../../protocol/file-entry.ts';
+import type { Placed } from '../../protocol/tree-calls.ts';
+import { folderOf, isWithin, shownPath } from '../../protocol/tree-path.ts';
 import { GitRound } from '../repository/git-round.ts';
-import { clearOn } from '../side/only-copy.ts';
-import { compare, lookAtBoth, type Looks, type RoundParts } from './compare.ts';
+import { clearOn } from '../endpoint/only-copy.ts';
+import { compare, scanBoth, type Scans, type RoundParts } from './compare.ts';
 import { withheldIn } from './consent.ts';
 import { decide, type Decided, type Situation } from './decide.ts';
-import { placeHere, removeEmptied, shelve } from './home.ts';
-import { clearOtherInstalls, sendUvRecords } from './installed.ts';
-import { bringOutputs } from './outputs.ts';
+import { placeHere, removeEmptied, shelve } from './shelve-changes.ts';
+import { clearOtherInstalls, sendUvRecords } from './kept-dependencies.ts';
+import { bringOutputs } from './out-files.ts';
 import { type ProjectStore, replaceKeys } from './project-store.ts';
-import { dropRecords } from './records.ts';
+import { dropRecords } from './drop-tool-records.ts';
 import { clearRemovedThere } from './removed-folders.ts';
 import { renameFiles, renameFolders, settleRenames } from './renaming.ts';
 import { namesOfPaths, quoted, Report } from './report.ts';
-import { Sender } from './send.ts';
-import { Shelving } from './shelving.ts';
-import { spareInRound } from './spare.ts';
-import { holdsOnlyCopies, lackedAtStart, tellOfLeft, tellOfOwedGit, unlistedProducts } from './telling.ts';
+import { Sender } from './place-there.ts';
+import { Shelving } from './shelf-writer.ts';
+import { spareInRound } from './shelf-copies.ts';
+import { holdsOnlyCopies, lackedAtStart, tellOfLeft, tellOfOwedGit, unlistedProducts } from './pending-notices.ts';
 import { RoundError, TreeClient } from './tree-client.ts';
 
 /** If files change under a round that somebody waits for, it begins again, this often at most. */
@@ -89,7 +89,7 @@ class Round {
     const parts = this.#parts;
     const { request, pair, report } = parts;
     this.#shelving.endRecord();
-    const looks = await lookAtBoth(parts);
+    const looks = await scanBoth(parts);
     settleRenames(parts, looks);
     const { running } = looks.there;
     const jobs = request.jobs.map((job) => {
@@ -155,7 +155,7 @@ class Round {
   }
 
   /** For `--clean`. @returns whether the tree had ignored files */
-  async #clearIgnored({ there }: Looks): Promise<boolean> {
+  async #clearIgnored({ there }: Scans): Promise<boolean> {
     const isTopmost = (path: string): boolean => there.entries.get(folderOf(path))?.top === undefined;
     const tops = [...there.entries].flatMap(([path, { top }]) => (top !== undefined && isTopmost(path) ? [path] : []));
     const paths = [...tops, ...[...there.out].flatMap(([path, why]) => (why === 'special' ? [] : [path]))];
@@ -163,7 +163,7 @@ class Round {
     return tops.length > 0;
   }
 
-  #openGit({ marksHere, here, there }: Looks, isOverwritten: boolean, whyHeld: WaitReason): Promise<GitRound> {
+  #openGit({ marksHere, here, there }: Scans, isOverwritten: boolean, whyHeld: WaitReason): Promise<GitRound> {
     const { request, store, pair, tree, report } = this.#parts;
     return GitRound.open({
       here: store.git,

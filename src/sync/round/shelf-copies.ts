@@ -1,7 +1,7 @@
-import { fileOf, hasSameContent } from '../../../core/workspace/rounds/states.ts';
-import type { Entry } from '../../../wire/entry.ts';
+import { fileOf, hasSameContent } from '../rules/round/path-states.ts';
+import type { Entry } from '../../protocol/file-entry.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
-import type { WhySpare } from '../side/only-copy.ts';
+import type { WhySpare } from '../endpoint/only-copy.ts';
 import type { RoundParts } from './compare.ts';
 import type { Decided } from './decide.ts';
 import type { ProjectStore } from './project-store.ts';

@@ -1,13 +1,13 @@
-import { messageOf, systemCodeOf } from '../../../base/errors.ts';
-import { formatSize } from '../../../base/units.ts';
-import { TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
-import { fileOf } from '../../../core/workspace/rounds/states.ts';
-import type { RoundRequest, ShelfTerms } from '../../../ports/rounds.ts';
+import { messageOf, systemCodeOf } from '../../util/errors.ts';
+import { formatSize } from '../../util/units.ts';
+import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
+import { fileOf } from '../rules/round/path-states.ts';
+import type { RoundRequest, ShelfTerms } from '../thread/origin-interface.ts';
 import { hashesOf, isOnlyRecord, SETS_MAX, type ShelfSet } from '../shelf/shelf.ts';
 import type { ProjectStore } from './project-store.ts';
 import { quoted, Report } from './report.ts';
-import { removeCopies, shownPaths } from './shelving.ts';
-import { hashUnread } from './texts.ts';
+import { removeCopies, shownPaths } from './shelf-writer.ts';
+import { hashUnread } from './agreed-texts.ts';
 
 /**
  * Keeps the contents that are stored for a project within `workspaces.shelf_bytes_max`. What is worth most stays: the

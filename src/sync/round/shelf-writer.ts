@@ -6,11 +6,11 @@ import {
   isNewFolderMode,
   looksTheSame,
   type SideName,
-} from '../../../core/workspace/rounds/states.ts';
-import { needsWarning, type WaitReason } from '../../../core/workspace/rounds/waiting.ts';
-import { folderOf, isProtected, nameOf } from '../../../wire/tree-path.ts';
+} from '../rules/round/path-states.ts';
+import { needsWarning, type WaitReason } from '../rules/round/held-changes.ts';
+import { folderOf, isProtected, nameOf } from '../../protocol/tree-path.ts';
 import { pathOf } from '../files/byte-files.ts';
-import { copyWithHoles } from '../files/holes.ts';
+import { copyWithHoles } from '../files/sparse-files.ts';
 import { at, TreeFolders } from '../files/tree-folders.ts';
 import { type GitChange, namesOfGitChange } from '../repository/git-shelf.ts';
 import type { Shelf, ShelfFile, ShelfSet } from '../shelf/shelf.ts';

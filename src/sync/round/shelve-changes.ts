@@ -1,4 +1,4 @@
-import { TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
+import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import {
   type At,
   fileOf,
@@ -14,22 +14,22 @@ import {
   type SideName,
   sizeOf,
   withUnits,
-} from '../../../core/workspace/rounds/states.ts';
-import { recordOf } from '../../../core/workspace/tool-caches.ts';
-import type { Placing } from '../../../wire/tree-calls.ts';
+} from '../rules/round/path-states.ts';
+import { recordOf } from '../rules/tool-caches.ts';
+import type { Placing } from '../../protocol/tree-calls.ts';
 import { hashOf } from '../files/file-content.ts';
 import type { GitRound } from '../repository/git-round.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
-import { NO_BYTES } from '../side/call-frame.ts';
-import { placeOn } from '../side/only-copy.ts';
-import { bringHere } from './bring.ts';
+import { NO_BYTES } from '../endpoint/call-frame.ts';
+import { placeOn } from '../endpoint/only-copy.ts';
+import { bringHere } from './place-here.ts';
 import { type RoundParts, SECRET_MODE } from './compare.ts';
 import { type Decided, madeOf, type Situation } from './decide.ts';
 import type { Intent } from './project-store.ts';
 import { clearRemovedHere } from './removed-folders.ts';
-import type { Shelving } from './shelving.ts';
-import { spareInRound } from './spare.ts';
-import { keepHere } from './texts.ts';
+import type { Shelving } from './shelf-writer.ts';
+import { spareInRound } from './shelf-copies.ts';
+import { keepHere } from './agreed-texts.ts';
 
 /** The steps of a round that change this machine: first the shelf, then the project's folder. */
 

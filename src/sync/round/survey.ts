@@ -1,25 +1,25 @@
 import { realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { posix } from 'node:path';
-import { bytesOfText, textOfBytes } from '../../../base/byte-text.ts';
-import { isAtOrBelow } from '../../../base/path-below.ts';
-import { ok, type Result } from '../../../base/result.ts';
-import { KIB } from '../../../base/units.ts';
-import { isCompiledSource } from '../../../core/workspace/machine-code.ts';
-import { bindsProject } from '../../../core/workspace/newest-products.ts';
-import { type Budget, type Group, groupsOf, groupsOverBudget } from '../../../core/workspace/rounds/scope.ts';
-import { isSame, pathsWhere, seemsTheSame, sizeOf } from '../../../core/workspace/rounds/states.ts';
-import { type Installed, isEnvironment } from '../../../core/workspace/sent-dependencies.ts';
-import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
-import type { Lack, Lacks, Survey, SurveyRequest } from '../../../ports/rounds.ts';
-import type { ScanRefusal } from '../../../ports/workspace.ts';
-import type { LeftThere } from '../../../wire/changes.ts';
-import type { Entries } from '../../../wire/entry.ts';
-import { folderOf, nameOf } from '../../../wire/tree-path.ts';
-import { SHARED_TREE } from '../../../wire/workspace.ts';
+import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import { ok, type Result } from '../../util/result.ts';
+import { KIB } from '../../util/units.ts';
+import { isCompiledSource } from '../rules/machine-code.ts';
+import { bindsProject } from '../rules/newest-products.ts';
+import { type Budget, type Group, groupsOf, groupsOverBudget } from '../rules/round/carried-products.ts';
+import { isSame, pathsWhere, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
+import { type Installed, isEnvironment } from '../rules/sent-dependencies.ts';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import type { Lack, Lacks, Survey, SurveyRequest } from '../thread/origin-interface.ts';
+import type { ScanRefusal } from '../thread/executor-interface.ts';
+import type { LeftThere } from '../../protocol/changes.ts';
+import type { Entries } from '../../protocol/file-entry.ts';
+import { folderOf, nameOf } from '../../protocol/tree-path.ts';
+import { SHARED_TREE } from '../../protocol/tree-session.ts';
 import { nativePath, readByteText } from '../files/byte-files.ts';
-import { gitPlacesOf } from '../git/places.ts';
-import type { LookHere } from '../look/look.ts';
+import { gitPlacesOf } from '../git/git-folders.ts';
+import type { ScanHere } from '../scan/scan-types.ts';
 import type { ProjectStore } from './project-store.ts';
 
 const NOTHING: Entries = new Map();
@@ -104,7 +104,7 @@ function homeOf(root: string): string {
 }
 
 /** A folder of which nothing else travels, such as `.claude/worktrees`, stands for the work trees in it. */
-function workTreesIn({ out, entries }: LookHere): string[] {
+function workTreesIn({ out, entries }: ScanHere): string[] {
   return pathsWhere(out, (why) => why === 'work_tree').map((path) => {
     const above = entries.get(folderOf(path));
     return textOfBytes(above?.kind === 'folder' && above.isHollow === true ? folderOf(path) : path);
@@ -116,7 +116,7 @@ function sharedGitOf({ root, kind, parts }: SurveyRequest['scan']['project']): S
   return places === null ? undefined : { folder: textOfBytes(places.shared), isLinked: places.own !== places.shared };
 }
 
-function summaryOf(look: LookHere, root: string): Summary {
+function summaryOf(look: ScanHere, root: string): Summary {
   const { entries } = look;
   const known = summaries.get(entries);
   if (known !== undefined) return known;
@@ -165,7 +165,7 @@ function interpreterOf(root: string, folder: string, entries: Entries): Installe
   return { path: textOfBytes(path), name: nameOf(ifThere(() => realpathSync(nativePath(path)), UNREADABLE) ?? '') };
 }
 
-function lackOf({ entries, out }: LookHere, agreed: Entries, changed: readonly string[], budget: Budget | null): Lack {
+function lackOf({ entries, out }: ScanHere, agreed: Entries, changed: readonly string[], budget: Budget | null): Lack {
   const topOf = (path: string): string | null => entries.get(path)?.top ?? null;
   const over = groupsOverBudget(groupsOf({ agreed, here: entries, there: agreed, topOf }, changed), budget);
   let bytes = -over.reduce((sum, group) => sum + group.bytes, 0);

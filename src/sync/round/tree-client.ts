@@ -1,8 +1,8 @@
-import { messageOf } from '../../../base/errors.ts';
-import type { Rename } from '../../../core/workspace/rounds/renames.ts';
-import type { Ask, RoundFault, RoundProgress, RoundRequest } from '../../../ports/rounds.ts';
-import type { Entries, OutReason } from '../../../wire/entry.ts';
-import { type Chunk, MANIFEST_ENTRIES_MAX } from '../../../wire/manifest.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { Rename } from '../rules/round/renames.ts';
+import type { Ask, RoundFault, RoundProgress, RoundRequest } from '../thread/origin-interface.ts';
+import type { Entries, OutReason } from '../../protocol/file-entry.ts';
+import { type Chunk, MANIFEST_ENTRIES_MAX } from '../../protocol/manifest.ts';
 import {
   answerSchema,
   type Hashed,
@@ -16,10 +16,10 @@ import {
   type TreeCall,
   type TreeCallOf,
   type UvRecord,
-} from '../../../wire/tree-calls.ts';
-import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../side/call-frame.ts';
-import type { Side } from '../side/folder-side.ts';
-import { TreeList } from '../side/tree-list.ts';
+} from '../../protocol/tree-calls.ts';
+import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-frame.ts';
+import type { Endpoint } from '../endpoint/folder-endpoint.ts';
+import { TreeList } from '../endpoint/tree-list.ts';
 
 /** Ends a round before its end. */
 export class RoundError extends Error {
@@ -31,13 +31,13 @@ export class RoundError extends Error {
   }
 }
 
-export interface LookThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
+export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
   readonly entries: Entries;
   readonly out: ReadonlyMap<string, OutReason>;
 }
 
 /** A tree on another node. Every answer is checked. All methods throw a RoundError if the call fails. */
-export class TreeClient implements Side {
+export class TreeClient implements Endpoint {
   /** Goes to the daemon with each call. */
   progress: RoundProgress | null = null;
   readonly #ask: Ask;
@@ -56,7 +56,7 @@ export class TreeClient implements Side {
     return (this.#request.protocol ?? protocol) >= protocol;
   }
 
-  async look(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>): Promise<LookThere> {
+  async look(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>): Promise<ScanThere> {
     const known = this.#known.list;
     const { value } = await this.#call({ op: 'look', ...call, version: known?.version ?? null });
     const last = value.isWhole || known === null ? new TreeList('', new Map(), new Map()) : known;

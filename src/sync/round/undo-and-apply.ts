@@ -1,9 +1,9 @@
 import { closeSync } from 'node:fs';
-import { MeshError } from '../../../base/errors.ts';
-import { ok, type Result } from '../../../base/result.ts';
-import { isText } from '../../../core/workspace/rounds/merging.ts';
-import { postponedPaths, stuckWhileOpen } from '../../../core/workspace/rounds/postponed.ts';
-import { reconcile } from '../../../core/workspace/rounds/reconcile.ts';
+import { MeshError } from '../../util/errors.ts';
+import { ok, type Result } from '../../util/result.ts';
+import { isText } from '../rules/round/merge-kinds.ts';
+import { postponedPaths, stuckWhileOpen } from '../rules/round/postponed.ts';
+import { reconcile } from '../rules/round/reconcile.ts';
 import {
   type At,
   BESIDE_DATABASE,
@@ -17,24 +17,24 @@ import {
   type States,
   type Units,
   unitsOf,
-} from '../../../core/workspace/rounds/states.ts';
-import { AHEAD_US_MAX, newestProduct, OLDEST_US, SourceTimes } from '../../../core/workspace/rounds/times.ts';
-import { needsWarning } from '../../../core/workspace/rounds/waiting.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import type { Taken, TakeRequest } from '../../../ports/rounds.ts';
-import type { ScanRefusal } from '../../../ports/workspace.ts';
-import type { Entries, FileEntry } from '../../../wire/entry.ts';
-import { below, isWithin } from '../../../wire/tree-path.ts';
+} from '../rules/round/path-states.ts';
+import { AHEAD_US_MAX, newestProduct, OLDEST_US, SourceTimes } from '../rules/round/file-times.ts';
+import { needsWarning } from '../rules/round/held-changes.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import type { Taken, TakeRequest } from '../thread/origin-interface.ts';
+import type { ScanRefusal } from '../thread/executor-interface.ts';
+import type { Entries, FileEntry } from '../../protocol/file-entry.ts';
+import { below, isWithin } from '../../protocol/tree-path.ts';
 import { prepareGitChange } from '../repository/git-shelf.ts';
 import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
-import { bringHere } from './bring.ts';
+import { bringHere } from './place-here.ts';
 import { settleHere } from './intentions.ts';
 import type { ProjectStore } from './project-store.ts';
 import { moveRest } from './renaming.ts';
 import { namesOfPaths, quoted, Report } from './report.ts';
-import { shownPaths } from './shelving.ts';
-import { spareByShelf } from './spare.ts';
-import { hashUnread, keepHere, mergeFile } from './texts.ts';
+import { shownPaths } from './shelf-writer.ts';
+import { spareByShelf } from './shelf-copies.ts';
+import { hashUnread, keepHere, mergeFile } from './agreed-texts.ts';
 
 /** `apply` and `undo`: rounds whose agreed state is one half of a set on the shelf, and whose other side is the other. */
 

@@ -1,6 +1,6 @@
-import { nameOf } from '../../wire/tree-path.ts';
-import type { PrepareStep } from '../../wire/workspace.ts';
-import { quoteWord } from '../policy/package-runner.ts';
+import { nameOf } from '../../protocol/tree-path.ts';
+import type { PrepareStep } from '../../protocol/tree-session.ts';
+import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 
 /** How a package manager's folders, which are not sent, are made at the executor. Paths are bytes as in TreePath. */

@@ -1,6 +1,6 @@
-import { shownPath, wrongWithFilePath } from '../../wire/tree-path.ts';
-import { allowedValues, describesDisk } from './git-config.ts';
-import { foldersAbove } from './rounds/states.ts';
+import { shownPath, wrongWithFilePath } from '../../protocol/tree-path.ts';
+import { allowedValues, describesDisk } from '../../protocol/git-config.ts';
+import { foldersAbove } from './round/path-states.ts';
 
 /**
  * A state is all of a repository but its objects, in byte strings. These are its keys and their values:

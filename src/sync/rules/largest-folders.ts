@@ -1,5 +1,5 @@
-import { formatSize, MIB } from '../../base/units.ts';
-import { shownPath } from '../../wire/tree-path.ts';
+import { formatSize, MIB } from '../../util/units.ts';
+import { shownPath } from '../../protocol/tree-path.ts';
 
 const SHOWN_MAX = 10;
 

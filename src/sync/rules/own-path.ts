@@ -1,3 +1,4 @@
+import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
 /** System folders. No other node's project is shown in them: commands take programs and settings from there. */
 const SYSTEM = /^\/(?:bin|boot|dev|etc|lib(?:32|64|x32)?|proc|run|sbin|sys|usr)(?:\/|$)/;
 /** Folders in which people and services have their own. None of them is a project. */
@@ -12,14 +13,6 @@ export function whyNotShown(path: string, kept: readonly string[]): string | nul
   if (SHARED.has(path) || SYSTEM.test(path) || SYSTEM_OF_VAR.test(path)) return `${path} belongs to the system`;
   const hidden = kept.find((folder) => folder === path || folder.startsWith(`${path}/`));
   return hidden === undefined ? null : `${hidden} lies there on this node`;
-}
-
-/** A folder of the tree, and the path at which commands see it. */
-export interface ShownFolder {
-  readonly folder: string;
-  readonly path: string;
-  /** `path` is an extra path in this node's home. If no folder can be made there, the view leaves this path out. */
-  readonly isInHome?: true;
 }
 
 /**

@@ -1,7 +1,7 @@
-import { textOfBytes } from '../../base/byte-text.ts';
-import { namesOf } from '../../base/names.ts';
-import type { InstalledPackage, PrepareStep } from '../../wire/workspace.ts';
-import { quoteWord } from '../policy/package-runner.ts';
+import { textOfBytes } from '../../util/byte-text.ts';
+import { namesOf } from '../../util/name-list.ts';
+import type { InstalledPackage, PrepareStep } from '../../protocol/tree-session.ts';
+import { quoteWord } from '../../commands/rules/package-runner.ts';
 
 const SHOWN_MAX = 3;
 /** A node's notice of differences begins so, and its origin knows it by that. */

@@ -1,7 +1,7 @@
-import { escapeControls } from '../../base/escape.ts';
-import { managedVersions } from '../../base/managed-tools.ts';
-import { below, folderOf, nameOf, shownPath } from '../../wire/tree-path.ts';
-import { compatible } from '../policy/tool-versions.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { managedVersions } from '../../util/managed-tools.ts';
+import { below, folderOf, nameOf, shownPath } from '../../protocol/tree-path.ts';
+import { compatible } from '../../commands/rules/tools/compatible-versions.ts';
 import { isBuildFolder, makersOf, RECIPES } from './dependency-recipes.ts';
 
 /** Decides which dependencies go to a node as they are installed here. A recipe makes the others. Paths are bytes. */

@@ -1,6 +1,6 @@
 import { lstatSync, rmSync, type Stats, writeFileSync } from 'node:fs';
-import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
-import { system } from '../../../host/system/system.ts';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { system } from '../../platform/system/this-system.ts';
 import { listNames, lookAt, nativePath, temporaryName } from '../files/byte-files.ts';
 
 /** The bits of a double after its first one. */

@@ -1,13 +1,13 @@
 import { closeSync, constants, openSync, readSync, type Stats } from 'node:fs';
-import { HEAD_BYTES, isBoundContent, isBuildState } from '../../../core/workspace/machine-code.ts';
-import { ifThere, UNREADABLE } from '../../../host/if-there.ts';
-import type { Entry, FileEntry } from '../../../wire/entry.ts';
+import { HEAD_BYTES, isBoundContent, isBuildState } from '../rules/machine-code.ts';
+import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import type { Entry, FileEntry } from '../../protocol/file-entry.ts';
 import { nativePath } from '../files/byte-files.ts';
-import { mayBeSince } from '../files/disk-clock.ts';
-import type { Turn } from '../files/turn.ts';
+import { mayBeSince } from '../../platform/disk-clock.ts';
+import type { TimeSlice } from '../files/time-slice.ts';
 import { inodeOf, isSameStamp, type Stamp, timeUsOf } from './disk-facts.ts';
-import { HashMemory, type Remembered } from './hash-memory.ts';
-import { isAlike, Ledger } from './ledger.ts';
+import { HashCache, type Remembered } from './hash-cache.ts';
+import { isAlike, Ledger } from './snapshot-map.ts';
 
 const MODE_MASK = 0o777;
 /** The files of packages that may be machine code are these, and those that are executable. */
@@ -31,7 +31,7 @@ export class FileEntries {
   hasNewLink = false;
   readonly #root: string;
   readonly #all: ReadonlyMap<string, Seen>;
-  readonly #memory: HashMemory;
+  readonly #memory: HashCache;
   /** The inodes of the files that have several names. */
   readonly #linked = new Map<Seen, string>();
   readonly #tops = new Map<string, { readonly files: Set<Seen>; built: Seen | undefined }>();
@@ -49,7 +49,7 @@ export class FileEntries {
   constructor(root: string, memory: string, all: ReadonlyMap<string, Seen>) {
     this.#root = root;
     this.#all = all;
-    this.#memory = new HashMemory(memory);
+    this.#memory = new HashCache(memory);
   }
 
   /** Begins a look, and gives noted files their hashes. @returns the noted paths that the last look saw otherwise */
@@ -101,7 +101,7 @@ export class FileEntries {
   }
 
   /** Ends a look: marks hard links, and one built file of each top. */
-  async finish(turn: Turn): Promise<void> {
+  async finish(turn: TimeSlice): Promise<void> {
     const firsts = new Map<string, string>();
     for (const [{ path }, inode] of this.#linked) if (path <= (firsts.get(inode) ?? path)) firsts.set(inode, path);
     for (const [seen, inode] of this.#linked) {
@@ -125,7 +125,7 @@ export class FileEntries {
     this.#noted.push(path);
   }
 
-  /** `Looker.known`. It also answers in the middle of a look. @param topOf is asked about a file that no look has seen */
+  /** `Scanner.known`. It also answers in the middle of a look. @param topOf is asked about a file that no look has seen */
   known(path: string, stat: Stats, topOf: (path: string) => string | null): Entry | null {
     const seen = this.#all.get(path);
     const entry = seen?.entry ?? null;
@@ -175,7 +175,7 @@ export class FileEntries {
     this.set(seen, entryOf(file.size, file.mode, file.timeUs, file.hash, { ...file, [name]: value }));
   }
 
-  async #findBuilt(top: string, turn: Turn): Promise<void> {
+  async #findBuilt(top: string, turn: TimeSlice): Promise<void> {
     const group = this.#tops.get(top);
     if (group === undefined) return;
     const { files, built } = group;

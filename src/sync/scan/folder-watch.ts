@@ -1,9 +1,9 @@
 import { type FSWatcher, watch } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
-import { systemCodeOf } from '../../../base/errors.ts';
-import { UNSEEN } from '../../../host/if-there.ts';
-import { system } from '../../../host/system/system.ts';
-import { below, nameOf } from '../../../wire/tree-path.ts';
+import { systemCodeOf } from '../../util/errors.ts';
+import { UNSEEN } from '../../platform/if-there.ts';
+import { system } from '../../platform/system/this-system.ts';
+import { below, nameOf } from '../../protocol/tree-path.ts';
 import { isTemporary, nativePath, readByteText } from '../files/byte-files.ts';
 
 /** This is far below the 16,384 reports at which Linux drops further ones. Node.js does not tell when that happens. */

@@ -1,7 +1,7 @@
 import { appendFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { ifThere } from '../../../host/if-there.ts';
-import { replaceFile } from '../../../host/replace-file.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { replaceFile } from '../../platform/replace-file.ts';
 import type { Stamp } from './disk-facts.ts';
 
 /** Outdated rows, and rows of files that are gone, are dropped once there are this many more of them than of others. */
@@ -24,7 +24,7 @@ export interface Remembered extends Stamp {
  * same rows in blocks: the count of rows and of bytes of text, the numbers, and the texts with a NUL between them.
  * An object and a line of JSON for each file would cost ten times as much.
  */
-export class HashMemory {
+export class HashCache {
   readonly #file: string;
   readonly #newest = new Map<string, number>();
   #numbers: number[] = [];

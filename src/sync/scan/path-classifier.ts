@@ -1,4 +1,4 @@
-import { isUtf8, unifiedText } from '../../../base/byte-text.ts';
+import { isUtf8, unifiedText } from '../../util/byte-text.ts';
 import {
   excludesBeside,
   isBuildFolder,
@@ -9,17 +9,17 @@ import {
   PLAIN_IGNORED,
   RECIPES,
   tellingLocks,
-} from '../../../core/workspace/dependency-recipes.ts';
-import { isOfOneMachine } from '../../../core/workspace/sent-dependencies.ts';
-import { isCacheName, isSelfChecking } from '../../../core/workspace/tool-caches.ts';
-import type { OutReason } from '../../../wire/entry.ts';
-import { below, folderOf, nameOf, shownPath } from '../../../wire/tree-path.ts';
-import type { TreeRules } from '../../../wire/tree-rules.ts';
+} from '../rules/dependency-recipes.ts';
+import { isOfOneMachine } from '../rules/sent-dependencies.ts';
+import { isCacheName, isSelfChecking } from '../rules/tool-caches.ts';
+import type { OutReason } from '../../protocol/file-entry.ts';
+import { below, folderOf, nameOf, shownPath } from '../../protocol/tree-path.ts';
+import type { TreeRules } from '../../protocol/tree-rules.ts';
 import { lookAt, resolveLinks } from '../files/byte-files.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 import { OutputGlobs } from '../patterns/output-globs.ts';
-import { isAlike } from './ledger.ts';
-import { isTracked, PathSet, type Repository, type Scope, tracksBelow } from './scope.ts';
+import { isAlike } from './snapshot-map.ts';
+import { isTracked, PathSet, type Repository, type Scope, tracksBelow } from './path-set.ts';
 
 export const IGNORE_FILE = '.meshworkignore';
 /** What macOS leaves in folders that it shows, and beside files on disks of other systems. */
@@ -91,7 +91,7 @@ export const patternsOf = (lines: readonly string[]): Patterns | null =>
  * Classes paths, alike on both sides. Excluding options win over all, then come the user's decisions, including
  * options, `.meshworkignore`, git's index, and git's ignore files.
  */
-export class Judge {
+export class PathClassifier {
   /** The scope in which the root lies. */
   readonly outermost: Scope = {
     request: Symbol('request'),

@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
 import { homedir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
-import { bytesOfText, isUtf8, textOfBytes } from '../../../base/byte-text.ts';
-import { err, ok, type Result } from '../../../base/result.ts';
-import { isAtOrBelow } from '../../../base/path-below.ts';
-import type { Project, ScanRefusal } from '../../../ports/workspace.ts';
+import { bytesOfText, isUtf8, textOfBytes } from '../../util/byte-text.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { isAtOrBelow } from '../../util/path-below.ts';
+import type { Project, ScanRefusal } from '../thread/executor-interface.ts';
 import { lookAt, lookThroughLinks, readByteText, resolveLinks } from '../files/byte-files.ts';
 
 const KEY_CHARS = 32;

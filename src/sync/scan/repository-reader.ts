@@ -1,24 +1,24 @@
 import { dirname, isAbsolute } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { isUtf8, textOfBytes } from '../../../base/byte-text.ts';
-import { escapeControls } from '../../../base/escape.ts';
-import { err, ok, type Result } from '../../../base/result.ts';
-import { type GitSetting, parseGitConfigList } from '../../../core/workspace/git-config.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import { below, shownPath } from '../../../wire/tree-path.ts';
+import { isUtf8, textOfBytes } from '../../util/byte-text.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { type GitSetting, parseGitConfigList } from '../../protocol/git-config.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { below, shownPath } from '../../protocol/tree-path.ts';
 import { lookThroughLinks, readByteText, readIgnoreFile, resolveLinks } from '../files/byte-files.ts';
-import { mayBeSince } from '../files/disk-clock.ts';
-import { createGit, type Git } from '../git/command.ts';
+import { mayBeSince } from '../../platform/disk-clock.ts';
+import { createGit, type Git } from '../git/run-git.ts';
 import { filterNotice, filtersInUse } from '../git/filters.ts';
 import { readGitIndex } from '../git/index-file.ts';
 import { consentedIn } from '../git/node-entries.ts';
-import { type GitPlaces, gitPlacesOf, TABLES_LIST } from '../git/places.ts';
+import { type GitPlaces, gitPlacesOf, TABLES_LIST } from '../git/git-folders.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 import { patternsBelow } from '../patterns/patterns-below.ts';
 import { GitFiles } from '../repository/git-files.ts';
 import { SettingsFiles } from '../repository/settings-files.ts';
 import { isSameStamp, type Stamp } from './disk-facts.ts';
-import { NO_GIT, PathSet, type Repository } from './scope.ts';
+import { NO_GIT, PathSet, type Repository } from './path-set.ts';
 
 /** If git could not be asked, it is tried again after this time. One that hangs costs a minute each time. */
 const RETRY_MS = 300_000;

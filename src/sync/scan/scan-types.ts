@@ -1,8 +1,8 @@
 import type { Stats } from 'node:fs';
-import type { Result } from '../../../base/result.ts';
-import type { ProjectFacts, ScanRefusal } from '../../../ports/workspace.ts';
-import type { Entries, Entry, OutReason } from '../../../wire/entry.ts';
-import type { TreeRules } from '../../../wire/tree-rules.ts';
+import type { Result } from '../../util/result.ts';
+import type { ProjectFacts, ScanRefusal } from '../thread/executor-interface.ts';
+import type { Entries, Entry, OutReason } from '../../protocol/file-entry.ts';
+import type { TreeRules } from '../../protocol/tree-rules.ts';
 
 /**
  * How much a look may take on trust. `thorough` asks the disk about every file. `watched` asks only about what the
@@ -10,13 +10,13 @@ import type { TreeRules } from '../../../wire/tree-rules.ts';
  * thorough. `hinted` may also rely on reports that come late, as those of macOS do. Installed dependencies are many and
  * seldom change, so for them each depth relies on as much as the next one.
  */
-export type LookDepth = 'thorough' | 'watched' | 'hinted';
+export type ScanDepth = 'thorough' | 'watched' | 'hinted';
 
 /**
  * What a project's folder or a tree holds at one moment. No content is read for it. A look never changes; if nothing
  * changed on the disk and nothing was noted, the next look has the very same `entries` and `out`.
  */
-export interface Look {
+export interface Scan {
   /** Differs if another folder has taken the root's place. It stays the same when the machine is started again. */
   readonly identity: string;
   readonly entries: Entries;
@@ -29,7 +29,7 @@ export interface Look {
 }
 
 /** A look at the user's own folder, whose rules decide what is ignored. */
-export interface LookHere extends Look {
+export interface ScanHere extends Scan {
   readonly facts: ProjectFacts;
   /** What a node needs to look at its tree by the same rules. It is the same object as long as they don't change. */
   readonly treeRules: TreeRules;
@@ -44,9 +44,9 @@ export interface LookHere extends Look {
 }
 
 /** Looks at one folder again and again, and remembers the hashes of its files, also when the daemon is restarted. */
-export interface Looker<Rules, Seen extends Look> {
+export interface Scanner<Rules, Seen extends Scan> {
   /** One look at a time; others wait. @returns `no_project` if the root is missing or can't be read */
-  look(rules: Rules, depth: LookDepth): Promise<Result<Seen, ScanRefusal>>;
+  look(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>>;
   /** The entry of the last look or note if the file has not changed since, judged by `stat`; else null. */
   known(path: string, stat: Stats): Entry | null;
   /**

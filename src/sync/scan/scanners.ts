@@ -1,24 +1,24 @@
 import type { Stats } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import { bytesOfText, textOfBytes } from '../../../base/byte-text.ts';
-import { err, ok, type Result } from '../../../base/result.ts';
-import { system } from '../../../host/system/system.ts';
-import { DecidedSecrets } from '../../../core/workspace/secret-files.ts';
-import type { ScanRefusal, ScanRequest } from '../../../ports/workspace.ts';
-import type { Entry } from '../../../wire/entry.ts';
-import { folderOf } from '../../../wire/tree-path.ts';
-import type { TreeRules } from '../../../wire/tree-rules.ts';
+import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { system } from '../../platform/system/this-system.ts';
+import { DecidedSecrets } from '../../commands/rules/secret-files.ts';
+import type { ScanRefusal, ScanRequest } from '../thread/executor-interface.ts';
+import type { Entry } from '../../protocol/file-entry.ts';
+import { folderOf } from '../../protocol/tree-path.ts';
+import type { TreeRules } from '../../protocol/tree-rules.ts';
 import { lookAt } from '../files/byte-files.ts';
-import { gitPlacesOf } from '../git/places.ts';
+import { gitPlacesOf } from '../git/git-folders.ts';
 import { foldsNamesIn, identityOf } from './disk-facts.ts';
 import { FolderWatch } from './folder-watch.ts';
-import { Gate } from './gate.ts';
-import { type Asked, Judge, type Verdict } from './judge.ts';
-import type { Look, LookDepth, Looker, LookHere } from './look.ts';
+import { SecretFilter } from './secret-filter.ts';
+import { type Asked, PathClassifier, type Verdict } from './path-classifier.ts';
+import type { Scan, ScanDepth, Scanner, ScanHere } from './scan-types.ts';
 import { RepositoryReader } from './repository-reader.ts';
-import { NO_GIT, PathSet, type Repository, type Scope } from './scope.ts';
+import { NO_GIT, PathSet, type Repository, type Scope } from './path-set.ts';
 import { carriedIn, factsOfEntries, refusalOfSize, toldOf } from './summaries.ts';
-import { type Side, type Walked, Walker } from './walker.ts';
+import { type Endpoint, type Walked, Walker } from './walker.ts';
 
 export { timeUsOf } from './disk-facts.ts';
 
@@ -33,7 +33,7 @@ export interface RulesThere extends Asked {
   readonly filesMax: number;
 }
 
-interface LookerOptions {
+interface ScannerOptions {
   /** The folder's absolute path, without links, as text. */
   readonly root: string;
   /** The file in which hashes are remembered. */
@@ -54,23 +54,23 @@ function lastOf<A extends readonly unknown[], R>(make: (...args: A) => R, isSame
 
 /** Makes a side's own kind of look. @param verdictOf judges any path, whether it exists or not */
 type Complete<Seen> = (
-  look: Look,
-  judge: Judge,
+  look: Scan,
+  judge: PathClassifier,
   walked: Walked,
   verdictOf: VerdictOf,
   scopeIn: (folder: string) => Scope,
 ) => Result<Seen, ScanRefusal>;
 type VerdictOf = (path: string, isFolder: boolean) => Verdict & { readonly isEntered?: boolean };
 
-class FolderLooker<Rules, Seen extends Look> implements Looker<Rules, Seen> {
+class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
   readonly #root: string;
-  readonly #sideOf: (rules: Rules) => Side;
+  readonly #sideOf: (rules: Rules) => Endpoint;
   readonly #complete: Complete<Seen>;
   readonly #walker: Walker;
   readonly #foldsNames = lastOf((_identity: string) => foldsNamesIn(this.#root));
   readonly #refusalOfSize = lastOf(refusalOfSize);
   readonly #carriedIn = lastOf(carriedIn);
-  readonly #scopeFinder = lastOf((judge: Judge, scopes: Walked['scopes']) => judge.scopeFinder(scopes));
+  readonly #scopeFinder = lastOf((judge: PathClassifier, scopes: Walked['scopes']) => judge.scopeFinder(scopes));
   #topOf: (path: string) => string | null = () => null;
   #queue: Promise<unknown> = Promise.resolve();
   #watch: FolderWatch | null = null;
@@ -78,7 +78,7 @@ class FolderLooker<Rules, Seen extends Look> implements Looker<Rules, Seen> {
   #trustedUntilMs = 0;
   #installedTrustedUntilMs = 0;
 
-  constructor({ root, memory }: LookerOptions, sideOf: (rules: Rules) => Side, complete: Complete<Seen>) {
+  constructor({ root, memory }: ScannerOptions, sideOf: (rules: Rules) => Endpoint, complete: Complete<Seen>) {
     this.#root = bytesOfText(root);
     // As long as the rules are equal, the side and its scopes stay the same objects, so nothing is judged again.
     this.#sideOf = lastOf(sideOf, isDeepStrictEqual);
@@ -86,7 +86,7 @@ class FolderLooker<Rules, Seen extends Look> implements Looker<Rules, Seen> {
     this.#walker = new Walker(this.#root, memory);
   }
 
-  look(rules: Rules, depth: LookDepth): Promise<Result<Seen, ScanRefusal>> {
+  look(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>> {
     const answer = this.#queue.then(() => this.#lookNow(rules, depth));
     // A failure is told to the caller of that look.
     this.#queue = Promise.allSettled([answer]);
@@ -114,7 +114,7 @@ class FolderLooker<Rules, Seen extends Look> implements Looker<Rules, Seen> {
     this.#watch = null;
   }
 
-  async #lookNow(rules: Rules, depth: LookDepth): Promise<Result<Seen, ScanRefusal>> {
+  async #lookNow(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>> {
     const side = this.#sideOf(rules);
     // The reports of Linux are complete at once. Those of macOS come late.
     const hasReports = system.watchesTrees ? depth === 'hinted' : depth !== 'thorough';
@@ -161,15 +161,15 @@ const gone = (folder: string): ScanRefusal => ({
 });
 
 /** Looks at the user's own folder. @param options `env` is that in which git runs */
-export function lookerHere(
-  options: LookerOptions & { readonly env: Readonly<Record<string, string>> },
-): Looker<ScanRequest, LookHere> {
+export function scannerHere(
+  options: ScannerOptions & { readonly env: Readonly<Record<string, string>> },
+): Scanner<ScanRequest, ScanHere> {
   const root = bytesOfText(options.root);
   const readers = new Map<string, RepositoryReader>();
   const steadyRules = lastOf((rules: TreeRules) => rules, isDeepStrictEqual);
   const [ofEntries, told] = [lastOf(factsOfEntries), lastOf(toldOf)];
-  const sideOf = (request: ScanRequest): Side => sideHere(root, request, readers, options.env);
-  return new FolderLooker(options, sideOf, (look, judge, { scopes, remarks }, verdictOf, scopeIn) => {
+  const sideOf = (request: ScanRequest): Endpoint => sideHere(root, request, readers, options.env);
+  return new FolderScanner(options, sideOf, (look, judge, { scopes, remarks }, verdictOf, scopeIn) => {
     for (const folder of readers.keys()) if (!scopes.has(folder)) readers.delete(folder);
     const missing = judge.rules.parts.find(
       ({ folder }) => folder !== '' && look.entries.get(folder)?.kind !== 'folder',
@@ -205,12 +205,12 @@ function sideHere(
   request: ScanRequest,
   readers: Map<string, RepositoryReader>,
   env: Readonly<Record<string, string>>,
-): Side {
+): Endpoint {
   const { project, ship, typedExclude = [], filesMax, bytesMax, isForOtherPlatform = false } = request;
   const asIs = ship.ignored.map(bytesOfText);
   const decided = new DecidedSecrets(request.secrets);
   const parts = project.parts ?? [{ folder: '', kind: project.kind }];
-  const judge = new Judge(root, {
+  const judge = new PathClassifier(root, {
     parts: parts.map(({ folder, kind }) => ({ folder: bytesOfText(folder), kind })),
     git: ship.git,
     include: ship.include.map(bytesOfText),
@@ -233,15 +233,15 @@ function sideHere(
     if (places === null || places.own === places.shared) return false;
     return judge.rules.parts.some((part) => readers.get(part.folder)?.sharedGit === places.shared);
   };
-  return { judge, gate: new Gate(root, request, decided), repositoryAt, isOtherWorkTree, filesMax, bytesMax };
+  return { judge, gate: new SecretFilter(root, request, decided), repositoryAt, isOtherWorkTree, filesMax, bytesMax };
 }
 
 /** Looks at a tree on an executor. */
-export function lookerThere(options: LookerOptions): Looker<RulesThere, Look> {
-  return new FolderLooker(options, (rules: RulesThere) => sideThere(bytesOfText(options.root), rules), ok<Look>);
+export function scannerThere(options: ScannerOptions): Scanner<RulesThere, Scan> {
+  return new FolderScanner(options, (rules: RulesThere) => sideThere(bytesOfText(options.root), rules), ok<Scan>);
 }
 
-function sideThere(root: string, { rules, filesMax, ...asked }: RulesThere): Side {
+function sideThere(root: string, { rules, filesMax, ...asked }: RulesThere): Endpoint {
   const foldsNames = rules.repositories.some(({ foldsCase }) => foldsCase);
   const tracked = new PathSet(rules.tracked, foldsNames);
   const told = new Map(rules.repositories.map((repository) => [repository.folder, repository]));
@@ -253,5 +253,5 @@ function sideThere(root: string, { rules, filesMax, ...asked }: RulesThere): Sid
       known.set(folder, { ...NO_GIT, folder, ...told.get(folder), tracked, isCarried });
     return known.get(folder) ?? null;
   };
-  return { judge: new Judge(root, rules, asked), gate: null, repositoryAt, filesMax, bytesMax: Infinity };
+  return { judge: new PathClassifier(root, rules, asked), gate: null, repositoryAt, filesMax, bytesMax: Infinity };
 }

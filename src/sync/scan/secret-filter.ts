@@ -1,16 +1,16 @@
 import { posix } from 'node:path';
-import { bytesOfText } from '../../../base/byte-text.ts';
-import { isDependencyFolder, tellingLocks } from '../../../core/workspace/dependency-recipes.ts';
-import { meansTheSame } from '../../../core/workspace/own-path.ts';
-import { type DecidedSecrets, holdsSecret, judgeSecret, mayHoldLogin } from '../../../core/workspace/secret-files.ts';
-import { editableFolderOf } from '../../../core/workspace/sent-dependencies.ts';
-import type { ScanRequest } from '../../../ports/workspace.ts';
-import type { TreePath } from '../../../wire/manifest.ts';
-import { folderOf, isPortableLink, shownPath } from '../../../wire/tree-path.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { isDependencyFolder, tellingLocks } from '../rules/dependency-recipes.ts';
+import { meansTheSame } from '../rules/own-path.ts';
+import { type DecidedSecrets, holdsSecret, judgeSecret, mayHoldLogin } from '../../commands/rules/secret-files.ts';
+import { editableFolderOf } from '../rules/sent-dependencies.ts';
+import type { ScanRequest } from '../thread/executor-interface.ts';
+import type { TreePath } from '../../protocol/manifest.ts';
+import { folderOf, isPortableLink, shownPath } from '../../protocol/tree-path.ts';
 import { lookThroughLinks, readByteText } from '../files/byte-files.ts';
 import type { Patterns } from '../patterns/ignore-matcher.ts';
-import { patternsOf, type Verdict } from './judge.ts';
-import { isTracked, type Scope } from './scope.ts';
+import { patternsOf, type Verdict } from './path-classifier.ts';
+import { isTracked, type Scope } from './path-set.ts';
 
 /** A file that might be a secret and is larger than this counts as one without being read. */
 const SECRET_BYTES_MAX = 1024 * 1024;
@@ -29,7 +29,7 @@ export interface Outcome extends Pick<Verdict, 'out' | 'top'> {
 }
 
 /** Keeps here what the rules would let go: secrets without the user's consent, and links that lead out of the project. */
-export class Gate {
+export class SecretFilter {
   readonly #decided: DecidedSecrets;
   readonly #root: string;
   readonly #typed: ReadonlySet<string>;

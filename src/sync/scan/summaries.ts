@@ -1,16 +1,16 @@
-import { textOfBytes } from '../../../base/byte-text.ts';
-import { escapeControls } from '../../../base/escape.ts';
-import { isDependencyFile } from '../../../core/workspace/dependency-recipes.ts';
-import { whyTooLarge } from '../../../core/workspace/largest-folders.ts';
-import { needsOwnPath } from '../../../core/workspace/own-path.ts';
-import type { ProjectFacts, ScanRefusal } from '../../../ports/workspace.ts';
-import type { Entries, Entry } from '../../../wire/entry.ts';
-import { below, folderOf, shownPath } from '../../../wire/tree-path.ts';
-import { charsOf, RULED_PATHS_CHARS_MAX, RULED_REPOSITORIES_MAX, type TreeRules } from '../../../wire/tree-rules.ts';
-import { RULES_CHARS_MAX } from '../../../wire/workspace.ts';
-import type { Remark } from './gate.ts';
-import { type Judge, needsIndex } from './judge.ts';
-import type { Repository, Scope } from './scope.ts';
+import { textOfBytes } from '../../util/byte-text.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { isDependencyFile } from '../rules/dependency-recipes.ts';
+import { whyTooLarge } from '../rules/largest-folders.ts';
+import { needsOwnPath } from '../rules/own-path.ts';
+import type { ProjectFacts, ScanRefusal } from '../thread/executor-interface.ts';
+import type { Entries, Entry } from '../../protocol/file-entry.ts';
+import { below, folderOf, shownPath } from '../../protocol/tree-path.ts';
+import { charsOf, RULED_PATHS_CHARS_MAX, RULED_REPOSITORIES_MAX, type TreeRules } from '../../protocol/tree-rules.ts';
+import { RULES_CHARS_MAX } from '../../protocol/tree-session.ts';
+import type { Remark } from './secret-filter.ts';
+import { type PathClassifier, needsIndex } from './path-classifier.ts';
+import type { Repository, Scope } from './path-set.ts';
 import type { Walked } from './walker.ts';
 
 const NOTICES_MAX = 16;
@@ -24,8 +24,8 @@ const repositoriesIn = (scopes: Scopes): Repository[] =>
     .flatMap(([folder, { repository }]) => (repository?.folder === folder ? [repository] : []))
     .toSorted((one, other) => (one.folder < other.folder ? -1 : 1));
 
-/** The folders whose `.git` travels, for `Look.repositories`. */
-export function carriedIn(judge: Judge, scopes: Scopes): string[] {
+/** The folders whose `.git` travels, for `Scan.repositories`. */
+export function carriedIn(judge: PathClassifier, scopes: Scopes): string[] {
   return (judge.rules.git ? repositoriesIn(scopes) : []).flatMap(({ folder, isCarried }) => {
     const scope = scopes.get(folder);
     return isCarried && scope?.out === null && !judge.leavesOutGit(scope, below(folder, '.git')) ? [folder] : [];
@@ -62,7 +62,7 @@ export function factsOfEntries(entries: Entries, root: string, scopes: Scopes): 
 }
 
 /** The tracked paths that the other side must be told about, and the notices about git that hold for every job. */
-function trackedIn(judge: Judge, repositories: readonly Repository[], scopeIn: (folder: string) => Scope) {
+function trackedIn(judge: PathClassifier, repositories: readonly Repository[], scopeIn: (folder: string) => Scope) {
   const tracked: string[] = [];
   let leftOut = 0;
   for (const named of repositories.flatMap((repository) => repository.tracked.paths)) {
@@ -91,7 +91,7 @@ interface Told {
 }
 
 /** What the user and the other side are told. It does not depend on the entries, so few looks have to make it anew. */
-export function toldOf(judge: Judge, scopes: Scopes, remarks: Walked['remarks']): Told {
+export function toldOf(judge: PathClassifier, scopes: Scopes, remarks: Walked['remarks']): Told {
   const found = repositoriesIn(scopes);
   const { tracked, standing } = trackedIn(judge, found, judge.scopeFinder(scopes));
   const sorted = [...remarks].toSorted(([one], [other]) => (one < other ? -1 : 1));

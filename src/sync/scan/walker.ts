@@ -1,25 +1,31 @@
 import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
-import { systemCodeOf } from '../../../base/errors.ts';
-import { isDependencyFolder, RECIPES } from '../../../core/workspace/dependency-recipes.ts';
-import { judgeSecret } from '../../../core/workspace/secret-files.ts';
-import { workspaceTrail } from '../../../host/thread-trail.ts';
-import type { ScanRefusal } from '../../../ports/workspace.ts';
-import { type Entries, type Entry, FOLDER_MODE_BITS, type OutReason } from '../../../wire/entry.ts';
-import { TREE_PATH_BYTES_MAX } from '../../../wire/manifest.ts';
-import { below, folderOf, nameOf, shownPath, wrongWithFilePath } from '../../../wire/tree-path.ts';
+import { systemCodeOf } from '../../util/errors.ts';
+import { isDependencyFolder, RECIPES } from '../rules/dependency-recipes.ts';
+import { judgeSecret } from '../../commands/rules/secret-files.ts';
+import { workspaceTrail } from '../../platform/thread-position.ts';
+import type { ScanRefusal } from '../thread/executor-interface.ts';
+import { type Entries, type Entry, FOLDER_MODE_BITS, type OutReason } from '../../protocol/file-entry.ts';
+import { TREE_PATH_BYTES_MAX } from '../../protocol/manifest.ts';
+import { below, folderOf, nameOf, shownPath, wrongWithFilePath } from '../../protocol/tree-path.ts';
 import { isTemporary, nativePath, readIgnoreFile } from '../files/byte-files.ts';
-import { isSettled, mayBeSince } from '../files/disk-clock.ts';
+import { isSettled, mayBeSince } from '../../platform/disk-clock.ts';
 import { isLocked, isUnlockedForNow, OWNER_READS, unlock } from '../files/folder-modes.ts';
 import { freshStat, isOnOwnDisk } from '../files/fresh-stat.ts';
 import { StoredMap } from '../files/stored-map.ts';
-import { Turn } from '../files/turn.ts';
+import { TimeSlice } from '../files/time-slice.ts';
 import { isSameStamp } from './disk-facts.ts';
 import { FileEntries, type Seen } from './file-entries.ts';
 import type { FolderWatch } from './folder-watch.ts';
-import type { Gate, Outcome, Remark } from './gate.ts';
-import { type FolderVerdict, IGNORE_FILE, type Judge, type OwnRules, type Verdict } from './judge.ts';
-import { isAlike, Ledger } from './ledger.ts';
-import { type Repository, type Scope, tracksBelow } from './scope.ts';
+import type { SecretFilter, Outcome, Remark } from './secret-filter.ts';
+import {
+  type FolderVerdict,
+  IGNORE_FILE,
+  type PathClassifier,
+  type OwnRules,
+  type Verdict,
+} from './path-classifier.ts';
+import { isAlike, Ledger } from './snapshot-map.ts';
+import { type Repository, type Scope, tracksBelow } from './path-set.ts';
 
 /** An ignored folder with more files is out as a whole. */
 const IGNORED_FILES_MAX = 200_000;
@@ -38,10 +44,10 @@ const TOLD_BY_LOCK = new Set(RECIPES.flatMap(({ onlyBesideLock, makes }) => (onl
 const NO_NAMES: readonly string[] = [];
 
 /** What differs between the user's folder and a tree on an executor. */
-export interface Side {
-  readonly judge: Judge;
+export interface Endpoint {
+  readonly judge: PathClassifier;
   /** Only the user's folder has a gate. It refuses sources that can't be read, while a tree makes them readable. */
-  readonly gate: Gate | null;
+  readonly gate: SecretFilter | null;
   readonly filesMax: number;
   readonly bytesMax: number;
   /** It is asked about folders that are not ignored. */
@@ -96,12 +102,12 @@ interface Way {
 /** Where nothing has changed but what the system reported. */
 export type Trusted = 'everywhere' | 'in dependencies' | 'nowhere';
 
-interface Walk extends Side {
+interface Walk extends Endpoint {
   readonly trusted: Trusted;
   readonly watch: FolderWatch | null;
   readonly reported: ReadonlySet<string>;
   readonly lookMs: number;
-  readonly turn: Turn;
+  readonly turn: TimeSlice;
   /** The disk is asked about these paths in any case. The folders above them are among them. */
   readonly suspects: ReadonlySet<string>;
   names: number;
@@ -142,7 +148,7 @@ export class Walker {
    * @param reported the paths at or below which the system saw changes
    */
   async walk(
-    side: Side,
+    side: Endpoint,
     root: Stats,
     watch: FolderWatch | null,
     reported: ReadonlySet<string>,
@@ -160,7 +166,7 @@ export class Walker {
     for (const [path, untilMs] of this.#restless) if (untilMs < lookMs) this.#restless.delete(path);
     const trusts = trusted === 'everywhere';
     const found = { names: 0, sources: 0, refusal: null };
-    const walk: Walk = { ...side, trusted, watch, reported, lookMs, turn: new Turn(), suspects, ...found };
+    const walk: Walk = { ...side, trusted, watch, reported, lookMs, turn: new TimeSlice(), suspects, ...found };
     const way: Way = { trusts, isReported: false, tally: null };
     await this.#seeFolder(walk, top, root, side.judge.outermost, way);
     if (trusts && this.files.hasNewLink && !isOver(walk))

@@ -11,12 +11,12 @@ import {
   writevSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { MIB } from '../../../base/units.ts';
-import { isText, TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
-import { ifThere } from '../../../host/if-there.ts';
-import type { Chunk } from '../../../wire/manifest.ts';
+import { MIB } from '../../util/units.ts';
+import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import type { Chunk } from '../../protocol/manifest.ts';
 import { hashOf, readAt, writeWhole } from '../files/file-content.ts';
-import { copyWithHoles, SECTOR_BYTES, writeFileWithHoles } from '../files/holes.ts';
+import { copyWithHoles, SECTOR_BYTES, writeFileWithHoles } from '../files/sparse-files.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import { applyDifference, writeDifference } from './difference.ts';
 

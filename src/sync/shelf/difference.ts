@@ -1,9 +1,9 @@
 import { closeSync, fstatSync, fsyncSync, openSync } from 'node:fs';
-import { CHUNK_BYTES_MAX, type Chunk } from '../../../wire/manifest.ts';
+import { CHUNK_BYTES_MAX, type Chunk } from '../../protocol/manifest.ts';
 import { ContentChunks } from '../files/chunker.ts';
 import { hashing, readAt, writeWhole } from '../files/file-content.ts';
-import { writeWithHoles } from '../files/holes.ts';
-import { Turn } from '../files/turn.ts';
+import { writeWithHoles } from '../files/sparse-files.ts';
+import { TimeSlice } from '../files/time-slice.ts';
 
 /**
  * A large file can be stored as its difference to another version, the base. Such a file has a record for each chunk:
@@ -17,7 +17,7 @@ const NOT_IN_BASE = -1;
 export async function writeDifference(whole: string, base: readonly Chunk[], to: string): Promise<boolean> {
   const offsets = new Map<string, number>();
   base.reduce((at, { hash, size }) => (offsets.set(hash, at), at + size), 0);
-  const [from, cutter, turn] = [openSync(whole, 'r'), new ContentChunks(), new Turn()];
+  const [from, cutter, turn] = [openSync(whole, 'r'), new ContentChunks(), new TimeSlice()];
   try {
     await turn.runInTurns(hashing(from, cutter.add));
     const chunks = cutter.finish();
@@ -45,7 +45,7 @@ export async function writeDifference(whole: string, base: readonly Chunk[], to:
 
 /** Puts the file together again. The caller checks its hash, since the base may have changed. */
 export async function applyDifference(difference: string, baseFd: number, to: string): Promise<void> {
-  const [from, buffer, turn] = [openSync(difference, 'r'), Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX), new Turn()];
+  const [from, buffer, turn] = [openSync(difference, 'r'), Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX), new TimeSlice()];
   try {
     const fd = openSync(to, 'w', 0o600);
     try {

@@ -1,8 +1,8 @@
-import type { AttemptKey, NodeId } from '../base/ids.ts';
-import type { Result } from '../base/result.ts';
-import type { ChangePack } from '../wire/changes.ts';
-import type { ManifestHash } from '../wire/manifest.ts';
-import type { IgnoreRules, InstalledPackage, PrepareStep, WsFailure, WsOpen } from '../wire/workspace.ts';
+import type { AttemptKey, NodeId } from '../../util/ids.ts';
+import type { Result } from '../../util/result.ts';
+import type { ChangePack } from '../../protocol/changes.ts';
+import type { ManifestHash } from '../../protocol/manifest.ts';
+import type { IgnoreRules, InstalledPackage, PrepareStep, WsFailure, WsOpen } from '../../protocol/tree-session.ts';
 
 /**
  * File operations on project trees, in a thread of their own, because they would block the daemon. Every method may
@@ -47,8 +47,6 @@ export interface ScanRequest {
   /** The files are for a node of another platform, so what `ship.ignored` names stays here. */
   readonly isForOtherPlatform?: boolean;
 }
-
-export type { ShownFolder } from '../core/workspace/own-path.ts';
 
 export interface FoundDependency {
   /** The path is relative to the root, as text, such as `packages/a/.venv`. */

@@ -1,9 +1,9 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import { type AttemptKey, attemptName, type NodeId } from '../../base/ids.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { Turns } from '../../base/turns.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import { type AttemptKey, attemptName, type NodeId } from '../../util/ids.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { KeyedQueue } from '../../util/keyed-queue.ts';
 import type {
   KeptWorkspace,
   OldJob,
@@ -12,19 +12,19 @@ import type {
   OpenRequest,
   WorkspaceFiles,
   WorkspaceRefusal,
-} from '../../ports/workspace.ts';
-import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../wire/tree-calls.ts';
-import { SHARED_TREE, type WsOpen } from '../../wire/workspace.ts';
-import { isDiskFull } from './files/file-content.ts';
-import { OldTrees } from './old-origins/old-trees.ts';
-import { readInstall } from './packages/install.ts';
-import { decodeCallFrame, encodeCallFrame, NO_BYTES } from './side/call-frame.ts';
+} from './executor-interface.ts';
+import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../protocol/tree-calls.ts';
+import { SHARED_TREE, type WsOpen } from '../../protocol/tree-session.ts';
+import { isDiskFull } from '../files/file-content.ts';
+import { OldTrees } from '../../compat/origins/thread/old-trees.ts';
+import { readInstall } from '../packages/read-install.ts';
+import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-frame.ts';
 import type { ThreadSettings } from './thread-messages.ts';
-import { digestsOf } from './trees/digests.ts';
-import { Room } from './trees/room.ts';
-import { type Served, ServedTree } from './trees/served-tree.ts';
-import type { Tree } from './trees/tree.ts';
-import { Trees, TREES_PER_PROJECT_MAX } from './trees/trees.ts';
+import { digestsOf } from '../trees/digests.ts';
+import { TreeQuota } from '../trees/tree-quota.ts';
+import { type Served, TreeServer } from '../trees/tree-server.ts';
+import type { Tree } from '../trees/tree.ts';
+import { Trees, TREES_PER_PROJECT_MAX } from '../trees/tree-registry.ts';
 
 export const KEY_CHARS_SHOWN = 8;
 /** So many trees keep their lists in memory and their folders watched although no command uses them. */
@@ -35,18 +35,18 @@ const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as con
 export class ExecutorOperations implements WorkspaceFiles {
   readonly #settings: ThreadSettings;
   readonly #trees: Trees;
-  readonly #room: Room;
+  readonly #room: TreeQuota;
   readonly #old: OldTrees;
   /** The one that was used last is at the end. */
-  readonly #served = new Map<Tree, ServedTree>();
+  readonly #served = new Map<Tree, TreeServer>();
   /** Work on one tree goes in the order in which it came. */
-  readonly #turns = new Turns();
+  readonly #turns = new KeyedQueue();
 
   constructor(settings: ThreadSettings) {
     this.#settings = settings;
     this.#trees = new Trees(settings.folder, settings.user);
     this.#trees.onRemove = (tree) => this.#rest(tree);
-    this.#room = new Room(this.#trees, settings.quotaBytes);
+    this.#room = new TreeQuota(this.#trees, settings.quotaBytes);
     this.#old = new OldTrees({ ...settings, trees: this.#trees, room: this.#room, turns: this.#turns });
   }
 
@@ -216,9 +216,9 @@ export class ExecutorOperations implements WorkspaceFiles {
     return tree;
   }
 
-  #servedOf(tree: Tree): ServedTree {
+  #servedOf(tree: Tree): TreeServer {
     const around = { trees: this.#trees, room: this.#room, env: this.#settings.env, earlier: this.#old };
-    const served = this.#served.get(tree) ?? new ServedTree(tree, around);
+    const served = this.#served.get(tree) ?? new TreeServer(tree, around);
     this.#served.delete(tree);
     this.#served.set(tree, served);
     const idle = [...this.#served.keys()].filter(({ leases }) => leases.size === 0);

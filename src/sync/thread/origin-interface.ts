@@ -1,13 +1,13 @@
-import type { JobId, NodeId } from '../base/ids.ts';
-import type { Result } from '../base/result.ts';
-import type { Budget } from '../core/workspace/rounds/scope.ts';
-import type { JobInTree } from '../core/workspace/rounds/waiting.ts';
-import type { Installed } from '../core/workspace/sent-dependencies.ts';
-import type { ApiResults, DiffReport, OwnProjectReport } from '../wire/api.ts';
-import type { Changes, LeftThere } from '../wire/changes.ts';
-import type { ManifestHash } from '../wire/manifest.ts';
-import type { WsFailure, WsOpen } from '../wire/workspace.ts';
-import type { Project, ProjectFacts, ScanRefusal, ScanRequest } from './workspace.ts';
+import type { JobId, NodeId } from '../../util/ids.ts';
+import type { Result } from '../../util/result.ts';
+import type { Budget } from '../rules/round/carried-products.ts';
+import type { JobInTree } from '../rules/round/held-changes.ts';
+import type { Installed } from '../rules/sent-dependencies.ts';
+import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-socket.ts';
+import type { Changes, LeftThere } from '../../protocol/changes.ts';
+import type { ManifestHash } from '../../protocol/manifest.ts';
+import type { WsFailure, WsOpen } from '../../protocol/tree-session.ts';
+import type { Project, ProjectFacts, ScanRefusal, ScanRequest } from './executor-interface.ts';
 
 /** The work on this node's own projects, in the workspace thread. Methods reject as those of `WorkspaceFiles` do. */
 export interface ProjectFiles {

@@ -1,30 +1,30 @@
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { bytesOfText, textOfBytes } from '../../base/byte-text.ts';
-import { ok, type Result } from '../../base/result.ts';
-import { Turns } from '../../base/turns.ts';
-import { isFileOrLink, isNewFolderMode } from '../../core/workspace/rounds/states.ts';
-import { ifThere } from '../../host/if-there.ts';
-import type { Ask, ProjectFiles, RoundRequest, ShelvedJob, SurveyRequest, TakeRequest } from '../../ports/rounds.ts';
-import type { Project, ScanRefusal, ScanRequest } from '../../ports/workspace.ts';
+import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
+import { ok, type Result } from '../../util/result.ts';
+import { KeyedQueue } from '../../util/keyed-queue.ts';
+import { isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import type { Ask, ProjectFiles, RoundRequest, ShelvedJob, SurveyRequest, TakeRequest } from './origin-interface.ts';
+import type { Project, ScanRefusal, ScanRequest } from './executor-interface.ts';
 import { KEY_CHARS_SHOWN } from './executor-operations.ts';
-import { lookAt, resolveLinks } from './files/byte-files.ts';
-import { identityOf } from './look/disk-facts.ts';
-import { findProject, homeFolders } from './look/project-root.ts';
-import { mirrorsIn } from './old-executors/mirror.ts';
-import { diffOf } from './rounds/diff.ts';
-import { settleHere } from './rounds/intentions.ts';
-import { identitiesIn, PROJECT_FILE, ProjectStore, SHELF_FILE } from './rounds/project-store.ts';
-import { quoted } from './rounds/report.ts';
-import { runRound } from './rounds/round.ts';
-import { keepWithinLimit } from './rounds/shelf-limit.ts';
-import { removeCopies } from './rounds/shelving.ts';
-import { survey } from './rounds/survey.ts';
-import { take } from './rounds/take.ts';
-import { isOnlyRecord, Shelf, type ShelfSet } from './shelf/shelf.ts';
+import { lookAt, resolveLinks } from '../files/byte-files.ts';
+import { identityOf } from '../scan/disk-facts.ts';
+import { findProject, homeFolders } from '../scan/project-root.ts';
+import { mirrorsIn } from '../../compat/executors/thread/mirror.ts';
+import { diffOf } from '../round/diff.ts';
+import { settleHere } from '../round/intentions.ts';
+import { identitiesIn, PROJECT_FILE, ProjectStore, SHELF_FILE } from '../round/project-store.ts';
+import { quoted } from '../round/report.ts';
+import { runRound } from '../round/round.ts';
+import { keepWithinLimit } from '../round/shelf-limit.ts';
+import { removeCopies } from '../round/shelf-writer.ts';
+import { survey } from '../round/survey.ts';
+import { take } from '../round/undo-and-apply.ts';
+import { isOnlyRecord, Shelf, type ShelfSet } from '../shelf/shelf.ts';
 import type { ThreadSettings } from './thread-messages.ts';
-import { folderBytes } from './trees/room.ts';
-import { sentSecrets } from './trees/sent-secrets.ts';
+import { folderBytes } from '../trees/tree-quota.ts';
+import { sentSecrets } from '../trees/sent-secrets.ts';
 
 const DAY_MS = 86_400_000;
 /** Projects that stay in memory and are watched although nothing is being done with them. */
@@ -36,7 +36,7 @@ export class OriginOperations implements ProjectFiles {
   readonly #folder: string;
   /** The stores are listed by their project's key, and the one that was used last is at the end. */
   readonly #stores = new Map<string, { readonly store: ProjectStore; users: number }>();
-  readonly #turns = new Turns();
+  readonly #turns = new KeyedQueue();
 
   constructor(settings: ThreadSettings) {
     this.#settings = settings;

@@ -1,6 +1,6 @@
-import { MeshError, messageOf, systemCodeOf, type ErrorCode } from '../../base/errors.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { Pending } from '../../host/pending.ts';
+import { MeshError, messageOf, systemCodeOf, type ErrorCode } from '../../util/errors.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { Pending } from '../../platform/pending-requests.ts';
 
 /** Both ends are of one build, so shapes are not checked. */
 export type ThreadMessage =

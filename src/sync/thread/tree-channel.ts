@@ -1,18 +1,18 @@
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { formatDuration, MIB } from '../../base/units.ts';
-import { Pending } from '../../host/pending.ts';
-import { STREAM_LARGE_CHUNK_BYTES_MAX } from '../../wire/stream-frame.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { formatDuration, MIB } from '../../util/units.ts';
+import { Pending } from '../../platform/pending-requests.ts';
+import { STREAM_LARGE_CHUNK_BYTES_MAX } from '../../protocol/stream-frame.ts';
 import {
   type IncomingStream,
   type OutgoingStream,
   STREAM_CREDIT_BYTES_MAX,
   type StreamMux,
-} from '../../wire/stream-mux.ts';
-import { CALL_BYTES_MAX } from '../../wire/tree-calls.ts';
-import type { WorkspaceMessage, WorkspaceMessageOf } from '../../wire/workspace.ts';
-import { nowMs } from '../runtime/core-loop.ts';
+} from '../../protocol/stream-mux.ts';
+import { CALL_BYTES_MAX } from '../../protocol/tree-calls.ts';
+import type { WorkspaceMessage, WorkspaceMessageOf } from '../../protocol/tree-session.ts';
+import { nowMs } from '../../platform/core-loop.ts';
 
 /**
  * Two streams of a link that carry an origin's calls to an executor, and the answers back. Each frame is

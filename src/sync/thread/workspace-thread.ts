@@ -1,17 +1,17 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { namedOwnHome } from '../../base/own-command.ts';
-import { MeshError, messageOf } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
-import { pause, within } from '../../host/pause.ts';
-import { ifThere } from '../../host/if-there.ts';
-import { workspaceTrail } from '../../host/thread-trail.ts';
-import { holdingThread } from '../../host/user-files.ts';
-import type { MirrorFiles, ProjectFiles } from '../../ports/rounds.ts';
-import type { WorkspaceFiles } from '../../ports/workspace.ts';
-import { GIT_LEFTOVERS_FOLDER } from '../../wire/git-calls.ts';
+import { namedOwnHome } from '../../util/meshwork-command.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import { MS_PER_SECOND } from '../../util/units.ts';
+import { pause, within } from '../../platform/pause.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import { workspaceTrail } from '../../platform/thread-position.ts';
+import { holdingThread } from '../../platform/user-files.ts';
+import type { MirrorFiles, ProjectFiles } from './origin-interface.ts';
+import type { WorkspaceFiles } from './executor-interface.ts';
+import { GIT_LEFTOVERS_FOLDER } from '../../protocol/git-calls.ts';
 import { ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-messages.ts';
 
 /** Limit for calls that wait for the thread. A node's sessions and jobs need far fewer. */

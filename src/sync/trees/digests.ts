@@ -1,18 +1,18 @@
 import { lstatSync, readlinkSync } from 'node:fs';
-import { installPartOf } from '../../../core/workspace/package-json.ts';
-import { ifThere, whenThere } from '../../../host/if-there.ts';
-import { WHOLE_FILE_BYTES_MAX } from '../../../wire/manifest.ts';
-import { nameOf } from '../../../wire/tree-path.ts';
+import { installPartOf } from '../rules/package-json.ts';
+import { ifThere, whenThere } from '../../platform/if-there.ts';
+import { WHOLE_FILE_BYTES_MAX } from '../../protocol/manifest.ts';
+import { nameOf } from '../../protocol/tree-path.ts';
 import { hashFileInTurns, hashOf, readRegular, withReadable } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
-import { Turn } from '../files/turn.ts';
+import { TimeSlice } from '../files/time-slice.ts';
 
 const FOLDER_DIGEST = 'folder';
 
 /** Hashes what of each path decides an install: a file's content, or a link's target. Null stands for an unreadable one. */
 export async function digestsOf(tree: string, paths: readonly string[]): Promise<(string | null)[]> {
   const folders = new TreeFolders(tree, null);
-  const turn = new Turn();
+  const turn = new TimeSlice();
   try {
     const digests: (string | null)[] = [];
     for (const path of paths) digests.push(await digestOf(folders, path, turn));
@@ -22,7 +22,7 @@ export async function digestsOf(tree: string, paths: readonly string[]): Promise
   }
 }
 
-async function digestOf(folders: TreeFolders, path: string, turn: Turn): Promise<string | null> {
+async function digestOf(folders: TreeFolders, path: string, turn: TimeSlice): Promise<string | null> {
   if (path === '') return FOLDER_DIGEST;
   const where = folders.find(path);
   const stat = where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });

@@ -1,11 +1,11 @@
 import { realpathSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
-import { textOfBytes } from '../../../base/byte-text.ts';
-import { judgeSecret } from '../../../core/workspace/secret-files.ts';
-import { ifThere } from '../../../host/if-there.ts';
-import type { ScanRequest } from '../../../ports/workspace.ts';
+import { textOfBytes } from '../../util/byte-text.ts';
+import { judgeSecret } from '../../commands/rules/secret-files.ts';
+import { ifThere } from '../../platform/if-there.ts';
+import type { ScanRequest } from '../thread/executor-interface.ts';
 import type { Tree } from './tree.ts';
-import { Trees } from './trees.ts';
+import { Trees } from './tree-registry.ts';
 
 /** If a command from another node itself runs `meshwork run`, secrets that were sent with it may travel on. */
 

@@ -1,16 +1,16 @@
 import { lstatSync, readdirSync, statfsSync } from 'node:fs';
-import type { NodeId } from '../../../base/ids.ts';
-import { formatSize, MIB } from '../../../base/units.ts';
-import { keptFolderOf } from '../../../base/view-servers.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import { TREE_PATH_BYTES_MAX } from '../../../wire/manifest.ts';
-import type { TreeFault } from '../../../wire/tree-calls.ts';
-import { below } from '../../../wire/tree-path.ts';
+import type { NodeId } from '../../util/ids.ts';
+import { formatSize, MIB } from '../../util/units.ts';
+import { keptFolderOf } from '../../commands/rules/environment/server-tools.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { TREE_PATH_BYTES_MAX } from '../../protocol/manifest.ts';
+import type { TreeFault } from '../../protocol/tree-calls.ts';
+import { below } from '../../protocol/tree-path.ts';
 import { at, TreeFolders } from '../files/tree-folders.ts';
 import { isDiskFull } from '../files/file-content.ts';
-import { Turn } from '../files/turn.ts';
+import { TimeSlice } from '../files/time-slice.ts';
 import type { Tree } from './tree.ts';
-import type { Trees } from './trees.ts';
+import type { Trees } from './tree-registry.ts';
 
 /** Files of other nodes leave this much of the disk free, or a sixteenth of a small one. */
 const FREE_BYTES_MIN = 64 * MIB;
@@ -22,7 +22,7 @@ const PROJECTS_MAX = 1024;
 const UNCOUNTED_BYTES_MAX = 64 * MIB;
 
 /** Keeps the trees of other nodes within their limits. */
-export class Room {
+export class TreeQuota {
   readonly #trees: Trees;
   readonly #quotaBytes: number;
   /** How much more each origin may write before its trees are counted again. */
@@ -117,7 +117,7 @@ export async function folderBytes(root: string): Promise<number> {
   // The tree is gone, or a job has replaced it by a link.
   if (lstatSync(root, { throwIfNoEntry: false })?.isDirectory() !== true) return 0;
   const folders = new TreeFolders(root, null);
-  const turn = new Turn();
+  const turn = new TimeSlice();
   let bytes = 0;
   try {
     const waiting = [''];

@@ -1,18 +1,18 @@
 import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
-import { bytesOfText } from '../../../base/byte-text.ts';
-import { attemptName, isNodeId, type NodeId } from '../../../base/ids.ts';
-import { Turns } from '../../../base/turns.ts';
-import { keptFolderOf } from '../../../base/view-servers.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import { restorePlainPath } from '../../../host/plain-path.ts';
-import type { OpenRequest } from '../../../ports/workspace.ts';
-import { projectKeySchema, SHARED_TREE, treeNameSchema } from '../../../wire/workspace.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import { attemptName, isNodeId, type NodeId } from '../../util/ids.ts';
+import { KeyedQueue } from '../../util/keyed-queue.ts';
+import { keptFolderOf } from '../../commands/rules/environment/server-tools.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { restorePlainPath } from '../../platform/plain-path.ts';
+import type { OpenRequest } from '../thread/executor-interface.ts';
+import { projectKeySchema, SHARED_TREE, treeNameSchema } from '../../protocol/tree-session.ts';
 import { isLocked, OWNER_ALL } from '../files/folder-modes.ts';
-import { handOver } from '../files/hand-over.ts';
+import { handOver } from '../files/change-owner.ts';
 import { ownerFor, Remover, type TreeOwner } from '../files/tree-folders.ts';
-import { Turn } from '../files/turn.ts';
+import { TimeSlice } from '../files/time-slice.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, Tree } from './tree.ts';
 
 /** This is more than any machine has job slots. */
@@ -33,7 +33,7 @@ export class Trees {
   readonly #top: string;
   readonly #known = new Map<string, Tree>();
   /** A project's trash is emptied by one caller at a time. */
-  readonly #emptying = new Turns();
+  readonly #emptying = new KeyedQueue();
 
   /** @param owner the account that commands run as, if it is not the daemon's own */
   constructor(workspaces: string, owner: TreeOwner) {
@@ -173,7 +173,7 @@ export class Trees {
     const trash = join(folder, 'trash');
     moveToTrash(folder, names);
     await this.#emptying.take(folder, async () => {
-      if (namesIn(trash).length > 0) await new Remover(trash, 'kept').emptyInTurns(new Turn());
+      if (namesIn(trash).length > 0) await new Remover(trash, 'kept').emptyInTurns(new TimeSlice());
       if (treeNamesIn(folder).length > 0 || namesIn(trash).length > 0) return;
       rmSync(folder, { recursive: true, force: true });
       if (this.projects(origin).length === 0) rmSync(join(this.#top, origin), { recursive: true, force: true });

@@ -1,29 +1,29 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
-import { unreachable } from '../../../base/assert.ts';
-import { bytesOfText } from '../../../base/byte-text.ts';
-import type { JobId } from '../../../base/ids.ts';
-import { err, ok, type Result } from '../../../base/result.ts';
-import { KIB } from '../../../base/units.ts';
-import type { Entries, Entry } from '../../../wire/entry.ts';
-import { MANIFEST_ENTRIES_MAX } from '../../../wire/manifest.ts';
-import { type TreeAnswer, type TreeCall, type TreeCallOf, type TreeFault } from '../../../wire/tree-calls.ts';
+import { unreachable } from '../../util/assert.ts';
+import { bytesOfText } from '../../util/byte-text.ts';
+import type { JobId } from '../../util/ids.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { KIB } from '../../util/units.ts';
+import type { Entries, Entry } from '../../protocol/file-entry.ts';
+import { MANIFEST_ENTRIES_MAX } from '../../protocol/manifest.ts';
+import { type TreeAnswer, type TreeCall, type TreeCallOf, type TreeFault } from '../../protocol/tree-calls.ts';
 import { lookAt } from '../files/byte-files.ts';
 import { unlockForGood } from '../files/folder-modes.ts';
-import { Turn } from '../files/turn.ts';
-import type { Look, Looker } from '../look/look.ts';
-import { lookerThere, type RulesThere } from '../look/lookers.ts';
-import { GitSide } from '../repository/git-side.ts';
-import { NO_BYTES } from '../side/call-frame.ts';
-import { FolderSide } from '../side/folder-side.ts';
-import { renameAll } from '../side/renamer.ts';
-import { TreeList } from '../side/tree-list.ts';
-import { writeUvRecords } from '../side/uv-records.ts';
-import type { Room } from './room.ts';
+import { TimeSlice } from '../files/time-slice.ts';
+import type { Scan, Scanner } from '../scan/scan-types.ts';
+import { scannerThere, type RulesThere } from '../scan/scanners.ts';
+import { GitEndpoint } from '../repository/git-endpoint.ts';
+import { NO_BYTES } from '../endpoint/call-frame.ts';
+import { FolderEndpoint } from '../endpoint/folder-endpoint.ts';
+import { renameAll } from '../endpoint/renamer.ts';
+import { TreeList } from '../endpoint/tree-list.ts';
+import { writeUvRecords } from '../endpoint/install-records.ts';
+import type { TreeQuota } from './tree-quota.ts';
 import { countRound } from './round-count.ts';
 import { noteSentSecrets } from './sent-secrets.ts';
 import type { Tree } from './tree.ts';
-import type { Trees } from './trees.ts';
+import type { Trees } from './tree-registry.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;
@@ -45,17 +45,17 @@ export interface EarlierUse {
 export interface Surroundings {
   readonly earlier: EarlierUse;
   readonly trees: Trees;
-  readonly room: Room;
+  readonly room: TreeQuota;
   readonly env: Readonly<Record<string, string>>;
 }
 
 /** Answers the calls of a tree's origin. It decides nothing: the origin runs the round. */
-export class ServedTree {
-  readonly looker: Looker<RulesThere, Look>;
-  readonly side: FolderSide;
+export class TreeServer {
+  readonly looker: Scanner<RulesThere, Scan>;
+  readonly side: FolderEndpoint;
   readonly #tree: Tree;
   readonly #around: Surroundings;
-  readonly #git: GitSide;
+  readonly #git: GitEndpoint;
   /** The list that the origin got last. */
   #told: TreeList | null = null;
   #repositories: readonly string[] = [];
@@ -64,9 +64,9 @@ export class ServedTree {
     const { root, meta } = tree;
     this.#tree = tree;
     this.#around = around;
-    this.looker = lookerThere({ root, memory: join(meta, 'look') });
+    this.looker = scannerThere({ root, memory: join(meta, 'look') });
     const isQuiet = (): boolean => tree.running.length === 0;
-    this.side = new FolderSide({
+    this.side = new FolderEndpoint({
       side: 'there',
       root,
       own: meta,
@@ -74,7 +74,7 @@ export class ServedTree {
       owner: around.trees.owner,
       isQuiet,
     });
-    this.#git = new GitSide({ root, scratch: join(meta, 'git'), env: around.env, side: 'there' });
+    this.#git = new GitEndpoint({ root, scratch: join(meta, 'git'), env: around.env, side: 'there' });
   }
 
   /** Calls of one tree must not overlap. */
@@ -145,7 +145,7 @@ export class ServedTree {
     const known = [...new Set([...call.repositories, ...this.#repositories])];
     // After `chmod -R a-w .`, git would fail in this tree for ever.
     for (const top of known.flatMap((folder) => this.#git.repositories.topOf(folder) ?? []))
-      await unlockForGood(`${top}/.git`, new Turn());
+      await unlockForGood(`${top}/.git`, new TimeSlice());
     if (isUnsettled && running.length === 0) this.#git.removeDeadLocks(known);
     const before = this.#git.marks(known);
     const { rules, outputs, prepared, installed, depth } = call;

@@ -2,9 +2,9 @@ import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { attemptName, isJobId, type NodeId } from '../../../base/ids.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import { temporaryOf, writeTemporary } from '../../../host/replace-file.ts';
+import { attemptName, isJobId, type NodeId } from '../../util/ids.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
 
 export const PRIVATE_FOLDER_MODE = 0o700;
 const LEASE = 'lease-';

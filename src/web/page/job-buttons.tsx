@@ -1,8 +1,8 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { messageOf } from '../../../base/errors.ts';
-import type { DiffFile, DiffReport, JobRecord } from '../../../node/api/types.ts';
-import type { Requests } from '../shapes.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { DiffFile, DiffReport, JobRecord } from '../../client/types.ts';
+import type { Requests } from '../api-types.ts';
 import { linkTo, Message } from './parts.tsx';
 import { ask } from './server.tsx';
 

@@ -1,8 +1,8 @@
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { formatDuration } from '../../../base/units.ts';
-import type { DiffFile, DiffReport, JobRecord } from '../../../node/api/types.ts';
-import type { Requests } from '../shapes.ts';
+import { formatDuration } from '../../util/units.ts';
+import type { DiffFile, DiffReport, JobRecord } from '../../client/types.ts';
+import type { Requests } from '../api-types.ts';
 import { Buttons } from './job-buttons.tsx';
 import { Output } from './output.tsx';
 import { clockText, linkTo, Message, Sign, tookText } from './parts.tsx';

@@ -1,4 +1,4 @@
-import type { Row } from '../shapes.ts';
+import type { Row } from '../api-types.ts';
 
 /** Lays out the jobs of one machine on the time line. Positions are in pixels from the left. */
 

@@ -1,8 +1,8 @@
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { formatDuration } from '../../../base/units.ts';
-import type { Check } from '../../../node/api/types.ts';
-import type { Row } from '../shapes.ts';
+import { formatDuration } from '../../util/units.ts';
+import type { Check } from '../../client/types.ts';
+import type { Row } from '../api-types.ts';
 import { blockersOf, gainsOf, matches, type Mesh } from './mesh.ts';
 import {
   clockText,

@@ -1,7 +1,7 @@
 import { type JSX, render } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { namesOf } from '../../../base/names.ts';
-import type { Row } from '../shapes.ts';
+import { namesOf } from '../../util/name-list.ts';
+import type { Row } from '../api-types.ts';
 import { Job } from './job.tsx';
 import { type Filter, Gains, Health, Jobs, Queue } from './lists.tsx';
 import { type Mesh, NO_MESH, withChanges } from './mesh.ts';

@@ -1,4 +1,4 @@
-import type { Changes, Row } from '../shapes.ts';
+import type { Changes, Row } from '../api-types.ts';
 
 /** The server keeps to the same bound. */
 const ROWS_MAX = 20_000;

@@ -1,8 +1,8 @@
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { messageOf } from '../../../base/errors.ts';
-import type { LoadSample } from '../../../node/api/types.ts';
-import type { Machine, Requests, Row } from '../shapes.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { LoadSample } from '../../client/types.ts';
+import type { Machine, Requests, Row } from '../api-types.ts';
 import type { Mesh } from './mesh.ts';
 import { clockText, Copyable, JobLink, Message, Section, tookText } from './parts.tsx';
 import { ask } from './server.tsx';

@@ -1,7 +1,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { formatDuration } from '../../../base/units.ts';
-import type { Result, Row } from '../shapes.ts';
+import { formatDuration } from '../../util/units.ts';
+import type { Result, Row } from '../api-types.ts';
 
 /** Small pieces that several parts of the page show. */
 

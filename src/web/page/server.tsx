@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
-import { messageOf } from '../../../base/errors.ts';
-import type { Requests } from '../shapes.ts';
+import { messageOf } from '../../util/errors.ts';
+import type { Requests } from '../api-types.ts';
 
 /** How the page asks its server. */
 

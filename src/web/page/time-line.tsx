@@ -1,7 +1,7 @@
 import { Fragment, type JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { DAY_MS } from '../../../base/units.ts';
-import type { Result, Row } from '../shapes.ts';
+import { DAY_MS } from '../../util/units.ts';
+import type { Result, Row } from '../api-types.ts';
 import { type Bar, barsOf, beginOf, pxOf, ticksOf, type View } from './lanes.ts';
 import type { Mesh } from './mesh.ts';
 import { clockText, counted, dayText, inPixels, linkTo, Section, Sign, SIGNS, tookText } from './parts.tsx';

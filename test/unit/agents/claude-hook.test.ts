@@ -1,9 +1,9 @@
 import { mkdirSync, readFileSync, realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { answerClaude } from '../../../../src/front/agents/claude-hook.ts';
-import { noteUnknown } from '../../../../src/front/agents/unknown-shape.ts';
-import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { answerClaude } from '../../../src/agents/claude-hook.ts';
+import { noteUnknown } from '../../../src/agents/unknown-shape.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 const ALLOWS_MAKE = JSON.stringify({ permissions: { allow: ['Bash(make *)'] } });

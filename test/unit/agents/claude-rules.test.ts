@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { runsUnasked } from '../../../../src/front/agents/claude-rules.ts';
-import { readShellCall } from '../../../../src/front/agents/shell-call.ts';
+import { runsUnasked } from '../../../src/agents/claude-rules.ts';
+import { readShellCall } from '../../../src/agents/shell-call.ts';
 
 /** What is expected here was seen of Claude Code 2.1.356, or is stricter. No line is run. */
 function runs(line: string, rules: { allow?: string[]; stop?: string[] } = {}, mode = 'default'): boolean {

@@ -3,13 +3,13 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { array, constantFrom, sample } from 'fast-check';
 import { expect, it } from 'vitest';
-import { SAME_AS } from '../../../../src/core/policy/command-pattern.ts';
-import { defaultClassPatterns } from '../../../../src/core/policy/default-class-patterns.ts';
-import { codexFilter } from '../../../../src/front/agents/codex-filter.ts';
-import { rewriteLine } from '../../../../src/front/agents/rewrite-line.ts';
-import { lacks } from '../../../fixtures/needs.ts';
-import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folder.ts';
-import { COMMAND_TABLE } from '../../core/policy/command-table.ts';
+import { SAME_AS } from '../../../src/settings/rules/command-pattern.ts';
+import { defaultClassPatterns } from '../../../src/commands/rules/default-class-patterns.ts';
+import { codexFilter } from '../../../src/agents/codex-filter.ts';
+import { rewriteLine } from '../../../src/agents/rewrite-line.ts';
+import { lacks } from '../../fixtures/needs.ts';
+import { temporaryFolders, writeScript } from '../../fixtures/temporary-folder.ts';
+import { COMMAND_TABLE } from '../commands/rules/command-table.ts';
 
 const folder = temporaryFolders();
 const isRewritten = (line: string): boolean =>
@@ -17,7 +17,7 @@ const isRewritten = (line: string): boolean =>
 
 /** Gives each line to the filter, as Codex does. @returns those for which it starts Node.js */
 function asked(lines: readonly string[], [shell = 'sh', ...flags]: readonly string[] = []): string[] {
-  const filter = codexFilter(readFileSync('src/front/agents/codex-hook.sh', 'utf8'));
+  const filter = codexFilter(readFileSync('src/agents/codex-hook.sh', 'utf8'));
   const telling = filter.replace(/^ask_node\(\) \{.*?^\}/ms, `ask_node() { printf '%s\\n' "$call"; exit; }`);
   const file = join(folder(), 'filter-each.sh');
   writeFileSync(file, `while IFS= read -r event; do (\n${telling}) <<END\n$event\nEND\ndone\n`);
@@ -43,7 +43,7 @@ it.skipIf(lacks('busybox'))('works under BusyBox', () => {
 });
 
 it('matches no pattern while IFS has a wildcard, which bash 3.2 would take for a plain character', () => {
-  const script = readFileSync('src/front/agents/codex-hook.sh', 'utf8');
+  const script = readFileSync('src/agents/codex-hook.sh', 'utf8');
   const untilNextIfs = [...script.matchAll(/IFS='[^'\n]*[*?[][^'\n]*'(.*?)(?=IFS=|$)/gs)].map(([, lines]) => lines);
   expect(untilNextIfs).toEqual([expect.not.stringContaining('case ')]);
 });
@@ -103,7 +103,7 @@ it('light commands start no other program', () => {
 it('`meshwork` answers where `node` can not', () => {
   const place = folder();
   const filter = writeScript(join(place, 'codex-hook'));
-  writeFileSync(filter, codexFilter(readFileSync('src/front/agents/codex-hook.sh', 'utf8')));
+  writeFileSync(filter, codexFilter(readFileSync('src/agents/codex-hook.sh', 'utf8')));
   writeScript(join(place, 'bin/node'), 'echo "SyntaxError" >&2; exit 1');
   writeScript(join(place, 'bin/meshwork'), 'echo "$*: $(/bin/cat)"');
   const call = JSON.stringify({ tool_input: { command: 'make "a b" $HOME' } });

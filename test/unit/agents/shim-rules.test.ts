@@ -1,11 +1,11 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { canonicalName } from '../../../../src/core/policy/command-pattern.ts';
-import { defaultClassPatterns, smallSteps } from '../../../../src/core/policy/default-class-patterns.ts';
-import { shimParts } from '../../../../src/front/agents/shims/rules.ts';
+import { canonicalName } from '../../../src/settings/rules/command-pattern.ts';
+import { defaultClassPatterns, smallSteps } from '../../../src/commands/rules/default-class-patterns.ts';
+import { shimParts } from '../../../src/agents/shims/rules.ts';
 
-const { rules, script } = shimParts(readFileSync('src/front/agents/shims/shim.sh', 'utf8'));
+const { rules, script } = shimParts(readFileSync('src/agents/shims/shim.sh', 'utf8'));
 
 /** Those of the calls that their shim would hand to meshwork. */
 function handedOn(calls: readonly string[]): string[] {

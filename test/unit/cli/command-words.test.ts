@@ -1,7 +1,7 @@
 import { Command } from 'commander';
 import { expect, test } from 'vitest';
-import { misplacedOption, splitAtCommand } from '../../../../src/front/cli/command-words.ts';
-import { addJobOptions } from '../../../../src/front/cli/job-options.ts';
+import { misplacedOption, splitAtCommand } from '../../../src/cli/command-words.ts';
+import { addJobOptions } from '../../../src/cli/job-options.ts';
 
 const program = new Command('meshwork').option('--home <dir>').option('--json');
 addJobOptions(program.command('run'), 'run');

@@ -1,7 +1,7 @@
 import { Command } from 'commander';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { addJobOptions, jobSpecOf, type JobOptions } from '../../../../src/front/cli/job-options.ts';
-import { PLAIN_JOB, SHIPPED } from '../../../fixtures/plain-spec.ts';
+import { addJobOptions, jobSpecOf, type JobOptions } from '../../../src/cli/job-options.ts';
+import { PLAIN_JOB, SHIPPED } from '../../fixtures/plain-spec.ts';
 
 afterEach(() => {
   vi.unstubAllEnvs();

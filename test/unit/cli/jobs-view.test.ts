@@ -1,12 +1,12 @@
 import { afterEach, describe, expect, test } from 'vitest';
-import { nameOwnHome } from '../../../../src/base/own-command.ts';
-import { idCharsOf, jobsView, stateText } from '../../../../src/front/cli/jobs-view.ts';
-import { DAEMON_DOWN, executorDown } from '../../../../src/node/api/node-down.ts';
-import { runObjectOf } from '../../../../src/node/api/run-object.ts';
-import { summaryOf } from '../../../../src/front/cli/run/run-report.ts';
-import type { JobRecord } from '../../../../src/node/api/types.ts';
-import { runObject } from '../../../fixtures/fake-batch-api.ts';
-import { jobRecord } from '../../../fixtures/job-record.ts';
+import { nameOwnHome } from '../../../src/util/meshwork-command.ts';
+import { idCharsOf, jobsView, stateText } from '../../../src/cli/jobs-view.ts';
+import { DAEMON_DOWN, executorDown } from '../../../src/jobs/rules/node-away-text.ts';
+import { runObjectOf } from '../../../src/jobs/rules/run-object.ts';
+import { summaryOf } from '../../../src/cli/run/run-report.ts';
+import type { JobRecord } from '../../../src/client/types.ts';
+import { runObject } from '../../fixtures/fake-batch-api.ts';
+import { jobRecord } from '../../fixtures/job-record.ts';
 
 const NOW_MS = 1_800_000_000_000;
 

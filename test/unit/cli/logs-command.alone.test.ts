@@ -1,7 +1,7 @@
 import * as fs from 'node:fs';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { logsCommand, type LogsOptions } from '../../../../src/front/cli/logs-command.ts';
-import type { ApiClient, LogsIo, LogsRequest } from '../../../../src/node/api/client.ts';
+import { logsCommand, type LogsOptions } from '../../../src/cli/logs-command.ts';
+import type { ApiClient, LogsIo, LogsRequest } from '../../../src/client/api-client.ts';
 
 vi.mock('node:fs', async (original) => ({ ...(await original<typeof fs>()), writeSync: vi.fn<typeof fs.writeSync>() }));
 

@@ -2,15 +2,11 @@ import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { MeshError } from '../../../../src/base/errors.ts';
-import {
-  removeWorkspacesCommand,
-  secretsCommand,
-  workspacesCommand,
-} from '../../../../src/front/cli/project-commands.ts';
-import { applyCommand, diffCommand, undoCommand } from '../../../../src/front/cli/shelf-commands.ts';
-import { diffView } from '../../../../src/front/cli/shelf-view.ts';
-import type { ApiClient } from '../../../../src/node/api/client.ts';
+import { MeshError } from '../../../src/util/errors.ts';
+import { removeWorkspacesCommand, secretsCommand, workspacesCommand } from '../../../src/cli/project-commands.ts';
+import { applyCommand, diffCommand, undoCommand } from '../../../src/cli/shelf-commands.ts';
+import { diffView } from '../../../src/cli/shelf-view.ts';
+import type { ApiClient } from '../../../src/client/api-client.ts';
 
 vi.mock('node:fs', async (original) => ({ ...(await original<typeof fs>()), writeSync: vi.fn<typeof fs.writeSync>() }));
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { shortStatus } from '../../../../src/front/cli/short-status.ts';
-import type { StatusReport } from '../../../../src/node/api/types.ts';
+import { shortStatus } from '../../../src/cli/short-status.ts';
+import type { StatusReport } from '../../../src/client/types.ts';
 
 type Node = StatusReport['nodes'][number];
 

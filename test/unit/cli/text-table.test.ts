@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { cutToWidth, displayWidth, fitted, painter, textTable } from '../../../../src/front/cli/text-table.ts';
+import { cutToWidth, displayWidth, fitted, painter, textTable } from '../../../src/cli/text-table.ts';
 
 describe('the cells of a terminal', () => {
   test.each([

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { explainView } from '../../../../src/front/cli/explain-command.ts';
-import { statusView } from '../../../../src/front/cli/status-view.ts';
-import type { ExplainReport, NodeReport, StatusReport } from '../../../../src/node/api/types.ts';
-import { jobRecord } from '../../../fixtures/job-record.ts';
+import { explainView } from '../../../src/cli/explain-command.ts';
+import { statusView } from '../../../src/cli/status-view.ts';
+import type { ExplainReport, NodeReport, StatusReport } from '../../../src/client/types.ts';
+import { jobRecord } from '../../fixtures/job-record.ts';
 
 const HOSTILE = 'x\u001B[2J\u202Ey';
 const node = (changes: Partial<NodeReport>): NodeReport => ({

@@ -3,23 +3,23 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { FrameSocket } from '../../../../src/adapters/process/frame-socket.ts';
-import { MeshError } from '../../../../src/base/errors.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
+import { FrameSocket } from '../../../src/processes/frame-socket.ts';
+import { MeshError } from '../../../src/util/errors.ts';
+import { silentLogger } from '../../../src/util/log.ts';
 import {
   connectDaemon,
   connectNextDaemon,
   type ApiClient,
   type JobIo,
   type LogsRequest,
-} from '../../../../src/node/api/client.ts';
-import { serveControl, type ControlServer } from '../../../../src/node/control/server.ts';
-import type { JobEvent, RunObject } from '../../../../src/wire/api.ts';
-import { PROTOCOL_VERSION } from '../../../../src/wire/version.ts';
-import { FakeDaemon, JOB } from '../../../fixtures/fake-daemon.ts';
-import { ended, jobRecord } from '../../../fixtures/job-record.ts';
-import { lineSpec, SHIPPED } from '../../../fixtures/plain-spec.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+} from '../../../src/client/api-client.ts';
+import { serveControl, type ControlServer } from '../../../src/daemon/control/server.ts';
+import type { JobEvent, RunObject } from '../../../src/protocol/control-socket.ts';
+import { PROTOCOL_VERSION } from '../../../src/protocol/version.ts';
+import { FakeDaemon, JOB } from '../../fixtures/fake-daemon.ts';
+import { ended, jobRecord } from '../../fixtures/job-record.ts';
+import { lineSpec, SHIPPED } from '../../fixtures/plain-spec.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 const SPEC = lineSpec('make');

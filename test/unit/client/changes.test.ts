@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { namesOf } from '../../../../src/base/names.ts';
-import { changeCounts } from '../../../../src/node/api/changes.ts';
-import { NO_CHANGES } from '../../../../src/wire/changes.ts';
+import { namesOf } from '../../../src/util/name-list.ts';
+import { changeCounts } from '../../../src/client/changes.ts';
+import { NO_CHANGES } from '../../../src/protocol/changes.ts';
 
 describe('what is said of changes', () => {
   test('counts what is beyond the lists', () => {

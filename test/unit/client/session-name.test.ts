@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { sessionOf } from '../../../../src/front/batch/session.ts';
+import { sessionOf } from '../../../src/client/session-name.ts';
 
 test.each([
   [{ CLAUDE_CODE_SESSION_ID: 'c1' }, 'claude:c1'],

@@ -1,13 +1,13 @@
 import { realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { classify, defaultClassLists } from '../../../../src/core/policy/classify.ts';
-import { walkCommand } from '../../../../src/core/policy/command-walk.ts';
-import { whatItChanges } from '../../../../src/node/origin/outside-files.ts';
-import { callsOf } from '../../../../src/node/origin/tool-calls.ts';
-import { whatIsOutside } from '../../../../src/node/origin/tool-needs.ts';
-import { FileLook } from '../../../../src/node/runtime/file-look.ts';
-import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { classify, defaultClassLists } from '../../../src/commands/rules/classify.ts';
+import { walkCommand } from '../../../src/commands/rules/command-walk.ts';
+import { whatItChanges } from '../../../src/commands/outside-files.ts';
+import { callsOf } from '../../../src/commands/tools/tool-calls.ts';
+import { whatIsOutside } from '../../../src/commands/tools/tool-needs.ts';
+import { SmallFileReader } from '../../../src/platform/small-file-reader.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 
@@ -20,7 +20,7 @@ function project(files: Readonly<Record<string, string>> = {}): string {
 
 async function reasonFor(root: string, line: string, cwd = root): Promise<string | null> {
   const classified = classify({ kind: 'line', line }, { lists: defaultClassLists, scripts: () => null });
-  const look = new FileLook();
+  const look = new SmallFileReader();
   const env = { HOME: join(root, '../home'), MAVEN_OPTS: `-Duser.home=${root}/../home`, SSH_AUTH_SOCK: '/agent' };
   const calls = await callsOf(classified.invocations, cwd, look);
   const changed = await whatItChanges({ roots: [root], cwd }, classified);
@@ -412,7 +412,7 @@ const FREE: readonly (readonly [line: string, why: string, files: Files])[] = [
 describe('what tools read besides the project', () => {
   it('counts no file of a folder that `--sync` sends along', async () => {
     const root = project(FLAGGED);
-    const [look, command] = [new FileLook(), { kind: 'line', line: 'cargo build' } as const];
+    const [look, command] = [new SmallFileReader(), { kind: 'line', line: 'cargo build' } as const];
     const calls = await callsOf(walkCommand(command, { scripts: () => null }).invocations, root, look);
     const place = { roots: [root, join(root, '../.cargo')], cwd: root };
     expect(await whatIsOutside(place, [], { calls, look, env: {}, machine: { os: 'linux', arch: 'x64' } })).toBeNull();

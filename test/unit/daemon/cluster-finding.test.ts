@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { machinesOf } from '../../../src/node/cluster/slurm-answers.ts';
-import { SlurmClient } from '../../../src/node/cluster/slurm-client.ts';
-import { srunWords, type Wishes } from '../../../src/node/cluster/srun-words.ts';
-import { slurmFinding } from '../../../src/node/doctor/cluster.ts';
-import type { Launchable } from '../../../src/ports/launcher.ts';
+import { machinesOf } from '../../../src/jobs/cluster/slurm-answers.ts';
+import { SlurmClient } from '../../../src/jobs/cluster/slurm-client.ts';
+import { srunWords, type Wishes } from '../../../src/jobs/cluster/srun-words.ts';
+import { slurmFinding } from '../../../src/daemon/doctor/cluster.ts';
+import type { Launchable } from '../../../src/processes/launcher-interface.ts';
 import { temporaryFolders, writeScript } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();

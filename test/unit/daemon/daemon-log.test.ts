@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { openDaemonLog } from '../../../../src/node/runtime/daemon-log.ts';
+import { openDaemonLog } from '../../../src/daemon/daemon-log.ts';
 
 let folder: string;
 beforeEach(() => {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { MeshId, NodeId } from '../../../src/base/ids.ts';
-import { Leavings, type LeavingsOptions } from '../../../src/node/leavings.ts';
+import type { MeshId, NodeId } from '../../../src/util/ids.ts';
+import { DataLeftBehind, type DataLeftBehindOptions } from '../../../src/daemon/data-left-behind.ts';
 import { ended, jobRecord } from '../../fixtures/job-record.ts';
 
 const MESH = 'm'.repeat(52) as MeshId;
@@ -13,10 +13,10 @@ const [SELF, DESK, TOWER, GONE] = ['s', 'd', 't', 'g'].map((char) => char.repeat
 const NAMES: Readonly<Record<string, string>> = { [DESK]: 'desk', [TOWER]: 'tower' };
 const ranOn = (node: NodeId) => jobRecord({ ...ended, mesh: MESH, origin_id: SELF, executed_on_id: node });
 
-function leavings(options: Partial<LeavingsOptions> = {}) {
+function leavings(options: Partial<DataLeftBehindOptions> = {}) {
   const asked: NodeId[] = [];
   const mesh = { id: MESH, trust: { members: new Map([SELF, DESK, TOWER].map((id) => [id, {}])) } };
-  const settled = new Leavings({
+  const settled = new DataLeftBehind({
     self: () => SELF,
     mesh: () => ({ ...mesh, links: { peers: [{ id: DESK }] } }) as never,
     nameOf: (node) => NAMES[node] ?? '',

@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import type { NodeId } from '../../../src/base/ids.ts';
-import { DrainControl, type DrainControlOptions } from '../../../src/node/drain-control.ts';
-import type { AuditEntry } from '../../../src/node/runtime/audit-log.ts';
-import type { DrainQuestion, JobAnswer } from '../../../src/wire/job-query.ts';
-import type { Role } from '../../../src/wire/trust.ts';
+import type { NodeId } from '../../../src/util/ids.ts';
+import { DrainControl, type DrainControlOptions } from '../../../src/daemon/drain-control.ts';
+import type { AuditEntry } from '../../../src/mesh/audit/audit-log.ts';
+import type { DrainQuestion, JobAnswer } from '../../../src/protocol/job-query.ts';
+import type { Role } from '../../../src/protocol/trust.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

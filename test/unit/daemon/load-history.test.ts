@@ -1,9 +1,9 @@
 import { statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { LoadHistory } from '../../../../src/node/runtime/load-history.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { silentLogger } from '../../../src/util/log.ts';
+import { LoadHistory } from '../../../src/daemon/load-history.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 const START_S = 1_800_000_000;

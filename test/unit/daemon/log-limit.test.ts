@@ -1,11 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { silentLogger, type LogFields } from '../../../../src/base/log.ts';
-import {
-  limitLog,
-  LOG_KINDS_MAX,
-  LOG_LINES_PER_WINDOW_MAX,
-  LOG_WINDOW_MS,
-} from '../../../../src/node/runtime/daemon-log.ts';
+import { silentLogger, type LogFields } from '../../../src/util/log.ts';
+import { limitLog, LOG_KINDS_MAX, LOG_LINES_PER_WINDOW_MAX, LOG_WINDOW_MS } from '../../../src/daemon/daemon-log.ts';
 
 function limited() {
   const lines: { readonly message: string; readonly fields: LogFields | undefined }[] = [];

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { noViewsFinding } from '../../../src/node/doctor/commands.ts';
+import { noViewsFinding } from '../../../src/daemon/doctor/commands.ts';
 
 it('names AppArmor where it forbids views, with a remedy that outlasts a reboot', async () => {
   const key = 'kernel.apparmor_restrict_unprivileged_userns';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { ok } from '../../../src/base/result.ts';
-import { ProjectRequests, type ProjectRequestsOptions } from '../../../src/node/project-requests.ts';
-import { NO_CHANGES } from '../../../src/wire/changes.ts';
-import { jobId } from '../core/scheduling/origin-world.ts';
+import { ok } from '../../../src/util/result.ts';
+import { ProjectRequests, type ProjectRequestsOptions } from '../../../src/daemon/project-requests.ts';
+import { NO_CHANGES } from '../../../src/protocol/changes.ts';
+import { jobId } from '../jobs/rules/scheduling/origin-world.ts';
 
 const JOB = jobId(1);
 const HELD = `a.c is held: \`meshwork apply ${JOB}\` applies it here`;

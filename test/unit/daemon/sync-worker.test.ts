@@ -4,14 +4,14 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { WorkspaceThread } from '../../../../src/adapters/workspace/workspace-thread.ts';
-import { makeJobId, type NodeId } from '../../../../src/base/ids.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import type { RoundRequest } from '../../../../src/ports/rounds.ts';
-import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { WorkspaceThread } from '../../../src/sync/thread/workspace-thread.ts';
+import { makeJobId, type NodeId } from '../../../src/util/ids.ts';
+import { silentLogger } from '../../../src/util/log.ts';
+import type { RoundRequest } from '../../../src/sync/thread/origin-interface.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
-const SOURCE = resolve(import.meta.dirname, '../../../../src/adapters/workspace/worker.ts');
+const SOURCE = resolve(import.meta.dirname, '../../../src/daemon/sync-worker.ts');
 const BUNDLED = mkdtempSync(join(tmpdir(), 'meshwork-worker-'));
 const BUNDLE = join(BUNDLED, 'worker.mjs');
 

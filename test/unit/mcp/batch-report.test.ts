@@ -2,12 +2,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { batchDocument } from '../../../../src/front/mcp/batch-report.ts';
-import { OutputFiles } from '../../../../src/front/mcp/output-files.ts';
-import { RESULT_CHARS_MAX, type BatchEntry } from '../../../../src/front/mcp/run-report.ts';
-import { anyCharacter } from '../../../fixtures/any-text.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { RUN_KEYS } from '../../../fixtures/job-record.ts';
+import { batchDocument } from '../../../src/mcp/batch-report.ts';
+import { OutputFiles } from '../../../src/mcp/output-files.ts';
+import { RESULT_CHARS_MAX, type BatchEntry } from '../../../src/mcp/run-report.ts';
+import { anyCharacter } from '../../fixtures/any-text.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
+import { RUN_KEYS } from '../../fixtures/job-record.ts';
 import { outcomeOf } from './fixtures.ts';
 
 const temporary = temporaryFolders();

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { bareEntry, batchDocument } from '../../../../src/front/mcp/batch-report.ts';
-import { briefChanges, RESULT_CHARS_MAX, runDocument } from '../../../../src/front/mcp/run-report.ts';
-import { INSTRUCTIONS } from '../../../../src/front/mcp/sdk-server.ts';
-import { jsonChars } from '../../../../src/front/mcp/shown-text.ts';
-import type { Changes } from '../../../../src/node/api/types.ts';
+import { bareEntry, batchDocument } from '../../../src/mcp/batch-report.ts';
+import { briefChanges, RESULT_CHARS_MAX, runDocument } from '../../../src/mcp/run-report.ts';
+import { INSTRUCTIONS } from '../../../src/mcp/sdk-server.ts';
+import { jsonChars } from '../../../src/mcp/shown-text.ts';
+import type { Changes } from '../../../src/client/types.ts';
 import { outcomeOf } from './fixtures.ts';
-import { sized } from '../../../fixtures/soak.ts';
+import { sized } from '../../fixtures/soak.ts';
 
 const NONE: Changes = { returned: [], deleted: [], conflicts: [], held_back: [], left_there: [] };
 const many = (count: number, chars: number): string[] =>

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { MeshError } from '../../../../src/base/errors.ts';
-import { DaemonConnection } from '../../../../src/front/mcp/daemon-connection.ts';
+import { MeshError } from '../../../src/util/errors.ts';
+import { DaemonConnection } from '../../../src/mcp/daemon-connection.ts';
 import { FakeDaemon } from './fake-daemon.ts';
 
 /** A client whose connection is lost and made again, as ApiClient's is while calls wait. */

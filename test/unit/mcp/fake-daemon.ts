@@ -1,10 +1,10 @@
-import { MeshError } from '../../../../src/base/errors.ts';
-import { DaemonConnection, type DaemonApi } from '../../../../src/front/mcp/daemon-connection.ts';
-import { OutputFiles } from '../../../../src/front/mcp/output-files.ts';
-import type { ToolContext, ToolParts } from '../../../../src/front/mcp/tool.ts';
-import { WorkingDirectory } from '../../../../src/front/mcp/working-directory.ts';
-import type { JobHandle, JobIo, LogsIo, LogsRequest } from '../../../../src/node/api/client.ts';
-import type { ApiResults, JobRecord, JobSpec, RunObject } from '../../../../src/node/api/types.ts';
+import { MeshError } from '../../../src/util/errors.ts';
+import { DaemonConnection, type DaemonApi } from '../../../src/mcp/daemon-connection.ts';
+import { OutputFiles } from '../../../src/mcp/output-files.ts';
+import type { ToolContext, ToolParts } from '../../../src/mcp/tool.ts';
+import { WorkingDirectory } from '../../../src/mcp/working-directory.ts';
+import type { JobHandle, JobIo, LogsIo, LogsRequest } from '../../../src/client/api-client.ts';
+import type { ApiResults, JobRecord, JobSpec, RunObject } from '../../../src/client/types.ts';
 import { outcomeOf, OUTSIDE_GIT } from './fixtures.ts';
 
 const SETTINGS = {

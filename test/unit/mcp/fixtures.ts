@@ -1,9 +1,9 @@
 import { realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { OutputCapture } from '../../../../src/front/mcp/output-capture.ts';
-import type { JobOutcome } from '../../../../src/front/mcp/run-report.ts';
-import { refusalReport, type RunReport } from '../../../../src/node/api/refusal.ts';
-import type { OutputFile } from '../../../../src/front/mcp/output-files.ts';
+import { OutputCapture } from '../../../src/mcp/output-capture.ts';
+import type { JobOutcome } from '../../../src/mcp/run-report.ts';
+import { refusalReport, type RunReport } from '../../../src/client/refusal.ts';
+import type { OutputFile } from '../../../src/mcp/output-files.ts';
 
 /** A folder that is in no git repository, so that linked work trees of this one change nothing. */
 export const OUTSIDE_GIT = realpathSync(tmpdir());

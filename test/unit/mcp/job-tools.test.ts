@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { MeshError } from '../../../../src/base/errors.ts';
-import { JobResources } from '../../../../src/front/mcp/job-tools.ts';
-import { jobCancel, jobList, jobOutput } from '../../../../src/front/mcp/job-tools.ts';
-import { RESULT_CHARS_MAX } from '../../../../src/front/mcp/run-report.ts';
+import { MeshError } from '../../../src/util/errors.ts';
+import { JobResources } from '../../../src/mcp/job-tools.ts';
+import { jobCancel, jobList, jobOutput } from '../../../src/mcp/job-tools.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/run-report.ts';
 import { FakeDaemon, FINISHED, logOf, of, quiet, recordOf } from './fake-daemon.ts';
 
 const ID = recordOf().job;

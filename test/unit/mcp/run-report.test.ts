@@ -1,16 +1,16 @@
 import { readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { refusalReport } from '../../../../src/node/api/refusal.ts';
-import { OutputFiles } from '../../../../src/front/mcp/output-files.ts';
-import { meshworkFailed, RESULT_CHARS_MAX, runDocument } from '../../../../src/front/mcp/run-report.ts';
-import { shownDeep } from '../../../../src/front/mcp/shown-text.ts';
-import { MeshError } from '../../../../src/base/errors.ts';
-import { anyCharacter } from '../../../fixtures/any-text.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { RUN_KEYS } from '../../../fixtures/job-record.ts';
+import { refusalReport } from '../../../src/client/refusal.ts';
+import { OutputFiles } from '../../../src/mcp/output-files.ts';
+import { meshworkFailed, RESULT_CHARS_MAX, runDocument } from '../../../src/mcp/run-report.ts';
+import { shownDeep } from '../../../src/mcp/shown-text.ts';
+import { MeshError } from '../../../src/util/errors.ts';
+import { anyCharacter } from '../../fixtures/any-text.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
+import { RUN_KEYS } from '../../fixtures/job-record.ts';
 import { outcomeOf } from './fixtures.ts';
-import { sized } from '../../../fixtures/soak.ts';
+import { sized } from '../../fixtures/soak.ts';
 
 const temporary = temporaryFolders();
 

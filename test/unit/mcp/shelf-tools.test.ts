@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { RESULT_CHARS_MAX } from '../../../../src/front/mcp/run-report.ts';
-import { jobDiff, jobUndo } from '../../../../src/front/mcp/shelf-tools.ts';
-import type { DiffFile } from '../../../../src/node/api/types.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/run-report.ts';
+import { jobDiff, jobUndo } from '../../../src/mcp/shelf-tools.ts';
+import type { DiffFile } from '../../../src/client/types.ts';
 import { FakeDaemon, of, quiet } from './fake-daemon.ts';
 import { OUTSIDE_GIT } from './fixtures.ts';
 

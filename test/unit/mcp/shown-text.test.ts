@@ -1,15 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import {
-  clip,
-  fitText,
-  prefixWithin,
-  jsonChars,
-  shown,
-  shownDeep,
-  textChars,
-} from '../../../../src/front/mcp/shown-text.ts';
-import { anyCharacter } from '../../../fixtures/any-text.ts';
+import { clip, fitText, prefixWithin, jsonChars, shown, shownDeep, textChars } from '../../../src/mcp/shown-text.ts';
+import { anyCharacter } from '../../fixtures/any-text.ts';
 
 const anyText = fc.string({ unit: anyCharacter, maxLength: 400 });
 

@@ -7,10 +7,10 @@ import {
   offloadArguments,
   parseArguments,
   requestedJob,
-} from '../../../../src/front/mcp/tool-arguments.ts';
-import { WorkingDirectory } from '../../../../src/front/mcp/working-directory.ts';
+} from '../../../src/mcp/tool-arguments.ts';
+import { WorkingDirectory } from '../../../src/mcp/working-directory.ts';
 import { OUTSIDE_GIT } from './fixtures.ts';
-import { PLAIN_JOB, SHIPPED } from '../../../fixtures/plain-spec.ts';
+import { PLAIN_JOB, SHIPPED } from '../../fixtures/plain-spec.ts';
 
 const fault = (args: unknown): string => {
   const parsed = parseArguments(bashArguments, args);

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { MeshError } from '../../../../src/base/errors.ts';
-import { clusterStatus, explainDocument, statusDocument } from '../../../../src/front/mcp/mesh-tools.ts';
-import { RESULT_CHARS_MAX } from '../../../../src/front/mcp/run-report.ts';
-import { clusterBash, parallelExecute } from '../../../../src/front/mcp/run-tools.ts';
-import type { ExplainReport, NodeReport, RunObject, StatusReport } from '../../../../src/node/api/types.ts';
+import { MeshError } from '../../../src/util/errors.ts';
+import { clusterStatus, explainDocument, statusDocument } from '../../../src/mcp/mesh-tools.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/run-report.ts';
+import { clusterBash, parallelExecute } from '../../../src/mcp/run-tools.ts';
+import type { ExplainReport, NodeReport, RunObject, StatusReport } from '../../../src/client/types.ts';
 import { ENDED, FakeDaemon, of, partsOf, quiet } from './fake-daemon.ts';
-import { PLAIN_JOB, SHIPPED } from '../../../fixtures/plain-spec.ts';
+import { PLAIN_JOB, SHIPPED } from '../../fixtures/plain-spec.ts';
 
 describe('cluster_bash', () => {
   it('submits a shell line with the default time limit, without stdin', async () => {

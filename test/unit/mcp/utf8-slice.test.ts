@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { bytesOfText, textSlice } from '../../../../src/front/mcp/shown-text.ts';
-import { anyCharacter } from '../../../fixtures/any-text.ts';
+import { bytesOfText, textSlice } from '../../../src/mcp/shown-text.ts';
+import { anyCharacter } from '../../fixtures/any-text.ts';
 
 const utf8 = (text: string): Uint8Array => Buffer.from(text);
 const decoded = (bytes: Uint8Array): string => new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);

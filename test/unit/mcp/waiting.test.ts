@@ -1,11 +1,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { MeshError } from '../../../../src/base/errors.ts';
-import { RESULT_CHARS_MAX } from '../../../../src/front/mcp/run-report.ts';
-import { clusterBash, parallelExecute } from '../../../../src/front/mcp/run-tools.ts';
-import { waitOf } from '../../../../src/front/mcp/tool-arguments.ts';
-import type { JobIo } from '../../../../src/node/api/client.ts';
-import type { JobSpec, RunObject } from '../../../../src/node/api/types.ts';
+import { MeshError } from '../../../src/util/errors.ts';
+import { RESULT_CHARS_MAX } from '../../../src/mcp/run-report.ts';
+import { clusterBash, parallelExecute } from '../../../src/mcp/run-tools.ts';
+import { waitOf } from '../../../src/mcp/tool-arguments.ts';
+import type { JobIo } from '../../../src/client/api-client.ts';
+import type { JobSpec, RunObject } from '../../../src/client/types.ts';
 import { ENDED, FakeDaemon, of, quiet, recordOf, RUNNING } from './fake-daemon.ts';
 
 /** A daemon whose jobs run until they are detached; durable ones are answered at once, unfinished. */

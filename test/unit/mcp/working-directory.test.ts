@@ -3,8 +3,8 @@ import { mkdirSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { repositoryAround, WorkingDirectory } from '../../../../src/front/mcp/working-directory.ts';
-import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { repositoryAround, WorkingDirectory } from '../../../src/mcp/working-directory.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
 let root: string;

@@ -1,20 +1,20 @@
 import { networkInterfaces } from 'node:os';
 import { describe, expect, test } from 'vitest';
-import { base32, type NodeId } from '../../../../src/base/ids.ts';
-import { AddressBook, ADDRESSES_MAX, isOwnHost } from '../../../../src/node/mesh/address-book.ts';
+import { base32, type NodeId } from '../../../src/util/ids.ts';
+import { KnownAddresses, ADDRESSES_MAX, isOwnHost } from '../../../src/mesh/known-addresses.ts';
 
 const NODE = base32(new Uint8Array(33).fill(1)).slice(0, 52) as NodeId;
 const at = (host: number, port = 47470) => ({ host: `203.0.113.${host}`, port });
 const many = (from: number, count: number) => Array.from({ length: count }, (_, index) => at(from + index));
 
 test('what a node says of itself again and again leaves room for where it is next', () => {
-  const book = new AddressBook();
+  const book = new KnownAddresses();
   for (let said = 0; said < 4 * ADDRESSES_MAX; said++) book.learn(NODE, [at(1), at(2), at(3)]);
   expect(book.learn(NODE, [at(9)])).toContainEqual(at(9));
 });
 
 test('where a node says that it is now takes the place of where it was long ago, and is tried before', () => {
-  const book = new AddressBook();
+  const book = new KnownAddresses();
   for (let host = 1; host <= 2 * ADDRESSES_MAX; host++) {
     const known = book.learn(NODE, [at(host)]);
     expect(known[0]).toEqual(at(host));
@@ -25,7 +25,7 @@ test('where a node says that it is now takes the place of where it was long ago,
 });
 
 test('where links stood comes first, and does not keep out where the node says that it is', () => {
-  const book = new AddressBook();
+  const book = new KnownAddresses();
   for (let host = 1; host <= 2 * ADDRESSES_MAX; host++) book.dialWorked(NODE, at(host));
   const known = book.learn(NODE, [at(200)]);
   expect(known[0]).toEqual(at(2 * ADDRESSES_MAX));
@@ -33,7 +33,7 @@ test('where links stood comes first, and does not keep out where the node says t
 });
 
 test('at the host where it was last, the port that it says it is at now is tried before the others', () => {
-  const book = new AddressBook();
+  const book = new KnownAddresses();
   book.learn(NODE, [at(1, 1000), at(2)]);
   book.dialWorked(NODE, at(1, 1000));
   book.linked(NODE, '203.0.113.1:40000', false);
@@ -43,7 +43,7 @@ test('at the host where it was last, the port that it says it is at now is tried
 });
 
 test('the end of a tunnel is forgotten once the tunnel is, and all else stays', () => {
-  const book = new AddressBook();
+  const book = new KnownAddresses();
   const tunnel = { host: '127.0.0.1', port: 40_123 };
   book.learn(NODE, [at(1)]);
   book.dialWorked(NODE, tunnel);
@@ -58,7 +58,7 @@ describe('the addresses where a last link may have stood', () => {
   const all = [at(1, 1000), at(1, 2000), at(2), home];
 
   test('are all before the first link, then those at its host, whatever their port', () => {
-    const book = new AddressBook();
+    const book = new KnownAddresses();
     book.dialWorked(NODE, home);
     expect(book.whereLinked(NODE, all)).toEqual(all);
     book.linked(NODE, '203.0.113.1:40000', false);
@@ -68,7 +68,7 @@ describe('the addresses where a last link may have stood', () => {
   });
 
   test('have the host that was dialled where a name or a forwarded port leads to another', () => {
-    const book = new AddressBook();
+    const book = new KnownAddresses();
     const named = { host: 'laptop.example', port: 5000 };
     book.dialWorked(NODE, named);
     book.linked(NODE, '203.0.113.1:5000', true);
@@ -76,7 +76,7 @@ describe('the addresses where a last link may have stood', () => {
   });
 
   test('are the way through ssh alone where the link went that way', () => {
-    const book = new AddressBook();
+    const book = new KnownAddresses();
     const way = { host: '203.0.113.1', port: 0, ssh: true } as const;
     book.linked(NODE, '203.0.113.1:40000', false);
     expect(book.whereLinked(NODE, [...all, way])).toEqual([at(1, 1000), at(1, 2000)]);
@@ -87,7 +87,7 @@ describe('the addresses where a last link may have stood', () => {
 
   test('are none once this machine is in another network, where others have the same addresses', () => {
     let own = '192.168.1.7';
-    const book = new AddressBook(() => own);
+    const book = new KnownAddresses(() => own);
     book.linked(NODE, '192.168.1.20:40000', false);
     expect(book.whereLinked(NODE, all)).toEqual([home]);
     own = '10.0.0.7';
@@ -104,7 +104,7 @@ test('addresses of this machine are known as such, others are not', () => {
 });
 
 test('a way through ssh stays, however many other addresses are learned or worked', () => {
-  const book = new AddressBook();
+  const book = new KnownAddresses();
   const way = { host: 'ada@box', port: 0, ssh: true } as const;
   book.dialWorked(NODE, way);
   for (let host = 1; host <= 2 * ADDRESSES_MAX; host++) {

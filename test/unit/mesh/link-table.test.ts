@@ -1,12 +1,12 @@
 import { describe, expect, test, vi } from 'vitest';
-import type { NodeId } from '../../../../src/base/ids.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
-import { err, ok, type Result } from '../../../../src/base/result.ts';
-import { AddressBook } from '../../../../src/node/mesh/address-book.ts';
-import { LinkTable, type Peer } from '../../../../src/node/mesh/links.ts';
-import type { Address, DialFailure, PeerLink, PeerLinkHandlers } from '../../../../src/ports/links.ts';
-import { PROTOCOLS } from '../../../../src/wire/version.ts';
+import type { NodeId } from '../../../src/util/ids.ts';
+import { silentLogger } from '../../../src/util/log.ts';
+import { seededRandom } from '../../../src/util/random.ts';
+import { err, ok, type Result } from '../../../src/util/result.ts';
+import { KnownAddresses } from '../../../src/mesh/known-addresses.ts';
+import { LinkTable, type Peer } from '../../../src/mesh/link-table.ts';
+import type { Address, DialFailure, PeerLink, PeerLinkHandlers } from '../../../src/mesh/transport/link-interface.ts';
+import { PROTOCOLS } from '../../../src/protocol/version.ts';
 
 const A = 'a'.repeat(52) as NodeId;
 const B = 'b'.repeat(52) as NodeId;
@@ -339,7 +339,7 @@ describe('the link table', () => {
 
 describe('the address book', () => {
   test('puts first where packets came from, then where a dial worked, then what was said', () => {
-    const book = new AddressBook();
+    const book = new KnownAddresses();
     const [said, worked, packet] = [1, 2, 3].map((n) => ({ host: `192.0.2.${n}`, port: n }));
     if (said === undefined || worked === undefined || packet === undefined) throw new Error('three addresses');
     book.learn(B, [said, worked, packet]);
@@ -350,7 +350,7 @@ describe('the address book', () => {
   });
 
   test('holds a bounded number of addresses of a node, the proven ones among them', () => {
-    const book = new AddressBook();
+    const book = new KnownAddresses();
     const good = { host: '192.0.2.1', port: 1 };
     book.dialWorked(B, good);
     for (let n = 0; n < 500; n++) book.learn(B, [{ host: `198.51.100.${n % 250}`, port: n + 1 }]);

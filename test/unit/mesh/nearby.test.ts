@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Nearby } from '../../../../src/node/mesh/nearby.ts';
+import { Nearby } from '../../../src/mesh/nearby.ts';
 
 const hint = (id: string, host: string) => ({ claimedId: id, claimedName: null, host, port: 47_470 });
 

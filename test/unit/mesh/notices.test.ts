@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { NodeId } from '../../../../src/base/ids.ts';
-import type { TrustSet } from '../../../../src/core/trust/trust-set.ts';
-import type { Role } from '../../../../src/wire/trust.ts';
-import { requireAdmin, secondAdminAdvice } from '../../../../src/node/mesh/admins.ts';
-import { meshNotices, termNotice } from '../../../../src/node/mesh/mesh.ts';
+import type { NodeId } from '../../../src/util/ids.ts';
+import type { TrustSet } from '../../../src/mesh/rules/trust/trust-set.ts';
+import type { Role } from '../../../src/protocol/trust.ts';
+import { requireAdmin, secondAdminAdvice } from '../../../src/mesh/require-admin.ts';
+import { meshNotices, termNotice } from '../../../src/mesh/mesh.ts';
 
 const said = (...members: readonly (readonly Role[])[]): string => {
   const entries = members.map((roles, at) => [

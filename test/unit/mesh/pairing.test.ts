@@ -2,12 +2,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { loadOrCreateIdentity } from '../../../../src/adapters/tls/identity.ts';
-import { createGenesis, signGrant } from '../../../../src/adapters/tls/signatures.ts';
-import { joinMesh } from '../../../../src/node/mesh/pairing.ts';
-import type { Identity } from '../../../../src/ports/identity.ts';
-import type { InviteToken } from '../../../../src/wire/pair.ts';
-import type { Role } from '../../../../src/wire/trust.ts';
+import { loadOrCreateIdentity } from '../../../src/mesh/identity/identity.ts';
+import { createGenesis, signGrant } from '../../../src/mesh/identity/signatures.ts';
+import { joinMesh } from '../../../src/mesh/pairing.ts';
+import type { Identity } from '../../../src/mesh/identity/identity-interface.ts';
+import type { InviteToken } from '../../../src/protocol/pairing.ts';
+import type { Role } from '../../../src/protocol/trust.ts';
 
 let home = '';
 let inviter: Identity;

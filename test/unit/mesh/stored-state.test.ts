@@ -1,17 +1,17 @@
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { NodeId } from '../../../../src/base/ids.ts';
-import { type Logger, silentLogger } from '../../../../src/base/log.ts';
-import { Nearby } from '../../../../src/node/mesh/nearby.ts';
+import type { NodeId } from '../../../src/util/ids.ts';
+import { type Logger, silentLogger } from '../../../src/util/log.ts';
+import { Nearby } from '../../../src/mesh/nearby.ts';
 import {
   AddressSaver,
   loadAddresses,
   nextIncarnation,
   saveAddresses,
   saveIncarnation,
-} from '../../../../src/node/mesh/node-state.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+} from '../../../src/mesh/stored-state.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 const A = 'a'.repeat(52) as NodeId;

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { CoreLoop, type Machine } from '../../../../src/node/runtime/core-loop.ts';
-import type { TrustInput, TrustMachine } from '../../../../src/core/trust/trust-machine.ts';
-import { onMonotonicClock } from '../../../../src/node/mesh/trust-service.ts';
+import { CoreLoop, type Machine } from '../../../src/platform/core-loop.ts';
+import type { TrustInput, TrustMachine } from '../../../src/mesh/rules/trust/trust-machine.ts';
+import { onMonotonicClock } from '../../../src/mesh/trust-service.ts';
 
 const START_WALL_MS = 1_700_000_000_000;
 

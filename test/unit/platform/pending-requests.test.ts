@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Pending } from '../../../src/host/pending.ts';
+import { Pending } from '../../../src/platform/pending-requests.ts';
 
 it('settles each request once: by its answer, its time limit, its signal, or with all that are meant', async () => {
   const pending = new Pending<number, string, string>();

@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { moveToPlainPath, removePlainPath } from '../../../src/host/plain-path.ts';
+import { moveToPlainPath, removePlainPath } from '../../../src/platform/plain-path.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { replaceFile, replaceFileMeanwhile } from '../../../src/host/replace-file.ts';
+import { replaceFile, replaceFileMeanwhile } from '../../../src/platform/replace-file.ts';
 
 let folder = '';
 beforeEach(() => {

@@ -2,8 +2,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { getPriority } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { runProgram } from '../../../src/host/run-program.ts';
-import { system } from '../../../src/host/system/system.ts';
+import { runProgram } from '../../../src/platform/run-program.ts';
+import { system } from '../../../src/platform/system/this-system.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { formatSshUrl, parseSshDestination, sshFaultOf } from '../../../src/host/ssh.ts';
+import { formatSshUrl, parseSshDestination, sshFaultOf } from '../../../src/platform/ssh.ts';
 
 describe('where ssh connects to', () => {
   it.each([

@@ -4,8 +4,8 @@ import { closeSync, openSync, statSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { basename, join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { Macos } from '../../../src/host/system/macos.ts';
-import { system as own } from '../../../src/host/system/system.ts';
+import { Macos } from '../../../src/platform/system/macos.ts';
+import { system as own } from '../../../src/platform/system/this-system.ts';
 import { ImitatedMac } from '../../fixtures/imitated-mac.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../fixtures/temporary-folder.ts';
 

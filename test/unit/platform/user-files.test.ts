@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { tellIfBlocked, userFiles } from '../../../src/host/user-files.ts';
+import { tellIfBlocked, userFiles } from '../../../src/platform/user-files.ts';
 
 describe('work that hangs while a folder does not answer', () => {
   let answer: () => void;

@@ -1,9 +1,9 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { JobId, NodeId } from '../../../../src/base/ids.ts';
-import { silentLogger as log } from '../../../../src/base/log.ts';
-import { system } from '../../../../src/host/system/system.ts';
-import { ExecutorPorts } from '../../../../src/node/tunnels/executor-ports.ts';
-import { Tunnels } from '../../../../src/node/tunnels/tunnels.ts';
+import type { JobId, NodeId } from '../../../src/util/ids.ts';
+import { silentLogger as log } from '../../../src/util/log.ts';
+import { system } from '../../../src/platform/system/this-system.ts';
+import { ExecutorPorts } from '../../../src/ports/executor-ports.ts';
+import { Tunnels } from '../../../src/ports/tunnels.ts';
 
 it('admits no connection to a port that the job has closed, even if its origin has stopped asking', async () => {
   const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5173 };

@@ -1,8 +1,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { JobTree } from '../../../../src/adapters/process/tree.ts';
-import type { JobId } from '../../../../src/base/ids.ts';
-import { system } from '../../../../src/host/system/system.ts';
-import { JobListeners } from '../../../../src/node/tunnels/job-listeners.ts';
+import type { JobTree } from '../../../src/processes/process-tree.ts';
+import type { JobId } from '../../../src/util/ids.ts';
+import { system } from '../../../src/platform/system/this-system.ts';
+import { JobListeners } from '../../../src/ports/job-listeners.ts';
 
 it('finds the server of a job that has replaced another one, although the number of sockets is the same', async () => {
   vi.useFakeTimers({ toFake: ['performance', 'hrtime'] });

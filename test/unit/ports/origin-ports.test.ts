@@ -1,11 +1,11 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
-import type { JobId, NodeId } from '../../../../src/base/ids.ts';
-import { silentLogger as log } from '../../../../src/base/log.ts';
-import { OriginPorts } from '../../../../src/node/tunnels/origin-ports.ts';
-import { type TunnelLink, Tunnels } from '../../../../src/node/tunnels/tunnels.ts';
-import type { StreamMux } from '../../../../src/wire/stream-mux.ts';
+import type { JobId, NodeId } from '../../../src/util/ids.ts';
+import { silentLogger as log } from '../../../src/util/log.ts';
+import { OriginPorts } from '../../../src/ports/origin-ports.ts';
+import { type TunnelLink, Tunnels } from '../../../src/ports/tunnels.ts';
+import type { StreamMux } from '../../../src/protocol/stream-mux.ts';
 
 it.each([true, false])(
   "a job's port that is taken here is the job's own if its node is here, too: %s",

@@ -3,14 +3,14 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { JobId, NodeId } from '../../../../src/base/ids.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
-import { OriginPorts } from '../../../../src/node/tunnels/origin-ports.ts';
-import { Tunnel } from '../../../../src/node/tunnels/tunnel.ts';
-import { type TunnelLink, Tunnels } from '../../../../src/node/tunnels/tunnels.ts';
-import { StreamMux } from '../../../../src/wire/stream-mux.ts';
-import { TUNNEL_WINDOW_BYTES, type TunnelMessage, type TunnelMessageOf } from '../../../../src/wire/tunnels.ts';
+import type { JobId, NodeId } from '../../../src/util/ids.ts';
+import { silentLogger } from '../../../src/util/log.ts';
+import { seededRandom } from '../../../src/util/random.ts';
+import { OriginPorts } from '../../../src/ports/origin-ports.ts';
+import { Tunnel } from '../../../src/ports/tunnel.ts';
+import { type TunnelLink, Tunnels } from '../../../src/ports/tunnels.ts';
+import { StreamMux } from '../../../src/protocol/stream-mux.ts';
+import { TUNNEL_WINDOW_BYTES, type TunnelMessage, type TunnelMessageOf } from '../../../src/protocol/ports.ts';
 
 const [NODE, JOB] = ['peer' as NodeId, 'job' as JobId];
 

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { afterEach, expect, it } from 'vitest';
-import { system } from '../../../../src/host/system/system.ts';
-import { leftBehind, type TreeHunt } from '../../../../src/adapters/process/tree.ts';
+import { system } from '../../../src/platform/system/this-system.ts';
+import { leftBehind, type TreeHunt } from '../../../src/processes/process-tree.ts';
 
 const started: ChildProcess[] = [];
 afterEach(() => {

@@ -8,7 +8,7 @@ import {
   FRAME_BYTES_MAX,
   FrameDecoder,
   type SocketFrame,
-} from '../../../src/wire/framing.ts';
+} from '../../../src/protocol/framing.ts';
 import { numbered } from './joined-muxes.ts';
 
 function encoded(frames: readonly SocketFrame[]): Uint8Array {

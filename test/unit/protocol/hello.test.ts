@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { base32, type MeshId } from '../../../src/base/ids.ts';
-import { type Hello, HELLO_CHARS_MAX, readHello, readHelloAnswer } from '../../../src/wire/hello.ts';
+import { base32, type MeshId } from '../../../src/util/ids.ts';
+import { type Hello, HELLO_CHARS_MAX, readHello, readHelloAnswer } from '../../../src/protocol/hello.ts';
 
 const MESH = base32(new Uint8Array(32).fill(1)) as MeshId;
 const OTHER = base32(new Uint8Array(32).fill(2)) as MeshId;

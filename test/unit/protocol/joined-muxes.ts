@@ -1,4 +1,4 @@
-import { StreamMux } from '../../../src/wire/stream-mux.ts';
+import { StreamMux } from '../../../src/protocol/stream-mux.ts';
 
 /** Two muxes with a wire between them that delivers when the test says so, in order each way. */
 export class JoinedMuxes {

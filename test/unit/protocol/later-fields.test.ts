@@ -7,7 +7,7 @@ import {
   PROTOCOLS,
   protocolsOf,
   protocolsText,
-} from '../../../src/wire/version.ts';
+} from '../../../src/protocol/version.ts';
 
 const LATER: LaterFields = {
   2: { 'job.start': ['view', 'spec.colour'], 'member.records': ['items.more'] },

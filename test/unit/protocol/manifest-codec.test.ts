@@ -6,11 +6,11 @@ import {
   decodeChangeList,
   CHANGE_HEAD_BYTES,
   encodeChangeList,
-} from '../../../src/wire/packs/change-pack.ts';
-import { decodeManifest, encodeManifest, objectsOf, sortEntries } from '../../../src/wire/packs/manifest-codec.ts';
-import { applyDifference, isDifference } from '../../../src/wire/packs/manifest-difference.ts';
-import type { Manifest, ManifestEntry, ManifestHash, ObjectHash, TreePath } from '../../../src/wire/manifest.ts';
-import { parsePack } from '../../../src/wire/packs/object-pack.ts';
+} from '../../../src/compat/packs/change-pack.ts';
+import { decodeManifest, encodeManifest, objectsOf, sortEntries } from '../../../src/compat/packs/manifest-codec.ts';
+import { applyDifference, isDifference } from '../../../src/compat/packs/manifest-difference.ts';
+import type { Manifest, ManifestEntry, ManifestHash, ObjectHash, TreePath } from '../../../src/protocol/manifest.ts';
+import { parsePack } from '../../../src/compat/packs/object-pack.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
 import { compareManifests, encodeDifference } from '../../fixtures/old-encoders.ts';
 import { sized, soak } from '../../fixtures/soak.ts';

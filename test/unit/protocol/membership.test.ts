@@ -5,8 +5,8 @@ import {
   memberMessageSchema,
   MEMBERS_MAX,
   TOMBSTONE_MS,
-} from '../../../src/wire/membership.ts';
-import { A, B, item, load } from '../core/membership/fixtures.ts';
+} from '../../../src/protocol/membership.ts';
+import { A, B, item, load } from '../mesh/rules/membership/fixtures.ts';
 
 const times = <T>(count: number, one: T): T[] => Array.from({ length: count }, () => one);
 const entry = { id: A, incarnation: 1, version: 1, state: 'alive', age_ms: 0 };

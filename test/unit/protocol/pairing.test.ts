@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { base32, type InviteId, type MeshId, type NodeId } from '../../../src/base/ids.ts';
-import { PAIR_REQUEST_BYTES_MAX } from '../../../src/wire/hello.ts';
+import { base32, type InviteId, type MeshId, type NodeId } from '../../../src/util/ids.ts';
+import { PAIR_REQUEST_BYTES_MAX } from '../../../src/protocol/hello.ts';
 import {
   decodeToken,
   encodeToken,
@@ -10,7 +10,7 @@ import {
   rolesGranted,
   TOKEN_ADDRESSES_MAX,
   type InviteToken,
-} from '../../../src/wire/pair.ts';
+} from '../../../src/protocol/pairing.ts';
 
 const bytes = (length: number) => fc.uint8Array({ minLength: length, maxLength: length });
 const host = fc.oneof(fc.ipV4(), fc.ipV6(), fc.domain(), fc.constant('fe80::1%eth0'));

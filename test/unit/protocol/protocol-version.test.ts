@@ -1,16 +1,16 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { apiHelloSchema, apiRequestSchema } from '../../../src/wire/api.ts';
-import { helloRefusalSchema, helloSchema } from '../../../src/wire/hello.ts';
-import { queryMessageSchema } from '../../../src/wire/job-query.ts';
-import { jobMessageSchema } from '../../../src/wire/jobs.ts';
-import { LATER_FIELDS } from '../../../src/wire/version.ts';
-import { memberMessageSchema } from '../../../src/wire/membership.ts';
-import { pairHeadSchema, pairReplySchema, pairRequestSchema } from '../../../src/wire/pair.ts';
-import { fromRunnerSchema, toRunnerSchema } from '../../../src/wire/runner.ts';
-import { trustMessageSchema } from '../../../src/wire/trust.ts';
-import { workspaceMessageSchema } from '../../../src/wire/workspace.ts';
+import { apiHelloSchema, apiRequestSchema } from '../../../src/protocol/control-socket.ts';
+import { helloRefusalSchema, helloSchema } from '../../../src/protocol/hello.ts';
+import { queryMessageSchema } from '../../../src/protocol/job-query.ts';
+import { jobMessageSchema } from '../../../src/protocol/jobs.ts';
+import { LATER_FIELDS } from '../../../src/protocol/version.ts';
+import { memberMessageSchema } from '../../../src/protocol/membership.ts';
+import { pairHeadSchema, pairReplySchema, pairRequestSchema } from '../../../src/protocol/pairing.ts';
+import { fromRunnerSchema, toRunnerSchema } from '../../../src/protocol/runner.ts';
+import { trustMessageSchema } from '../../../src/protocol/trust.ts';
+import { workspaceMessageSchema } from '../../../src/protocol/tree-session.ts';
 
 /** What nodes of the first release say and understand, and what fronts, daemon and runner of that release do. */
 const FIRST_RELEASE = {
@@ -149,7 +149,7 @@ function inOrder(key: string, value: unknown): unknown {
 }
 
 const HOW = `A message changed. Nodes of the first release must go on understanding it: a new field is optional, and has an
-entry in LATER_FIELDS of src/wire/version.ts, by which those nodes do not get it. Nothing that they send may be refused.`;
+entry in LATER_FIELDS of src/protocol/version.ts, by which those nodes do not get it. Nothing that they send may be refused.`;
 
 test('without its later fields each message is as in the first release', () => {
   const shapes = Object.fromEntries(Object.entries(FAMILIES).map(([family, schemas]) => [family, shapeOf(schemas)]));

@@ -10,8 +10,8 @@ import {
   FRAME_END,
   STREAM_CHUNK_BYTES_MAX,
   STREAM_LARGE_CHUNK_BYTES_MAX,
-} from '../../../src/wire/stream-frame.ts';
-import { joinStreams, STREAM_WINDOW_BYTES, StreamMux, STREAMS_MAX } from '../../../src/wire/stream-mux.ts';
+} from '../../../src/protocol/stream-frame.ts';
+import { joinStreams, STREAM_WINDOW_BYTES, StreamMux, STREAMS_MAX } from '../../../src/protocol/stream-mux.ts';
 import { frameOf, JoinedMuxes, numbered } from './joined-muxes.ts';
 
 const noop = (): void => undefined;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { bytesOfText } from '../../../src/base/byte-text.ts';
+import { bytesOfText } from '../../../src/util/byte-text.ts';
 import {
   foldedPath,
   isPortableLink,
@@ -7,8 +7,8 @@ import {
   parseChangedPath,
   parseTreePath,
   wrongWithKind,
-} from '../../../src/wire/tree-path.ts';
-import type { TreePath } from '../../../src/wire/manifest.ts';
+} from '../../../src/protocol/tree-path.ts';
+import type { TreePath } from '../../../src/protocol/manifest.ts';
 
 const path = (text: string): TreePath => {
   const parsed = parseChangedPath(bytesOfText(text));

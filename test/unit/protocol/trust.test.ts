@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { DIGEST_HASH_CHARS, PAGE_STATEMENTS_MAX } from '../../../src/core/trust/trust-machine.ts';
-import { GRANTS_MAX, REVOKES_MAX } from '../../../src/core/trust/statement-store.ts';
-import { PAIR_STATEMENTS_MAX } from '../../../src/wire/pair.ts';
+import { DIGEST_HASH_CHARS, PAGE_STATEMENTS_MAX } from '../../../src/mesh/rules/trust/trust-machine.ts';
+import { GRANTS_MAX, REVOKES_MAX } from '../../../src/mesh/rules/trust/statement-store.ts';
+import { PAIR_STATEMENTS_MAX } from '../../../src/protocol/pairing.ts';
 import {
   DIGEST_CHARS,
   hashedText,
@@ -11,7 +11,7 @@ import {
   STATEMENTS_MAX,
   STATEMENTS_PER_PAGE_MAX,
   trustMessageSchema,
-} from '../../../src/wire/trust.ts';
+} from '../../../src/protocol/trust.ts';
 
 const NODE = 'a'.repeat(52);
 const OTHER = 'b'.repeat(52);

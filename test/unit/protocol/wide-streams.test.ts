@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { STREAM_CHUNK_BYTES_MAX, STREAM_LARGE_CHUNK_BYTES_MAX } from '../../../src/wire/stream-frame.ts';
-import { STREAM_WINDOW_BYTES, WIDENS_AFTER_BYTES } from '../../../src/wire/stream-mux.ts';
+import { STREAM_CHUNK_BYTES_MAX, STREAM_LARGE_CHUNK_BYTES_MAX } from '../../../src/protocol/stream-frame.ts';
+import { STREAM_WINDOW_BYTES, WIDENS_AFTER_BYTES } from '../../../src/protocol/stream-mux.ts';
 import { JoinedMuxes } from './joined-muxes.ts';
 
 const noop = (): void => undefined;

@@ -4,8 +4,8 @@ import {
   encodeFrameHeader,
   type WorkspaceFrame,
   WorkspaceFrameDecoder,
-} from '../../../src/wire/packs/workspace-frame.ts';
-import { CHANGED_PACK_BYTES_MAX, MANIFEST_BYTES_MAX, PACK_BYTES_MAX } from '../../../src/wire/workspace.ts';
+} from '../../../src/compat/packs/workspace-frame.ts';
+import { CHANGED_PACK_BYTES_MAX, MANIFEST_BYTES_MAX, PACK_BYTES_MAX } from '../../../src/protocol/tree-session.ts';
 import { encodeChangedHeader } from '../../fixtures/old-encoders.ts';
 
 const frame = (kind: WorkspaceFrame['kind'], payload: Uint8Array = new Uint8Array()): Uint8Array =>

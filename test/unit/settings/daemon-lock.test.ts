@@ -5,11 +5,11 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { readPidNamespace } from '../../../../src/host/system/linux.ts';
-import { system } from '../../../../src/host/system/system.ts';
-import { acquireLock } from '../../../../src/node/runtime/lock.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { sized } from '../../../fixtures/soak.ts';
+import { readPidNamespace } from '../../../src/platform/system/linux.ts';
+import { system } from '../../../src/platform/system/this-system.ts';
+import { acquireLock } from '../../../src/settings/daemon-lock.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
+import { sized } from '../../fixtures/soak.ts';
 
 const folder = temporaryFolders();
 
@@ -122,7 +122,7 @@ describe('the daemon lock', () => {
 describe('the daemon lock between processes', () => {
   /** A program that tries once, says how it went, and keeps what it got until its stdin ends. */
   const PROGRAM = `
-    import { acquireLock } from './src/node/runtime/lock.ts';
+    import { acquireLock } from './src/settings/daemon-lock.ts';
     process.stdin.on('end', () => process.exit()).resume();
     try {
       await acquireLock(process.argv[2]);

@@ -10,8 +10,8 @@ import {
   resolveHome,
   SOCKET_PATH_BYTES_MAX,
   socketAddress,
-} from '../../../../src/node/runtime/home.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+} from '../../../src/settings/home-paths.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 

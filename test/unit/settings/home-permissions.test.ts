@@ -1,10 +1,10 @@
 import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { homeNotice } from '../../../../src/node/runtime/home-risk.ts';
-import { ensureHome, homeAt } from '../../../../src/node/runtime/home.ts';
-import { isLacking, lacks } from '../../../fixtures/needs.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { homeNotice } from '../../../src/settings/home-permissions.ts';
+import { ensureHome, homeAt } from '../../../src/settings/home-paths.ts';
+import { isLacking, lacks } from '../../fixtures/needs.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 /** An account that no machine has, and a group that nobody here is in alone. */

@@ -1,8 +1,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { keepName } from '../../../../src/node/runtime/kept-name.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { keepName } from '../../../src/settings/host-name.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 

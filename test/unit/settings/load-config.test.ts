@@ -8,10 +8,10 @@ import {
   parseHostPort,
   SECTION_NAMES,
   SETTINGS,
-} from '../../../../src/node/runtime/config-schema.ts';
-import { type ConfigFlags, loadConfig, nodeName, slotCount } from '../../../../src/node/runtime/config.ts';
-import { nearestOf } from '../../../../src/node/runtime/settings-file.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+} from '../../../src/settings/config-schema.ts';
+import { type ConfigFlags, loadConfig, nodeName, slotCount } from '../../../src/settings/load-config.ts';
+import { nearestOf } from '../../../src/settings/toml-file.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 const DEFAULTS = configSchema.parse({});
@@ -33,7 +33,7 @@ function failure(toml: string, env: Record<string, string> = {}, flags: ConfigFl
 }
 
 describe('config/meshwork.example.toml', () => {
-  const text = readFileSync(new URL('../../../../config/meshwork.example.toml', import.meta.url), 'utf8');
+  const text = readFileSync(new URL('../../../config/meshwork.example.toml', import.meta.url), 'utf8');
   const example = parse(text);
 
   it('names exactly the settings there are', () => {

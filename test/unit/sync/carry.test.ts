@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { BATCH_BYTES, copyLarge } from '../../../../src/adapters/workspace/rounds/carry.ts';
-import type { Side } from '../../../../src/adapters/workspace/side/folder-side.ts';
-import { MIB } from '../../../../src/base/units.ts';
-import { PIECE_BYTES } from '../../../../src/wire/tree-calls.ts';
+import { BATCH_BYTES, copyLarge } from '../../../src/sync/round/pipeline.ts';
+import type { Endpoint } from '../../../src/sync/endpoint/folder-endpoint.ts';
+import { MIB } from '../../../src/util/units.ts';
+import { PIECE_BYTES } from '../../../src/protocol/tree-calls.ts';
 
 const FILE_BYTES = 64 * MIB + 5;
 const ZEROS = new Uint8Array(PIECE_BYTES);
@@ -11,7 +11,7 @@ const ZEROS = new Uint8Array(PIECE_BYTES);
 async function copiedOver(linkBytes: number): Promise<number[][]> {
   const links: number[][] = [];
   let staged = 0;
-  const to: Partial<Side> = {
+  const to: Partial<Endpoint> = {
     stagedBytes: async () => staged,
     stage: async (_name, offset, _parts, { length }) => {
       expect(offset).toBe(staged);
@@ -24,11 +24,11 @@ async function copiedOver(linkBytes: number): Promise<number[][]> {
   while (!isWhole() && links.at(-1)?.length !== 0) {
     links.push([]);
     let left = linkBytes;
-    const from: Partial<Side> = {
+    const from: Partial<Endpoint> = {
       read: async (pieces) => pieces.map(({ size }) => ((left -= size) < 0 ? null : ZEROS.subarray(0, size))),
     };
     const file = { path: 'a', offset: 0, size: FILE_BYTES, name: 'a', like: null };
-    await copyLarge({ ...file, from: from as Side, to: to as Side, onBytes: () => undefined });
+    await copyLarge({ ...file, from: from as Endpoint, to: to as Endpoint, onBytes: () => undefined });
   }
   expect(staged).toBe(FILE_BYTES);
   return links;

@@ -2,12 +2,12 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { isUnlockedForNow } from '../../../../src/adapters/workspace/files/folder-modes.ts';
-import { TreeFolders } from '../../../../src/adapters/workspace/files/tree-folders.ts';
-import { TreeReader } from '../../../../src/adapters/workspace/old-origins/tree-reader.ts';
-import type { RoundOutcome } from '../../../../src/ports/rounds.ts';
-import { COMMAND_ENV, RoundTrips } from '../../../fixtures/round-trips.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { isUnlockedForNow } from '../../../src/sync/files/folder-modes.ts';
+import { TreeFolders } from '../../../src/sync/files/tree-folders.ts';
+import { TreeReader } from '../../../src/compat/origins/thread/tree-reader.ts';
+import type { RoundOutcome } from '../../../src/sync/thread/origin-interface.ts';
+import { COMMAND_ENV, RoundTrips } from '../../fixtures/round-trips.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
 const NOBODY = 65_534;

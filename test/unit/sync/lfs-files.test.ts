@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { RoundTrips, sh } from '../../../fixtures/round-trips.ts';
-import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
 const LFS = '*.png filter=lfs -text\n';

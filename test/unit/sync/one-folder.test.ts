@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { PathViews } from '../../../../src/adapters/process/path-views.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
+import { PathViews } from '../../../src/processes/views/path-views.ts';
+import { silentLogger } from '../../../src/util/log.ts';
 import {
   begin,
   type BuildProject,
@@ -10,11 +10,11 @@ import {
   make,
   MAKEFILE,
   ninja,
-} from '../../../fixtures/build-projects.ts';
-import { lacks, lacksViews } from '../../../fixtures/needs.ts';
-import { differences, SharedProject } from '../../../fixtures/shared-project.ts';
-import { soak, someOf } from '../../../fixtures/soak.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+} from '../../fixtures/build-projects.ts';
+import { lacks, lacksViews } from '../../fixtures/needs.ts';
+import { differences, SharedProject } from '../../fixtures/shared-project.ts';
+import { soak, someOf } from '../../fixtures/soak.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** Lines that are typed in a project, of which some are for another node. */
 type Sequence = (world: SharedProject, project: BuildProject) => Promise<void>;

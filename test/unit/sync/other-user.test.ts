@@ -2,9 +2,9 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { lacks } from '../../../fixtures/needs.ts';
-import { RoundTrips, sh } from '../../../fixtures/round-trips.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { lacks } from '../../fixtures/needs.ts';
+import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const NOBODY = { uid: 65_534, gid: 65_534 };
 

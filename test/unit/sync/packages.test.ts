@@ -1,10 +1,10 @@
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { readInstall } from '../../../../src/adapters/workspace/packages/install.ts';
-import { amendingLine, differencesOf, differencesText } from '../../../../src/core/workspace/package-differences.ts';
-import type { PrepareStep } from '../../../../src/wire/workspace.ts';
-import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { readInstall } from '../../../src/sync/packages/read-install.ts';
+import { amendingLine, differencesOf, differencesText } from '../../../src/sync/rules/package-differences.ts';
+import type { PrepareStep } from '../../../src/protocol/tree-session.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 

@@ -2,12 +2,12 @@ import type * as Fs from 'node:fs';
 import { appendFileSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { hashOf } from '../../../../src/adapters/workspace/files/file-content.ts';
-import { lookerThere } from '../../../../src/adapters/workspace/look/lookers.ts';
-import { FolderSide } from '../../../../src/adapters/workspace/side/folder-side.ts';
-import { clearOn, placeOn } from '../../../../src/adapters/workspace/side/only-copy.ts';
-import type { Placing } from '../../../../src/wire/tree-calls.ts';
-import { readTree, temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { hashOf } from '../../../src/sync/files/file-content.ts';
+import { scannerThere } from '../../../src/sync/scan/scanners.ts';
+import { FolderEndpoint } from '../../../src/sync/endpoint/folder-endpoint.ts';
+import { clearOn, placeOn } from '../../../src/sync/endpoint/only-copy.ts';
+import type { Placing } from '../../../src/protocol/tree-calls.ts';
+import { readTree, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 /** Is called before each call that changes the file with this inode. A write that it fails is half done. */
 const disk = vi.hoisted(() => ({ ino: 0, onChange: (): void => undefined, isDead: false }));
@@ -42,9 +42,9 @@ const temporary = temporaryFolders();
 function folderWith(files: Record<string, string>) {
   const [root, own] = [temporary(), temporary()];
   writeTree(root, files);
-  const start = (): FolderSide => {
-    const memory = lookerThere({ root, memory: join(own, 'look') });
-    return new FolderSide({ side: 'there', root, own, memory, owner: null, isQuiet: () => false });
+  const start = (): FolderEndpoint => {
+    const memory = scannerThere({ root, memory: join(own, 'look') });
+    return new FolderEndpoint({ side: 'there', root, own, memory, owner: null, isQuiet: () => false });
   };
   const side = start();
   const placingOf = async (path: string, text: string): Promise<Placing> => {

@@ -5,12 +5,12 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { messageOf } from '../../../../src/base/errors.ts';
-import { pick, type Random, seededRandom } from '../../../../src/base/random.ts';
-import { CutProject } from '../../../fixtures/cut-project.ts';
-import type { Failure } from '../../../fixtures/failing-nodes.ts';
-import { seedsOf, sized } from '../../../fixtures/soak.ts';
-import { type Editor, LARGE } from '../../../fixtures/written-lines.ts';
+import { messageOf } from '../../../src/util/errors.ts';
+import { pick, type Random, seededRandom } from '../../../src/util/random.ts';
+import { CutProject } from '../../fixtures/cut-project.ts';
+import type { Failure } from '../../fixtures/failing-nodes.ts';
+import { seedsOf, sized } from '../../fixtures/soak.ts';
+import { type Editor, LARGE } from '../../fixtures/written-lines.ts';
 
 const STEPS = 40;
 /** These have shown faults. */

@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { RoundTrips, sh } from '../../../fixtures/round-trips.ts';
-import { soak } from '../../../fixtures/soak.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
+import { soak } from '../../fixtures/soak.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** Nothing that comes from a node makes a file go there that was withheld. */
 const temporaryFolder = temporaryFolders();

@@ -2,11 +2,11 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { decodeCallFrame, encodeCallFrame } from '../../../../src/adapters/workspace/side/call-frame.ts';
-import type { TreeCall } from '../../../../src/wire/tree-calls.ts';
-import { SHARED_TREE } from '../../../../src/wire/workspace.ts';
-import { RoundTrips, sh } from '../../../fixtures/round-trips.ts';
-import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { decodeCallFrame, encodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
+import type { TreeCall } from '../../../src/protocol/tree-calls.ts';
+import { SHARED_TREE } from '../../../src/protocol/tree-session.ts';
+import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
 const opOf = (frame: Uint8Array): string => (decodeCallFrame(frame).value as { call: TreeCall }).call.op;

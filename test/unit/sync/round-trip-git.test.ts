@@ -1,8 +1,8 @@
 import { existsSync, lstatSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { RoundTrips, seenIn, sh } from '../../../fixtures/round-trips.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** Repositories that are not one folder `.git`, sent, used there and brought back. */
 const temporaryFolder = temporaryFolders();

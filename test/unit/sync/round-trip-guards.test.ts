@@ -1,9 +1,9 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { decodeCallFrame, encodeCallFrame } from '../../../../src/adapters/workspace/side/call-frame.ts';
-import { RoundTrips, seenIn, sh } from '../../../fixtures/round-trips.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { decodeCallFrame, encodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
+import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** What a node may not do to this machine, whether its jobs try it or its answers are wrong; and links that are cut. */
 const temporaryFolder = temporaryFolders();

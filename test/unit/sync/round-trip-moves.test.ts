@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { diskClockMovedOn } from '../../../fixtures/disk-clock.ts';
-import { RoundTrips, seenIn, sh } from '../../../fixtures/round-trips.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { diskClockMovedOn } from '../../fixtures/disk-clock.ts';
+import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** Files that a command moves there, most of them with their folder, which leaves their own times as they were. */
 const temporaryFolder = temporaryFolders();

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { decodeCallFrame } from '../../../../src/adapters/workspace/side/call-frame.ts';
-import { RoundTrips, seenIn, sh } from '../../../fixtures/round-trips.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { decodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
+import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
 const ignored = { bytesMax: 1e8, filesMax: 1000 };

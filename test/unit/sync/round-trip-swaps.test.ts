@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { RoundTrips, seenIn, sh } from '../../../fixtures/round-trips.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** Commands that put a file in the place of a folder, or the other way round, while others run in the same tree. */
 const temporaryFolder = temporaryFolders();

@@ -3,10 +3,10 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, write
 import * as fc from 'fast-check';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { diskClockMovedOn } from '../../../fixtures/disk-clock.ts';
-import { COMMAND_ENV, RoundTrips, seenIn, sh } from '../../../fixtures/round-trips.ts';
-import { sized, someOf } from '../../../fixtures/soak.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { diskClockMovedOn } from '../../fixtures/disk-clock.ts';
+import { COMMAND_ENV, RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
+import { sized, someOf } from '../../fixtures/soak.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 /** A project from one folder to another and back: the same commands here and there. */
 const temporaryFolder = temporaryFolders();

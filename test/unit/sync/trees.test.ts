@@ -1,10 +1,10 @@
 import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
-import { ExecutorOperations } from '../../../../src/adapters/workspace/executor-operations.ts';
-import type { JobId, NodeId } from '../../../../src/base/ids.ts';
-import type { OpenedWorkspace } from '../../../../src/ports/workspace.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { ExecutorOperations } from '../../../src/sync/thread/executor-operations.ts';
+import type { JobId, NodeId } from '../../../src/util/ids.ts';
+import type { OpenedWorkspace } from '../../../src/sync/thread/executor-interface.ts';
+import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
 const origin = 'a'.repeat(52) as NodeId;

@@ -1,10 +1,10 @@
 import { lstatSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { lookerThere } from '../../../../src/adapters/workspace/look/lookers.ts';
-import { FolderSide } from '../../../../src/adapters/workspace/side/folder-side.ts';
-import { writeUvRecords } from '../../../../src/adapters/workspace/side/uv-records.ts';
-import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { scannerThere } from '../../../src/sync/scan/scanners.ts';
+import { FolderEndpoint } from '../../../src/sync/endpoint/folder-endpoint.ts';
+import { writeUvRecords } from '../../../src/sync/endpoint/install-records.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
 const RECORD = 'a.dist-info/uv_cache.json';
@@ -15,8 +15,8 @@ it('tells nothing of what links lead to: neither times, nor whether a file has a
   writeTree(root, { 'app/pyproject.toml': '', 'a.dist-info/other': '' });
   symlinkSync(outside, join(root, 'out'));
   symlinkSync(join(outside, 'guessed'), join(root, RECORD));
-  const memory = lookerThere({ root, memory: join(own, 'look') });
-  const side = new FolderSide({ side: 'there', root, own, memory, owner: null, isQuiet: () => true });
+  const memory = scannerThere({ root, memory: join(own, 'look') });
+  const side = new FolderEndpoint({ side: 'there', root, own, memory, owner: null, isQuiet: () => true });
   const written = async (source: string, text = '"timestamp":T'): Promise<string> => {
     await writeUvRecords(root, side, [{ path: RECORD, text, source, times: ['T', 'S'] }]);
     return readFileSync(join(root, RECORD), 'utf8');

@@ -1,8 +1,8 @@
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
-import { RoundTrips } from '../../../fixtures/round-trips.ts';
-import { readTree, temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { RoundTrips } from '../../fixtures/round-trips.ts';
+import { readTree, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const SET_MS = vi.hoisted(() => 1_600_000_000_500);
 

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { bytesOfText, isUtf8, textOfBytes } from '../../../src/base/byte-text.ts';
+import { bytesOfText, isUtf8, textOfBytes } from '../../../src/util/byte-text.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
 
 describe('byte strings', () => {

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
-import { HeadTail } from '../../../src/base/head-tail.ts';
+import { HeadTail } from '../../../src/util/head-and-tail.ts';
 
 function joined(parts: readonly Uint8Array[]): Uint8Array {
   return Uint8Array.from(parts.flatMap((part) => [...part]));

@@ -10,7 +10,7 @@ import {
   isNodeName,
   makeJobId,
   NODE_ID_LENGTH,
-} from '../../../src/base/ids.ts';
+} from '../../../src/util/ids.ts';
 
 describe('base32', () => {
   // RFC 4648 §10, in lower case and without the padding.

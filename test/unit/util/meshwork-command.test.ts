@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest';
-import { nameOwnHome, ownCommand } from '../../../src/base/own-command.ts';
+import { nameOwnHome, ownCommand } from '../../../src/util/meshwork-command.ts';
 
 afterEach(() => nameOwnHome(null));
 

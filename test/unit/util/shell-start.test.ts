@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { droppedByShell, shellStart } from '../../../src/base/shell-start.ts';
-import { filled } from '../../../src/base/shell-text.ts';
+import { droppedByShell, shellStart } from '../../../src/util/shell-start.ts';
+import { filled } from '../../../src/util/shell-text.ts';
 
 const env = { DYLD_LIBRARY_PATH: "/it's/lib" };
 

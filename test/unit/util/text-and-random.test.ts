@@ -1,9 +1,9 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { assert, AssertionError, unreachable } from '../../../src/base/assert.ts';
-import { MeshError, messageOf, systemCodeOf } from '../../../src/base/errors.ts';
-import { escapeControls } from '../../../src/base/escape.ts';
-import { pick, seededRandom } from '../../../src/base/random.ts';
+import { assert, AssertionError, unreachable } from '../../../src/util/assert.ts';
+import { MeshError, messageOf, systemCodeOf } from '../../../src/util/errors.ts';
+import { escapeControls } from '../../../src/util/escape.ts';
+import { pick, seededRandom } from '../../../src/util/random.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
 
 describe('escapeControls', () => {

@@ -1,9 +1,9 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { fitLimits, type Limits, limitsToCarry, UNLIMITED } from '../../../src/base/limits.ts';
-import { MIB } from '../../../src/base/units.ts';
-import { ownLimits } from '../../../src/host/system/limits.ts';
+import { fitLimits, type Limits, limitsToCarry, UNLIMITED } from '../../../src/util/ulimits.ts';
+import { MIB } from '../../../src/util/units.ts';
+import { ownLimits } from '../../../src/platform/system/limits.ts';
 
 const limit = (soft: number, hard = soft) => ({ soft, hard });
 const LINUX = { s: limit(8 * MIB, UNLIMITED), f: limit(UNLIMITED), u: limit(63_000), n: limit(1024, 524_288) };

@@ -9,7 +9,7 @@ import {
   MIB,
   parseDuration,
   parseSize,
-} from '../../../src/base/units.ts';
+} from '../../../src/util/units.ts';
 
 describe('a duration', () => {
   test.each([

@@ -1,13 +1,13 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { JobId, NodeId } from '../../../../src/base/ids.ts';
-import { Feed, type FeedApi } from '../../../../src/front/web/feed.ts';
-import { barsOf } from '../../../../src/front/web/page/lanes.ts';
-import { gainsOf, NO_MESH, withChanges } from '../../../../src/front/web/page/mesh.ts';
-import { rowOf } from '../../../../src/front/web/rows.ts';
-import { watchedPage } from '../../../../src/node/directory/watch.ts';
-import type { WatchQuestion } from '../../../../src/wire/job-query.ts';
-import type { JobRecord } from '../../../../src/wire/job-record.ts';
-import { jobRecord } from '../../../fixtures/job-record.ts';
+import type { JobId, NodeId } from '../../../src/util/ids.ts';
+import { Feed, type FeedApi } from '../../../src/web/feed.ts';
+import { barsOf } from '../../../src/web/page/lanes.ts';
+import { gainsOf, NO_MESH, withChanges } from '../../../src/web/page/mesh.ts';
+import { rowOf } from '../../../src/web/rows.ts';
+import { watchedPage } from '../../../src/jobs/queries/job-pages.ts';
+import type { WatchQuestion } from '../../../src/protocol/job-query.ts';
+import type { JobRecord } from '../../../src/protocol/job-record.ts';
+import { jobRecord } from '../../fixtures/job-record.ts';
 
 const NOW_MS = 1_800_000_000_000;
 const jobOf = (at: number, origin: string, more: Partial<JobRecord> = {}): JobRecord =>

@@ -1,4 +1,4 @@
-import type { ClientEnvironment } from '../../wire/job-spec.ts';
+import type { ClientEnvironment } from '../../../protocol/job-spec.ts';
 import { describesMachine } from './variable-tables.ts';
 
 /** A port of this machine that a command names. On another node something else listens there, or nothing. */

@@ -1,4 +1,4 @@
-import { isSystemPath } from '../policy/system-paths.ts';
+import { isSystemPath } from '../system-paths.ts';
 
 /** Finds paths in values: `/x`, `a=/x`, `-I/x`, `file:///x`, `/x:/y`, but not `https://host/x` and `host:/x`. */
 const PATH_BEGINS = String.raw`(?<=^|^:|[\s"'=,;(<>|&]|(?:^|\s)-[A-Za-z]|file:\/\/|\/[^\s:]*:)`;

@@ -1,7 +1,7 @@
-import { namesOf } from '../../base/names.ts';
-import { ownCommand } from '../../base/own-command.ts';
-import { functionIn } from '../../base/submitter-env.ts';
-import { withoutServers } from '../../base/view-servers.ts';
+import { namesOf } from '../../../util/name-list.ts';
+import { ownCommand } from '../../../util/meshwork-command.ts';
+import { functionIn } from '../../../protocol/inherited-variables.ts';
+import { withoutServers } from './server-tools.ts';
 import {
   ANY_ENV_NAME,
   type AttemptSpec,
@@ -11,9 +11,9 @@ import {
   ENV_VALUE_CHARS_MAX,
   PATH_CHARS_MAX,
   PATH_FIRST_MAX,
-} from '../../wire/job-spec.ts';
-import { isSystemPath } from '../policy/system-paths.ts';
-import type { SecretDecision } from '../workspace/secret-files.ts';
+} from '../../../protocol/job-spec.ts';
+import { isSystemPath } from '../system-paths.ts';
+import type { SecretDecision } from '../secret-files.ts';
 import { isProxy, isProxyOnThisMachine } from './local-ports.ts';
 import { type Ground, findOutsidePath, translated } from './named-paths.ts';
 import { describesMachine, fitsOnePlatform, keepsTools, looksSecret, mayBeChosen } from './variable-tables.ts';

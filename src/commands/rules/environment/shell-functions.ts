@@ -1,5 +1,5 @@
-import { exportedFunctions, type Functions } from '../../base/submitter-env.ts';
-import type { ClientEnvironment, Command } from '../../wire/job-spec.ts';
+import { exportedFunctions, type Functions } from '../../../protocol/inherited-variables.ts';
+import type { ClientEnvironment, Command } from '../../../protocol/job-spec.ts';
 
 const textOf = (command: Command): string => (command.kind === 'line' ? command.line : command.argv.join(' '));
 

@@ -1,5 +1,5 @@
-import { toolOfPlugin } from '../../base/managed-tools.ts';
-import { lookup } from './command-pattern.ts';
+import { toolOfPlugin } from '../../../util/managed-tools.ts';
+import { lookup } from '../../../settings/rules/command-pattern.ts';
 
 /** Compares versions (docs/placement.md) as tools print them: `v20.11.1`, `1.79.0-nightly`, `17.0.9+9`, `1.8.0_392`. */
 

@@ -1,5 +1,5 @@
-import { canonicalName, lookup } from './command-pattern.ts';
-import type { Invocation } from './command-walk.ts';
+import { canonicalName, lookup } from '../../../settings/rules/command-pattern.ts';
+import type { Invocation } from '../command-walk.ts';
 
 /** If a line needs more tools, only the first ones are required of a node. */
 export const REQUIRED_TOOLS_MAX = 32;

@@ -16,7 +16,7 @@ export interface ToolReads {
   /** By their paths from the tool's directory, or from a folder of the project above that. */
   readonly manifests?: Readonly<Record<string, Manifest>>;
   readonly settings?: readonly UserSettings[];
-  /** What this machine has stored for the tool; `src/node/origin/tool-stores.ts` knows how to look there. */
+  /** What this machine has stored for the tool; `src/commands/tools/tool-stores.ts` knows how to look there. */
   readonly store?: 'node_modules' | 'maven' | 'mavenLocal' | 'lfs' | 'go by ssh';
   /** Where the tool puts its output. */
   readonly outputs?: readonly Choice[];

@@ -1,17 +1,12 @@
 import { createHash } from 'node:crypto';
 import { fstatSync } from 'node:fs';
 import { brotliDecompressSync } from 'node:zlib';
-import { MeshError, messageOf } from '../../../base/errors.ts';
-import { RecentMap } from '../../../base/recent-map.ts';
-import type { Result } from '../../../base/result.ts';
-import { formatSize } from '../../../base/units.ts';
-import {
-  CHANGE_HEAD_BYTES,
-  type ChangeList,
-  decodeChangeHead,
-  decodeChangeList,
-} from '../../../wire/packs/change-pack.ts';
-import type { FileEntry } from '../../../wire/manifest.ts';
+import { MeshError, messageOf } from '../../../util/errors.ts';
+import { RecentMap } from '../../../util/recent-map.ts';
+import type { Result } from '../../../util/result.ts';
+import { formatSize } from '../../../util/units.ts';
+import { CHANGE_HEAD_BYTES, type ChangeList, decodeChangeHead, decodeChangeList } from '../../packs/change-pack.ts';
+import type { FileEntry } from '../../../protocol/manifest.ts';
 import {
   BLOCK_HEAD_BYTES,
   blockBytes,
@@ -20,11 +15,11 @@ import {
   OBJECT_HEAD_BYTES,
   parsePack,
   sizeInHead,
-} from '../../../wire/packs/object-pack.ts';
-import { shownPath } from '../../../wire/tree-path.ts';
-import { PACK_BYTES_MAX } from '../../../wire/workspace.ts';
-import { hashing, hashOf, readAt } from '../files/file-content.ts';
-import { Turn } from '../files/turn.ts';
+} from '../../packs/object-pack.ts';
+import { shownPath } from '../../../protocol/tree-path.ts';
+import { PACK_BYTES_MAX } from '../../../protocol/tree-session.ts';
+import { hashing, hashOf, readAt } from '../../../sync/files/file-content.ts';
+import { TimeSlice } from '../../../sync/files/time-slice.ts';
 
 /** Decompressed blocks kept in memory, up to 2 MiB each. Only repeated contents need an earlier block again. */
 const BLOCKS_KEPT_MAX = 12;
@@ -50,7 +45,7 @@ export class ChangePackFile {
 
   /** @param bytesMax for all files together: one object may be the content of many @throws MalformedPack */
   static async check(fd: number, sha256: string, bytesMax: number): Promise<ChangePackFile> {
-    const turn = new Turn();
+    const turn = new TimeSlice();
     if ((await turn.runInTurns(hashing(fd))).hash !== sha256)
       throw new MalformedPack('it has another hash than was announced');
     const listBytes = valueOf(decodeChangeHead(readAt(fd, 0, CHANGE_HEAD_BYTES)));

@@ -1,6 +1,6 @@
 import { closeSync, openSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { MeshError } from '../../../base/errors.ts';
+import { MeshError } from '../../../util/errors.ts';
 import {
   type Ask,
   type FetchedPack,
@@ -10,13 +10,13 @@ import {
   type RoundProgress,
   type RoundRequest,
   SPARE_MIRROR,
-} from '../../../ports/rounds.ts';
-import type { Project } from '../../../ports/workspace.ts';
-import type { Manifest, ManifestHash } from '../../../wire/manifest.ts';
-import type { ProjectStore } from '../rounds/project-store.ts';
-import { runRound } from '../rounds/round.ts';
-import { keepWithinLimit } from '../rounds/shelf-limit.ts';
-import { sentSecrets } from '../trees/sent-secrets.ts';
+} from '../../../sync/thread/origin-interface.ts';
+import type { Project } from '../../../sync/thread/executor-interface.ts';
+import type { Manifest, ManifestHash } from '../../../protocol/manifest.ts';
+import type { ProjectStore } from '../../../sync/round/project-store.ts';
+import { runRound } from '../../../sync/round/round.ts';
+import { keepWithinLimit } from '../../../sync/round/shelf-limit.ts';
+import { sentSecrets } from '../../../sync/trees/sent-secrets.ts';
 import { ChangePackFile, MalformedPack } from './change-pack-file.ts';
 import { Mirror, type MirrorSettings, mirrorsIn } from './mirror.ts';
 import { packsOf } from './object-packs.ts';

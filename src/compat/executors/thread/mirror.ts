@@ -1,25 +1,25 @@
 import { mkdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { bytesOfText } from '../../../base/byte-text.ts';
-import { messageOf } from '../../../base/errors.ts';
-import { err } from '../../../base/result.ts';
-import { sanitiseGitConfig } from '../../../core/workspace/git-config.ts';
-import type { MirrorKey } from '../../../ports/rounds.ts';
-import type { Manifest } from '../../../wire/manifest.ts';
-import { FAULT_CHARS_MAX, type TreeCall, type TreeFault } from '../../../wire/tree-calls.ts';
-import { lookAt, readBytes } from '../files/byte-files.ts';
-import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../git/index-file.ts';
-import { splitAtGit } from '../git/places.ts';
-import { identityOf } from '../look/disk-facts.ts';
-import { wordsOfFailure } from '../repository/failure.ts';
-import { GitSide } from '../repository/git-side.ts';
-import { GitLink } from '../repository/link.ts';
-import { NodeRepository } from '../repository/node-repository.ts';
-import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../side/call-frame.ts';
-import { Room } from '../trees/room.ts';
-import { ServedTree } from '../trees/served-tree.ts';
-import { PRIVATE_FOLDER_MODE, Tree } from '../trees/tree.ts';
-import { Trees } from '../trees/trees.ts';
+import { bytesOfText } from '../../../util/byte-text.ts';
+import { messageOf } from '../../../util/errors.ts';
+import { err } from '../../../util/result.ts';
+import { sanitiseGitConfig } from '../../../protocol/git-config.ts';
+import type { MirrorKey } from '../../../sync/thread/origin-interface.ts';
+import type { Manifest } from '../../../protocol/manifest.ts';
+import { FAULT_CHARS_MAX, type TreeCall, type TreeFault } from '../../../protocol/tree-calls.ts';
+import { lookAt, readBytes } from '../../../sync/files/byte-files.ts';
+import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../../../sync/git/index-file.ts';
+import { splitAtGit } from '../../../sync/git/git-folders.ts';
+import { identityOf } from '../../../sync/scan/disk-facts.ts';
+import { wordsOfFailure } from '../../../sync/repository/failure.ts';
+import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
+import { GitLink } from '../../../sync/repository/link-lost.ts';
+import { NodeRepository } from '../../../sync/repository/node-repository.ts';
+import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../../../sync/endpoint/call-frame.ts';
+import { TreeQuota } from '../../../sync/trees/tree-quota.ts';
+import { TreeServer } from '../../../sync/trees/tree-server.ts';
+import { PRIVATE_FOLDER_MODE, Tree } from '../../../sync/trees/tree.ts';
+import { Trees } from '../../../sync/trees/tree-registry.ts';
 
 /** A node can spoil `.git`. Git must not take the project's own files for a bare repository then, and read their `config`. */
 const GIT_SETTINGS = '[safe]\n\tbareRepository = explicit\n';
@@ -38,8 +38,8 @@ export class Mirror {
   readonly root: string;
   readonly top: string;
   readonly meta: string;
-  readonly served: ServedTree;
-  readonly git: GitSide;
+  readonly served: TreeServer;
+  readonly git: GitEndpoint;
 
   constructor(settings: MirrorSettings, { scan, node, tree: name }: MirrorKey) {
     const project = scan.project.key;
@@ -56,8 +56,8 @@ export class Mirror {
     [this.root, this.top, this.meta] = [tree.root, bytesOfText(tree.root), tree.meta];
     // Without an agreed state nothing in a mirror is news: a job's pack is kept until a round has taken it.
     const earlier = { newerIn: () => Promise.resolve([]), forget: () => undefined };
-    this.served = new ServedTree(tree, { earlier, trees, room: new Room(trees, Number.POSITIVE_INFINITY), env });
-    this.git = new GitSide({ root: tree.root, scratch: join(tree.meta, 'git'), env, side: 'there' });
+    this.served = new TreeServer(tree, { earlier, trees, room: new TreeQuota(trees, Number.POSITIVE_INFINITY), env });
+    this.git = new GitEndpoint({ root: tree.root, scratch: join(tree.meta, 'git'), env, side: 'there' });
   }
 
   get identity(): string | null {
@@ -72,7 +72,7 @@ export class Mirror {
   }
 
   /** Takes all objects of these repositories. If git fails, the next round says so. */
-  async copyObjects({ repositories }: GitSide, folders: readonly string[]): Promise<void> {
+  async copyObjects({ repositories }: GitEndpoint, folders: readonly string[]): Promise<void> {
     const link = new GitLink((args, body = NO_BYTES) => this.git.serve(args, body), 'this machine', 0);
     for (const folder of folders) {
       const from = repositories.find(folder);

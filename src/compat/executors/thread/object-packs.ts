@@ -1,18 +1,18 @@
 import { closeSync } from 'node:fs';
-import { MeshError } from '../../../base/errors.ts';
-import { MIB } from '../../../base/units.ts';
-import { isWanted, objectsOf, wantFits } from '../../../wire/packs/manifest-codec.ts';
-import type { FileEntry, Manifest } from '../../../wire/manifest.ts';
+import { MeshError } from '../../../util/errors.ts';
+import { MIB } from '../../../util/units.ts';
+import { isWanted, objectsOf, wantFits } from '../../packs/manifest-codec.ts';
+import type { FileEntry, Manifest } from '../../../protocol/manifest.ts';
 import {
   BLOCK_HEAD_BYTES,
   METHODS,
   OBJECT_HEAD_BYTES,
   writeBlockHead,
   writeObjectHead,
-} from '../../../wire/packs/object-pack.ts';
-import { shownPath } from '../../../wire/tree-path.ts';
-import { pathOf } from '../files/byte-files.ts';
-import { hashOf, openRegular, readAt } from '../files/file-content.ts';
+} from '../../packs/object-pack.ts';
+import { shownPath } from '../../../protocol/tree-path.ts';
+import { pathOf } from '../../../sync/files/byte-files.ts';
+import { hashOf, openRegular, readAt } from '../../../sync/files/file-content.ts';
 import { isGitState, type Mirror } from './mirror.ts';
 import { compressed } from './offer.ts';
 

@@ -1,13 +1,13 @@
 import { closeSync } from 'node:fs';
 import { join } from 'node:path';
 import { brotliCompressSync, constants } from 'node:zlib';
-import { unifiedText } from '../../../base/byte-text.ts';
-import { MeshError } from '../../../base/errors.ts';
-import { excludesBeside, PLAIN_EXCLUDES, PLAIN_IGNORED } from '../../../core/workspace/dependency-recipes.ts';
-import { foldersAbove, isSame, seemsTheSame } from '../../../core/workspace/rounds/states.ts';
-import type { Offer, RoundRequest } from '../../../ports/rounds.ts';
-import type { Entries } from '../../../wire/entry.ts';
-import { encodeManifest, sortEntries } from '../../../wire/packs/manifest-codec.ts';
+import { unifiedText } from '../../../util/byte-text.ts';
+import { MeshError } from '../../../util/errors.ts';
+import { excludesBeside, PLAIN_EXCLUDES, PLAIN_IGNORED } from '../../../sync/rules/dependency-recipes.ts';
+import { foldersAbove, isSame, seemsTheSame } from '../../../sync/rules/round/path-states.ts';
+import type { Offer, RoundRequest } from '../../../sync/thread/origin-interface.ts';
+import type { Entries } from '../../../protocol/file-entry.ts';
+import { encodeManifest, sortEntries } from '../../packs/manifest-codec.ts';
 import {
   type FileEntry,
   MANIFEST_ENTRIES_MAX,
@@ -16,7 +16,7 @@ import {
   type ObjectHash,
   type TreePath,
   WHOLE_FILE_BYTES_MAX,
-} from '../../../wire/manifest.ts';
+} from '../../../protocol/manifest.ts';
 import {
   below,
   folderOf,
@@ -27,17 +27,22 @@ import {
   nameOf,
   shownPath,
   wrongWithPath,
-} from '../../../wire/tree-path.ts';
-import type { TreeRules } from '../../../wire/tree-rules.ts';
-import { IGNORED_APART_MAX, type IgnoreRules, RULE_FILES_MAX, RULES_CHARS_MAX } from '../../../wire/workspace.ts';
-import { listFolder, lookAt, pathOf, readIgnoreFile } from '../files/byte-files.ts';
-import { chunksOf, ContentChunks } from '../files/chunker.ts';
-import { hashing, openRegular } from '../files/file-content.ts';
-import { StoredMap } from '../files/stored-map.ts';
-import { Turn } from '../files/turn.ts';
-import { IGNORE_FILE } from '../look/judge.ts';
-import type { Look, LookHere } from '../look/look.ts';
-import type { ProjectStore } from '../rounds/project-store.ts';
+} from '../../../protocol/tree-path.ts';
+import type { TreeRules } from '../../../protocol/tree-rules.ts';
+import {
+  IGNORED_APART_MAX,
+  type IgnoreRules,
+  RULE_FILES_MAX,
+  RULES_CHARS_MAX,
+} from '../../../protocol/tree-session.ts';
+import { listFolder, lookAt, pathOf, readIgnoreFile } from '../../../sync/files/byte-files.ts';
+import { chunksOf, ContentChunks } from '../../../sync/files/chunker.ts';
+import { hashing, openRegular } from '../../../sync/files/file-content.ts';
+import { StoredMap } from '../../../sync/files/stored-map.ts';
+import { TimeSlice } from '../../../sync/files/time-slice.ts';
+import { IGNORE_FILE } from '../../../sync/scan/path-classifier.ts';
+import type { Scan, ScanHere } from '../../../sync/scan/scan-types.ts';
+import type { ProjectStore } from '../../../sync/round/project-store.ts';
 import { isGitState, type Mirror } from './mirror.ts';
 import type { SentStore } from './sent-store.ts';
 
@@ -92,7 +97,7 @@ export const compressed = (bytes: Uint8Array): Buffer =>
   brotliCompressSync(bytes, { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } });
 
 /** The ignored folders and files that the round has not made alike, for their size or their place. */
-function apartOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: LookHere, there: Look): Set<string> {
+function apartOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: ScanHere, there: Scan): Set<string> {
   const apart = new Set(newerThere);
   for (const side of budget === null ? [] : [here, there]) {
     for (const [path, { top }] of side.entries) {
@@ -109,7 +114,7 @@ function apartOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: Lo
 }
 
 /** What is missing beyond the limits only lets more come back, which the round then leaves in the mirror. */
-function ignoreRulesOf(rules: TreeRules, look: Look, { top }: Mirror): IgnoreRules {
+function ignoreRulesOf(rules: TreeRules, look: Scan, { top }: Mirror): IgnoreRules {
   const own = (folder: string, text: string): IgnoreRules[number] => ({ folder, text, source: 'project' });
   const paths = [...look.entries.keys()];
   const all: IgnoreRules = [
@@ -140,7 +145,7 @@ class Lister {
   /** Contents that no look knows, by what `lstat` says of their files: chunks of large files, and git's objects. */
   readonly #known: StoredMap<Content>;
   readonly #used = new Set<string>();
-  readonly #turn = new Turn();
+  readonly #turn = new TimeSlice();
 
   constructor(parts: MirrorParts) {
     this.#parts = parts;

@@ -1,10 +1,10 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
-import { ifThere } from '../../../host/if-there.ts';
-import { replaceFile } from '../../../host/replace-file.ts';
-import { decodeManifest } from '../../../wire/packs/manifest-codec.ts';
-import type { Manifest } from '../../../wire/manifest.ts';
-import { hashOf } from '../files/file-content.ts';
+import { ifThere } from '../../../platform/if-there.ts';
+import { replaceFile } from '../../../platform/replace-file.ts';
+import { decodeManifest } from '../../packs/manifest-codec.ts';
+import type { Manifest } from '../../../protocol/manifest.ts';
+import { hashOf } from '../../../sync/files/file-content.ts';
 
 /**
  * What was sent to old executors, by its hash: manifests in `workspaces/sent`, and the files with git's state in

@@ -1,15 +1,15 @@
 import { createHash } from 'node:crypto';
 import { closeSync, fchmodSync, futimesSync, lstatSync, openSync, rmdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { GIT_CONFIG_BYTES_MAX, parseGitConfig, refusedKeys } from '../../../core/workspace/git-config.ts';
-import { deltaOf, type GitState, withDelta } from '../../../core/workspace/git-state.ts';
-import { TEXT_BYTES_MAX } from '../../../core/workspace/rounds/merging.ts';
-import { fileOf, foldersAbove } from '../../../core/workspace/rounds/states.ts';
-import { ifThere } from '../../../host/if-there.ts';
-import type { FetchedPack } from '../../../ports/rounds.ts';
-import type { Entry, FileEntry as AgreedFile } from '../../../wire/entry.ts';
-import { isSameContent } from '../../../wire/packs/manifest-difference.ts';
-import type { FileEntry, Manifest, ManifestEntry } from '../../../wire/manifest.ts';
+import { GIT_CONFIG_BYTES_MAX, parseGitConfig, refusedKeys } from '../../../protocol/git-config.ts';
+import { deltaOf, type GitState, withDelta } from '../../../sync/rules/git-state.ts';
+import { TEXT_BYTES_MAX } from '../../../sync/rules/round/merge-kinds.ts';
+import { fileOf, foldersAbove } from '../../../sync/rules/round/path-states.ts';
+import { ifThere } from '../../../platform/if-there.ts';
+import type { FetchedPack } from '../../../sync/thread/origin-interface.ts';
+import type { Entry, FileEntry as AgreedFile } from '../../../protocol/file-entry.ts';
+import { isSameContent } from '../../packs/manifest-difference.ts';
+import type { FileEntry, Manifest, ManifestEntry } from '../../../protocol/manifest.ts';
 import {
   below,
   folderOf,
@@ -20,18 +20,18 @@ import {
   STASH_LOG,
   wrongWithFilePath,
   wrongWithPath,
-} from '../../../wire/tree-path.ts';
-import { pathOf } from '../files/byte-files.ts';
-import { hashOf, readRegular, secondsOf, writeWhole } from '../files/file-content.ts';
-import { StoredMap } from '../files/stored-map.ts';
-import { at, TreeFolders } from '../files/tree-folders.ts';
-import { Turn } from '../files/turn.ts';
-import { splitAtGit } from '../git/places.ts';
-import { OutputGlobs } from '../patterns/output-globs.ts';
-import { AgreedStates } from '../repository/agreed.ts';
-import { wordsOfFailure } from '../repository/failure.ts';
-import type { Pair } from '../rounds/project-store.ts';
-import { namesOfPaths } from '../rounds/report.ts';
+} from '../../../protocol/tree-path.ts';
+import { pathOf } from '../../../sync/files/byte-files.ts';
+import { hashOf, readRegular, secondsOf, writeWhole } from '../../../sync/files/file-content.ts';
+import { StoredMap } from '../../../sync/files/stored-map.ts';
+import { at, TreeFolders } from '../../../sync/files/tree-folders.ts';
+import { TimeSlice } from '../../../sync/files/time-slice.ts';
+import { splitAtGit } from '../../../sync/git/git-folders.ts';
+import { OutputGlobs } from '../../../sync/patterns/output-globs.ts';
+import { AgreedStates } from '../../../sync/repository/agreed-states.ts';
+import { wordsOfFailure } from '../../../sync/repository/failure.ts';
+import type { Pair } from '../../../sync/round/project-store.ts';
+import { namesOfPaths } from '../../../sync/round/report.ts';
 import type { ChangePackFile } from './change-pack-file.ts';
 import { isGitState, plainConfig } from './mirror.ts';
 import type { MirrorParts } from './offer.ts';
@@ -60,7 +60,7 @@ export class Unpacking {
   /** What packs have brought: the hash if it came from the shared tree; else ''. */
   readonly #told: StoredMap<string>;
   readonly #folders: TreeFolders;
-  readonly #turn = new Turn();
+  readonly #turn = new TimeSlice();
 
   constructor(parts: MirrorParts, pack: ChangePackFile, terms: FetchedPack, base: Manifest) {
     this.#parts = parts;

@@ -1,12 +1,12 @@
 import type { Stats } from 'node:fs';
-import { textOfBytes } from '../../../base/byte-text.ts';
-import { isToolCache } from '../../../core/workspace/tool-caches.ts';
-import type { OldJob } from '../../../ports/workspace.ts';
-import type { LeftThere } from '../../../wire/changes.ts';
-import { isWithin, shownPath } from '../../../wire/tree-path.ts';
-import { mayBeSince } from '../files/disk-clock.ts';
-import { OutputGlobs } from '../patterns/output-globs.ts';
-import { fitsStamp, FOLDER, GONE, type Ledger, type Row, stampOf } from './ledger.ts';
+import { textOfBytes } from '../../../util/byte-text.ts';
+import { isToolCache } from '../../../sync/rules/tool-caches.ts';
+import type { OldJob } from '../../../sync/thread/executor-interface.ts';
+import type { LeftThere } from '../../../protocol/changes.ts';
+import { isWithin, shownPath } from '../../../protocol/tree-path.ts';
+import { mayBeSince } from '../../../platform/disk-clock.ts';
+import { OutputGlobs } from '../../../sync/patterns/output-globs.ts';
+import { fitsStamp, FOLDER, GONE, type Ledger, type Row, stampOf } from './tree-state.ts';
 import { type Found, foldersAbove, gitPartAt, isDependency, isInGit, type TreeReader } from './tree-reader.ts';
 
 /** Temporary files, logs except that of stashes, and the list of refs that `git gc` makes for web servers. */

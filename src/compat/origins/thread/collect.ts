@@ -1,9 +1,9 @@
 import { readlinkSync } from 'node:fs';
-import { bytesOfText, textOfBytes } from '../../../base/byte-text.ts';
-import { systemCodeOf } from '../../../base/errors.ts';
-import { system } from '../../../host/system/system.ts';
-import type { OldJob } from '../../../ports/workspace.ts';
-import type { ChangeList } from '../../../wire/packs/change-pack.ts';
+import { bytesOfText, textOfBytes } from '../../../util/byte-text.ts';
+import { systemCodeOf } from '../../../util/errors.ts';
+import { system } from '../../../platform/system/this-system.ts';
+import type { OldJob } from '../../../sync/thread/executor-interface.ts';
+import type { ChangeList } from '../../packs/change-pack.ts';
 import {
   CHANGE_PROBLEM_CHARS_MAX,
   type ChangePack,
@@ -11,14 +11,14 @@ import {
   CHANGES_SHOWN_CHARS_MAX,
   LEFT_THERE_MAX,
   NO_CHANGE_PACK,
-} from '../../../wire/changes.ts';
-import { sortEntries } from '../../../wire/packs/manifest-codec.ts';
-import { MANIFEST_ENTRIES_MAX, type ManifestEntry, type TreePath } from '../../../wire/manifest.ts';
-import { parseChangedPath, shownPath, wrongWithKind } from '../../../wire/tree-path.ts';
-import { isSettled } from '../files/disk-clock.ts';
-import { isDiskFull } from '../files/file-content.ts';
+} from '../../../protocol/changes.ts';
+import { sortEntries } from '../../packs/manifest-codec.ts';
+import { MANIFEST_ENTRIES_MAX, type ManifestEntry, type TreePath } from '../../../protocol/manifest.ts';
+import { parseChangedPath, shownPath, wrongWithKind } from '../../../protocol/tree-path.ts';
+import { isSettled } from '../../../platform/disk-clock.ts';
+import { isDiskFull } from '../../../sync/files/file-content.ts';
 import { TreeChanges } from './changes.ts';
-import { fitsStamp, GONE, type Ledger, type Row } from './ledger.ts';
+import { fitsStamp, GONE, type Ledger, type Row } from './tree-state.ts';
 import { FILE_BYTES_MAX, PackWriter } from './pack-writer.ts';
 import { rowOf } from './plan.ts';
 import { type Found, isInGit, TreeReader } from './tree-reader.ts';

@@ -1,12 +1,12 @@
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import type { OldJob } from '../../../ports/workspace.ts';
-import { manifestHashSchema } from '../../../wire/manifest.ts';
-import { ignoreRulesSchema } from '../../../wire/workspace.ts';
-import { readRecord, type Tree } from '../trees/tree.ts';
-import { contentOf, GONE, type HashedManifest, type Ledger, readManifest, type Stamp } from './ledger.ts';
+import { ifThere, UNSEEN } from '../../../platform/if-there.ts';
+import type { OldJob } from '../../../sync/thread/executor-interface.ts';
+import { manifestHashSchema } from '../../../protocol/manifest.ts';
+import { ignoreRulesSchema } from '../../../protocol/tree-session.ts';
+import { readRecord, type Tree } from '../../../sync/trees/tree.ts';
+import { contentOf, GONE, type HashedManifest, type Ledger, readManifest, type Stamp } from './tree-state.ts';
 
 /** Reads what an executor of the first or second release has noted beside a tree, before it was upgraded. */
 

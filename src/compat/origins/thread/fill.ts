@@ -1,18 +1,18 @@
 import { join } from 'node:path';
-import { attemptName } from '../../../base/ids.ts';
-import { err, ok, type Result } from '../../../base/result.ts';
-import { KIB } from '../../../base/units.ts';
-import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../core/workspace/git-config.ts';
-import type { OldTalk, WorkspaceRefusal } from '../../../ports/workspace.ts';
-import { encodeWant, objectsOf } from '../../../wire/packs/manifest-codec.ts';
-import type { FileEntry } from '../../../wire/manifest.ts';
-import { folderOf, shownPath } from '../../../wire/tree-path.ts';
-import { SHARED_TREE, type WsOpen } from '../../../wire/workspace.ts';
-import { GitSide } from '../repository/git-side.ts';
-import { noteSentSecrets } from '../trees/sent-secrets.ts';
-import type { Surroundings } from '../trees/served-tree.ts';
-import { collisionIn, foldsNames, receivedManifest, Spool } from './arrival.ts';
-import type { HashedManifest, Ledger } from './ledger.ts';
+import { attemptName } from '../../../util/ids.ts';
+import { err, ok, type Result } from '../../../util/result.ts';
+import { KIB } from '../../../util/units.ts';
+import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../protocol/git-config.ts';
+import type { OldTalk, WorkspaceRefusal } from '../../../sync/thread/executor-interface.ts';
+import { encodeWant, objectsOf } from '../../packs/manifest-codec.ts';
+import type { FileEntry } from '../../../protocol/manifest.ts';
+import { folderOf, shownPath } from '../../../protocol/tree-path.ts';
+import { SHARED_TREE, type WsOpen } from '../../../protocol/tree-session.ts';
+import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
+import { noteSentSecrets } from '../../../sync/trees/sent-secrets.ts';
+import type { Surroundings } from '../../../sync/trees/tree-server.ts';
+import { collisionIn, foldsNames, receivedManifest, Spool } from './object-spool.ts';
+import type { HashedManifest, Ledger } from './tree-state.ts';
 import { PlanPlacer } from './placing.ts';
 import { type Plan, type Planning, planOf } from './plan.ts';
 import { isGitFile, TreeReader } from './tree-reader.ts';
@@ -125,7 +125,7 @@ async function place(
   }
   if (!isBusy && plan.steps.length > 0) {
     const indexes = manifest.entries.filter(({ path }) => isGitFile(path, 'index'));
-    const git = new GitSide({ root: tree.root, scratch: join(tree.meta, 'git'), env, side: 'there' });
+    const git = new GitEndpoint({ root: tree.root, scratch: join(tree.meta, 'git'), env, side: 'there' });
     await git.refresh(indexes.map(({ path }) => folderOf(folderOf(path))));
   }
   ledger.notePlaced(manifest);

@@ -1,16 +1,16 @@
 import { closeSync, existsSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
-import { err, ok, type Result } from '../../../base/result.ts';
-import { decodeManifestInSteps, encodeManifest } from '../../../wire/packs/manifest-codec.ts';
-import { applyDifference, isDifference } from '../../../wire/packs/manifest-difference.ts';
-import type { Chunk, ManifestEntry, ManifestHash } from '../../../wire/manifest.ts';
-import { HASH_BYTES, METHODS, OBJECT_HEAD_BYTES, parsePack, sizeInHead } from '../../../wire/packs/object-pack.ts';
-import { foldedPath, folderOf, shownPath } from '../../../wire/tree-path.ts';
-import { MANIFEST_BYTES_MAX } from '../../../wire/workspace.ts';
-import { hashOf, readAt, writeWhole } from '../files/file-content.ts';
-import { Turn } from '../files/turn.ts';
-import type { HashedManifest } from './ledger.ts';
+import { err, ok, type Result } from '../../../util/result.ts';
+import { decodeManifestInSteps, encodeManifest } from '../../packs/manifest-codec.ts';
+import { applyDifference, isDifference } from '../../packs/manifest-difference.ts';
+import type { Chunk, ManifestEntry, ManifestHash } from '../../../protocol/manifest.ts';
+import { HASH_BYTES, METHODS, OBJECT_HEAD_BYTES, parsePack, sizeInHead } from '../../packs/object-pack.ts';
+import { foldedPath, folderOf, shownPath } from '../../../protocol/tree-path.ts';
+import { MANIFEST_BYTES_MAX } from '../../../protocol/tree-session.ts';
+import { hashOf, readAt, writeWhole } from '../../../sync/files/file-content.ts';
+import { TimeSlice } from '../../../sync/files/time-slice.ts';
+import type { HashedManifest } from './tree-state.ts';
 
 /** Checks what an old origin sends: a manifest, and packs with the contents that were asked for. */
 
@@ -35,7 +35,7 @@ export async function receivedManifest(
   const isPart = base !== null && isDifference(came);
   const manifest = isPart
     ? applyDifference(base, base.hash, came)
-    : await new Turn().runInTurns(decodeManifestInSteps(came));
+    : await new TimeSlice().runInTurns(decodeManifestInSteps(came));
   if (!manifest.ok) return manifest;
   const bytes = isPart ? encodeManifest(manifest.value) : came;
   if (bytes.length > MANIFEST_BYTES_MAX) return err(`a manifest of more than ${MANIFEST_BYTES_MAX} bytes`);

@@ -1,36 +1,41 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { bytesOfText } from '../../../base/byte-text.ts';
-import { messageOf } from '../../../base/errors.ts';
-import { err, type Result } from '../../../base/result.ts';
-import { Turns } from '../../../base/turns.ts';
-import { ifThere } from '../../../host/if-there.ts';
-import { CHANGE_PACKS_FOLDER, type OldJob, type OldTalk, type WorkspaceRefusal } from '../../../ports/workspace.ts';
-import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../../wire/changes.ts';
-import type { Entries } from '../../../wire/entry.ts';
-import { SHARED_TREE, type WsOpen } from '../../../wire/workspace.ts';
-import { lookAt } from '../files/byte-files.ts';
-import { isDiskFull } from '../files/file-content.ts';
-import type { EarlierUse, Surroundings } from '../trees/served-tree.ts';
-import type { Tree } from '../trees/tree.ts';
+import { bytesOfText } from '../../../util/byte-text.ts';
+import { messageOf } from '../../../util/errors.ts';
+import { err, type Result } from '../../../util/result.ts';
+import { KeyedQueue } from '../../../util/keyed-queue.ts';
+import { ifThere } from '../../../platform/if-there.ts';
+import {
+  CHANGE_PACKS_FOLDER,
+  type OldJob,
+  type OldTalk,
+  type WorkspaceRefusal,
+} from '../../../sync/thread/executor-interface.ts';
+import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../../protocol/changes.ts';
+import type { Entries } from '../../../protocol/file-entry.ts';
+import { SHARED_TREE, type WsOpen } from '../../../protocol/tree-session.ts';
+import { lookAt } from '../../../sync/files/byte-files.ts';
+import { isDiskFull } from '../../../sync/files/file-content.ts';
+import type { EarlierUse, Surroundings } from '../../../sync/trees/tree-server.ts';
+import type { Tree } from '../../../sync/trees/tree.ts';
 import { collectTree } from './collect.ts';
 import { earlierNoteOf, hasEarlierRecords, removeEarlierRecords, takeOverEarlierRecords } from './earlier-records.ts';
 import { fillTree } from './fill.ts';
-import { GONE, Ledger, packFileOf, readFacts, removeLedger, writeFacts } from './ledger.ts';
+import { GONE, Ledger, packFileOf, readFacts, removeLedger, writeFacts } from './tree-state.ts';
 import { foldersAbove, TreeReader } from './tree-reader.ts';
 
 export interface OldTreesOptions extends Pick<Surroundings, 'trees' | 'room' | 'env'> {
   /** MESHWORK_HOME/workspaces. */
   readonly folder: string;
   /** The turns of all work on trees, by their ids. */
-  readonly turns: Turns;
+  readonly turns: KeyedQueue;
 }
 
 /** The work on trees for origins that speak version 1 or 2 of the protocol, and on trees that such executors left. */
 export class OldTrees implements EarlierUse {
   readonly #options: OldTreesOptions;
   /** A session waits for those before it, which mostly bring the same files. */
-  readonly #fills = new Turns();
+  readonly #fills = new KeyedQueue();
 
   constructor(options: OldTreesOptions) {
     this.#options = options;

@@ -2,8 +2,8 @@ import { createHash } from 'node:crypto';
 import { closeSync, fstatSync, fsyncSync, mkdirSync, openSync, renameSync, rmSync, type Stats } from 'node:fs';
 import { dirname } from 'node:path';
 import { brotliCompressSync, constants } from 'node:zlib';
-import { GIB, KIB } from '../../../base/units.ts';
-import { type ChangeList, encodeChangeList } from '../../../wire/packs/change-pack.ts';
+import { GIB, KIB } from '../../../util/units.ts';
+import { type ChangeList, encodeChangeList } from '../../packs/change-pack.ts';
 import {
   type Chunk,
   CHUNK_BYTES_MAX,
@@ -12,17 +12,17 @@ import {
   type ObjectHash,
   type TreePath,
   WHOLE_FILE_BYTES_MAX,
-} from '../../../wire/manifest.ts';
+} from '../../../protocol/manifest.ts';
 import {
   BLOCK_HEAD_BYTES,
   METHODS,
   OBJECT_HEAD_BYTES,
   writeBlockHead,
   writeObjectHead,
-} from '../../../wire/packs/object-pack.ts';
-import { hashOf, openRegular, readAt, withReadable, writeWhole } from '../files/file-content.ts';
-import { Turn } from '../files/turn.ts';
-import { PRIVATE_FOLDER_MODE } from '../trees/tree.ts';
+} from '../../packs/object-pack.ts';
+import { hashOf, openRegular, readAt, withReadable, writeWhole } from '../../../sync/files/file-content.ts';
+import { TimeSlice } from '../../../sync/files/time-slice.ts';
+import { PRIVATE_FOLDER_MODE } from '../../../sync/trees/tree.ts';
 import type { TreeReader } from './tree-reader.ts';
 
 /** Larger files stay in the tree. A job can make a sparse file of any size in an instant. */
@@ -79,7 +79,7 @@ export class PackWriter {
   /** Writes all or nothing, and forces it to the disk, since the job's result refers to it. */
   async finish(list: ChangeList): Promise<{ readonly pack_bytes: number; readonly pack_sha256: string }> {
     const head = encodeChangeList(list);
-    const [sum, turn] = [createHash('sha256').update(head), new Turn()];
+    const [sum, turn] = [createHash('sha256').update(head), new TimeSlice()];
     const fd = openSync(`${this.#file}.tmp`, 'w', 0o600);
     try {
       writeWhole(fd, head);

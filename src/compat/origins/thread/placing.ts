@@ -1,19 +1,19 @@
 import { renameSync, rmdirSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
-import { MeshError } from '../../../base/errors.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import type { Entry } from '../../../wire/entry.ts';
-import type { FileEntry } from '../../../wire/manifest.ts';
-import { BODY_BYTES_MAX, PATHS_PER_CALL_MAX, type Placing } from '../../../wire/tree-calls.ts';
-import { foldedPath, folderOf, isWithin, shownPath } from '../../../wire/tree-path.ts';
-import { SHARED_TREE } from '../../../wire/workspace.ts';
-import { pathOf } from '../files/byte-files.ts';
-import { waitForDiskClock } from '../files/disk-clock.ts';
-import type { TreeOwner } from '../files/tree-folders.ts';
-import { FolderSide } from '../side/folder-side.ts';
-import { clearOn, placeOn, type WhySpare } from '../side/only-copy.ts';
-import type { Spool } from './arrival.ts';
-import { ledgerFolderOf } from './ledger.ts';
+import { MeshError } from '../../../util/errors.ts';
+import { ifThere, UNSEEN } from '../../../platform/if-there.ts';
+import type { Entry } from '../../../protocol/file-entry.ts';
+import type { FileEntry } from '../../../protocol/manifest.ts';
+import { BODY_BYTES_MAX, PATHS_PER_CALL_MAX, type Placing } from '../../../protocol/tree-calls.ts';
+import { foldedPath, folderOf, isWithin, shownPath } from '../../../protocol/tree-path.ts';
+import { SHARED_TREE } from '../../../protocol/tree-session.ts';
+import { pathOf } from '../../../sync/files/byte-files.ts';
+import { waitForDiskClock } from '../../../platform/disk-clock.ts';
+import type { TreeOwner } from '../../../sync/files/tree-folders.ts';
+import { FolderEndpoint } from '../../../sync/endpoint/folder-endpoint.ts';
+import { clearOn, placeOn, type WhySpare } from '../../../sync/endpoint/only-copy.ts';
+import type { Spool } from './object-spool.ts';
+import { ledgerFolderOf } from './tree-state.ts';
 import { foldersOf, type Plan, type Planning, rowOf, type Step, timesOf } from './plan.ts';
 import { foldersAbove, gitPartAt, isDependency, isInGit, TreeReader } from './tree-reader.ts';
 
@@ -26,14 +26,14 @@ const byOrigin: WhySpare = () => 'unwanted';
 export class PlanPlacer {
   readonly #planning: Planning;
   readonly #spool: Spool;
-  readonly #side: FolderSide;
+  readonly #side: FolderEndpoint;
   readonly #stats = new Map<string, Stats>();
 
   constructor(planning: Planning, spool: Spool, owner: TreeOwner) {
     const { tree } = planning.ledger;
     this.#planning = planning;
     this.#spool = spool;
-    this.#side = new FolderSide({
+    this.#side = new FolderEndpoint({
       side: 'there',
       root: tree.root,
       own: ledgerFolderOf(tree),

@@ -1,19 +1,19 @@
 import { lstatSync, readlinkSync, type Stats } from 'node:fs';
-import { systemCodeOf } from '../../../base/errors.ts';
-import { MIB } from '../../../base/units.ts';
-import { isBuildFolder, isDependencyFolder } from '../../../core/workspace/dependency-recipes.ts';
-import { ifThere, UNSEEN } from '../../../host/if-there.ts';
-import type { OldJob } from '../../../ports/workspace.ts';
-import { FOLDER_MODE_BITS } from '../../../wire/entry.ts';
-import { TREE_PATH_BYTES_MAX } from '../../../wire/manifest.ts';
-import { below, folderOf } from '../../../wire/tree-path.ts';
-import { hashFileInTurns, hashOf, readRegular, withReadable } from '../files/file-content.ts';
-import { isLocked, OWNER_ALL } from '../files/folder-modes.ts';
-import { at, entriesIn, TreeFolders } from '../files/tree-folders.ts';
-import { Turn } from '../files/turn.ts';
-import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../git/index-file.ts';
-import { IgnoreMatcher, patternLines } from '../patterns/ignore-matcher.ts';
-import { fitsStamp, FOLDER, GONE, type Row } from './ledger.ts';
+import { systemCodeOf } from '../../../util/errors.ts';
+import { MIB } from '../../../util/units.ts';
+import { isBuildFolder, isDependencyFolder } from '../../../sync/rules/dependency-recipes.ts';
+import { ifThere, UNSEEN } from '../../../platform/if-there.ts';
+import type { OldJob } from '../../../sync/thread/executor-interface.ts';
+import { FOLDER_MODE_BITS } from '../../../protocol/file-entry.ts';
+import { TREE_PATH_BYTES_MAX } from '../../../protocol/manifest.ts';
+import { below, folderOf } from '../../../protocol/tree-path.ts';
+import { hashFileInTurns, hashOf, readRegular, withReadable } from '../../../sync/files/file-content.ts';
+import { isLocked, OWNER_ALL } from '../../../sync/files/folder-modes.ts';
+import { at, entriesIn, TreeFolders } from '../../../sync/files/tree-folders.ts';
+import { TimeSlice } from '../../../sync/files/time-slice.ts';
+import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../../../sync/git/index-file.ts';
+import { IgnoreMatcher, patternLines } from '../../../sync/patterns/ignore-matcher.ts';
+import { fitsStamp, FOLDER, GONE, type Row } from './tree-state.ts';
 
 /** All .gitignore files are read into memory. Those beyond this size in all don't count. */
 const IGNORE_FILES_BYTES_MAX = 4 * MIB;
@@ -48,7 +48,7 @@ export interface Found {
 /** Reads a tree, `.git` included, as old origins see projects. It follows no link, and must be closed. */
 export class TreeReader {
   readonly folders: TreeFolders;
-  readonly turn = new Turn();
+  readonly turn = new TimeSlice();
   readonly #matcher: IgnoreMatcher;
   /** By folder: its topmost ignored folder, or null. */
   readonly #tops = new Map<string, string | null>();

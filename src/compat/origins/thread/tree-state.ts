@@ -1,12 +1,17 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { ifThere } from '../../../host/if-there.ts';
-import { decodeManifest } from '../../../wire/packs/manifest-codec.ts';
-import { type Manifest, type ManifestEntry, type ManifestHash, manifestHashSchema } from '../../../wire/manifest.ts';
-import { hashOf } from '../files/file-content.ts';
-import { StoredMap } from '../files/stored-map.ts';
-import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, type Tree } from '../trees/tree.ts';
+import { ifThere } from '../../../platform/if-there.ts';
+import { decodeManifest } from '../../packs/manifest-codec.ts';
+import {
+  type Manifest,
+  type ManifestEntry,
+  type ManifestHash,
+  manifestHashSchema,
+} from '../../../protocol/manifest.ts';
+import { hashOf } from '../../../sync/files/file-content.ts';
+import { StoredMap } from '../../../sync/files/stored-map.ts';
+import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, type Tree } from '../../../sync/trees/tree.ts';
 
 /** If all four are the same, nobody has written to the file since. */
 export type Stamp = readonly [size: number, mtimeMs: number, ctimeMs: number, inode: number];

@@ -1,15 +1,15 @@
-import { assert } from '../../base/assert.ts';
-import type { AttemptKey, NodeId } from '../../base/ids.ts';
-import { RecentMap } from '../../base/recent-map.ts';
+import { assert } from '../../../util/assert.ts';
+import type { AttemptKey, NodeId } from '../../../util/ids.ts';
+import { RecentMap } from '../../../util/recent-map.ts';
 import type { AttemptTable } from './attempt-table.ts';
 import type { ExecutorInput, Grant } from './executor-state.ts';
-import { memoryRoom, shortOfMemory } from './memory-room.ts';
+import { memoryRoom, shortOfMemory } from './available-memory.ts';
 import { grantOf, ownsSlot, Reservations } from './reservations.ts';
-import type { WaitsFor } from './waiters.ts';
-import { reasonOf } from '../scheduling/reason.ts';
+import type { WaitsFor } from './waiting-origins.ts';
+import { reasonOf } from '../../../protocol/refusal-reasons.ts';
 import { requirementReasons } from '../scheduling/requirements.ts';
-import type { Facts, Load } from '../../wire/facts.ts';
-import { type JobMessageOf, type Reason, SLOTLESS_MAX } from '../../wire/jobs.ts';
+import type { Facts, Load } from '../../../protocol/facts.ts';
+import { type JobMessageOf, type Reason, SLOTLESS_MAX } from '../../../protocol/jobs.ts';
 
 /** What this node gives to others (`share.*` in config.toml); its own jobs may always have all of it. */
 export interface SharePolicy {

@@ -1,8 +1,8 @@
-import { unreachable } from '../../base/assert.ts';
-import { attemptKey, type AttemptKey, attemptName, type JobId, type MeshId, type NodeId } from '../../base/ids.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import type { AttemptEntry } from '../../wire/journal-entries.ts';
-import { attemptResultSchema, emptyResult } from '../../wire/jobs.ts';
+import { unreachable } from '../../../util/assert.ts';
+import { attemptKey, type AttemptKey, attemptName, type JobId, type MeshId, type NodeId } from '../../../util/ids.ts';
+import { RecentMap } from '../../../util/recent-map.ts';
+import type { AttemptEntry } from '../../../protocol/journal-entries.ts';
+import { attemptResultSchema, emptyResult } from '../../../protocol/jobs.ts';
 import type { AttemptResult, GivenAttempt, RestoredAttempt } from './executor-state.ts';
 
 export const DROPPED_MAX = 10_000;
@@ -27,7 +27,7 @@ export interface KeepBounds {
   readonly logBytesMax: number;
 }
 
-/** An attempt that the runner kept while no daemon ran: the KeptAttempt of src/ports/runner.ts. */
+/** An attempt that the runner kept while no daemon ran: the KeptAttempt of src/processes/runner-interface.ts. */
 export type RunnerHas = AttemptKey &
   ({ readonly kind: 'running' } | { readonly kind: 'ended'; readonly result: AttemptResult });
 
@@ -44,7 +44,7 @@ export interface Restored {
 }
 
 /** The executor's list of attempts, as its journal has them: all that run, and ended ones within `KeepBounds`. */
-export class AttemptBook {
+export class AttemptRecords {
   readonly #bounds: KeepBounds;
   readonly #running = new Map<string, AttemptFacts>();
   /** In the order of their ends. */

@@ -1,6 +1,6 @@
-import { type AttemptKey, attemptName, type JobId, type LeaseId, type NodeId } from '../../base/ids.ts';
-import type { JobMessageOf } from '../../wire/jobs.ts';
-import { RecentMap } from '../../base/recent-map.ts';
+import { type AttemptKey, attemptName, type JobId, type LeaseId, type NodeId } from '../../../util/ids.ts';
+import type { JobMessageOf } from '../../../protocol/jobs.ts';
+import { RecentMap } from '../../../util/recent-map.ts';
 import type { AttemptResult, GivenAttempt, Grant, RestoredAttempt } from './executor-state.ts';
 
 /** Ended attempts whose results are kept until they are acknowledged. Beyond that the oldest are dropped. */

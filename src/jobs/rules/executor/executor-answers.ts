@@ -1,7 +1,7 @@
-import { attemptKey, type AttemptKey, type NodeId } from '../../base/ids.ts';
-import type { Load } from '../../wire/facts.ts';
-import type { JobMessage, Reason } from '../../wire/jobs.ts';
-import { boundedReasons } from '../scheduling/reason.ts';
+import { attemptKey, type AttemptKey, type NodeId } from '../../../util/ids.ts';
+import type { Load } from '../../../protocol/facts.ts';
+import type { JobMessage, Reason } from '../../../protocol/jobs.ts';
+import { boundedReasons } from '../../../protocol/refusal-reasons.ts';
 import { type AttemptOf } from './attempt-table.ts';
 import { LEASE_TTL_MS } from './leases.ts';
 import type { ExecutorEffect } from './executor-state.ts';

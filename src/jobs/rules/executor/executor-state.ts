@@ -1,7 +1,8 @@
-import type { ChangePack } from '../../wire/changes.ts';
-import type { AttemptKey, JobId, LeaseId, NodeId } from '../../base/ids.ts';
-import type { JobMessage, JobMessageOf, Reason, RunResult, StopSignal } from '../../wire/jobs.ts';
-import type { TerminalSize } from '../../wire/job-spec.ts';
+import type { LeaseInput, LeaseKey } from '../../../sync/rules/sync-events.ts';
+import type { ChangePack } from '../../../protocol/changes.ts';
+import type { AttemptKey, JobId, NodeId } from '../../../util/ids.ts';
+import type { JobMessage, JobMessageOf, Reason, RunResult, StopSignal } from '../../../protocol/jobs.ts';
+import type { TerminalSize } from '../../../protocol/job-spec.ts';
 
 /** How an attempt ended. `changes` is absent or null if it had no workspace. */
 export type AttemptResult = RunResult & {
@@ -80,22 +81,6 @@ export type ExecutorInput =
   /** The stored result of an ended attempt was deleted to make room. */
   | { readonly kind: 'dropped'; readonly job: JobId; readonly attempt: number }
   | { readonly kind: 'timer' };
-
-/**
- * Names an attempt and its slot. If the attempt could not start, it is tried again under its number, with a new lease.
- */
-export interface LeaseKey extends AttemptKey {
-  readonly lease: LeaseId;
-}
-
-/** News of the project files that are sent for a lease. Ignored if there is no such lease. */
-export type LeaseInput =
-  /** The files are on their way, so the lease lasts for at least `ttlMs` from now. */
-  | (LeaseKey & { readonly kind: 'renew'; readonly ttlMs: number })
-  /** The files are in place. The attempt may be started within `ttlMs`, and runs in `cwd`. */
-  | (LeaseKey & { readonly kind: 'ready'; readonly cwd: string; readonly ttlMs: number })
-  /** The files will not come, so the slot is free. `wasted`: the origin fell silent, which counts against it. */
-  | (LeaseKey & { readonly kind: 'unlease'; readonly wasted: boolean });
 
 export type ExecutorEffect =
   /** Judge policy and directory, then answer `checked` exactly once. */

@@ -1,14 +1,21 @@
-import { unreachable } from '../../base/assert.ts';
-import { attemptKey, type AttemptKey, type JobId, type LeaseId, type NodeId } from '../../base/ids.ts';
+import { unreachable } from '../../../util/assert.ts';
+import { attemptKey, type AttemptKey, type JobId, type LeaseId, type NodeId } from '../../../util/ids.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
 import { type Attempt, type AttemptOf, AttemptTable, dueMs } from './attempt-table.ts';
 import { ExecutorAnswers } from './executor-answers.ts';
-import type { AttemptResult, ExecutorEffect, ExecutorInput, LeaseKey } from './executor-state.ts';
+import type { AttemptResult, ExecutorEffect, ExecutorInput } from './executor-state.ts';
+import type { LeaseKey } from '../../../sync/rules/sync-events.ts';
 import { Leases } from './leases.ts';
-import { Waiters } from './waiters.ts';
-import { reasonOf } from '../scheduling/reason.ts';
-import { DEFAULT_TIMINGS, MEMBER_SILENCE_MS, silenceEndsAtMs } from '../timings.ts';
-import { emptyResult, type JobMessage, type JobMessageOf, type Reason, type StopSignal } from '../../wire/jobs.ts';
+import { Waiters } from './waiting-origins.ts';
+import { reasonOf } from '../../../protocol/refusal-reasons.ts';
+import { DEFAULT_TIMINGS, MEMBER_SILENCE_MS, silenceEndsAtMs } from '../../../protocol/timings.ts';
+import {
+  emptyResult,
+  type JobMessage,
+  type JobMessageOf,
+  type Reason,
+  type StopSignal,
+} from '../../../protocol/jobs.ts';
 
 /** How often free slots are counted again while origins wait for a busy owner: no input tells when the owner stops. */
 const OWNER_LOOK_MS = 1000;

@@ -1,8 +1,9 @@
-import type { LeaseId, NodeId } from '../../base/ids.ts';
-import type { JobMessageOf, Reason } from '../../wire/jobs.ts';
-import { reasonOf } from '../scheduling/reason.ts';
+import type { LeaseId, NodeId } from '../../../util/ids.ts';
+import type { JobMessageOf, Reason } from '../../../protocol/jobs.ts';
+import { reasonOf } from '../../../protocol/refusal-reasons.ts';
 import type { AttemptOf, AttemptTable } from './attempt-table.ts';
-import type { Grant, LeaseKey } from './executor-state.ts';
+import type { Grant } from './executor-state.ts';
+import type { LeaseKey } from '../../../sync/rules/sync-events.ts';
 
 export const LEASE_TTL_MS = 10_000;
 

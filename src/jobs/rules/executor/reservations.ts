@@ -1,11 +1,11 @@
-import { formatSize } from '../../base/units.ts';
-import { type AttemptKey, attemptKey, attemptName, type JobId, type NodeId } from '../../base/ids.ts';
-import type { Facts } from '../../wire/facts.ts';
-import { NESTING_MAX } from '../../wire/job-spec.ts';
-import type { JobMessageOf } from '../../wire/jobs.ts';
+import { formatSize } from '../../../util/units.ts';
+import { type AttemptKey, attemptKey, attemptName, type JobId, type NodeId } from '../../../util/ids.ts';
+import type { Facts } from '../../../protocol/facts.ts';
+import { NESTING_MAX } from '../../../protocol/job-spec.ts';
+import type { JobMessageOf } from '../../../protocol/jobs.ts';
 import { type AttemptOf, type AttemptTable } from './attempt-table.ts';
 import type { Grant } from './executor-state.ts';
-import type { MemoryUse } from './memory-room.ts';
+import type { MemoryUse } from './available-memory.ts';
 
 type Holder = AttemptOf<'leased'> | AttemptOf<'running'>;
 type Reserve = JobMessageOf<'job.reserve'>;

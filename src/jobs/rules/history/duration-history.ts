@@ -1,6 +1,6 @@
-import type { Command } from '../../wire/job-spec.ts';
-import { assert } from '../../base/assert.ts';
-import type { NodeId } from '../../base/ids.ts';
+import type { Command } from '../../../protocol/job-spec.ts';
+import { assert } from '../../../util/assert.ts';
+import type { NodeId } from '../../../util/ids.ts';
 
 export interface ProjectPlace {
   /** The same for all work trees of one repository. */

@@ -1,7 +1,7 @@
-import { unreachable } from '../../base/assert.ts';
-import type { JobId, NodeId } from '../../base/ids.ts';
+import { unreachable } from '../../../util/assert.ts';
+import type { JobId, NodeId } from '../../../util/ids.ts';
 import { avoiding, type OriginJob, termsOf, withRefusal } from './job-table.ts';
-import { LooseAttempts } from './loose-attempts.ts';
+import { UnresolvedAttempts } from './unresolved-attempts.ts';
 import type {
   AttemptPlace,
   DetachedState,
@@ -10,12 +10,12 @@ import type {
   RestoredJob,
   SentState,
 } from './origin-job.ts';
-import type { OriginLedger } from './origin-ledger.ts';
+import type { OriginState } from './origin-state.ts';
 import type { Prospect } from './reach-watch.ts';
-import { isFinal } from './reason.ts';
+import { isFinal } from '../../../protocol/refusal-reasons.ts';
 import type { SlotSearch } from './slot-search.ts';
-import { ATTEMPTS_MAX, type JobMessageOf, type Reason } from '../../wire/jobs.ts';
-import { silenceEndsAtMs, SUSPICION_MS } from '../timings.ts';
+import { ATTEMPTS_MAX, type JobMessageOf, type Reason } from '../../../protocol/jobs.ts';
+import { silenceEndsAtMs, SUSPICION_MS } from '../../../protocol/timings.ts';
 
 export const ATTACH_TIMEOUT_MS = 15_000;
 
@@ -40,15 +40,15 @@ interface Key {
  * the output that was sent before.
  */
 export class AttemptWatch {
-  readonly #ledger: OriginLedger;
+  readonly #ledger: OriginState;
   readonly #search: SlotSearch;
-  readonly #loose = new LooseAttempts();
+  readonly #loose = new UnresolvedAttempts();
   /** Nodes with a link. Some are not among `nodes()` yet, and restored jobs must not take them for unreachable. */
   readonly #linked = new Set<NodeId>();
   readonly #silentSinceMs: (node: NodeId) => number | null;
 
   /** @param silentSinceMs when a node that answers no probes was last heard; null for other nodes */
-  constructor(ledger: OriginLedger, search: SlotSearch, silentSinceMs: (node: NodeId) => number | null) {
+  constructor(ledger: OriginState, search: SlotSearch, silentSinceMs: (node: NodeId) => number | null) {
     this.#silentSinceMs = silentSinceMs;
     this.#ledger = ledger;
     this.#search = search;

@@ -1,6 +1,6 @@
-import type { NodeId } from '../../base/ids.ts';
-import type { Facts, Load } from '../../wire/facts.ts';
-import { type Reason, SLOTLESS_MAX } from '../../wire/jobs.ts';
+import type { NodeId } from '../../../util/ids.ts';
+import type { Facts, Load } from '../../../protocol/facts.ts';
+import { type Reason, SLOTLESS_MAX } from '../../../protocol/jobs.ts';
 
 /** A node as it is known now. Placement gets one for every node, this one included. */
 export interface NodeView {

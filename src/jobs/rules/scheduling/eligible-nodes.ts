@@ -1,9 +1,9 @@
-import { formatDuration, MS_PER_SECOND } from '../../base/units.ts';
-import type { Reason } from '../../wire/jobs.ts';
+import { formatDuration, MS_PER_SECOND } from '../../../util/units.ts';
+import type { Reason } from '../../../protocol/jobs.ts';
 import { freeSlots, type Candidate } from './candidate.ts';
-import { reasonsOf, type Judged } from './judge.ts';
-import { isChosen, type PlacementRequest, whatKeepsHere } from './placement-request.ts';
-import { reasonOf, textOf } from './reason.ts';
+import { reasonsOf, type Judged } from './node-objections.ts';
+import { isChosen, type PlacementRequest, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
+import { reasonOf, textOf } from '../../../protocol/refusal-reasons.ts';
 import type { Expectation } from './score.ts';
 
 /** A command known to take less here is not worth sending away: the way there and back costs about as much. */

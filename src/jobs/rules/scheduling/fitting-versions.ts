@@ -1,6 +1,6 @@
-import type { Facts } from '../../wire/facts.ts';
-import { companionsOf, familyOf, installedName, MANAGED_TOOLS, managedVersions } from '../../base/managed-tools.ts';
-import type { PlacementRequest, ToolRules } from './placement-request.ts';
+import type { Facts } from '../../../protocol/facts.ts';
+import { companionsOf, familyOf, installedName, MANAGED_TOOLS, managedVersions } from '../../../util/managed-tools.ts';
+import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
 import { versionHere, versionOf } from './requirements.ts';
 
 /** What a command finds on a node, once the node's version managers have given it the versions that fit best. */

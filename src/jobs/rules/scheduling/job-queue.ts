@@ -1,6 +1,6 @@
-import { assert } from '../../base/assert.ts';
-import type { JobId } from '../../base/ids.ts';
-import { RecentMap } from '../../base/recent-map.ts';
+import { assert } from '../../../util/assert.ts';
+import type { JobId } from '../../../util/ids.ts';
+import { RecentMap } from '../../../util/recent-map.ts';
 
 /** Each time that a job has waited this long, its priority rises by 1, up to the highest that waits. */
 export const AGING_MS = 10_000;

@@ -1,6 +1,6 @@
-import { assert } from '../../base/assert.ts';
-import type { JobId, NodeId } from '../../base/ids.ts';
-import type { Reason } from '../../wire/jobs.ts';
+import { assert } from '../../../util/assert.ts';
+import type { JobId, NodeId } from '../../../util/ids.ts';
+import type { Reason } from '../../../protocol/jobs.ts';
 import { JobQueue, type Waiting } from './job-queue.ts';
 import { PLAIN_TERMS, type AttemptPlace, type OriginJobState, type Submission, type WatchedJob } from './origin-job.ts';
 

@@ -1,7 +1,7 @@
-import { unreachable } from '../../base/assert.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { Random } from '../../base/random.ts';
-import type { Reason } from '../../wire/jobs.ts';
+import { unreachable } from '../../../util/assert.ts';
+import type { NodeId } from '../../../util/ids.ts';
+import type { Random } from '../../../util/random.ts';
+import type { Reason } from '../../../protocol/jobs.ts';
 import { type Candidate, isDrained, type UnheardMember } from './candidate.ts';
 import { fitVersions } from './fitting-versions.ts';
 import type { Backlog } from './ranking.ts';
@@ -12,9 +12,9 @@ import {
   sparedTools,
   type ToolRules,
   whatKeepsHere,
-} from './placement-request.ts';
+} from '../../../commands/rules/placement-request.ts';
 import { missingToolReasons, platformReasons, requirementReasons } from './requirements.ts';
-import { drainedReason, isKnownReason, reasonOf } from './reason.ts';
+import { drainedReason, isKnownReason, reasonOf } from '../../../protocol/refusal-reasons.ts';
 
 export interface PlacementContext {
   readonly nodes: readonly Candidate[];

@@ -1,6 +1,6 @@
-import type { JobId, NodeId } from '../../base/ids.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import type { Load } from '../../wire/facts.ts';
+import type { JobId, NodeId } from '../../../util/ids.ts';
+import { RecentMap } from '../../../util/recent-map.ts';
+import type { Load } from '../../../protocol/facts.ts';
 import { freeSlots, hasRoomBesideSlots, type Candidate, type NodeView } from './candidate.ts';
 
 /** A node that refused is asked again once it reports a free slot at least this much later, or by `job.slot_free`. */
@@ -10,7 +10,7 @@ const LEND_AGAIN_MS = 500;
 const LENDS_KEPT_MAX = 1024;
 
 /** What nodes told in their replies, which is fresher than heartbeats. */
-export class NodeBook {
+export class NodeReplies {
   readonly #loads = new Map<NodeId, { readonly load: Load; readonly atMs: number }>();
   /** Nodes that will send `job.slot_free`, with the time of their refusal; the oldest first. */
   readonly #waitingAt = new Map<NodeId, number>();

@@ -1,11 +1,11 @@
-import type { ErrorCode } from '../../base/errors.ts';
-import type { JobId, LeaseId, NodeId } from '../../base/ids.ts';
-import type { Away } from '../../wire/job-record.ts';
-import type { Ended, JobMessageOf, Reason } from '../../wire/jobs.ts';
-import type { Command, CwdEvidence } from '../../wire/job-spec.ts';
-import type { JobMessage } from '../../wire/jobs.ts';
+import type { SyncInput, SyncKey, SyncPhase } from '../../../sync/rules/sync-events.ts';
+import type { ErrorCode } from '../../../util/errors.ts';
+import type { JobId, LeaseId, NodeId } from '../../../util/ids.ts';
+import type { Away } from '../../../protocol/job-record.ts';
+import type { Ended, JobMessage, JobMessageOf } from '../../../protocol/jobs.ts';
+import type { Command, CwdEvidence } from '../../../protocol/job-spec.ts';
 import type { Rejection } from './candidate.ts';
-import type { PlacementRequest } from './placement-request.ts';
+import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 
 export interface JobTerms {
   /** How often it may be placed again after an attempt whose outcome is unknown. */
@@ -51,9 +51,6 @@ export interface AttemptPlace {
   /** How long it took to send the project's files and to prepare dependencies; 0 if none were sent. */
   readonly syncMs: number;
 }
-
-/** `syncing`: a project's files are sent. `preparing`: their dependencies are installed at the executor. */
-export type SyncPhase = 'syncing' | 'preparing';
 
 export type OriginJobState =
   | { readonly kind: 'queued' }
@@ -157,21 +154,6 @@ export type OriginInput =
   | { readonly kind: 'start_not_written'; readonly job: JobId; readonly attempt: number; readonly reason: string }
   | SyncInput
   | { readonly kind: 'timer' };
-
-/** Names one transfer of files. An attempt that did not start keeps its number, but gets a new lease. */
-export interface SyncKey {
-  readonly job: JobId;
-  readonly attempt: number;
-  readonly lease: LeaseId;
-}
-
-/** Answers to a `sync` effect. An answer with another lease than the job's present one is outdated and ignored. */
-export type SyncInput =
-  /** The transfer goes on. Must come within SYNC_SILENCE_MS. `detail`: one line for people, without the node's name. */
-  | (SyncKey & { readonly kind: 'sync_progress'; readonly phase: SyncPhase; readonly detail: string })
-  | (SyncKey & { readonly kind: 'synced'; readonly cwd: string })
-  /** `final`: the node is not asked again for this job. A lost link is reported by `link_down` instead. */
-  | (SyncKey & { readonly kind: 'sync_failed'; readonly reason: Reason; readonly final: boolean });
 
 export type JobResult = {
   readonly attempts: number;

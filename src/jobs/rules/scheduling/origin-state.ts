@@ -1,10 +1,10 @@
-import type { ErrorCode } from '../../base/errors.ts';
-import type { JobId, NodeId } from '../../base/ids.ts';
-import type { Random } from '../../base/random.ts';
-import { ordinal } from '../../base/units.ts';
+import type { ErrorCode } from '../../../util/errors.ts';
+import type { JobId, NodeId } from '../../../util/ids.ts';
+import type { Random } from '../../../util/random.ts';
+import { ordinal } from '../../../util/units.ts';
 import type { Candidate, NodeView, Rejection, UnheardMember } from './candidate.ts';
 import { JobTable, type OriginJob } from './job-table.ts';
-import { NodeBook } from './node-book.ts';
+import { NodeReplies } from './node-replies.ts';
 import type {
   AttemptPlace,
   JobResult,
@@ -15,8 +15,8 @@ import type {
   ToldState,
   WatchedJob,
 } from './origin-job.ts';
-import type { JobHistory, ToolRules } from './placement-request.ts';
-import { DEFAULT_TIMINGS, SYNC_SILENCE_MS, type Timings } from '../timings.ts';
+import type { JobHistory, ToolRules } from '../../../commands/rules/placement-request.ts';
+import { DEFAULT_TIMINGS, SYNC_SILENCE_MS, type Timings } from '../../../protocol/timings.ts';
 
 export const START_SILENCE_MS = 30_000;
 const PLACES_TOLD_MAX = 256;
@@ -50,11 +50,11 @@ export interface WhyWaiting {
 const WHY_KEPT_MAX = 256;
 
 /** What the parts of the origin share: the jobs, what is known of nodes, and the effects of the step under way. */
-export class OriginLedger {
+export class OriginState {
   readonly options: OriginOptions;
   readonly timings: Timings;
   readonly table = new JobTable();
-  readonly book = new NodeBook();
+  readonly book = new NodeReplies();
   #effects: OriginEffect[] = [];
   readonly #told = new Map<JobId, string>();
   readonly #why = new Map<string, WhyWaiting>();

@@ -1,12 +1,12 @@
-import { assert, unreachable } from '../../base/assert.ts';
-import type { JobId, NodeId } from '../../base/ids.ts';
-import type { Away } from '../../wire/job-record.ts';
-import type { JobMessage } from '../../wire/jobs.ts';
-import { CHANGES_PATIENCE_MS, LINK_CLOSED_MS_MAX } from '../timings.ts';
+import { assert, unreachable } from '../../../util/assert.ts';
+import type { JobId, NodeId } from '../../../util/ids.ts';
+import type { Away } from '../../../protocol/job-record.ts';
+import type { JobMessage } from '../../../protocol/jobs.ts';
+import { CHANGES_PATIENCE_MS, LINK_CLOSED_MS_MAX } from '../../../protocol/timings.ts';
 import { AttemptWatch } from './attempt-watch.ts';
 import type { Candidate, UnheardMember } from './candidate.ts';
 import type { JobView, OriginEffect, OriginInput } from './origin-job.ts';
-import { OriginLedger, type OriginOptions } from './origin-ledger.ts';
+import { OriginState, type OriginOptions } from './origin-state.ts';
 import { type Prospect, ReachWatch } from './reach-watch.ts';
 import { SlotSearch, type Impossible } from './slot-search.ts';
 import { SyncWatch } from './sync-watch.ts';
@@ -25,14 +25,14 @@ import { SyncWatch } from './sync-watch.ts';
  *    `late` may follow.
  */
 export class Origin {
-  readonly #ledger: OriginLedger;
+  readonly #ledger: OriginState;
   readonly #search: SlotSearch;
   readonly #sync: SyncWatch;
   readonly #watch: AttemptWatch;
   readonly #reach: ReachWatch;
 
   constructor(options: OriginOptions) {
-    this.#ledger = new OriginLedger(options);
+    this.#ledger = new OriginState(options);
     this.#search = new SlotSearch(this.#ledger);
     this.#sync = new SyncWatch(this.#ledger, this.#search);
     this.#reach = new ReachWatch(this.#ledger, (job, silentMs) => this.#prospectOf(job, silentMs));

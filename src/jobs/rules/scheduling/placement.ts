@@ -1,18 +1,24 @@
-import { assert } from '../../base/assert.ts';
-import type { ErrorCode } from '../../base/errors.ts';
-import type { NodeId } from '../../base/ids.ts';
-import { formatDuration, MS_PER_SECOND } from '../../base/units.ts';
+import { assert } from '../../../util/assert.ts';
+import type { ErrorCode } from '../../../util/errors.ts';
+import type { NodeId } from '../../../util/ids.ts';
+import { formatDuration, MS_PER_SECOND } from '../../../util/units.ts';
 import { type Candidate, freeSlots, isDrained, type Rejection, type UnheardMember } from './candidate.ts';
-import { choose } from './choice.ts';
+import { choose } from './eligible-nodes.ts';
 import { fitVersions } from './fitting-versions.ts';
-import { judge, type Judged, type PlacementContext, reasonsOf } from './judge.ts';
-import { lookupNode } from './node-lookup.ts';
-import { NO_HISTORY, type PlacementRequest, sparedTools, isChosen, whatKeepsHere } from './placement-request.ts';
+import { judge, type Judged, type PlacementContext, reasonsOf } from './node-objections.ts';
+import { lookupNode } from '../../../mesh/rules/node-lookup.ts';
+import {
+  NO_HISTORY,
+  type PlacementRequest,
+  sparedTools,
+  isChosen,
+  whatKeepsHere,
+} from '../../../commands/rules/placement-request.ts';
 import { passedOver, type PassedOver, rank, type Scored } from './ranking.ts';
-import { reasonOf, textOf } from './reason.ts';
+import { reasonOf, textOf } from '../../../protocol/refusal-reasons.ts';
 import { toolDifferences } from './requirements.ts';
 import { type Expectation, expectationOf, type ScoreTerms } from './score.ts';
-import type { Reason } from '../../wire/jobs.ts';
+import type { Reason } from '../../../protocol/jobs.ts';
 
 export interface RankedCandidate {
   readonly id: NodeId;

@@ -1,7 +1,7 @@
-import { pick, type Random } from '../../base/random.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
+import { pick, type Random } from '../../../util/random.ts';
+import { MS_PER_SECOND } from '../../../util/units.ts';
 import { type Candidate, committedSlots } from './candidate.ts';
-import type { JobClass } from './placement-request.ts';
+import type { JobClass } from '../../../commands/rules/placement-request.ts';
 import { type Expectation, scoreOf, type ScoreTerms } from './score.ts';
 
 export interface Scored {

@@ -1,9 +1,9 @@
-import type { JobId, NodeId } from '../../base/ids.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
-import type { Away } from '../../wire/job-record.ts';
+import type { JobId, NodeId } from '../../../util/ids.ts';
+import { MS_PER_SECOND } from '../../../util/units.ts';
+import type { Away } from '../../../protocol/job-record.ts';
 import type { NodeView } from './candidate.ts';
 import type { WatchedJob } from './origin-job.ts';
-import type { OriginLedger } from './origin-ledger.ts';
+import type { OriginState } from './origin-state.ts';
 
 /** While a node has a job of this origin, its link is looked at this often, and probed if nothing came since. */
 export const LOOK_MS = 500;
@@ -44,13 +44,13 @@ interface Contact {
  * deadline that a client is told is the deadline that `AttemptWatch` keeps.
  */
 export class ReachWatch {
-  readonly #ledger: OriginLedger;
+  readonly #ledger: OriginState;
   readonly #prospectOf: ProspectOf;
   readonly #contacts = new Map<NodeId, Contact>();
   #told = new Map<JobId, WatchedJob & Prospect>();
   #lookAtMs = Number.POSITIVE_INFINITY;
 
-  constructor(ledger: OriginLedger, prospectOf: ProspectOf) {
+  constructor(ledger: OriginState, prospectOf: ProspectOf) {
     this.#ledger = ledger;
     this.#prospectOf = prospectOf;
   }

@@ -1,9 +1,9 @@
-import { formatSize } from '../../base/units.ts';
-import type { PlacementRequest, ToolRules } from './placement-request.ts';
-import { reasonOf } from './reason.ts';
-import type { Facts, Load } from '../../wire/facts.ts';
-import type { Requirements } from '../../wire/job-spec.ts';
-import type { Reason } from '../../wire/jobs.ts';
+import { formatSize } from '../../../util/units.ts';
+import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
+import { reasonOf } from '../../../protocol/refusal-reasons.ts';
+import type { Facts, Load } from '../../../protocol/facts.ts';
+import type { Requirements } from '../../../protocol/job-spec.ts';
+import type { Reason } from '../../../protocol/jobs.ts';
 
 /** What the job leaves open (`null`) is judged by `platformReasons`. Free memory is judged only if `load` is known. */
 export function requirementReasons(

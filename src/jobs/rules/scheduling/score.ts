@@ -1,7 +1,7 @@
-import type { NodeId } from '../../base/ids.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
+import type { NodeId } from '../../../util/ids.ts';
+import { MS_PER_SECOND } from '../../../util/units.ts';
 import { committedSlots, freeSlots, hasRoomBesideSlots, tightMemory, type Candidate } from './candidate.ts';
-import type { JobHistory } from './placement-request.ts';
+import type { JobHistory } from '../../../commands/rules/placement-request.ts';
 
 /** Estimated finish time of a job on a node, and its parts. Names that end in S are seconds. */
 export interface ScoreTerms {

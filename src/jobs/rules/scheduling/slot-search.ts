@@ -1,19 +1,19 @@
-import { assert } from '../../base/assert.ts';
-import { GROUP_MS_MAX } from '../../base/groups.ts';
-import type { JobId, NodeId } from '../../base/ids.ts';
-import { isBroughtBy } from '../../base/managed-tools.ts';
-import { RecentMap } from '../../base/recent-map.ts';
-import { formatSize } from '../../base/units.ts';
-import { shortOfMemory } from '../jobs/memory-room.ts';
+import { assert } from '../../../util/assert.ts';
+import { GROUP_MS_MAX } from '../../../protocol/groups.ts';
+import type { JobId, NodeId } from '../../../util/ids.ts';
+import { isBroughtBy } from '../../../util/managed-tools.ts';
+import { RecentMap } from '../../../util/recent-map.ts';
+import { formatSize } from '../../../util/units.ts';
+import { shortOfMemory } from '../executor/available-memory.ts';
 import { type Candidate, freeSlots, type Rejection } from './candidate.ts';
 import { type OriginJob, signed, termsOf, withRefusal } from './job-table.ts';
 import type { AttemptPlace, OriginJobState, Submission } from './origin-job.ts';
-import type { NodeBook } from './node-book.ts';
-import type { OriginLedger } from './origin-ledger.ts';
-import { isChosen } from './placement-request.ts';
+import type { NodeReplies } from './node-replies.ts';
+import type { OriginState } from './origin-state.ts';
+import { isChosen } from '../../../commands/rules/placement-request.ts';
 import { place, type Placement, type RankedCandidate } from './placement.ts';
-import { textOf } from './reason.ts';
-import { type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../wire/jobs.ts';
+import { textOf } from '../../../protocol/refusal-reasons.ts';
+import { type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs.ts';
 
 export const QUEUED_JOBS_MAX = 4096;
 const ORIGIN_JOBS_MAX = 8192;
@@ -40,12 +40,12 @@ type ReservingState = Extract<OriginJobState, { kind: 'reserving' }>;
  * O4 The queue's order holds among jobs that could take the same slot (`pump`).
  */
 export class SlotSearch {
-  readonly #ledger: OriginLedger;
+  readonly #ledger: OriginState;
   readonly #linkLostAtMs = new RecentMap<NodeId, number>(LOST_LINKS_MAX);
   #sequence = 0;
   #retryAtMs: number | null = null;
 
-  constructor(ledger: OriginLedger) {
+  constructor(ledger: OriginState) {
     this.#ledger = ledger;
   }
 
@@ -369,7 +369,7 @@ const outlastsRestart = (job: OriginJob): boolean => termsOf(job).isOfBatch === 
 const waitsForUndrainOf = (id: NodeId, placement: Placement): boolean =>
   placement.kind === 'impossible' && placement.rejected.some((node) => node.id === id && node.drained === true);
 
-function whyWaitingText(placement: Placement, book: NodeBook): string {
+function whyWaitingText(placement: Placement, book: NodeReplies): string {
   if (placement.kind === 'impossible') {
     const drained = placement.rejected.find((node) => node.drained);
     if (drained === undefined) return 'no node that could take it is in reach now';

@@ -1,11 +1,12 @@
-import { unreachable } from '../../base/assert.ts';
-import type { NodeId } from '../../base/ids.ts';
-import type { JobMessageOf, Reason } from '../../wire/jobs.ts';
+import { unreachable } from '../../../util/assert.ts';
+import type { NodeId } from '../../../util/ids.ts';
+import type { JobMessageOf, Reason } from '../../../protocol/jobs.ts';
 import { withRefusal, withSyncFailure, type OriginJob } from './job-table.ts';
-import type { OriginJobState, SyncInput } from './origin-job.ts';
-import { SYNC_SILENCE_MS } from '../timings.ts';
-import type { OriginLedger } from './origin-ledger.ts';
-import { isFinal, reasonOf } from './reason.ts';
+import type { OriginJobState } from './origin-job.ts';
+import type { SyncInput } from '../../../sync/rules/sync-events.ts';
+import { SYNC_SILENCE_MS } from '../../../protocol/timings.ts';
+import type { OriginState } from './origin-state.ts';
+import { isFinal, reasonOf } from '../../../protocol/refusal-reasons.ts';
 import type { SlotSearch } from './slot-search.ts';
 
 /** After so many failures to send a job's files to a node, the node is not asked again. Lost links don't count. */
@@ -24,10 +25,10 @@ interface Syncing {
  * O6 A transfer that is no longer needed is stopped (`sync_abort`), and its lease released if there is a link.
  */
 export class SyncWatch {
-  readonly #ledger: OriginLedger;
+  readonly #ledger: OriginState;
   readonly #search: SlotSearch;
 
-  constructor(ledger: OriginLedger, search: SlotSearch) {
+  constructor(ledger: OriginState, search: SlotSearch) {
     this.#ledger = ledger;
     this.#search = search;
   }

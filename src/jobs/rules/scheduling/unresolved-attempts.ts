@@ -1,4 +1,4 @@
-import { attemptName, type AttemptKey, type NodeId } from '../../base/ids.ts';
+import { attemptName, type AttemptKey, type NodeId } from '../../../util/ids.ts';
 import type { LooseAttempt } from './origin-job.ts';
 
 const LOOSE_ATTEMPTS_MAX = 4096;
@@ -10,7 +10,7 @@ export interface ResumedAttempt {
 }
 
 /** Attempts with an unknown end, the oldest first. Their nodes are asked when they are back. */
-export class LooseAttempts {
+export class UnresolvedAttempts {
   readonly #attempts = new Map<string, LooseAttempt>();
   /** Those that still run, as their nodes have said. */
   readonly #resumed = new Map<string, ResumedAttempt>();

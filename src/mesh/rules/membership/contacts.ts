@@ -1,7 +1,7 @@
-import type { NodeId } from '../../base/ids.ts';
-import type { Load } from '../../wire/facts.ts';
-import type { MemberMessageOf } from '../../wire/membership.ts';
-import { MEMBER_SILENCE_MS } from '../timings.ts';
+import type { NodeId } from '../../../util/ids.ts';
+import type { Load } from '../../../protocol/facts.ts';
+import type { MemberMessageOf } from '../../../protocol/membership.ts';
+import { MEMBER_SILENCE_MS } from '../../../protocol/timings.ts';
 
 /** What a peer sent over its own link. Kept after the link closes, so that its last load stays known. */
 export interface Contact {

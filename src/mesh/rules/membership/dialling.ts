@@ -1,7 +1,7 @@
-import { ADDRESSES_MAX, type MemberAddress } from '../../wire/membership.ts';
-import type { NodeId } from '../../base/ids.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
-import type { Random } from '../../base/random.ts';
+import { ADDRESSES_MAX, type DialAddress } from '../../../protocol/membership.ts';
+import type { NodeId } from '../../../util/ids.ts';
+import { MS_PER_SECOND } from '../../../util/units.ts';
+import type { Random } from '../../../util/random.ts';
 
 const DIAL_BACKOFF_MIN_MS = 250;
 const DIAL_BACKOFF_MAX_MS = 30 * MS_PER_SECOND;
@@ -9,11 +9,6 @@ const DIAL_BACKOFF_MAX_MS = 30 * MS_PER_SECOND;
 export const DIAL_STAGGER_MS = 250;
 export const DIAL_TARGETS_MAX = 2048;
 export const DIALS_UNDER_WAY_MAX = 32;
-
-export interface DialAddress extends MemberAddress {
-  /** `host` and `port` are those of ssh (0: as its settings say). Known to this node alone, by its user. */
-  readonly ssh?: true;
-}
 
 export interface Dial {
   readonly key: string;

@@ -1,16 +1,16 @@
-import { MS_PER_SECOND } from '../../base/units.ts';
-import { SUSPICION_MS, MEMBER_SILENCE_MS } from '../timings.ts';
-import type { NodeId } from '../../base/ids.ts';
+import { MS_PER_SECOND } from '../../../util/units.ts';
+import { SUSPICION_MS, MEMBER_SILENCE_MS } from '../../../protocol/timings.ts';
+import type { NodeId } from '../../../util/ids.ts';
 import {
   MEMBERS_MAX,
   TOMBSTONE_MS,
   type DigestEntry,
   type MemberState,
   type RecordItem,
-} from '../../wire/membership.ts';
+} from '../../../protocol/membership.ts';
 import type { Contacts } from './contacts.ts';
-import type { ChangeCause, Member, MembershipEffect } from './contract.ts';
-import { mergeClaim, type VersionedState } from './merge.ts';
+import type { ChangeCause, Member, MembershipEffect } from './membership-types.ts';
+import { mergeClaim, type VersionedState } from './merge-claims.ts';
 import { ageForWire, digestEntry, isNewer, type SignedRecord } from './record.ts';
 
 /** Minimum time between two heartbeats, even if the load changes a lot. Only `drain` and `undrain` send one at once. */

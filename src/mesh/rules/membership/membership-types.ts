@@ -1,7 +1,7 @@
-import type { MeshId, NodeId } from '../../base/ids.ts';
-import type { Random } from '../../base/random.ts';
-import type { Facts, Load } from '../../wire/facts.ts';
-import type { MemberAddress, MemberMessage, MemberState } from '../../wire/membership.ts';
+import type { MeshId, NodeId } from '../../../util/ids.ts';
+import type { Random } from '../../../util/random.ts';
+import type { Facts, Load } from '../../../protocol/facts.ts';
+import type { MemberAddress, MemberMessage, MemberState } from '../../../protocol/membership.ts';
 
 export interface MembershipOptions {
   readonly self: NodeId;

@@ -1,16 +1,22 @@
-import type { NodeId } from '../../base/ids.ts';
-import type { RecordItem, DigestEntry, MemberMessage, MemberMessageOf, MemberState } from '../../wire/membership.ts';
-import type { MembershipEffect, Member, MembershipInput, MembershipOptions } from './contract.ts';
+import type { NodeId } from '../../../util/ids.ts';
+import type {
+  RecordItem,
+  DigestEntry,
+  MemberMessage,
+  MemberMessageOf,
+  MemberState,
+} from '../../../protocol/membership.ts';
+import type { MembershipEffect, Member, MembershipInput, MembershipOptions } from './membership-types.ts';
 import { recordBytes, recordFits, digestEntry, isNewer, pageRecords, type SignedRecord } from './record.ts';
-import { LOAD_FIELDS, LOAD_NAMES } from '../../wire/load-fields.ts';
-import { unreachable } from '../../base/assert.ts';
-import { pick } from '../../base/random.ts';
-import { MS_PER_SECOND } from '../../base/units.ts';
-import type { Load } from '../../wire/facts.ts';
+import { LOAD_FIELDS, LOAD_NAMES } from '../../../protocol/load-fields.ts';
+import { unreachable } from '../../../util/assert.ts';
+import { pick } from '../../../util/random.ts';
+import { MS_PER_SECOND } from '../../../util/units.ts';
+import type { Load } from '../../../protocol/facts.ts';
 import { Contacts } from './contacts.ts';
 import { MemberTable, CATCH_UP_MS, FREEZE_LATE_MS, HEARTBEAT_MIN_MS, WAKE_SYNC_MS_MAX } from './member-table.ts';
 import { SelfRecord } from './self-record.ts';
-import { HEARTBEAT_MS } from '../timings.ts';
+import { HEARTBEAT_MS } from '../../../protocol/timings.ts';
 
 /** Time between two exchanges of digests with a random linked peer, ± 10 %. */
 const SYNC_MS = 10 * MS_PER_SECOND;

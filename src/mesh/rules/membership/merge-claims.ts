@@ -1,4 +1,4 @@
-import type { MemberState } from '../../wire/membership.ts';
+import type { MemberState } from '../../../protocol/membership.ts';
 
 /**
  * Rules for merging another node's claim about a member into our view of it. They follow SWIM (Das et al. 2002, §4.2),

@@ -1,10 +1,10 @@
-import type { DigestEntry, MemberRecord, MemberState, RecordItem } from '../../wire/membership.ts';
+import type { DigestEntry, MemberRecord, MemberState, RecordItem } from '../../../protocol/membership.ts';
 import {
   MEMBER_MESSAGE_BYTES_MAX,
   RECORD_BYTES_MAX,
   RECORDS_PER_MESSAGE_MAX,
   TOMBSTONE_MS,
-} from '../../wire/membership.ts';
+} from '../../../protocol/membership.ts';
 
 export interface SignedRecord {
   readonly record: MemberRecord;

@@ -1,8 +1,13 @@
-import { MeshError } from '../../base/errors.ts';
-import type { MeshId, NodeId } from '../../base/ids.ts';
-import type { Facts } from '../../wire/facts.ts';
-import { INCARNATION_MAX, RECORD_BYTES_MAX, type MemberAddress, type MemberRecord } from '../../wire/membership.ts';
-import type { MembershipEffect } from './contract.ts';
+import { MeshError } from '../../../util/errors.ts';
+import type { MeshId, NodeId } from '../../../util/ids.ts';
+import type { Facts } from '../../../protocol/facts.ts';
+import {
+  INCARNATION_MAX,
+  RECORD_BYTES_MAX,
+  type MemberAddress,
+  type MemberRecord,
+} from '../../../protocol/membership.ts';
+import type { MembershipEffect } from './membership-types.ts';
 import { recordBytes, recordFits, type SignedRecord } from './record.ts';
 
 /**

@@ -1,7 +1,7 @@
-import type { NodeId, MeshId } from '../../base/ids.ts';
-import type { Grant, StatementHash, Revoke, Statement } from '../../wire/trust.ts';
+import type { NodeId, MeshId } from '../../../util/ids.ts';
+import type { Grant, StatementHash, Revoke, Statement } from '../../../protocol/trust.ts';
 
-/** A statement whose signature and hash were checked. `src/core` reasons about no others. */
+/** A statement whose signature and hash were checked. The rules of trust reason about no others. */
 export interface VerifiedStatement<S extends Statement = Statement> {
   readonly statement: S;
   readonly hash: StatementHash;

@@ -1,7 +1,7 @@
-import type { InviteId, NodeId } from '../../base/ids.ts';
-import { err, ok, type Result } from '../../base/result.ts';
-import { formatDuration } from '../../base/units.ts';
-import type { Grant, Role } from '../../wire/trust.ts';
+import type { InviteId, NodeId } from '../../../util/ids.ts';
+import { err, ok, type Result } from '../../../util/result.ts';
+import { formatDuration } from '../../../util/units.ts';
+import type { Grant, Role } from '../../../protocol/trust.ts';
 
 export const INVITE_TTL_MS_DEFAULT = 10 * 60_000;
 const INVITE_TTL_MS_MIN = 1000;
@@ -59,7 +59,7 @@ interface Invite {
  *
  * A wrong proof gets the same answer as an unknown id, so nobody can find out which ids exist.
  */
-export class InviteBook {
+export class InviteTable {
   readonly #invites = new Map<InviteId, Invite>();
 
   create(

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../base/ids.ts';
-import type { Statement, UnsignedGrant } from '../../wire/trust.ts';
+import type { NodeId } from '../../../util/ids.ts';
+import type { Statement, UnsignedGrant } from '../../../protocol/trust.ts';
 import type { VerifiedStatement } from './authority.ts';
 import type { TrustSet } from './trust-set.ts';
 

@@ -1,5 +1,5 @@
-import type { MeshId, NodeId } from '../../base/ids.ts';
-import type { Statement, StatementHash } from '../../wire/trust.ts';
+import type { MeshId, NodeId } from '../../../util/ids.ts';
+import type { Statement, StatementHash } from '../../../protocol/trust.ts';
 import { judgeStatements, type Rulings, type VerifiedStatement, relevantStatements } from './authority.ts';
 import { EXPIRY_TOLERANCE_MS } from './trust-set.ts';
 

@@ -1,6 +1,6 @@
-import { unreachable } from '../../base/assert.ts';
-import type { MeshId, NodeId } from '../../base/ids.ts';
-import { KIB } from '../../base/units.ts';
+import { unreachable } from '../../../util/assert.ts';
+import type { MeshId, NodeId } from '../../../util/ids.ts';
+import { KIB } from '../../../util/units.ts';
 import type {
   Statement,
   StatementHash,
@@ -8,7 +8,7 @@ import type {
   TrustMessage,
   TrustStatements,
   UnsignedGrant,
-} from '../../wire/trust.ts';
+} from '../../../protocol/trust.ts';
 import { type VerifiedStatement, chainsOf } from './authority.ts';
 import { renewalsDue } from './renewal.ts';
 import { StatementStore } from './statement-store.ts';

@@ -1,5 +1,5 @@
-import type { MeshId, NodeId } from '../../base/ids.ts';
-import type { Grant, Role, StatementHash } from '../../wire/trust.ts';
+import type { MeshId, NodeId } from '../../../util/ids.ts';
+import type { Grant, Role, StatementHash } from '../../../protocol/trust.ts';
 import { namedNodes, judgeStatements, type Rulings, type VerifiedStatement } from './authority.ts';
 
 /** How long a grant still counts after its end, because the signer's clock and ours may differ. */

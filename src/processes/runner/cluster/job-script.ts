@@ -1,8 +1,8 @@
-import { droppedByShell, shellStart } from '../../base/shell-start.ts';
-import { filled, quoted } from '../../base/shell-text.ts';
-import { cookieOf } from '../../adapters/process/tree.ts';
-import { IGNORE_SIGNALS } from '../../adapters/process/view-scripts.ts';
-import type { RunnerRun } from '../../wire/runner.ts';
+import { droppedByShell, shellStart } from '../../../util/shell-start.ts';
+import { filled, quoted } from '../../../util/shell-text.ts';
+import { cookieOf } from '../../process-tree.ts';
+import { IGNORE_SIGNALS } from '../../views/view-scripts.ts';
+import type { RunnerRun } from '../../../protocol/runner.ts';
 import BEGIN from './begin.sh' with { type: 'text' };
 
 /** The folder that a command makes before it begins. Making it succeeds once, on whatever machine. */

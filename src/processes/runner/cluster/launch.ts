@@ -1,14 +1,14 @@
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { Exit } from '../../adapters/process/spawn.ts';
-import { messageOf, systemCodeOf } from '../../base/errors.ts';
-import { LAUNCH_FILES } from '../../base/launch-files.ts';
-import type { Logger } from '../../base/log.ts';
-import { whenThere } from '../../host/if-there.ts';
-import { pause } from '../../host/pause.ts';
-import { userFiles } from '../../host/user-files.ts';
-import type { StopSignal } from '../../wire/jobs.ts';
-import type { RunnerRun } from '../../wire/runner.ts';
+import type { Exit } from '../../spawn.ts';
+import { messageOf, systemCodeOf } from '../../../util/errors.ts';
+import { LAUNCH_FILES } from '../../../protocol/launch-files.ts';
+import type { Logger } from '../../../util/log.ts';
+import { whenThere } from '../../../platform/if-there.ts';
+import { pause } from '../../../platform/pause.ts';
+import { userFiles } from '../../../platform/user-files.ts';
+import type { StopSignal } from '../../../protocol/jobs.ts';
+import type { RunnerRun } from '../../../protocol/runner.ts';
 import { BEGUN, jobScript, SIGNAL_PREFIX } from './job-script.ts';
 import { type LaunchedEnd, launchedEnd } from './launched-end.ts';
 

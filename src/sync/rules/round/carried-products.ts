@@ -1,9 +1,9 @@
-import type { LeftThere } from '../../../wire/changes.ts';
-import type { Entries, Entry, OutReason } from '../../../wire/entry.ts';
-import { foldedPath, isWithin } from '../../../wire/tree-path.ts';
+import type { LeftThere } from '../../../protocol/changes.ts';
+import type { Entries, Entry, OutReason } from '../../../protocol/file-entry.ts';
+import { foldedPath, isWithin } from '../../../protocol/tree-path.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
-import { type HeldRecords, heldRecords } from './records.ts';
-import { OLDEST_US } from './times.ts';
+import { type HeldRecords, heldRecords } from './tool-records.ts';
+import { OLDEST_US } from './file-times.ts';
 import {
   foldersAbove,
   isLog,
@@ -14,7 +14,7 @@ import {
   type SideName,
   sizeOf,
   type States,
-} from './states.ts';
+} from './path-states.ts';
 
 /** Decides which paths a round may exchange. What is out on one side is out on both, and its agreed state rests. */
 

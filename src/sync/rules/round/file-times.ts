@@ -1,5 +1,5 @@
-import type { Entries } from '../../../wire/entry.ts';
-import { folderOf, nameOf } from '../../../wire/tree-path.ts';
+import type { Entries } from '../../../protocol/file-entry.ts';
+import { folderOf, nameOf } from '../../../protocol/tree-path.ts';
 import {
   type At,
   fileOf,
@@ -11,7 +11,7 @@ import {
   type SideName,
   type States,
   timeOf,
-} from './states.ts';
+} from './path-states.ts';
 
 /**
  * Files keep their times, but build tools take a product for up to date if it is newer than its sources. So a source

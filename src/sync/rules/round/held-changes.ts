@@ -1,7 +1,7 @@
-import type { Entries } from '../../../wire/entry.ts';
-import { foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../wire/tree-path.ts';
+import type { Entries } from '../../../protocol/file-entry.ts';
+import { foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../protocol/tree-path.ts';
 import { meansTheSame } from '../own-path.ts';
-import { fromDotName, judgeSteering } from '../steering-files.ts';
+import { fromDotName, judgeSteering } from '../tool-config-files.ts';
 import {
   type At,
   foldersAbove,
@@ -12,7 +12,7 @@ import {
   pathsWhere,
   type States,
   type Units,
-} from './states.ts';
+} from './path-states.ts';
 
 /**
  * Decides which changes there do not come home by themselves. They wait on the shelf, and the tree is made like here.

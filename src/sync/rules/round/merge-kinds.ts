@@ -1,5 +1,5 @@
-import { MIB } from '../../../base/units.ts';
-import { fileOf, roleOf, type States } from './states.ts';
+import { MIB } from '../../../util/units.ts';
+import { fileOf, roleOf, type States } from './path-states.ts';
 
 /** Which files may be merged, and the merge of texts to which both sides appended. */
 

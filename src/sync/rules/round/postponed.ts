@@ -1,6 +1,15 @@
-import { isWithin } from '../../../wire/tree-path.ts';
+import { isWithin } from '../../../protocol/tree-path.ts';
 import type { Reconciled } from './reconcile.ts';
-import { foldersAbove, isLog, isSame, roleOf, type SideName, type States, type Units, withUnits } from './states.ts';
+import {
+  foldersAbove,
+  isLog,
+  isSame,
+  roleOf,
+  type SideName,
+  type States,
+  type Units,
+  withUnits,
+} from './path-states.ts';
 
 /** Decides which paths of a plan a round leaves alone. Their agreed state stays, so a later round comes to them. */
 

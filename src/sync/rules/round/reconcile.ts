@@ -1,5 +1,5 @@
-import type { FileEntry } from '../../../wire/entry.ts';
-import { folderOf } from '../../../wire/tree-path.ts';
+import type { FileEntry } from '../../../protocol/file-entry.ts';
+import { folderOf } from '../../../protocol/tree-path.ts';
 import { isBuildState } from '../machine-code.ts';
 import {
   type At,
@@ -16,7 +16,7 @@ import {
   timeOf,
   type Unit,
   type Units,
-} from './states.ts';
+} from './path-states.ts';
 
 /**
  * Decides what both sides have after a round. `scopeOf` has said before which paths take part. Afterwards

@@ -1,6 +1,6 @@
-import type { Entries, Entry } from '../../../wire/entry.ts';
-import { foldedPath, folderOf, isWithin, nameOf } from '../../../wire/tree-path.ts';
-import { type At, fileOf, foldersAbove, isSame, pathsWhere, type SideName, type States } from './states.ts';
+import type { Entries, Entry } from '../../../protocol/file-entry.ts';
+import { foldedPath, folderOf, isWithin, nameOf } from '../../../protocol/tree-path.ts';
+import { type At, fileOf, foldersAbove, isSame, pathsWhere, type SideName, type States } from './path-states.ts';
 
 /**
  * Finds renames. No look sees one happen, but a rename keeps the sizes and times of files, while a copy or a checkout

@@ -1,4 +1,4 @@
-import { folderOf } from '../../../wire/tree-path.ts';
+import { folderOf } from '../../../protocol/tree-path.ts';
 import { isAboutProducts, isToolCache, recordFoldersIn, recordOf } from '../tool-caches.ts';
 import {
   type At,
@@ -11,7 +11,7 @@ import {
   seemsTheSame,
   type SideName,
   type States,
-} from './states.ts';
+} from './path-states.ts';
 
 /**
  * A tool's record (`recordOf`) travels with its products. Where it can't, it is dropped on the side on which it would

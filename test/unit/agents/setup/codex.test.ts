@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { codexClient } from '../../../../../src/front/agents/setup/codex.ts';
-import { temporaryFolders, writeTree } from '../../../../fixtures/temporary-folder.ts';
+import { codexClient } from '../../../../src/agents/setup/codex.ts';
+import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 

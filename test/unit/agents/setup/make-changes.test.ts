@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { makeChanges } from '../../../../../src/front/agents/setup/setup.ts';
+import { makeChanges } from '../../../../src/agents/setup/setup.ts';
 
 const fail = (why: string) => (): never => {
   throw new Error(why);

@@ -11,11 +11,11 @@ import {
 import { join } from 'node:path';
 import { parse } from 'jsonc-parser';
 import { describe, expect, it } from 'vitest';
-import { hookEntry, othersIn } from '../../../../../src/front/agents/setup/hooks-json.ts';
-import { whyIgnored } from '../../../../../src/front/agents/setup/json-text.ts';
-import { serverEntry } from '../../../../../src/front/agents/setup/server-table.ts';
-import { type Entry, fileChange } from '../../../../../src/front/agents/setup/settings-file.ts';
-import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+import { hookEntry, othersIn } from '../../../../src/agents/setup/hooks-json.ts';
+import { whyIgnored } from '../../../../src/agents/setup/json-text.ts';
+import { serverEntry } from '../../../../src/agents/setup/server-table.ts';
+import { type Entry, fileChange } from '../../../../src/agents/setup/settings-file.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 const HOOK = hookEntry({ matcher: '^Bash$', command: 'ours' }, (command) => command.startsWith('our'));

@@ -2,8 +2,8 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { withoutKey } from '../../../../../src/front/cli/add/link-key.ts';
-import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+import { withoutKey } from '../../../../src/cli/add/link-key.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 const KEY = 'ssh-ed25519 AAAA/b+c meshwork';

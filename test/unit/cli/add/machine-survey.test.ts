@@ -2,22 +2,22 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { lookCommand, readLook } from '../../../../../src/front/cli/add/machine-look.ts';
-import { buildOf } from '../../../../../src/front/cli/add/own-package.ts';
-import { quote } from '../../../../../src/front/cli/argument-bytes.ts';
-import { temporaryFolders, writeTree } from '../../../../fixtures/temporary-folder.ts';
+import { surveyCommand, readSurvey } from '../../../../src/cli/add/machine-survey.ts';
+import { buildOf } from '../../../../src/cli/add/own-package.ts';
+import { quote } from '../../../../src/cli/argument-bytes.ts';
+import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 
 const look = (home: string, shell = '/bin/sh'): string =>
-  spawnSync('sh', ['-c', lookCommand(quote)], {
+  spawnSync('sh', ['-c', surveyCommand(quote)], {
     env: { HOME: home, SHELL: shell, PATH: process.env['PATH'] ?? '' },
   }).stdout.toString();
 
 describe('the look at a machine', () => {
   it('finds its system, Node.js, room, and that no node is there', () => {
     const home = realpathSync(folder());
-    expect(readLook(look(home), 'box')).toMatchObject({
+    expect(readSurvey(look(home), 'box')).toMatchObject({
       platform: process.platform,
       arch: process.arch,
       home,
@@ -47,7 +47,7 @@ describe('the look at a machine', () => {
       'echo Welcome; export MESHWORK_HOME="$HOME/a node\'s" PATH="$HOME/.local/bin:$PATH"\n',
     );
     writeTree(join(home, '.local/lib/meshwork'), { 'package.json': '{"version":"0.3.1"}', 'dist/cli.js': 'x' });
-    expect(readLook(look(home), 'box')).toMatchObject({
+    expect(readSurvey(look(home), 'box')).toMatchObject({
       hasHome: true,
       installed: buildOf(join(home, '.local/lib/meshwork/dist/cli.js')),
       meshId: 'abc234',
@@ -76,7 +76,7 @@ describe('a machine that can be no node', () => {
     [{ home: '' }, /gave no answer/],
   ])('%j', (other, says) => {
     const output = Object.entries({ ...SAID, ...other }).map(([name, value]) => `meshwork:${name}=${value}\n`);
-    expect(() => readLook(output.join(''), 'box')).toThrow(says);
-    expect(() => readLook(output.join(''), 'box')).toThrow(/nothing was changed there/);
+    expect(() => readSurvey(output.join(''), 'box')).toThrow(says);
+    expect(() => readSurvey(output.join(''), 'box')).toThrow(/nothing was changed there/);
   });
 });

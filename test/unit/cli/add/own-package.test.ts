@@ -2,8 +2,8 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { addTerminals, copyPackage } from '../../../../../src/front/cli/add/own-package.ts';
-import { filesBelow, temporaryFolders, writeTree } from '../../../../fixtures/temporary-folder.ts';
+import { addTerminals, copyPackage } from '../../../../src/cli/add/own-package.ts';
+import { filesBelow, temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 const needs = (...names: readonly string[]): string =>

@@ -1,7 +1,7 @@
 import { Command } from 'commander';
 import { expect, it } from 'vitest';
-import { manualPage } from '../../../../../src/front/cli/shell/manual-page.ts';
-import { example } from '../../../../../src/front/cli/wiring.ts';
+import { manualPage } from '../../../../src/cli/help/manual-page.ts';
+import { example } from '../../../../src/cli/command-context.ts';
 
 it('shows the texts of --help, and none of them can give roff an order', () => {
   const program = new Command('meshwork').description('run it').option('--home <dir>', '.meshwork or a\\b');

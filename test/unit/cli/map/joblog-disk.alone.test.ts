@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs';
 import type * as fsModule from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { Joblog, type JoblogEntry } from '../../../../../src/front/cli/map/joblog.ts';
-import { runObject } from '../../../../fixtures/fake-batch-api.ts';
-import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+import { Joblog, type JoblogEntry } from '../../../../src/cli/map/joblog.ts';
+import { runObject } from '../../../fixtures/fake-batch-api.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const disk = vi.hoisted(() => ({ isFull: false }));
 

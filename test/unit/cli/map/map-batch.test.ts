@@ -2,17 +2,17 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { MeshError } from '../../../../../src/base/errors.ts';
-import { parseHalt } from '../../../../../src/front/batch/halt.ts';
-import { jobSpecOf } from '../../../../../src/front/cli/job-options.ts';
-import { CommandTemplate } from '../../../../../src/front/cli/map/command-template.ts';
-import { Joblog } from '../../../../../src/front/cli/map/joblog.ts';
-import { MapBatch, type MapPlan } from '../../../../../src/front/cli/map/map-batch.ts';
-import { Spool } from '../../../../../src/front/cli/map/spool.ts';
-import { ProgressBar } from '../../../../../src/front/cli/progress-bar.ts';
-import { FakeBatchApi, type FakeJob } from '../../../../fixtures/fake-batch-api.ts';
-import { until } from '../../../../fixtures/nodes.ts';
-import { sized } from '../../../../fixtures/soak.ts';
+import { MeshError } from '../../../../src/util/errors.ts';
+import { parseHalt } from '../../../../src/client/batch/halt.ts';
+import { jobSpecOf } from '../../../../src/cli/job-options.ts';
+import { CommandTemplate } from '../../../../src/cli/map/command-template.ts';
+import { Joblog } from '../../../../src/cli/map/joblog.ts';
+import { MapBatch, type MapPlan } from '../../../../src/cli/map/map-batch.ts';
+import { Spool } from '../../../../src/cli/map/spool.ts';
+import { ProgressBar } from '../../../../src/cli/progress-bar.ts';
+import { FakeBatchApi, type FakeJob } from '../../../fixtures/fake-batch-api.ts';
+import { until } from '../../../fixtures/nodes.ts';
+import { sized } from '../../../fixtures/soak.ts';
 
 const KIB = 1024;
 let api: FakeBatchApi;

@@ -1,13 +1,13 @@
 import { PassThrough } from 'node:stream';
 import { describe, expect, test } from 'vitest';
-import { joblogEnd, joblogLine, parseJoblog } from '../../../../../src/front/cli/map/joblog.ts';
-import { ARGUMENT_BYTES_MAX, argumentsIn, commandText } from '../../../../../src/front/cli/map/map-arguments.ts';
-import { progressLine } from '../../../../../src/front/cli/progress-bar.ts';
-import { HeldOutput, Spool } from '../../../../../src/front/cli/map/spool.ts';
-import { wholeCharsBytes } from '../../../../../src/front/cli/logs-command.ts';
-import { MeshError } from '../../../../../src/base/errors.ts';
-import { refusalReport } from '../../../../../src/node/api/refusal.ts';
-import { runObject } from '../../../../fixtures/fake-batch-api.ts';
+import { joblogEnd, joblogLine, parseJoblog } from '../../../../src/cli/map/joblog.ts';
+import { ARGUMENT_BYTES_MAX, argumentsIn, commandText } from '../../../../src/cli/map/map-arguments.ts';
+import { progressLine } from '../../../../src/cli/progress-bar.ts';
+import { HeldOutput, Spool } from '../../../../src/cli/map/spool.ts';
+import { wholeCharsBytes } from '../../../../src/cli/logs-command.ts';
+import { MeshError } from '../../../../src/util/errors.ts';
+import { refusalReport } from '../../../../src/client/refusal.ts';
+import { runObject } from '../../../fixtures/fake-batch-api.ts';
 
 const KIB = 1024;
 

@@ -2,9 +2,9 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { CommandTemplate } from '../../../../../src/front/cli/map/command-template.ts';
-import { HOSTILE_ARGUMENTS, PLACES, PLACES_OF_BASH } from '../../../../fixtures/shell-places.ts';
-import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+import { CommandTemplate } from '../../../../src/cli/map/command-template.ts';
+import { HOSTILE_ARGUMENTS, PLACES, PLACES_OF_BASH } from '../../../fixtures/shell-places.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
 const itemOf = (arg: string) => ({ arg, seq: 7, slot: 3 });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { doctorView } from '../../../../../src/front/cli/mesh/doctor-command.ts';
-import type { Check } from '../../../../../src/node/api/types.ts';
+import { doctorView } from '../../../../src/cli/mesh/doctor-command.ts';
+import type { Check } from '../../../../src/client/types.ts';
 
 const CHECKS: readonly Check[] = [
   { name: 'git', node: 'desk', ok: true, found: 'git version 2.39.5', remedy: null },

@@ -5,8 +5,8 @@ import {
   flagWords,
   type UpOptions,
   withFlags,
-} from '../../../../../src/front/cli/mesh/up-flags.ts';
-import type { SettingsReport } from '../../../../../src/node/api/types.ts';
+} from '../../../../src/cli/mesh/up-flags.ts';
+import type { SettingsReport } from '../../../../src/client/types.ts';
 
 const HAS: SettingsReport = {
   name: 'desk',

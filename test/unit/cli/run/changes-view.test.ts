@@ -7,12 +7,12 @@ import {
   leftLines,
   NOTHING_SEEN,
   returnedLine,
-} from '../../../../../src/front/cli/run/changes-view.ts';
-import { WaitLine, waitText } from '../../../../../src/front/cli/progress-bar.ts';
-import { secretsView, workspacesView } from '../../../../../src/front/cli/project-commands.ts';
-import { applyView } from '../../../../../src/front/cli/shelf-view.ts';
-import type { Changes } from '../../../../../src/node/api/types.ts';
-import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+} from '../../../../src/cli/run/changes-view.ts';
+import { WaitLine, waitText } from '../../../../src/cli/progress-bar.ts';
+import { secretsView, workspacesView } from '../../../../src/cli/project-commands.ts';
+import { applyView } from '../../../../src/cli/shelf-view.ts';
+import type { Changes } from '../../../../src/client/types.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const HOSTILE = 'x\u001B[2J\u202E\ny';
 // oxlint-disable-next-line no-control-regex -- they are what must not be there

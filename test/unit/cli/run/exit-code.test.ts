@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { exitCodeOf, mapExitCode, signalExitCode } from '../../../../../src/front/cli/run/exit-code.ts';
-import type { RunObject } from '../../../../../src/node/api/types.ts';
+import { exitCodeOf, mapExitCode, signalExitCode } from '../../../../src/cli/run/exit-code.ts';
+import type { RunObject } from '../../../../src/client/types.ts';
 
 test.each([
   ['exited', 0, null, 0],

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { messageFor, ringing } from '../../../../../src/front/cli/run/notify.ts';
-import type { ApiClient } from '../../../../../src/node/api/client.ts';
+import { messageFor, ringing } from '../../../../src/cli/run/notify.ts';
+import type { ApiClient } from '../../../../src/client/api-client.ts';
 
 interface Ended {
   readonly afterMs: number;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { traceView } from '../../../../../src/front/cli/run/trace-view.ts';
-import { runObjectOf } from '../../../../../src/node/api/run-object.ts';
-import { ended, jobRecord } from '../../../../fixtures/job-record.ts';
+import { traceView } from '../../../../src/cli/run/trace-view.ts';
+import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
+import { ended, jobRecord } from '../../../fixtures/job-record.ts';
 
 const changes = { returned: ['a', 'b'], deleted: ['c'], conflicts: [], held_back: [], left_there: [] };
 const result = runObjectOf(jobRecord({ ...ended, executed_on: 'laptop', changes }));

@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { Batch } from '../../../../src/front/batch/batch.ts';
-import type { Halt } from '../../../../src/front/batch/halt.ts';
-import type { RunReport } from '../../../../src/node/api/refusal.ts';
-import type { JobSpec } from '../../../../src/node/api/types.ts';
+import { Batch } from '../../../../src/client/batch/batch.ts';
+import type { Halt } from '../../../../src/client/batch/halt.ts';
+import type { RunReport } from '../../../../src/client/refusal.ts';
+import type { JobSpec } from '../../../../src/client/types.ts';
 import { FakeBatchApi, type FakeJob, runObject } from '../../../fixtures/fake-batch-api.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
 

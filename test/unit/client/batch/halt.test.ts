@@ -1,8 +1,8 @@
 import { describe, expect, it, test } from 'vitest';
-import { MeshError } from '../../../../src/base/errors.ts';
-import { haltReached, keepHalt, parseHalt } from '../../../../src/front/batch/halt.ts';
-import type { JobRecord } from '../../../../src/node/api/types.ts';
-import { FakeDaemon, FINISHED, recordOf } from '../mcp/fake-daemon.ts';
+import { MeshError } from '../../../../src/util/errors.ts';
+import { haltReached, keepHalt, parseHalt } from '../../../../src/client/batch/halt.ts';
+import type { JobRecord } from '../../../../src/client/types.ts';
+import { FakeDaemon, FINISHED, recordOf } from '../../mcp/fake-daemon.ts';
 
 describe('--halt', () => {
   test.each([

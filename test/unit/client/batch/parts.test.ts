@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { Durations, type WorkLeft } from '../../../../src/front/batch/durations.ts';
-import type { BatchApi } from '../../../../src/front/batch/job.ts';
-import { estimates, Lineup } from '../../../../src/front/batch/lineup.ts';
+import { Durations, type WorkLeft } from '../../../../src/client/batch/durations.ts';
+import type { BatchApi } from '../../../../src/client/batch/batch-job.ts';
+import { estimates, WaitingItems } from '../../../../src/client/batch/waiting-items.ts';
 
 describe('the line-up', () => {
-  const of = (...seconds: (number | null)[]): Lineup<string> => {
-    const lineup = new Lineup<string>();
+  const of = (...seconds: (number | null)[]): WaitingItems<string> => {
+    const lineup = new WaitingItems<string>();
     for (const [index, estimateS] of seconds.entries()) lineup.add({ seq: index + 1, item: '', estimateS });
     return lineup;
   };

@@ -1,23 +1,23 @@
 import { describe, expect, test } from 'vitest';
-import type { JobId } from '../../../../src/base/ids.ts';
-import { exportedFunctions, withoutJobServer } from '../../../../src/base/submitter-env.ts';
-import { withDefinitions } from '../../../../src/core/environment/functions.ts';
-import { FileLook } from '../../../../src/node/runtime/file-look.ts';
-import { IdentityFiles } from '../../../../src/node/runtime/git-identity.ts';
+import type { JobId } from '../../../../src/util/ids.ts';
+import { exportedFunctions, withoutJobServer } from '../../../../src/protocol/inherited-variables.ts';
+import { withDefinitions } from '../../../../src/commands/rules/environment/shell-functions.ts';
+import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';
+import { IdentityFiles } from '../../../../src/commands/environment/git-identity.ts';
 import {
   applyContext,
   checkContext,
   type ContextTarget,
   withoutContext,
-} from '../../../../src/node/runtime/job-context.ts';
-import { zoneOf } from '../../../../src/node/runtime/time-zone.ts';
+} from '../../../../src/commands/environment/job-context.ts';
+import { zoneOf } from '../../../../src/commands/environment/time-zone.ts';
 
 const OPEN: ContextTarget['exec'] = { mode: 'shell', deny: [], env_allow: ['*'] };
 const at = (line: string, exec: Partial<ContextTarget['exec']> = {}, env = {}) => ({
   command: { kind: 'line', line } as const,
   exec: { ...OPEN, ...exec },
   env,
-  look: new FileLook(),
+  look: new SmallFileReader(),
   job: 'unused' as JobId,
   identities: new IdentityFiles('/nowhere', false),
 });
@@ -58,7 +58,7 @@ test.each([
   ['JST-9', undefined],
   ['', undefined],
 ])('the zone of TZ=%s', async (tz, zone) => {
-  expect(await zoneOf(tz, new FileLook())).toEqual(zone);
+  expect(await zoneOf(tz, new SmallFileReader())).toEqual(zone);
 });
 
 test("the caller's zone wins over the one that the node's login sets", async () => {

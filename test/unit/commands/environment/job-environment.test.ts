@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { JobId } from '../../../../src/base/ids.ts';
-import { environmentHere, jobEnvironment } from '../../../../src/node/runtime/job-environment.ts';
+import type { JobId } from '../../../../src/util/ids.ts';
+import { environmentHere, jobEnvironment } from '../../../../src/commands/environment/job-environment.ts';
 
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
 const login = { env: { HOME: '/home/u', PATH: '/usr/bin' } };

@@ -6,8 +6,8 @@ import {
   classify,
   CLASS_REASON_CHARS_MAX,
   type ClassContext,
-} from '../../../../src/core/policy/classify.ts';
-import { REQUIRED_TOOLS_MAX } from '../../../../src/core/policy/needed-tools.ts';
+} from '../../../../src/commands/rules/classify.ts';
+import { REQUIRED_TOOLS_MAX } from '../../../../src/commands/rules/tools/needed-tools.ts';
 import { anyCharacter } from '../../../fixtures/any-text.ts';
 import { COMMAND_TABLE, TABLE_SCRIPTS } from './command-table.ts';
 import { soak } from '../../../fixtures/soak.ts';

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { patternFaults } from '../../../../src/core/policy/command-pattern.ts';
-import { judge, type ExecPolicy, whyNoInput } from '../../../../src/core/policy/exec-policy.ts';
+import { patternFaults } from '../../../../src/settings/rules/command-pattern.ts';
+import { judge, type ExecPolicy, whyNoInput } from '../../../../src/commands/rules/exec-policy.ts';
 import { anyCharacter } from '../../../fixtures/any-text.ts';
 
 const line = (text: string, policy: ExecPolicy): string => {

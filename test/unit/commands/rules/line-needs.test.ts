@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { walkCommand } from '../../../../src/core/policy/command-walk.ts';
-import { type LineNeeds, needsOf } from '../../../../src/core/policy/line-needs.ts';
-import type { Command } from '../../../../src/wire/job-spec.ts';
+import { walkCommand } from '../../../../src/commands/rules/command-walk.ts';
+import { type LineNeeds, needsOf } from '../../../../src/commands/rules/line-needs.ts';
+import type { Command } from '../../../../src/protocol/job-spec.ts';
 import { LINE_TABLE, SCRIPTS, VARIABLES } from './line-table.ts';
 
 const LETTERS = { search: 'r', read: 'r', name: 'n', write: 'w', remove: 'd', mode: 'm', owner: 'o' } as const;

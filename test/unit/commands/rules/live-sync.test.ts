@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { classify, defaultClassLists } from '../../../../src/core/policy/classify.ts';
-import { isLive } from '../../../../src/core/policy/live.ts';
-import type { Command, SyncSpec } from '../../../../src/wire/job-spec.ts';
+import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
+import { isLive } from '../../../../src/commands/rules/live-sync.ts';
+import type { Command, SyncSpec } from '../../../../src/protocol/job-spec.ts';
 
 const SYNC: SyncSpec = { root: null, include: [], exclude: [], outputs: [], returns: true, clean: false };
 const SCRIPTS: Readonly<Record<string, string>> = {

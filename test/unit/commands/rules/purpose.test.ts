@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { classify, defaultClassLists } from '../../../../src/core/policy/classify.ts';
-import { walkCommand } from '../../../../src/core/policy/command-walk.ts';
-import { wordsWithoutTask } from '../../../../src/core/policy/purpose.ts';
+import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
+import { walkCommand } from '../../../../src/commands/rules/command-walk.ts';
+import { wordsWithoutTask } from '../../../../src/commands/rules/purpose.ts';
 
 const SCRIPTS: Record<string, string> = {
   test: 'npm run native && node run.js',

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { holdsSecret, judgeSecret } from '../../../../src/core/workspace/secret-files.ts';
+import { holdsSecret, judgeSecret } from '../../../../src/commands/rules/secret-files.ts';
 
 test.each([
   '.env',

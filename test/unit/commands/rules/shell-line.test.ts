@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { forEachChild, type SyntaxNode } from 'unbash';
 import { describe, expect, it } from 'vitest';
-import { defaultClassLists, classify } from '../../../../src/core/policy/classify.ts';
-import { isPlainCommand, parseShellLine, readWord } from '../../../../src/core/policy/shell-line.ts';
+import { defaultClassLists, classify } from '../../../../src/commands/rules/classify.ts';
+import { isPlainCommand, parseShellLine, readWord } from '../../../../src/commands/rules/shell-line.ts';
 import { anyCharacter } from '../../../fixtures/any-text.ts';
 import { someOf } from '../../../fixtures/soak.ts';
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { makeJobId } from '../../../../src/base/ids.ts';
-import { classify, defaultClassLists } from '../../../../src/core/policy/classify.ts';
-import { isSlotless } from '../../../../src/core/policy/slotless.ts';
-import type { JobSpec } from '../../../../src/wire/job-spec.ts';
-import { NO_REQUIREMENTS } from '../scheduling/nodes.ts';
+import { makeJobId } from '../../../../src/util/ids.ts';
+import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
+import { isSlotless } from '../../../../src/commands/rules/slotless.ts';
+import type { JobSpec } from '../../../../src/protocol/job-spec.ts';
+import { NO_REQUIREMENTS } from '../../jobs/rules/scheduling/nodes.ts';
 
 function needsNoSlot(line: string, more: Partial<JobSpec> = {}): boolean {
   const command = { kind: 'line', line } as const;

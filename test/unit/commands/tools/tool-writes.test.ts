@@ -1,10 +1,10 @@
 import { realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { walkCommand } from '../../../../src/core/policy/command-walk.ts';
-import { callsOf } from '../../../../src/node/origin/tool-calls.ts';
-import { programsChosen, whatToolsChange } from '../../../../src/node/origin/tool-choices.ts';
-import { FileLook } from '../../../../src/node/runtime/file-look.ts';
+import { walkCommand } from '../../../../src/commands/rules/command-walk.ts';
+import { callsOf } from '../../../../src/commands/tools/tool-calls.ts';
+import { programsChosen, whatToolsChange } from '../../../../src/commands/tools/tool-writes.ts';
+import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -20,7 +20,7 @@ async function callerOf(line: string, given: Given) {
   writeTree(base, { 'app/sub/a.c': '', ...Object.fromEntries(files.map(([name, text]) => [join('app', name), text])) });
   symlinkSync(base, join(root, 'up'));
   const env = { HOME: join(base, 'home'), ...Object.fromEntries(Object.entries(given).filter(isVariable)) };
-  const look = new FileLook();
+  const look = new SmallFileReader();
   const { invocations } = walkCommand({ kind: 'line', line }, { scripts: () => null, env });
   return { base, root, env, look, calls: await callsOf(invocations, root, look, env) };
 }

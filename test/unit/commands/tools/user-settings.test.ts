@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import { readsOf } from '../../../../src/core/policy/tool-reads.ts';
-import { FileLook } from '../../../../src/node/runtime/file-look.ts';
+import { readsOf } from '../../../../src/commands/rules/tools/tool-reads.ts';
+import { SmallFileReader } from '../../../../src/platform/small-file-reader.ts';
 import {
   otherSettings,
   readSettings,
   settingsForOlder,
   settingsIn,
-} from '../../../../src/node/runtime/user-settings.ts';
+} from '../../../../src/commands/tools/user-settings.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
@@ -42,7 +42,7 @@ it('takes settings that are too large to be read whole for different, on either 
   const settings = readsOf('npm').flatMap((reads) => reads.settings ?? []);
   const of = (HOME: string) => ({ env: { HOME }, machine: { os: 'linux', arch: 'x64' }, words: [] }) as const;
   const compared = async (here: string, there: string): Promise<string> => {
-    const read = await Promise.all(settings.map((one) => readSettings(one, of(here), new FileLook())));
+    const read = await Promise.all(settings.map((one) => readSettings(one, of(here), new SmallFileReader())));
     return (await otherSettings(read, of(there))).join();
   };
   expect(await compared(small, small)).toBe('');
@@ -96,7 +96,9 @@ it.each([
   const settings = readsOf(tool).flatMap((reads) => reads.settings ?? []);
   const of = (HOME: string) => ({ env: { HOME }, machine: { os: 'linux', arch: 'x64' }, words: [] }) as const;
   const sentFrom = async (HOME: string) =>
-    (await Promise.all(settings.map((one) => readSettings(one, of(HOME), new FileLook())))).map(settingsForOlder);
+    (await Promise.all(settings.map((one) => readSettings(one, of(HOME), new SmallFileReader())))).map(
+      settingsForOlder,
+    );
   const asOlder = { ...of(home), isForOlder: true };
   const sent = await sentFrom(home);
   expect(sent.flatMap(({ hashes }) => Object.keys(hashes))).toEqual([known]);

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../../../src/base/random.ts';
-import type { UnheardMember } from '../../../../src/core/scheduling/candidate.ts';
-import { NO_HISTORY } from '../../../../src/core/scheduling/placement-request.ts';
-import { nowMs } from '../../../../src/node/runtime/core-loop.ts';
-import { ExplainService } from '../../../../src/node/control/explain.ts';
-import type { JobMessage, Reason } from '../../../../src/wire/jobs.ts';
-import { idOf, LOAD, RULES } from '../../core/scheduling/nodes.ts';
-import { LEASE, one, OriginWorld, slotless, submissionOf } from '../../core/scheduling/origin-world.ts';
+import { seededRandom } from '../../../../src/util/random.ts';
+import type { UnheardMember } from '../../../../src/jobs/rules/scheduling/candidate.ts';
+import { NO_HISTORY } from '../../../../src/commands/rules/placement-request.ts';
+import { nowMs } from '../../../../src/platform/core-loop.ts';
+import { ExplainService } from '../../../../src/daemon/control/explain.ts';
+import type { JobMessage, Reason } from '../../../../src/protocol/jobs.ts';
+import { idOf, LOAD, RULES } from '../../jobs/rules/scheduling/nodes.ts';
+import { LEASE, one, OriginWorld, slotless, submissionOf } from '../../jobs/rules/scheduling/origin-world.ts';
 
 const toBeta = submissionOf(1, { target: { kind: 'node', node: 'beta' } });
 

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import type { ApiClient } from '../../../../src/node/api/client.ts';
-import { nodeVersionFinding } from '../../../../src/node/doctor/daemon.ts';
-import { adminFinding } from '../../../../src/node/doctor/doctor.ts';
-import { multicastFinding } from '../../../../src/node/doctor/network.ts';
-import { peerChecks } from '../../../../src/node/doctor/peers.ts';
-import { VERSION } from '../../../../src/node/runtime/version.ts';
-import type { ExplainReport } from '../../../../src/wire/api.ts';
-import type { DoctorReport, PeerFindings } from '../../../../src/wire/doctor.ts';
-import { PROTOCOLS } from '../../../../src/wire/version.ts';
+import type { ApiClient } from '../../../../src/client/api-client.ts';
+import { nodeVersionFinding } from '../../../../src/daemon/doctor/daemon.ts';
+import { adminFinding } from '../../../../src/daemon/doctor/doctor.ts';
+import { multicastFinding } from '../../../../src/daemon/doctor/network.ts';
+import { peerChecks } from '../../../../src/daemon/doctor/peers.ts';
+import { VERSION } from '../../../../src/util/version.ts';
+import type { ExplainReport } from '../../../../src/protocol/control-socket.ts';
+import type { DoctorReport, PeerFindings } from '../../../../src/protocol/doctor.ts';
+import { PROTOCOLS } from '../../../../src/protocol/version.ts';
 
 const PEER: PeerFindings = {
   id: 'a',

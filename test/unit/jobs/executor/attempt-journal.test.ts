@@ -1,12 +1,12 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { base32, makeJobId, type JobId, type NodeId } from '../../../../src/base/ids.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { endedEntry, startedEntry } from '../../../../src/core/jobs/attempt-book.ts';
-import { emptyResult } from '../../../../src/wire/jobs.ts';
-import { AttemptJournal } from '../../../../src/node/executor/attempt-journal.ts';
-import type { AttemptEntry } from '../../../../src/wire/journal-entries.ts';
+import { base32, makeJobId, type JobId, type NodeId } from '../../../../src/util/ids.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { endedEntry, startedEntry } from '../../../../src/jobs/rules/executor/attempt-records.ts';
+import { emptyResult } from '../../../../src/protocol/jobs.ts';
+import { AttemptJournal } from '../../../../src/jobs/executor/attempt-journal.ts';
+import type { AttemptEntry } from '../../../../src/protocol/journal-entries.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 

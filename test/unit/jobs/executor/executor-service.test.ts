@@ -9,22 +9,22 @@ import {
   makeJobId,
   type MeshId,
   type NodeId,
-} from '../../../../src/base/ids.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { Executor } from '../../../../src/core/jobs/executor.ts';
-import { AttemptJournal } from '../../../../src/node/executor/attempt-journal.ts';
-import type { AttemptWorkspaces } from '../../../../src/node/workspaces/sessions.ts';
-import type { AuditEntry } from '../../../../src/node/runtime/audit-log.ts';
-import { CoreLoop } from '../../../../src/node/runtime/core-loop.ts';
-import { ExecutorService } from '../../../../src/node/executor/service.ts';
-import type { KeptAttempt, ReadRequest, RunHandlers, Runner } from '../../../../src/ports/runner.ts';
-import type { JobMessage, JobMessageOf, RunResult } from '../../../../src/wire/jobs.ts';
-import { NO_CHANGE_PACK } from '../../../../src/wire/changes.ts';
-import { STREAM_WINDOW_BYTES } from '../../../../src/wire/stream-mux.ts';
+} from '../../../../src/util/ids.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { Executor } from '../../../../src/jobs/rules/executor/executor.ts';
+import { AttemptJournal } from '../../../../src/jobs/executor/attempt-journal.ts';
+import type { AttemptWorkspaces } from '../../../../src/sync/executor/tree-sessions.ts';
+import type { AuditEntry } from '../../../../src/mesh/audit/audit-log.ts';
+import { CoreLoop } from '../../../../src/platform/core-loop.ts';
+import { ExecutorService } from '../../../../src/jobs/executor/executor-service.ts';
+import type { KeptAttempt, ReadRequest, RunHandlers, Runner } from '../../../../src/processes/runner-interface.ts';
+import type { JobMessage, JobMessageOf, RunResult } from '../../../../src/protocol/jobs.ts';
+import { NO_CHANGE_PACK } from '../../../../src/protocol/changes.ts';
+import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
 import { PLAIN_ATTEMPT } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { FACTS, LOAD, NO_REQUIREMENTS } from '../../core/scheduling/nodes.ts';
-import { JoinedMuxes, numbered } from '../../wire/joined-muxes.ts';
+import { FACTS, LOAD, NO_REQUIREMENTS } from '../rules/scheduling/nodes.ts';
+import { JoinedMuxes, numbered } from '../../protocol/joined-muxes.ts';
 
 const folder = temporaryFolders();
 const nodeId = (number: number): NodeId => base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;

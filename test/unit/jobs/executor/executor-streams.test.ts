@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import type { JobId } from '../../../../src/base/ids.ts';
-import { runAttempt, streamsAreFree } from '../../../../src/node/executor/streams.ts';
-import { OriginStreams } from '../../../../src/node/origin/streams.ts';
-import type { RunHandlers, RunRequest, Runner } from '../../../../src/ports/runner.ts';
-import type { RunResult } from '../../../../src/wire/jobs.ts';
-import { type IncomingStream, type OutgoingStream, STREAM_WINDOW_BYTES } from '../../../../src/wire/stream-mux.ts';
-import { JoinedMuxes, numbered } from '../../wire/joined-muxes.ts';
+import type { JobId } from '../../../../src/util/ids.ts';
+import { runAttempt, streamsAreFree } from '../../../../src/jobs/executor/executor-streams.ts';
+import { OriginStreams } from '../../../../src/jobs/origin/origin-streams.ts';
+import type { RunHandlers, RunRequest, Runner } from '../../../../src/processes/runner-interface.ts';
+import type { RunResult } from '../../../../src/protocol/jobs.ts';
+import { type IncomingStream, type OutgoingStream, STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
+import { JoinedMuxes, numbered } from '../../protocol/joined-muxes.ts';
 import { PLAIN_RUN } from '../../../fixtures/plain-spec.ts';
 
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;

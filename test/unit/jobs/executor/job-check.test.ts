@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { NodeId } from '../../../../src/base/ids.ts';
-import { configSchema } from '../../../../src/node/runtime/config-schema.ts';
-import { checkJob, type JobCheckContext } from '../../../../src/node/executor/job-check.ts';
-import type { Role } from '../../../../src/wire/trust.ts';
+import type { NodeId } from '../../../../src/util/ids.ts';
+import { configSchema } from '../../../../src/settings/config-schema.ts';
+import { checkJob, type JobCheckContext } from '../../../../src/jobs/executor/job-check.ts';
+import type { Role } from '../../../../src/protocol/trust.ts';
 
 const [SELF, OTHER] = ['a'.repeat(52) as NodeId, 'b'.repeat(52) as NodeId];
 

@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterEach, expect, test } from 'vitest';
-import type { JobId } from '../../../../src/base/ids.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { MemoryWatch } from '../../../../src/node/executor/memory-watch.ts';
+import type { JobId } from '../../../../src/util/ids.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { MemoryWatch } from '../../../../src/jobs/executor/memory-watch.ts';
 import { until } from '../../../fixtures/nodes.ts';
 
 const MIB = 2 ** 20;

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { RunnerPulse } from '../../../../src/node/executor/runner-pulse.ts';
-import type { Runner } from '../../../../src/ports/runner.ts';
+import { RunnerHeartbeat } from '../../../../src/jobs/executor/runner-heartbeat.ts';
+import type { Runner } from '../../../../src/processes/runner-interface.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -13,7 +13,7 @@ const runnerOf = (asked: (() => void)[]): Runner => {
 test('who asked ahead need not wait, unless the answer is missing or old', () => {
   const asked: (() => void)[] = [];
   const runner = runnerOf(asked);
-  const pulse = new RunnerPulse(
+  const pulse = new RunnerHeartbeat(
     () => runner,
     () => undefined,
   );
@@ -35,7 +35,7 @@ test('who asked ahead need not wait, unless the answer is missing or old', () =>
 test('who asks ahead of a runner that has just spoken need not ask it', () => {
   const asked: (() => void)[] = [];
   const runner = { ...runnerOf(asked), heardAtMs: performance.now() };
-  const pulse = new RunnerPulse(
+  const pulse = new RunnerHeartbeat(
     () => runner,
     () => undefined,
   );
@@ -55,7 +55,7 @@ test('a runner is silent after five seconds without an answer, until the next on
   const asked: (() => void)[] = [];
   const runner = runnerOf(asked);
   const beats: boolean[] = [];
-  const pulse = new RunnerPulse(
+  const pulse = new RunnerHeartbeat(
     () => runner,
     (answers) => beats.push(answers),
   );

@@ -1,18 +1,18 @@
 import { realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { MeshError } from '../../../../src/base/errors.ts';
-import type { JobId } from '../../../../src/base/ids.ts';
-import { defaultClassLists } from '../../../../src/core/policy/classify.ts';
-import { asSubmitted } from '../../../../src/node/origin/groups.ts';
-import { type PreparationContext, prepareJob } from '../../../../src/node/origin/job-preparation.ts';
-import type { Command, JobSpec } from '../../../../src/wire/job-spec.ts';
+import { MeshError } from '../../../../src/util/errors.ts';
+import type { JobId } from '../../../../src/util/ids.ts';
+import { defaultClassLists } from '../../../../src/commands/rules/classify.ts';
+import { asSubmitted } from '../../../../src/jobs/origin/groups.ts';
+import { type PreparationContext, prepareJob } from '../../../../src/jobs/origin/job-preparation.ts';
+import type { Command, JobSpec } from '../../../../src/protocol/job-spec.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
 import { someOf } from '../../../fixtures/soak.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
-import { COMMAND_TABLE } from '../../core/policy/command-table.ts';
-import { LINE_TABLE, SCRIPTS, VARIABLES } from '../../core/policy/line-table.ts';
-import { FACTS } from '../../core/scheduling/nodes.ts';
+import { COMMAND_TABLE } from '../../commands/rules/command-table.ts';
+import { LINE_TABLE, SCRIPTS, VARIABLES } from '../../commands/rules/line-table.ts';
+import { FACTS } from '../rules/scheduling/nodes.ts';
 
 const folder = temporaryFolders();
 /** A row takes 10 ms, and the tables have more than a thousand. */

@@ -1,11 +1,11 @@
 import { mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { NodeId } from '../../../../src/base/ids.ts';
-import { silentLogger, type LogFields } from '../../../../src/base/log.ts';
-import { HistoryStore, ProjectPlaces } from '../../../../src/node/origin/history-store.ts';
-import type { JobRecord } from '../../../../src/wire/job-record.ts';
-import type { Command, JobSpec } from '../../../../src/wire/job-spec.ts';
+import type { NodeId } from '../../../../src/util/ids.ts';
+import { silentLogger, type LogFields } from '../../../../src/util/log.ts';
+import { HistoryStore, ProjectPlaces } from '../../../../src/jobs/origin/history-store.ts';
+import type { JobRecord } from '../../../../src/protocol/job-record.ts';
+import type { Command, JobSpec } from '../../../../src/protocol/job-spec.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

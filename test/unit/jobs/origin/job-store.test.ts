@@ -1,10 +1,10 @@
 import { array, assert, constantFrom, integer, nat, property, tuple } from 'fast-check';
 import { expect, test } from 'vitest';
-import { makeJobId, type JobId, type LeaseId, type MeshId } from '../../../../src/base/ids.ts';
-import { JobBook, type JobBookOptions } from '../../../../src/node/origin/job-book.ts';
-import { DROPPED_KEPT_MAX, JobBookState } from '../../../../src/node/origin/job-book-state.ts';
-import { openEntryOf } from '../../../../src/node/origin/kept-job.ts';
-import type { OriginEntry } from '../../../../src/wire/journal-entries.ts';
+import { makeJobId, type JobId, type LeaseId, type MeshId } from '../../../../src/util/ids.ts';
+import { JobStore, type JobStoreOptions } from '../../../../src/jobs/origin/job-store.ts';
+import { DROPPED_KEPT_MAX, JobStoreState } from '../../../../src/jobs/origin/job-store-state.ts';
+import { openEntryOf } from '../../../../src/jobs/origin/active-job.ts';
+import type { OriginEntry } from '../../../../src/protocol/journal-entries.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
 import { BETA, silent, specOf } from './origin-rig.ts';
@@ -23,12 +23,18 @@ const PLACE = {
   sync_ms: 0,
 };
 
-function bookOf(file: MemoryJournalFile, options: Partial<JobBookOptions> = {}): JobBook {
-  return new JobBook(file.open(), file.values, { log: silent, keepMax: 100, keepDays: 7, wallMs: () => 0, ...options });
+function bookOf(file: MemoryJournalFile, options: Partial<JobStoreOptions> = {}): JobStore {
+  return new JobStore(file.open(), file.values, {
+    log: silent,
+    keepMax: 100,
+    keepDays: 7,
+    wallMs: () => 0,
+    ...options,
+  });
 }
 
 /** What the book tells of itself, to be compared. */
-const contentOf = (book: JobBook) => ({
+const contentOf = (book: JobStore) => ({
   open: [...book.open],
   finished: [...book.finished],
   dropped: [...book.dropped],
@@ -80,7 +86,7 @@ test('what was noted is there after a crash', () => {
 });
 
 test('an attempt that was not started leaves nothing loose; one whose executor told that it is lost neither', () => {
-  const state = new JobBookState();
+  const state = new JobStoreState();
   for (const entry of [open(1), started(1), { e: 'requeued', job: jobId(1), attempt: 1 } as const]) state.apply(entry);
   expect(state.open.get(jobId(1))).toMatchObject({ attempt: 2, place: null });
   for (const entry of [open(2), started(2), rerun(2, true)]) state.apply(entry);
@@ -88,7 +94,7 @@ test('an attempt that was not started leaves nothing loose; one whose executor t
 });
 
 test('entries of jobs that nobody knows are skipped', () => {
-  const state = new JobBookState();
+  const state = new JobStoreState();
   for (const entry of [started(1), rerun(1, false), { e: 'cancel', job: jobId(1) } as const]) state.apply(entry);
   state.apply({ e: 'late', record: recordFixture(jobId(1)) });
   expect(state.entries()).toEqual([]);
@@ -121,7 +127,7 @@ test('jobs of the first release belong to the mesh in which they were found, oth
   first.note({ e: 'dropped', job: jobId(3), at_ms: 1 });
   file.crash();
   const book = bookOf(file);
-  const meshes = (of: JobBook) =>
+  const meshes = (of: JobStore) =>
     [of.open, of.finished, of.dropped].map((jobs) => [...jobs.values()].map((job) => job.mesh));
   if (found === undefined) throw new Error('no mesh');
   book.compact(found);
@@ -202,7 +208,7 @@ test('a job whose values are gone is known as such', () => {
 });
 
 test('no more dropped ids are remembered than the bound', () => {
-  const state = new JobBookState();
+  const state = new JobStoreState();
   for (let number = 0; number <= DROPPED_KEPT_MAX; number++)
     state.apply({ e: 'dropped', job: jobId(number), at_ms: 1 });
   expect(state.dropped.size).toBe(DROPPED_KEPT_MAX);
@@ -213,7 +219,7 @@ test('a state tells entries that add up to it', () => {
   const kinds = constantFrom('open', 'started', 'rerun', 'finished', 'requeued', 'dropped');
   assert(
     property(array(tuple(kinds, integer({ min: 1, max: 4 }))), (steps) => {
-      const state = new JobBookState();
+      const state = new JobStoreState();
       for (const [kind, number] of steps) {
         const entries: Record<typeof kind, OriginEntry> = {
           open: open(number),
@@ -226,7 +232,7 @@ test('a state tells entries that add up to it', () => {
         if (kind === 'started' && state.open.get(jobId(number))?.attempt !== 1) continue;
         state.apply(entries[kind]);
       }
-      const again = new JobBookState();
+      const again = new JobStoreState();
       for (const entry of state.entries()) again.apply(entry);
       expect(again.entries()).toEqual(state.entries());
     }),
@@ -273,7 +279,7 @@ test('what a full disk refused is written once it has room', async () => {
 });
 
 test('without a journal the book still knows, and says that it will forget', async () => {
-  const book = JobBook.open('/nonexistent/folder/origin.journal', {
+  const book = JobStore.open('/nonexistent/folder/origin.journal', {
     log: silent,
     keepMax: 10,
     keepDays: 1,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { StepTimes } from '../../../../src/node/origin/job-trace.ts';
-import { jobTraceSchema } from '../../../../src/wire/job-record.ts';
+import { StepTimes } from '../../../../src/jobs/origin/job-trace.ts';
+import { jobTraceSchema } from '../../../../src/protocol/job-record.ts';
 
 test('each step has its time, and one that comes again has both', () => {
   const steps = new StepTimes(1000);

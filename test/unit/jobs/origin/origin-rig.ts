@@ -1,21 +1,21 @@
-import type { JobId, LeaseId, MeshId } from '../../../../src/base/ids.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
-import type { Candidate } from '../../../../src/core/scheduling/candidate.ts';
-import { Origin } from '../../../../src/core/scheduling/origin.ts';
-import { CoreLoop } from '../../../../src/node/runtime/core-loop.ts';
-import { JobBook } from '../../../../src/node/origin/job-book.ts';
-import { OriginService } from '../../../../src/node/origin/service.ts';
-import type { ProjectCarrier } from '../../../../src/node/origin/kept-job.ts';
-import type { ClientStreams } from '../../../../src/node/origin/streams.ts';
-import type { RunObject } from '../../../../src/wire/api.ts';
-import type { JobMessage, JobMessageOf, Outcome } from '../../../../src/wire/jobs.ts';
-import type { JobSpec } from '../../../../src/wire/job-spec.ts';
-import { STREAM_WINDOW_BYTES, type OutgoingStream } from '../../../../src/wire/stream-mux.ts';
+import type { JobId, LeaseId, MeshId } from '../../../../src/util/ids.ts';
+import { seededRandom } from '../../../../src/util/random.ts';
+import type { Candidate } from '../../../../src/jobs/rules/scheduling/candidate.ts';
+import { Origin } from '../../../../src/jobs/rules/scheduling/origin.ts';
+import { CoreLoop } from '../../../../src/platform/core-loop.ts';
+import { JobStore } from '../../../../src/jobs/origin/job-store.ts';
+import { OriginService } from '../../../../src/jobs/origin/origin-service.ts';
+import type { ProjectCarrier } from '../../../../src/jobs/origin/active-job.ts';
+import type { ClientStreams } from '../../../../src/jobs/origin/origin-streams.ts';
+import type { RunObject } from '../../../../src/protocol/control-socket.ts';
+import type { JobMessage, JobMessageOf, Outcome } from '../../../../src/protocol/jobs.ts';
+import type { JobSpec } from '../../../../src/protocol/job-spec.ts';
+import { STREAM_WINDOW_BYTES, type OutgoingStream } from '../../../../src/protocol/stream-mux.ts';
 import type { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { lineSpec } from '../../../fixtures/plain-spec.ts';
-import { candidate, FACTS, idOf, LOAD, RULES, self } from '../../core/scheduling/nodes.ts';
-import { submissionOf } from '../../core/scheduling/origin-world.ts';
-import { JoinedMuxes } from '../../wire/joined-muxes.ts';
+import { candidate, FACTS, idOf, LOAD, RULES, self } from '../rules/scheduling/nodes.ts';
+import { submissionOf } from '../rules/scheduling/origin-world.ts';
+import { JoinedMuxes } from '../../protocol/joined-muxes.ts';
 
 export const BETA = idOf('beta');
 export const HERE = idOf('here');
@@ -60,7 +60,7 @@ export class Front {
 export class OriginRig {
   readonly service: OriginService;
   readonly origin: Origin;
-  readonly book: JobBook;
+  readonly book: JobStore;
   readonly sent: JobMessage[] = [];
   link: JoinedMuxes | null = new JoinedMuxes();
   readonly fronts: Front[] = [];
@@ -83,7 +83,7 @@ export class OriginRig {
     const log = { ...silent, warn: (text: string) => this.warnings.push(text) };
     if (options.linked === false) this.link = null;
     this.#beta = { ...this.#beta, reachable: this.link !== null };
-    this.book = new JobBook(file.open(), file.values, { log, keepMax: 100, keepDays: 7, wallMs: () => Date.now() });
+    this.book = new JobStore(file.open(), file.values, { log, keepMax: 100, keepDays: 7, wallMs: () => Date.now() });
     this.origin = new Origin({
       nodes: () => [self({ facts: { slots: 0 }, load: { slots_free: 0 } }), this.#beta],
       rules: RULES,

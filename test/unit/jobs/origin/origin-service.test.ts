@@ -1,11 +1,11 @@
 import { mkdirSync, realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { MeshError } from '../../../../src/base/errors.ts';
-import type { JobId } from '../../../../src/base/ids.ts';
+import { MeshError } from '../../../../src/util/errors.ts';
+import type { JobId } from '../../../../src/util/ids.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
-import { numbered } from '../../wire/joined-muxes.ts';
-import { LOAD } from '../../core/scheduling/nodes.ts';
+import { numbered } from '../../protocol/joined-muxes.ts';
+import { LOAD } from '../rules/scheduling/nodes.ts';
 import { OriginRig, peek, specOf } from './origin-rig.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 

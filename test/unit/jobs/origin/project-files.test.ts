@@ -3,8 +3,8 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { ProjectPlaces } from '../../../../src/node/origin/history-store.ts';
-import { readPins, readScripts } from '../../../../src/node/origin/files-above.ts';
+import { ProjectPlaces } from '../../../../src/jobs/origin/history-store.ts';
+import { readPins, readScripts } from '../../../../src/commands/package-scripts.ts';
 
 const folder = temporaryFolders();
 

@@ -1,8 +1,8 @@
 import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { makeJobId } from '../../../../src/base/ids.ts';
-import { ValueFiles } from '../../../../src/node/origin/job-values.ts';
+import { makeJobId } from '../../../../src/util/ids.ts';
+import { ValueFiles } from '../../../../src/jobs/origin/variable-files.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const newFolder = temporaryFolders();

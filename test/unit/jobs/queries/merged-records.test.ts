@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { mergeTold } from '../../../../src/node/directory/lists.ts';
-import type { JobRecord } from '../../../../src/wire/job-record.ts';
-import { idOf } from '../../core/scheduling/nodes.ts';
+import { mergeTold } from '../../../../src/jobs/queries/merge-lists.ts';
+import type { JobRecord } from '../../../../src/protocol/job-record.ts';
+import { idOf } from '../rules/scheduling/nodes.ts';
 
 const told = (by: string, more: Partial<JobRecord> = {}) => {
   const record = { job: 'J', origin_id: idOf('desk'), executed_on_id: idOf('tower'), state: 'running', attempt: 2 };

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { makeJobId, type JobId, type MeshId, type NodeId } from '../../../../src/base/ids.ts';
-import type { OutputSink } from '../../../../src/node/directory/output-sink.ts';
-import { OwnJobs } from '../../../../src/node/directory/own-jobs.ts';
-import type { PlainQuestion } from '../../../../src/wire/job-query.ts';
-import type { JobRecord } from '../../../../src/wire/job-record.ts';
+import { makeJobId, type JobId, type MeshId, type NodeId } from '../../../../src/util/ids.ts';
+import type { OutputSink } from '../../../../src/jobs/queries/output-sink.ts';
+import { OwnJobs } from '../../../../src/jobs/queries/own-jobs.ts';
+import type { PlainQuestion } from '../../../../src/protocol/job-query.ts';
+import type { JobRecord } from '../../../../src/protocol/job-record.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
 
 const [BEFORE, NOW] = ['b', 'n'].map((char) => char.repeat(52) as MeshId);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import type { AttemptKey, JobId } from '../../../../src/base/ids.ts';
-import { OwnSteering, type OwnSteeringOptions } from '../../../../src/node/directory/own-steering.ts';
+import type { AttemptKey, JobId } from '../../../../src/util/ids.ts';
+import { OwnSteering, type OwnSteeringOptions } from '../../../../src/jobs/queries/own-steering.ts';
 
 it('learns from the runner which commands were stopped under an earlier daemon', async () => {
   const kept = ['stopped', 'running', 'ended'].map((job) => ({ job: job as JobId, attempt: 1 }));

@@ -1,16 +1,16 @@
 import { describe, expect, test } from 'vitest';
-import type { JobId, LeaseId, NodeId } from '../../../../src/base/ids.ts';
-import type { AttemptPlace, JobResult, JobView } from '../../../../src/core/scheduling/origin-job.ts';
+import type { JobId, LeaseId, NodeId } from '../../../../src/util/ids.ts';
+import type { AttemptPlace, JobResult, JobView } from '../../../../src/jobs/rules/scheduling/origin-job.ts';
 import {
   lateRecordOf,
   liveRecordOf,
   type RecordContext,
   recordOf,
   withNotice,
-} from '../../../../src/node/origin/job-facts.ts';
-import { runObjectOf } from '../../../../src/node/api/run-object.ts';
-import { jobRecordSchema } from '../../../../src/wire/job-record.ts';
-import type { Ended, Outcome } from '../../../../src/wire/jobs.ts';
+} from '../../../../src/jobs/origin/job-records.ts';
+import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
+import { jobRecordSchema } from '../../../../src/protocol/job-record.ts';
+import type { Ended, Outcome } from '../../../../src/protocol/jobs.ts';
 
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
 const PLACE: AttemptPlace = {

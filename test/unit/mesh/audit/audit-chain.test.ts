@@ -2,9 +2,9 @@ import { execFileSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { checkAudit, hashOf, NO_HASH } from '../../../../src/node/runtime/audit-chain.ts';
-import { openAuditLog } from '../../../../src/node/runtime/audit-log.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { checkAudit, hashOf, NO_HASH } from '../../../../src/mesh/audit/audit-chain.ts';
+import { openAuditLog } from '../../../../src/mesh/audit/audit-log.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

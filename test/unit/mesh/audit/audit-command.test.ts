@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { openAuditLog } from '../../../../src/node/runtime/audit-log.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { openAuditLog } from '../../../../src/mesh/audit/audit-log.ts';
 
 test('a command cut off in the audit log is told from another of the same beginning', () => {
   const folder = mkdtempSync(join(tmpdir(), 'mw-audit-'));

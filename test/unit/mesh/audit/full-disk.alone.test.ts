@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs';
 import type * as fsModule from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { checkAudit } from '../../../../src/node/runtime/audit-chain.ts';
-import { openAuditLog } from '../../../../src/node/runtime/audit-log.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { checkAudit } from '../../../../src/mesh/audit/audit-chain.ts';
+import { openAuditLog } from '../../../../src/mesh/audit/audit-log.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const disk = vi.hoisted(() => ({ full: false }));

@@ -11,9 +11,9 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
-import { type Logger, silentLogger } from '../../../../src/base/log.ts';
-import { type AuditLog, openAuditLog } from '../../../../src/node/runtime/audit-log.ts';
-import { openDaemonLog } from '../../../../src/node/runtime/daemon-log.ts';
+import { type Logger, silentLogger } from '../../../../src/util/log.ts';
+import { type AuditLog, openAuditLog } from '../../../../src/mesh/audit/audit-log.ts';
+import { openDaemonLog } from '../../../../src/daemon/daemon-log.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import type { NodeId } from '../../../../src/base/ids.ts';
+import type { NodeId } from '../../../../src/util/ids.ts';
 import {
   type AuditEntry,
   REFUSALS_BURST_MAX,
   REFUSALS_PER_S,
   REFUSING_ORIGINS_MAX,
   RefusalTrail,
-} from '../../../../src/node/runtime/audit-log.ts';
+} from '../../../../src/mesh/audit/audit-log.ts';
 
 const origin = (number: number): NodeId => String(number).padStart(52, 'a') as NodeId;
 

@@ -4,7 +4,7 @@ import {
   DATAGRAM_BYTES_MAX,
   DatagramGate,
   SOURCE_BURST_MAX,
-} from '../../../../src/adapters/mdns/datagram-gate.ts';
+} from '../../../../src/mesh/discovery/datagram-gate.ts';
 
 const OWN = 'o'.repeat(52);
 const PEER = 'p'.repeat(52);

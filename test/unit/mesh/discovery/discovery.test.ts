@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { createDiscovery, RESTARTS_PER_HOUR_MAX, RestartBudget } from '../../../../src/adapters/mdns/discovery.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import type { Discovery, DiscoveryState, PeerHint } from '../../../../src/ports/discovery.ts';
+import { createDiscovery, RESTARTS_PER_HOUR_MAX, RestartBudget } from '../../../../src/mesh/discovery/discovery.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import type { Discovery, DiscoveryState, PeerHint } from '../../../../src/mesh/discovery/discovery-interface.ts';
 
 const PEER = 'p'.repeat(52);
 const OWN = 'o'.repeat(52);

@@ -8,7 +8,7 @@ import {
   KNOWN_PER_SOURCE_MAX,
   REPEAT_MS,
   type Sighting,
-} from '../../../../src/adapters/mdns/hint-filter.ts';
+} from '../../../../src/mesh/discovery/hint-filter.ts';
 
 const OWN = 'o'.repeat(52);
 const PEER = 'p'.repeat(52);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { NetworkInterfaceInfo } from 'node:os';
-import { INTERFACES_MAX, isLoopback, listInterfaces } from '../../../../src/adapters/mdns/interfaces.ts';
+import { INTERFACES_MAX, isLoopback, listInterfaces } from '../../../../src/mesh/discovery/interfaces.ts';
 
 const ipv4 = (address: string, over: { mac?: string; internal?: boolean } = {}): NetworkInterfaceInfo => ({
   family: 'IPv4',

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { loadOrCreateIdentity, type LoadedIdentity } from '../../../../src/adapters/tls/identity.ts';
-import { checkPairProof, makeInviteSecret, makePairProof } from '../../../../src/adapters/tls/pair-proof.ts';
-import { nodeIdOf } from '../../../../src/adapters/tls/signatures.ts';
-import { PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../../../src/wire/hello.ts';
-import type { NodeId } from '../../../../src/base/ids.ts';
+import { loadOrCreateIdentity, type LoadedIdentity } from '../../../../src/mesh/identity/identity.ts';
+import { checkPairProof, makeInviteSecret, makePairProof } from '../../../../src/mesh/identity/pair-proof.ts';
+import { nodeIdOf } from '../../../../src/mesh/identity/signatures.ts';
+import { PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../../../src/protocol/hello.ts';
+import type { NodeId } from '../../../../src/util/ids.ts';
 
 let home = '';
 let inviter: LoadedIdentity;

@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { build } from 'esbuild';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { loadOrCreateIdentity, renewIdentity } from '../../../../src/adapters/tls/identity.ts';
-import { isSigned, nodeIdOf } from '../../../../src/adapters/tls/signatures.ts';
-import { MeshError } from '../../../../src/base/errors.ts';
-import { isNodeId } from '../../../../src/base/ids.ts';
+import { loadOrCreateIdentity, renewIdentity } from '../../../../src/mesh/identity/identity.ts';
+import { isSigned, nodeIdOf } from '../../../../src/mesh/identity/signatures.ts';
+import { MeshError } from '../../../../src/util/errors.ts';
+import { isNodeId } from '../../../../src/util/ids.ts';
 
 const NOW_WALL_MS = Date.UTC(2026, 0, 15);
 let home = '';
@@ -99,7 +99,7 @@ describe('identity', () => {
   it('prints nothing while an identity is made', async () => {
     const bundle = join(home, 'probe.mjs');
     await build({
-      entryPoints: [resolve('src/adapters/tls/identity.ts')],
+      entryPoints: [resolve('src/mesh/identity/identity.ts')],
       bundle: true,
       platform: 'node',
       format: 'esm',

@@ -2,19 +2,19 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, wr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { loadOrCreateIdentity } from '../../../../src/adapters/tls/identity.ts';
-import { loadRoster, saveRoster } from '../../../../src/adapters/tls/roster-file.ts';
+import { loadOrCreateIdentity } from '../../../../src/mesh/identity/identity.ts';
+import { loadRoster, saveRoster } from '../../../../src/mesh/identity/roster-file.ts';
 import {
   createGenesis,
   signGrant,
   signRevoke,
   verifyItems,
   verifySet,
-} from '../../../../src/adapters/tls/signatures.ts';
-import { MeshError } from '../../../../src/base/errors.ts';
-import { evaluate } from '../../../../src/core/trust/trust-set.ts';
-import type { Identity } from '../../../../src/ports/identity.ts';
-import { statementSchema, type Statement } from '../../../../src/wire/trust.ts';
+} from '../../../../src/mesh/identity/signatures.ts';
+import { MeshError } from '../../../../src/util/errors.ts';
+import { evaluate } from '../../../../src/mesh/rules/trust/trust-set.ts';
+import type { Identity } from '../../../../src/mesh/identity/identity-interface.ts';
+import { statementSchema, type Statement } from '../../../../src/protocol/trust.ts';
 
 let home = '';
 let path = '';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { lookupNode } from '../../../../src/core/scheduling/node-lookup.ts';
-import { candidate } from './nodes.ts';
+import { lookupNode } from '../../../../src/mesh/rules/node-lookup.ts';
+import { candidate } from '../../jobs/rules/scheduling/nodes.ts';
 
 const nodes = [candidate('alpha'), candidate('alphb'), candidate('beta'), candidate('bete')];
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { addressGroup, formatAddress, normaliseHost } from '../../../../src/adapters/ws/address-text.ts';
+import { addressGroup, formatAddress, normaliseHost } from '../../../../src/mesh/transport/address-text.ts';
 import {
   ADDRESSES_MAX,
   AdmissionGate,
@@ -14,11 +14,11 @@ import {
   PENDING_PER_ADDRESS_MAX,
   PENDING_YIELDS_AFTER_MS,
   type Ticket,
-} from '../../../../src/adapters/ws/admission-gate.ts';
-import { REFUSAL_LOG_INTERVAL_MS, RefusalLog } from '../../../../src/adapters/ws/refusal-log.ts';
-import { base32, type NodeId } from '../../../../src/base/ids.ts';
-import type { LogFields } from '../../../../src/base/log.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
+} from '../../../../src/mesh/transport/admission-gate.ts';
+import { REFUSAL_LOG_INTERVAL_MS, RefusalLog } from '../../../../src/mesh/transport/refusal-log.ts';
+import { base32, type NodeId } from '../../../../src/util/ids.ts';
+import type { LogFields } from '../../../../src/util/log.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
 
 const never = (): void => expect.unreachable('evicted');
 const ignore = (): void => undefined;

@@ -1,10 +1,17 @@
 import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls';
-import { base32, type MeshId, type NodeId } from '../../../../src/base/ids.ts';
-import type { LogFields, Logger } from '../../../../src/base/log.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import type { KeepaliveTimes } from '../../../../src/adapters/ws/peer-socket-link.ts';
-import { WebSocketTransport } from '../../../../src/adapters/ws/peer-transport.ts';
-import type { HelloFacts, Listening, PairContext, PeerLink, PeerRefusal, Trust } from '../../../../src/ports/links.ts';
+import { base32, type MeshId, type NodeId } from '../../../../src/util/ids.ts';
+import type { LogFields, Logger } from '../../../../src/util/log.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import type { KeepaliveTimes } from '../../../../src/mesh/transport/peer-socket-link.ts';
+import { WebSocketTransport } from '../../../../src/mesh/transport/peer-transport.ts';
+import type {
+  HelloFacts,
+  Listening,
+  PairContext,
+  PeerLink,
+  PeerRefusal,
+  Trust,
+} from '../../../../src/mesh/transport/link-interface.ts';
 import { type TestIdentity, testNodeIdOf } from '../../../fixtures/test-certificate.ts';
 
 export const MESH = base32(new Uint8Array(32).fill(1)) as MeshId;

@@ -1,11 +1,11 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { createServer, connect as connectTcp, type Socket } from 'node:net';
 import { afterEach, beforeAll, describe, expect, test } from 'vitest';
-import type { NodeId } from '../../../../src/base/ids.ts';
-import { MIB } from '../../../../src/base/units.ts';
-import type { PeerLink } from '../../../../src/ports/links.ts';
-import { encodeStreamHeader, FRAME_DATA } from '../../../../src/wire/stream-frame.ts';
-import { STREAM_WINDOW_BYTES, StreamMux } from '../../../../src/wire/stream-mux.ts';
+import type { NodeId } from '../../../../src/util/ids.ts';
+import { MIB } from '../../../../src/util/units.ts';
+import type { PeerLink } from '../../../../src/mesh/transport/link-interface.ts';
+import { encodeStreamHeader, FRAME_DATA } from '../../../../src/protocol/stream-frame.ts';
+import { STREAM_WINDOW_BYTES, StreamMux } from '../../../../src/protocol/stream-mux.ts';
 import { makeTestIdentity, type TestIdentity } from '../../../fixtures/test-certificate.ts';
 import { Cleanup, OTHER_MESH, startPeer, type TestPeer, trustEachOther, until } from './link-harness.ts';
 

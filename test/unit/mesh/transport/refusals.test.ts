@@ -2,8 +2,8 @@ import { connect as connectTcp, type Socket } from 'node:net';
 import { connect as connectTls_, type TLSSocket } from 'node:tls';
 import { afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { MIB } from '../../../../src/base/units.ts';
-import { PROTOCOLS } from '../../../../src/wire/version.ts';
+import { MIB } from '../../../../src/util/units.ts';
+import { PROTOCOLS } from '../../../../src/protocol/version.ts';
 import { makeTestIdentity, type TestIdentity } from '../../../fixtures/test-certificate.ts';
 import {
   Cleanup,

@@ -3,9 +3,9 @@ import { existsSync, mkdirSync, realpathSync, rmSync, statSync, symlinkSync, wri
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { createDirectories } from '../../../../src/adapters/os/directories.ts';
-import { createGitCheckouts } from '../../../../src/adapters/os/git-checkout.ts';
-import { cwdEvidenceSchema } from '../../../../src/wire/job-spec.ts';
+import { createDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
+import { createGitCheckouts } from '../../../../src/platform/machine/git-checkout.ts';
+import { cwdEvidenceSchema } from '../../../../src/protocol/job-spec.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const makeFolder = temporaryFolders();

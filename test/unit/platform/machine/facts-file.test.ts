@@ -1,9 +1,9 @@
 import { renameSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { openFactsFile, overrideFacts, overrideLoad } from '../../../../src/adapters/os/facts-file.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import type { DetectedFacts, MeasuredLoad } from '../../../../src/ports/system.ts';
+import { openFactsFile, overrideFacts, overrideLoad } from '../../../../src/platform/machine/facts-file.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import type { DetectedFacts, MeasuredLoad } from '../../../../src/platform/machine/machine-interface.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

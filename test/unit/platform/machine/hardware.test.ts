@@ -1,9 +1,9 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { detectGpus } from '../../../../src/adapters/os/hardware.ts';
-import { Linux } from '../../../../src/host/system/linux.ts';
-import { availableIn } from '../../../../src/host/system/macos.ts';
+import { detectGpus } from '../../../../src/platform/machine/hardware.ts';
+import { Linux } from '../../../../src/platform/system/linux.ts';
+import { availableIn } from '../../../../src/platform/system/macos.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -1,7 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { InstalledVersions } from '../../../../src/adapters/os/installed-versions.ts';
+import { InstalledVersions } from '../../../../src/platform/machine/installed-versions.ts';
 import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();

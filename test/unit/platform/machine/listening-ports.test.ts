@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { openPortsInProc } from '../../../../src/host/system/linux.ts';
-import { openPortsInNetstat } from '../../../../src/host/system/macos.ts';
+import { openPortsInProc } from '../../../../src/platform/system/linux.ts';
+import { openPortsInNetstat } from '../../../../src/platform/system/macos.ts';
 
 test('tables of the system are read without connections that are under way', () => {
   const rows = [

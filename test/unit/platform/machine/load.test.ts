@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { createLoadSampler, type LoadSampler } from '../../../../src/adapters/os/load.ts';
+import { createLoadSampler, type LoadSampler } from '../../../../src/platform/machine/load.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

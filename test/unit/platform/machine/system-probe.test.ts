@@ -1,10 +1,10 @@
 import { rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { createSystemProbe, type NodeProbe } from '../../../../src/adapters/os/system-probe.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import type { DetectedFacts } from '../../../../src/ports/system.ts';
-import { factsSchema, loadSchema } from '../../../../src/wire/facts.ts';
+import { createSystemProbe, type NodeProbe } from '../../../../src/platform/machine/system-probe.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import type { DetectedFacts } from '../../../../src/platform/machine/machine-interface.ts';
+import { factsSchema, loadSchema } from '../../../../src/protocol/facts.ts';
 import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -1,11 +1,11 @@
 import { chmodSync, mkdirSync, readFileSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { KNOWN_TOOLS, VERSION_QUESTIONS } from '../../../../src/adapters/os/tool-list.ts';
-import { findExecutable, pathDirectories, pathStamp, scanTools } from '../../../../src/adapters/os/tool-scan.ts';
-import { createToolVersions, parseVersion } from '../../../../src/adapters/os/tool-versions.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { TOOLS_MAX } from '../../../../src/wire/facts.ts';
+import { KNOWN_TOOLS, VERSION_QUESTIONS } from '../../../../src/platform/machine/version-questions.ts';
+import { findExecutable, pathDirectories, pathStamp, scanTools } from '../../../../src/platform/machine/path-scan.ts';
+import { createToolVersions, parseVersion } from '../../../../src/platform/machine/tool-versions.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { TOOLS_MAX } from '../../../../src/protocol/facts.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -1,11 +1,11 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { WakeLock } from '../../../../src/adapters/os/wake-lock.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { Linux } from '../../../../src/host/system/linux.ts';
-import { Macos } from '../../../../src/host/system/macos.ts';
-import { system } from '../../../../src/host/system/system.ts';
+import { WakeLock } from '../../../../src/platform/machine/wake-lock.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { Linux } from '../../../../src/platform/system/linux.ts';
+import { Macos } from '../../../../src/platform/system/macos.ts';
+import { system } from '../../../../src/platform/system/this-system.ts';
 import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isOfOneVersion, lastingPath } from '../../../../src/adapters/service/lasting-path.ts';
+import { isOfOneVersion, lastingPath } from '../../../../src/platform/service/lasting-path.ts';
 
 /** Where package and version managers put Node.js and this program, and the links that they keep. */
 const PLACES: readonly (readonly [who: string, path: string, lasting: string, ofOneVersion: boolean])[] = [

@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
-import { Launchd } from '../../../../src/adapters/service/launchd.ts';
+import { Launchd } from '../../../../src/platform/service/launchd.ts';
 import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
-import { Systemd } from '../../../../src/adapters/service/systemd.ts';
+import { Systemd } from '../../../../src/platform/service/systemd.ts';
 import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -2,8 +2,8 @@ import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { DAMAGE_LISTED_MAX, decodeJournal, encodeEntry } from '../../../../src/adapters/journal/journal-lines.ts';
-import { openJournal } from '../../../../src/adapters/journal/journal.ts';
+import { DAMAGE_LISTED_MAX, decodeJournal, encodeEntry } from '../../../../src/platform/storage/journal-lines.ts';
+import { openJournal } from '../../../../src/platform/storage/journal.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -2,7 +2,7 @@ import type * as Fs from 'node:fs';
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { openJournal } from '../../../../src/adapters/journal/journal.ts';
+import { openJournal } from '../../../../src/platform/storage/journal.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 /** The disk: how many bytes it still takes, and whether a file on it can be cut. */

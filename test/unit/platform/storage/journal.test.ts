@@ -2,8 +2,8 @@ import { appendFileSync, existsSync, readFileSync, statSync, writeFileSync } fro
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { openJournal } from '../../../../src/adapters/journal/journal.ts';
-import { MeshError } from '../../../../src/base/errors.ts';
+import { openJournal } from '../../../../src/platform/storage/journal.ts';
+import { MeshError } from '../../../../src/util/errors.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { TerminalModes } from '../../../src/base/terminal-modes.ts';
+import { TerminalModes } from '../../../../src/util/terminal-modes.ts';
 
 it('follows modes wherever the output is split', () => {
   const output = 'a\u001B[?1049h\u001B[?1;2004h\u001B=\u001B[?25l\u001B[?2004l\u001B[?7h';

@@ -2,10 +2,10 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmdirSync, rmSync }
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { groupFolder, outsideJobs, ownGroup } from '../../../src/adapters/process/control-groups.ts';
+import { groupFolder, outsideJobs, ownGroup } from '../../../../src/processes/control-groups.ts';
 import { groupOf, isAlive, makeDaemon, makeRig, newJob, type Rig, run, until } from './rig.ts';
-import { isLacking } from '../../fixtures/needs.ts';
-import { soak } from '../../fixtures/soak.ts';
+import { isLacking } from '../../../fixtures/needs.ts';
+import { soak } from '../../../fixtures/soak.ts';
 
 const GONE_MS = 30_000;
 const trialHome = mkdtempSync(path.join(tmpdir(), 'mw-group-'));

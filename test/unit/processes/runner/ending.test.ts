@@ -4,9 +4,9 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { takeLock } from '../../../src/adapters/process/instance-lock.ts';
-import { startRunner } from '../../../src/adapters/process/runner-start.ts';
-import { silentLogger } from '../../../src/base/log.ts';
+import { takeLock } from '../../../../src/platform/storage/instance-lock.ts';
+import { startRunner } from '../../../../src/processes/runner-start.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
 import { alive, isAlive, makeDaemon, makeRig, newJob, type Rig, run, type Run, until } from './rig.ts';
 
 /** A tree is gone within 7 s: TERM, 5 s, KILL. Here on a machine that is busy with other tests, and may stand still. */

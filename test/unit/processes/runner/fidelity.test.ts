@@ -3,10 +3,10 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { STREAM_WINDOW_BYTES } from '../../../src/wire/stream-mux.ts';
+import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
 import { BASE_ENV, makePlainRig, makeRig, type Rig, run, type RunOptions, until } from './rig.ts';
-import { lacks } from '../../fixtures/needs.ts';
-import { sized } from '../../fixtures/soak.ts';
+import { lacks } from '../../../fixtures/needs.ts';
+import { sized } from '../../../fixtures/soak.ts';
 
 let rig: Rig;
 let folder: string;

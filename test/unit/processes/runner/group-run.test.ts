@@ -1,10 +1,10 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { groupIdOf, itemIdOf } from '../../../src/base/groups.ts';
-import { groupOrder } from '../../../src/node/executor/groups.ts';
-import type { Command } from '../../../src/wire/job-spec.ts';
-import type { ItemEnd } from '../../../src/wire/jobs.ts';
+import { groupIdOf, itemIdOf } from '../../../../src/protocol/groups.ts';
+import { groupOrder } from '../../../../src/jobs/executor/group-items.ts';
+import type { Command } from '../../../../src/protocol/job-spec.ts';
+import type { ItemEnd } from '../../../../src/protocol/jobs.ts';
 import { alive, BASE_ENV, makePlainRig, makeRig, newJob, type Rig, run, type RunOptions, until } from './rig.ts';
 
 type Item = string | readonly string[];

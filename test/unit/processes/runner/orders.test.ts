@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { parseOrder } from '../../../src/runner/orders.ts';
-import { fromRunnerSchema, toRunnerSchema } from '../../../src/wire/runner.ts';
+import { parseOrder } from '../../../../src/processes/runner/orders.ts';
+import { fromRunnerSchema, toRunnerSchema } from '../../../../src/protocol/runner.ts';
 
 const job = '01ARZ3NDEKTSV4RRFFQ69G5FAV';
 const run = {

@@ -1,12 +1,12 @@
 import { spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { DEFAULT_PATIENCE } from '../../../src/core/timings.ts';
+import { DEFAULT_PATIENCE } from '../../../../src/protocol/timings.ts';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { KeptAttempt, RunHandlers } from '../../../src/ports/runner.ts';
-import type { RunResult } from '../../../src/wire/jobs.ts';
-import type { RunnerProcess } from '../../../src/adapters/process/runner-client.ts';
+import type { KeptAttempt, RunHandlers } from '../../../../src/processes/runner-interface.ts';
+import type { RunResult } from '../../../../src/protocol/jobs.ts';
+import type { RunnerProcess } from '../../../../src/processes/runner-client.ts';
 import { alive, isAlive, makeDaemon, makeRig, newJob, read, run, until } from './rig.ts';
 
 const first = (job: KeptAttempt['job']) => ({ job, attempt: 1 });

@@ -12,10 +12,15 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { silentLogger } from '../../../src/base/log.ts';
-import { LogCursor } from '../../../src/runner/log-reader.ts';
-import { OutputLog, offsetIn, type OutputStream, removeOutputLog } from '../../../src/runner/output-log.ts';
-import type { LogStream } from '../../../src/wire/job-query.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { LogCursor } from '../../../../src/processes/runner/log-reader.ts';
+import {
+  OutputLog,
+  offsetIn,
+  type OutputStream,
+  removeOutputLog,
+} from '../../../../src/processes/runner/output-log.ts';
+import type { LogStream } from '../../../../src/protocol/job-query.ts';
 
 let folder: string;
 beforeAll(() => {

@@ -4,11 +4,11 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, statfsSync, statSync, writ
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { silentLogger } from '../../../src/base/log.ts';
-import { OutputLog, removeOutputLog } from '../../../src/runner/output-log.ts';
-import { STREAM_WINDOW_BYTES } from '../../../src/wire/stream-mux.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { OutputLog, removeOutputLog } from '../../../../src/processes/runner/output-log.ts';
+import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
 import { alive, makeRig, newJob, read, type Reading, type Rig, run, until } from './rig.ts';
-import { lacks } from '../../fixtures/needs.ts';
+import { lacks } from '../../../fixtures/needs.ts';
 
 const MIB = 1024 * 1024;
 

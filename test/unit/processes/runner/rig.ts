@@ -5,17 +5,17 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { buildSync } from 'esbuild';
-import { makeJobId, type JobId } from '../../../src/base/ids.ts';
-import { silentLogger } from '../../../src/base/log.ts';
-import { enterGroup, baseName, ownGroup } from '../../../src/adapters/process/control-groups.ts';
-import type { RunnerProcess } from '../../../src/adapters/process/runner-client.ts';
-import { type RunnerOptions, startRunner } from '../../../src/adapters/process/runner-start.ts';
-import type { ReadRequest, RunHandlers, RunRequest } from '../../../src/ports/runner.ts';
-import type { ReadEnd } from '../../../src/wire/runner.ts';
-import type { RunResult } from '../../../src/wire/jobs.ts';
-import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../../src/wire/stream-mux.ts';
-import { PLAIN_RUN } from '../../fixtures/plain-spec.ts';
-import { folderOfRun } from '../../fixtures/run-folder.ts';
+import { makeJobId, type JobId } from '../../../../src/util/ids.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { enterGroup, baseName, ownGroup } from '../../../../src/processes/control-groups.ts';
+import type { RunnerProcess } from '../../../../src/processes/runner-client.ts';
+import { type RunnerOptions, startRunner } from '../../../../src/processes/runner-start.ts';
+import type { ReadRequest, RunHandlers, RunRequest } from '../../../../src/processes/runner-interface.ts';
+import type { ReadEnd } from '../../../../src/protocol/runner.ts';
+import type { RunResult } from '../../../../src/protocol/jobs.ts';
+import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
+import { PLAIN_RUN } from '../../../fixtures/plain-spec.ts';
+import { folderOfRun } from '../../../fixtures/run-folder.ts';
 
 /** A real runner, bundled from source, in a MESHWORK_HOME of its own. */
 export interface Rig {
@@ -60,7 +60,7 @@ export interface RunOptions extends Partial<Omit<RunRequest, 'command'>> {
 /** Kept output of a test run; the rest is only hashed. */
 const KEPT_BYTES_MAX = 256 * 1024;
 
-const RUNNER = 'src/runner/main.ts';
+const RUNNER = 'src/processes/runner/main.ts';
 
 export const BASE_ENV: Readonly<Record<string, string>> = {
   PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',

@@ -2,11 +2,11 @@ import { copyFileSync, mkdtempSync, readdirSync, readlinkSync, rmSync } from 'no
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { silentLogger } from '../../../src/base/log.ts';
-import { ifThere } from '../../../src/host/if-there.ts';
-import { startRunner } from '../../../src/adapters/process/runner-start.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { ifThere } from '../../../../src/platform/if-there.ts';
+import { startRunner } from '../../../../src/processes/runner-start.ts';
 import { alive, BASE_ENV, makeRig, type Rig, run, until } from './rig.ts';
-import { lacks } from '../../fixtures/needs.ts';
+import { lacks } from '../../../fixtures/needs.ts';
 
 let rig: Rig;
 beforeAll(async () => {

@@ -1,10 +1,10 @@
 /** `tiny-daemon RUNNER HOME JOB LINE GRACE_MS DURABLE`: starts a runner and one job, says the runner's pid, waits to be killed. */
 import path from 'node:path';
-import { isJobId } from '../../../src/base/ids.ts';
-import { silentLogger } from '../../../src/base/log.ts';
-import { DEFAULT_PATIENCE } from '../../../src/core/timings.ts';
-import { startRunner } from '../../../src/adapters/process/runner-start.ts';
-import { PLAIN_RUN } from '../../fixtures/plain-spec.ts';
+import { isJobId } from '../../../../src/util/ids.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { DEFAULT_PATIENCE } from '../../../../src/protocol/timings.ts';
+import { startRunner } from '../../../../src/processes/runner-start.ts';
+import { PLAIN_RUN } from '../../../fixtures/plain-spec.ts';
 
 const [runnerPath = '', home = '', job = '', line = '', graceMs = '', durable = ''] = process.argv.slice(2);
 if (!isJobId(job)) throw new Error(`"${job}" is no job id`);

@@ -1,11 +1,11 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { silentLogger } from '../../../src/base/log.ts';
-import type { ProcessRow } from '../../../src/host/system/port.ts';
-import { system } from '../../../src/host/system/system.ts';
-import { membersOf, TreeHunt } from '../../../src/adapters/process/tree.ts';
-import { startFailure } from '../../../src/adapters/process/spawn.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import type { ProcessRow } from '../../../../src/platform/system/system-interface.ts';
+import { system } from '../../../../src/platform/system/this-system.ts';
+import { membersOf, TreeHunt } from '../../../../src/processes/process-tree.ts';
+import { startFailure } from '../../../../src/processes/spawn.ts';
 import { newJob } from './rig.ts';
 
 const row = (pid: number, ppid: number, pgid = pid, sid = pgid, startTag = `t${pid}`): ProcessRow => ({

@@ -2,10 +2,10 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { type PathView, PathViews } from '../../../../src/adapters/process/path-views.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { keptFolderOf, VIEW_VARIABLE } from '../../../../src/base/view-servers.ts';
-import type { Command } from '../../../../src/wire/job-spec.ts';
+import { type PathView, PathViews } from '../../../../src/processes/views/path-views.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { keptFolderOf, VIEW_VARIABLE } from '../../../../src/commands/rules/environment/server-tools.ts';
+import type { Command } from '../../../../src/protocol/job-spec.ts';
 import { lacks, lacksViews } from '../../../fixtures/needs.ts';
 import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folder.ts';
 

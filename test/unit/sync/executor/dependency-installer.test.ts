@@ -2,16 +2,16 @@ import { createHash } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { readInstall } from '../../../../src/adapters/workspace/packages/install.ts';
-import { isJobId, type JobId, makeJobId, type NodeId } from '../../../../src/base/ids.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import type { AuditEntry } from '../../../../src/node/runtime/audit-log.ts';
-import { type PrepareRequest, WorkspacePreparer } from '../../../../src/node/workspaces/preparer.ts';
-import type { DetectedFacts } from '../../../../src/ports/system.ts';
-import type { SiblingTree } from '../../../../src/ports/workspace.ts';
-import type { PrepareStep } from '../../../../src/wire/workspace.ts';
+import { readInstall } from '../../../../src/sync/packages/read-install.ts';
+import { isJobId, type JobId, makeJobId, type NodeId } from '../../../../src/util/ids.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import type { AuditEntry } from '../../../../src/mesh/audit/audit-log.ts';
+import { type PrepareRequest, DependencyInstaller } from '../../../../src/sync/executor/dependency-installer.ts';
+import type { DetectedFacts } from '../../../../src/platform/machine/machine-interface.ts';
+import type { SiblingTree } from '../../../../src/sync/thread/executor-interface.ts';
+import type { PrepareStep } from '../../../../src/protocol/tree-session.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { alive, BASE_ENV, makeRig, type Rig, until } from '../../runner/rig.ts';
+import { alive, BASE_ENV, makeRig, type Rig, until } from '../../processes/runner/rig.ts';
 
 const folder = temporaryFolders();
 
@@ -94,7 +94,7 @@ type Asked = Partial<Pick<PrepareRequest, 'signal' | 'onProgress'> & Pick<Prepar
 function run(steps: readonly PrepareStep[] = [STEP], asked: Asked = {}, deny: string[] = []) {
   const { env = {}, builds, signal = new AbortController().signal, onProgress = () => undefined } = asked;
   const loginEnv = { ...BASE_ENV, PATH: `${bin}:${BASE_ENV['PATH']}`, LOG: log, NODE_ENV: 'production' };
-  const preparer = new WorkspacePreparer({
+  const preparer = new DependencyInstaller({
     runner: () => rig.runner,
     files: {
       digest: (_, paths) =>

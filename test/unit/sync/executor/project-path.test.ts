@@ -1,10 +1,10 @@
 import { existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { PathViews } from '../../../../src/adapters/process/path-views.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { folderWithin, placeOf } from '../../../../src/node/workspaces/place.ts';
-import { wrongStepPath } from '../../../../src/node/workspaces/preparer.ts';
+import { PathViews } from '../../../../src/processes/views/path-views.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { folderWithin, placeOf } from '../../../../src/sync/executor/project-path.ts';
+import { wrongStepPath } from '../../../../src/sync/executor/dependency-installer.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { programsOf } from '../../../../src/node/workspaces/session.ts';
+import { programsOf } from '../../../../src/sync/executor/tree-session.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();

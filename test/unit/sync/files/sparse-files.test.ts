@@ -2,9 +2,9 @@ import { randomBytes } from 'node:crypto';
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { copyWithHoles, writeWithHoles } from '../../../../../src/adapters/workspace/files/holes.ts';
-import { encodeCallFrame } from '../../../../../src/adapters/workspace/side/call-frame.ts';
-import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+import { copyWithHoles, writeWithHoles } from '../../../../src/sync/files/sparse-files.ts';
+import { encodeCallFrame } from '../../../../src/sync/endpoint/call-frame.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
 const ZEROS = Buffer.alloc(1_000_003);

@@ -3,10 +3,10 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { unifiedDiff, type Version } from '../../../../../src/adapters/workspace/files/unified-diff.ts';
-import { bytesOfText } from '../../../../../src/base/byte-text.ts';
-import { FRAME_BYTES_MAX } from '../../../../../src/wire/framing.ts';
-import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+import { unifiedDiff, type Version } from '../../../../src/sync/files/unified-diff.ts';
+import { bytesOfText } from '../../../../src/util/byte-text.ts';
+import { FRAME_BYTES_MAX } from '../../../../src/protocol/framing.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const newFolder = temporaryFolders();
 const file = (text: string | Buffer, mode = 0o644): Version => ({ kind: 'file', mode, content: Buffer.from(text) });

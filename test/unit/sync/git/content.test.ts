@@ -1,9 +1,9 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { normalisedIndex, parseGitIndex } from '../../../../../src/adapters/workspace/git/index-file.ts';
-import { gitEnvironment, gitRunner } from '../../../../fixtures/git-repositories.ts';
-import { temporaryFolders, writeTree } from '../../../../fixtures/temporary-folder.ts';
+import { normalisedIndex, parseGitIndex } from '../../../../src/sync/git/index-file.ts';
+import { gitEnvironment, gitRunner } from '../../../fixtures/git-repositories.ts';
+import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
 

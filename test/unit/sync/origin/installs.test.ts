@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { withWithheld } from '../../../../src/node/projects/installs.ts';
+import { withWithheld } from '../../../../src/sync/origin/installs.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import { idOf } from '../../core/scheduling/nodes.ts';
-import { jobId } from '../../core/scheduling/origin-world.ts';
+import { idOf } from '../../jobs/rules/scheduling/nodes.ts';
+import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
 import { awaited, bringing, EXITED, roundsRigs } from './rounds-rig.ts';
 
 const newRig = roundsRigs();

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { jobId } from '../../core/scheduling/origin-world.ts';
+import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
 import { LEASE, roundsRigs } from './rounds-rig.ts';
 
 const newRig = roundsRigs();

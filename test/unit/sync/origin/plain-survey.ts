@@ -1,4 +1,4 @@
-import type { Lack, Lacks, Survey } from '../../../../src/ports/rounds.ts';
+import type { Lack, Lacks, Survey } from '../../../../src/sync/thread/origin-interface.ts';
 
 /** What a node lacks, whether or not build folders pass to it. */
 export const lacking = (bytes: number, missed: Lack['missed'] = []): Lacks => ({

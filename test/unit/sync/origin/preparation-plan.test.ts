@@ -2,8 +2,8 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
-import { classify, defaultClassLists } from '../../../../src/core/policy/classify.ts';
-import { needsPreparation, planPreparation } from '../../../../src/node/projects/preparation-plan.ts';
+import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
+import { needsPreparation, planPreparation } from '../../../../src/sync/origin/preparation-plan.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { typed } from '../../../fixtures/typed.ts';
 

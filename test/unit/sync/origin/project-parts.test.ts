@@ -1,10 +1,16 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { SecretDecisions } from '../../../../src/node/projects/secret-decisions.ts';
-import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from '../../../../src/node/projects/parts.ts';
-import { IgnoreMatcher } from '../../../../src/adapters/workspace/patterns/ignore-matcher.ts';
-import type { Project } from '../../../../src/ports/workspace.ts';
+import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
+import {
+  decisionsOf,
+  fromOwnFolder,
+  patternOf,
+  rootsOf,
+  settingsOf,
+} from '../../../../src/sync/origin/project-parts.ts';
+import { IgnoreMatcher } from '../../../../src/sync/patterns/ignore-matcher.ts';
+import type { Project } from '../../../../src/sync/thread/executor-interface.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();

@@ -1,19 +1,19 @@
 import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
-import { readInstall } from '../../../../src/adapters/workspace/packages/install.ts';
-import { base32, makeJobId, type NodeId } from '../../../../src/base/ids.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { err, ok, type Result } from '../../../../src/base/result.ts';
-import { ProjectBook } from '../../../../src/node/projects/book.ts';
-import { namedPaths, ProjectService } from '../../../../src/node/projects/service.ts';
-import { SecretDecisions } from '../../../../src/node/projects/secret-decisions.ts';
-import type { Survey } from '../../../../src/ports/rounds.ts';
-import type { Project, ScanRefusal, ScanRequest } from '../../../../src/ports/workspace.ts';
-import type { JobSpec, SyncSpec } from '../../../../src/wire/job-spec.ts';
+import { readInstall } from '../../../../src/sync/packages/read-install.ts';
+import { base32, makeJobId, type NodeId } from '../../../../src/util/ids.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { err, ok, type Result } from '../../../../src/util/result.ts';
+import { ProjectRegistry } from '../../../../src/sync/origin/project-registry.ts';
+import { namedPaths, ProjectService } from '../../../../src/sync/origin/project-service.ts';
+import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
+import type { Survey } from '../../../../src/sync/thread/origin-interface.ts';
+import type { Project, ScanRefusal, ScanRequest } from '../../../../src/sync/thread/executor-interface.ts';
+import type { JobSpec, SyncSpec } from '../../../../src/protocol/job-spec.ts';
 import { SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { specOf } from '../origin/origin-rig.ts';
+import { specOf } from '../../jobs/origin/origin-rig.ts';
 import { lacking, SURVEY } from './plain-survey.ts';
 import { typed } from '../../../fixtures/typed.ts';
 
@@ -28,7 +28,7 @@ class Rig {
   readonly root = realpathSync(folder());
   readonly project: Project = { root: this.root, key: '1'.repeat(32), kind: 'git' };
   readonly home = folder();
-  readonly book = new ProjectBook(join(this.home, 'projects.json'), silentLogger);
+  readonly book = new ProjectRegistry(join(this.home, 'projects.json'), silentLogger);
   readonly secrets = new SecretDecisions(join(this.home, 'secrets.json'));
   readonly scans: ScanRequest[] = [];
   readonly service: ProjectService;
@@ -153,7 +153,7 @@ test('bytes are those that a node lacks; where products are is told', async () =
   const terms = await rig.terms();
   expect([terms?.bytesTo(WARM), terms?.bytesTo(COLD)]).toEqual([7, 3000]);
   expect(terms?.productsAt).toEqual({ node: WARM, what: 'dist', paths: ['dist'] });
-  const again = new ProjectBook(join(rig.home, 'projects.json'), silentLogger);
+  const again = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
   expect(again.warm(rig.project)).toEqual(rig.book.warm(rig.project));
   // What ended here did not make them here.
   await rig.service.forget(JOB, true);
@@ -345,7 +345,7 @@ test('names of products that are too long to be kept cost nothing else that is k
   const rig = new Rig();
   rig.book.sentTo(rig.project, WARM);
   rig.book.setProductsAt(rig.project, { node: WARM, what: 'dist', paths: ['x'.repeat(8000), 'dist'] });
-  const again = new ProjectBook(join(rig.home, 'projects.json'), silentLogger);
+  const again = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
   expect(again.warm(rig.project)).toHaveLength(1);
   expect(again.productsAt(rig.project)?.paths).toEqual(['dist']);
 });

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'smol-toml';
 import { describe, expect, it } from 'vitest';
-import { PROJECT_SETTING_NAMES, readProjectSettings } from '../../../../src/node/projects/settings.ts';
+import { PROJECT_SETTING_NAMES, readProjectSettings } from '../../../../src/sync/origin/project-settings.ts';
 import { SAVED_FORMS, UNCLEAR_FORMS } from '../../../fixtures/saved-texts.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 

@@ -1,8 +1,8 @@
 import { expect, test, vi } from 'vitest';
-import { Turns } from '../../../../src/base/turns.ts';
-import { pause } from '../../../../src/host/pause.ts';
-import type { Outcome } from '../../../../src/wire/jobs.ts';
-import { jobId } from '../../core/scheduling/origin-world.ts';
+import { KeyedQueue } from '../../../../src/util/keyed-queue.ts';
+import { pause } from '../../../../src/platform/pause.ts';
+import type { Outcome } from '../../../../src/protocol/jobs.ts';
+import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
 import { awaited, bringing, roundsRigs } from './rounds-rig.ts';
 
 const newRig = roundsRigs();
@@ -42,7 +42,7 @@ test('200 short jobs share their rounds, and only a handful of those look at eve
 test('a batch of 1,000 short items needs a few dozen rounds, and each item returns after one that followed its end', async () => {
   const rig = newRig();
   rig.batch = jobId(5000);
-  const [waiting, slots] = [numbersTo(1000), new Turns()];
+  const [waiting, slots] = [numbersTo(1000), new KeyedQueue()];
   const line = async (): Promise<void> => {
     for (let number = waiting.shift(); number !== undefined; number = waiting.shift()) {
       const before = rig.requests.length;

@@ -1,33 +1,33 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, vi } from 'vitest';
-import { readInstall } from '../../../../src/adapters/workspace/packages/install.ts';
-import { messageOf } from '../../../../src/base/errors.ts';
-import type { JobId, LeaseId, NodeId } from '../../../../src/base/ids.ts';
-import { silentLogger as log } from '../../../../src/base/log.ts';
-import { ok } from '../../../../src/base/result.ts';
-import type { SyncInput } from '../../../../src/core/scheduling/origin-job.ts';
-import { ProjectBook } from '../../../../src/node/projects/book.ts';
-import { JobEnds, type Returned } from '../../../../src/node/projects/job-ends.ts';
-import { JobStarts } from '../../../../src/node/projects/job-starts.ts';
-import { Rounds } from '../../../../src/node/projects/rounds.ts';
-import { SecretDecisions } from '../../../../src/node/projects/secret-decisions.ts';
-import { ProjectService } from '../../../../src/node/projects/service.ts';
-import { Ticker } from '../../../../src/node/projects/ticker.ts';
-import { TreeJobs } from '../../../../src/node/projects/tree-jobs.ts';
-import type { WorkspaceLink } from '../../../../src/node/workspaces/tree-channel.ts';
-import { userFiles } from '../../../../src/host/user-files.ts';
-import { pause } from '../../../../src/host/pause.ts';
-import type { Ask, RoundOutcome, RoundRequest } from '../../../../src/ports/rounds.ts';
-import { NO_CHANGES } from '../../../../src/wire/changes.ts';
-import type { SyncSpec } from '../../../../src/wire/job-spec.ts';
-import type { Outcome } from '../../../../src/wire/jobs.ts';
-import { SHARED_TREE, type WorkspaceMessage } from '../../../../src/wire/workspace.ts';
+import { readInstall } from '../../../../src/sync/packages/read-install.ts';
+import { messageOf } from '../../../../src/util/errors.ts';
+import type { JobId, LeaseId, NodeId } from '../../../../src/util/ids.ts';
+import { silentLogger as log } from '../../../../src/util/log.ts';
+import { ok } from '../../../../src/util/result.ts';
+import type { SyncInput } from '../../../../src/sync/rules/sync-events.ts';
+import { ProjectRegistry } from '../../../../src/sync/origin/project-registry.ts';
+import { JobEnds, type Returned } from '../../../../src/sync/origin/job-ends.ts';
+import { JobStarts } from '../../../../src/sync/origin/job-starts.ts';
+import { Rounds } from '../../../../src/sync/origin/round-queue.ts';
+import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
+import { ProjectService } from '../../../../src/sync/origin/project-service.ts';
+import { LiveRounds } from '../../../../src/sync/origin/live-rounds.ts';
+import { TreeJobs } from '../../../../src/sync/origin/tree-jobs.ts';
+import type { WorkspaceLink } from '../../../../src/sync/thread/tree-channel.ts';
+import { userFiles } from '../../../../src/platform/user-files.ts';
+import { pause } from '../../../../src/platform/pause.ts';
+import type { Ask, RoundOutcome, RoundRequest } from '../../../../src/sync/thread/origin-interface.ts';
+import { NO_CHANGES } from '../../../../src/protocol/changes.ts';
+import type { SyncSpec } from '../../../../src/protocol/job-spec.ts';
+import type { Outcome } from '../../../../src/protocol/jobs.ts';
+import { SHARED_TREE, type WorkspaceMessage } from '../../../../src/protocol/tree-session.ts';
 import { lineSpec, SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { idOf } from '../../core/scheduling/nodes.ts';
-import { jobId } from '../../core/scheduling/origin-world.ts';
-import { JoinedMuxes } from '../../wire/joined-muxes.ts';
+import { idOf } from '../../jobs/rules/scheduling/nodes.ts';
+import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
+import { JoinedMuxes } from '../../protocol/joined-muxes.ts';
 import { SURVEY } from './plain-survey.ts';
 import { typed } from '../../../fixtures/typed.ts';
 
@@ -73,7 +73,7 @@ export class RoundsRig {
   readonly jobs: TreeJobs;
   readonly starts: JobStarts;
   readonly ends: JobEnds;
-  readonly ticker: Ticker;
+  readonly ticker: LiveRounds;
   readonly requests: RoundRequest[] = [];
   readonly sent: WorkspaceMessage[] = [];
   readonly posted: SyncInput[] = [];
@@ -102,7 +102,7 @@ export class RoundsRig {
       return known === undefined || this.away.has(known.name) ? null : known.link;
     };
     const jobs = new TreeJobs(join(home, 'jobs'), log);
-    const book = new ProjectBook(join(home, 'projects.json'), log);
+    const book = new ProjectRegistry(join(home, 'projects.json'), log);
     const shared = { jobs, book, log, link, config: CONFIG, secrets: new SecretDecisions(join(home, 'secrets.json')) };
     const projects = new ProjectService({
       ...shared,
@@ -124,7 +124,7 @@ export class RoundsRig {
       noteApplied: (project) => projects.noteApplied(project),
     });
     [this.jobs, this.#service] = [jobs, projects];
-    this.ticker = new Ticker({ rounds, jobs, isOpen: (job) => this.open.has(job) });
+    this.ticker = new LiveRounds({ rounds, jobs, isOpen: (job) => this.open.has(job) });
     this.ends = new JobEnds(rounds, jobs);
     this.starts = new JobStarts({
       ...shared,

@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { ok } from '../../../../src/base/result.ts';
-import type { SurveyRequest } from '../../../../src/ports/rounds.ts';
-import { ScanQueue } from '../../../../src/node/projects/service.ts';
-import { nowMs } from '../../../../src/node/runtime/core-loop.ts';
+import { ok } from '../../../../src/util/result.ts';
+import type { SurveyRequest } from '../../../../src/sync/thread/origin-interface.ts';
+import { ScanQueue } from '../../../../src/sync/origin/project-service.ts';
+import { nowMs } from '../../../../src/platform/core-loop.ts';
 import { SURVEY } from './plain-survey.ts';
 
 const request = (root: string): SurveyRequest => ({

@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
-import type { LeaseId } from '../../../../src/base/ids.ts';
-import type { ProjectCarrier } from '../../../../src/node/origin/kept-job.ts';
-import { progressText } from '../../../../src/node/projects/job-starts.ts';
-import { StandingNotices } from '../../../../src/node/projects/standing-notices.ts';
-import { NO_CHANGES } from '../../../../src/wire/changes.ts';
-import type { Command } from '../../../../src/wire/job-spec.ts';
+import type { LeaseId } from '../../../../src/util/ids.ts';
+import type { ProjectCarrier } from '../../../../src/jobs/origin/active-job.ts';
+import { progressText } from '../../../../src/sync/origin/job-starts.ts';
+import { RepeatedNotices } from '../../../../src/sync/origin/repeated-notices.ts';
+import { NO_CHANGES } from '../../../../src/protocol/changes.ts';
+import type { Command } from '../../../../src/protocol/job-spec.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
-import { LOAD } from '../../core/scheduling/nodes.ts';
-import { jobId } from '../../core/scheduling/origin-world.ts';
-import { BETA, OriginRig, specOf } from '../origin/origin-rig.ts';
+import { LOAD } from '../../jobs/rules/scheduling/nodes.ts';
+import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
+import { BETA, OriginRig, specOf } from '../../jobs/origin/origin-rig.ts';
 
 /** Knows what was sent for one attempt, or for none. */
 function carrier(isShipped: boolean, notStarted: string[] = []): ProjectCarrier {
@@ -78,7 +78,7 @@ const MINUTE_MS = 60_000;
 const make: Command = { kind: 'argv', argv: ['make'] };
 
 test('what is so of a project is told with its first job, to whoever asks git, and again after a while', () => {
-  const standing = new StandingNotices();
+  const standing = new RepeatedNotices();
   const due = (job: number, nowMs: number, command: Command = make, project = 'p') =>
     standing.dueFor(jobId(job), command, project, ['one', 'two'], nowMs);
   expect(due(1, 0)).toEqual(['one', 'two']);
@@ -93,7 +93,7 @@ test('what is so of a project is told with its first job, to whoever asks git, a
 });
 
 test('remembers a bounded number', () => {
-  const standing = new StandingNotices();
+  const standing = new RepeatedNotices();
   for (let project = 0; project < 300; project++) standing.dueFor(jobId(1), make, `${project}`, ['x'], 0);
   expect(standing.dueFor(jobId(2), make, '299', ['x'], 1)).toEqual([]);
   expect(standing.dueFor(jobId(2), make, '0', ['x'], 1)).toEqual(['x']);

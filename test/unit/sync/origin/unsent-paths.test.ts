@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { classify, defaultClassLists } from '../../../../src/core/policy/classify.ts';
-import { whyUncarried } from '../../../../src/node/projects/uncarried.ts';
+import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
+import { whyUncarried } from '../../../../src/sync/origin/unsent-paths.ts';
 
 function whyHere(line: string, folder = ''): string | undefined {
   const { files } = classify({ kind: 'line', line }, { lists: defaultClassLists, scripts: () => null });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { GitRound } from '../../../../../src/adapters/workspace/repository/git-round.ts';
-import { describeGitChange, namesOfGitChange } from '../../../../../src/adapters/workspace/repository/git-shelf.ts';
+import type { GitRound } from '../../../../src/sync/repository/git-round.ts';
+import { describeGitChange, namesOfGitChange } from '../../../../src/sync/repository/git-shelf.ts';
 import { START, TwoFolders } from './two-folders.ts';
 
 const UPSTREAM = `git init -q -b main ../up; cd ../up; mkdir d; for i in 1 2 3; do echo $i > a; echo $i > d/x; git add .; git commit -qm c$i; done

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { GitDelta } from '../../../../../src/core/workspace/git-state.ts';
-import { gitMarksSchema } from '../../../../../src/wire/git-calls.ts';
-import { lacks } from '../../../../fixtures/needs.ts';
-import { toolFolder } from '../../../../fixtures/real-tools.ts';
+import type { GitDelta } from '../../../../src/sync/rules/git-state.ts';
+import { gitMarksSchema } from '../../../../src/protocol/git-calls.ts';
+import { lacks } from '../../../fixtures/needs.ts';
+import { toolFolder } from '../../../fixtures/real-tools.ts';
 import { START, TwoFolders } from './two-folders.ts';
 
 const NOBODY = 65_534;

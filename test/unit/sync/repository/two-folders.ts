@@ -3,12 +3,12 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import { StoredMap } from '../../../../../src/adapters/workspace/files/stored-map.ts';
-import { type GitAgreed, GitRound } from '../../../../../src/adapters/workspace/repository/git-round.ts';
-import { type GitChange, prepareGitChange } from '../../../../../src/adapters/workspace/repository/git-shelf.ts';
-import { GitSide } from '../../../../../src/adapters/workspace/repository/git-side.ts';
-import type { GitCall } from '../../../../../src/adapters/workspace/repository/link.ts';
-import { GIT_PIECE_BYTES, gitMarksSchema } from '../../../../../src/wire/git-calls.ts';
+import { StoredMap } from '../../../../src/sync/files/stored-map.ts';
+import { type GitAgreed, GitRound } from '../../../../src/sync/repository/git-round.ts';
+import { type GitChange, prepareGitChange } from '../../../../src/sync/repository/git-shelf.ts';
+import { GitEndpoint } from '../../../../src/sync/repository/git-endpoint.ts';
+import type { GitCall } from '../../../../src/sync/repository/link-lost.ts';
+import { GIT_PIECE_BYTES, gitMarksSchema } from '../../../../src/protocol/git-calls.ts';
 
 export const START = 'git init -q -b main; seq 9 > a; echo 1 > b; git add .; git commit -qm start';
 const ASK = `git status --porcelain -b; git for-each-ref refs/heads refs/tags refs/remotes refs/notes; git ls-files -s -v
@@ -53,8 +53,8 @@ export class TwoFolders {
     return two;
   }
 
-  side(side: 'here' | 'there', env: Record<string, string> = this.env): GitSide {
-    return new GitSide({ root: join(this.top, side), scratch: join(this.top, `scratch-${side}`), env, side });
+  side(side: 'here' | 'there', env: Record<string, string> = this.env): GitEndpoint {
+    return new GitEndpoint({ root: join(this.top, side), scratch: join(this.top, `scratch-${side}`), env, side });
   }
 
   readonly here = (line: string): string => this.sh('here', line);

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { bytesOfText } from '../../../../src/base/byte-text.ts';
-import { DecidedSecrets } from '../../../../src/core/workspace/secret-files.ts';
+import { bytesOfText } from '../../../../src/util/byte-text.ts';
+import { DecidedSecrets } from '../../../../src/commands/rules/secret-files.ts';
 
 test('a name decides for itself, the nearest folder for what lies in it', () => {
   const decided = new DecidedSecrets({

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { largestFolders, whyTooLarge } from '../../../../src/core/workspace/largest-folders.ts';
+import { largestFolders, whyTooLarge } from '../../../../src/sync/rules/largest-folders.ts';
 
 const spread = (folder: string, count: number, weight: number) =>
   Array.from({ length: count }, (_, index) => ({ path: `${folder}/${index}`, weight }));

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { bindsProject, isInProduct } from '../../../../src/core/workspace/newest-products.ts';
+import { bindsProject, isInProduct } from '../../../../src/sync/rules/newest-products.ts';
 
 test.each([
   { path: 'build', files: 12 },

@@ -5,7 +5,7 @@ import {
   translated,
   whyNotShown,
   withHomeSpelledOut,
-} from '../../../../src/core/workspace/own-path.ts';
+} from '../../../../src/sync/rules/own-path.ts';
 
 describe('a project is shown at its own path', () => {
   it.each([

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { differencesOf, differencesText } from '../../../../src/core/workspace/package-differences.ts';
+import { differencesOf, differencesText } from '../../../../src/sync/rules/package-differences.ts';
 
 const ms = (...versions: string[]) => versions.map((version) => ({ name: 'ms', version, hash: '' }));
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { installPartOf } from '../../../../src/core/workspace/package-json.ts';
+import { installPartOf } from '../../../../src/sync/rules/package-json.ts';
 
 const part = (scripts: Readonly<Record<string, string>>, more = {}): string =>
   installPartOf(JSON.stringify({ name: 'app', scripts, dependencies: { a: '1' }, ...more }, null, 2));

@@ -9,9 +9,9 @@ import {
   RECIPES,
   recipeOf,
   tellingLocks,
-} from '../../../../src/core/workspace/dependency-recipes.ts';
-import { prepareSteps, type PrepareSettings, withoutOwnInstall } from '../../../../src/core/workspace/prepare-steps.ts';
-import { PREPARE_STEPS_MAX, prepareStepSchema } from '../../../../src/wire/workspace.ts';
+} from '../../../../src/sync/rules/dependency-recipes.ts';
+import { prepareSteps, type PrepareSettings, withoutOwnInstall } from '../../../../src/sync/rules/prepare-steps.ts';
+import { PREPARE_STEPS_MAX, prepareStepSchema } from '../../../../src/protocol/tree-session.ts';
 import { typed } from '../../../fixtures/typed.ts';
 
 const NO_SETTINGS: PrepareSettings = { run: null, inputs: [], makes: [] };

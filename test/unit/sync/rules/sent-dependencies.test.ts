@@ -4,7 +4,7 @@ import {
   type Installed,
   passageOf,
   type Receiver,
-} from '../../../../src/core/workspace/sent-dependencies.ts';
+} from '../../../../src/sync/rules/sent-dependencies.ts';
 
 const plain = (folder: string): Installed => ({
   folder,

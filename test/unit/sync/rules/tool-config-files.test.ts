@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { judgeSteering, readsLikeSettings } from '../../../../src/core/workspace/steering-files.ts';
+import { judgeSteering, readsLikeSettings } from '../../../../src/sync/rules/tool-config-files.ts';
 
 const each = (verdict: string, paths: string) => paths.split(/\s+/).map((path) => [path, verdict] as const);
 

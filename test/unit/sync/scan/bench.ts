@@ -1,14 +1,14 @@
 import { mkdirSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { RECIPES } from '../../../../../src/core/workspace/dependency-recipes.ts';
-import type { Look, LookDepth, Looker, LookHere } from '../../../../../src/adapters/workspace/look/look.ts';
-import { lookerHere, lookerThere, type RulesThere } from '../../../../../src/adapters/workspace/look/lookers.ts';
-import { findProject } from '../../../../../src/adapters/workspace/look/project-root.ts';
-import type { Result } from '../../../../../src/base/result.ts';
-import type { ScanRefusal, ScanRequest, ShipSettings } from '../../../../../src/ports/workspace.ts';
-import { treeRulesSchema } from '../../../../../src/wire/tree-rules.ts';
-import { gitEnvironment, gitRunner } from '../../../../fixtures/git-repositories.ts';
-import { writeTree } from '../../../../fixtures/temporary-folder.ts';
+import { RECIPES } from '../../../../src/sync/rules/dependency-recipes.ts';
+import type { Scan, ScanDepth, Scanner, ScanHere } from '../../../../src/sync/scan/scan-types.ts';
+import { scannerHere, scannerThere, type RulesThere } from '../../../../src/sync/scan/scanners.ts';
+import { findProject } from '../../../../src/sync/scan/project-root.ts';
+import type { Result } from '../../../../src/util/result.ts';
+import type { ScanRefusal, ScanRequest, ShipSettings } from '../../../../src/sync/thread/executor-interface.ts';
+import { treeRulesSchema } from '../../../../src/protocol/tree-rules.ts';
+import { gitEnvironment, gitRunner } from '../../../fixtures/git-repositories.ts';
+import { writeTree } from '../../../fixtures/temporary-folder.ts';
 
 export interface Asked extends Partial<Omit<ScanRequest, 'ship'>> {
   readonly ship?: Partial<ShipSettings>;
@@ -24,7 +24,7 @@ export class Bench {
   readonly home: string;
   readonly root: string;
   readonly env: Record<string, string>;
-  readonly looker: Looker<ScanRequest, LookHere>;
+  readonly looker: Scanner<ScanRequest, ScanHere>;
 
   /** @param tracked null for a project without git */
   constructor(base: string, files: Readonly<Record<string, string>>, tracked: readonly string[] | null = null) {
@@ -50,8 +50,8 @@ export class Bench {
     return join(this.root, path);
   }
 
-  newLooker(root = this.root, env = this.env): Looker<ScanRequest, LookHere> {
-    return lookerHere({ root, memory: join(this.home, 'memory'), env });
+  newLooker(root = this.root, env = this.env): Scanner<ScanRequest, ScanHere> {
+    return scannerHere({ root, memory: join(this.home, 'memory'), env });
   }
 
   request(asked: Asked = {}, root = this.root): ScanRequest {
@@ -61,17 +61,17 @@ export class Bench {
     return { project, secrets: {}, filesMax: 10_000, bytesMax: 1e9, ...asked, ship };
   }
 
-  async look(asked: Asked = {}, depth: LookDepth = 'thorough'): Promise<LookHere> {
+  async look(asked: Asked = {}, depth: ScanDepth = 'thorough'): Promise<ScanHere> {
     return valueOf(await this.looker.look(this.request(asked), depth));
   }
 
   /** The first look of a new looker, at the project or a folder of it. */
-  async fresh(asked: Asked = {}, root = this.root, env = this.env): Promise<LookHere> {
+  async fresh(asked: Asked = {}, root = this.root, env = this.env): Promise<ScanHere> {
     return valueOf(await this.newLooker(root, env).look(this.request(asked, root), 'thorough'));
   }
 
   /** Looks at the same folder as an executor would. */
-  async asThere(here: LookHere, more: Partial<RulesThere> = {}, root = this.root): Promise<Look> {
+  async asThere(here: ScanHere, more: Partial<RulesThere> = {}, root = this.root): Promise<Scan> {
     const rules = {
       rules: treeRulesSchema.parse(here.treeRules),
       outputs: [],
@@ -80,22 +80,22 @@ export class Bench {
       filesMax: 10_000,
       ...more,
     };
-    return valueOf(await lookerThere({ root, memory: join(this.home, 'there') }).look(rules, 'thorough'));
+    return valueOf(await scannerThere({ root, memory: join(this.home, 'there') }).look(rules, 'thorough'));
   }
 }
 
-const notFolders = ({ entries }: Look) => [...entries].filter(([, entry]) => entry.kind !== 'folder');
+const notFolders = ({ entries }: Scan) => [...entries].filter(([, entry]) => entry.kind !== 'folder');
 
-export const sourcesOf = (look: Look): string[] =>
+export const sourcesOf = (look: Scan): string[] =>
   notFolders(look)
     .flatMap(([path, { top }]) => (top === undefined ? [path] : []))
     .toSorted();
 
 /** The ignored files and links with their tops. */
-export const topsOf = (look: Look): Record<string, string> =>
+export const topsOf = (look: Scan): Record<string, string> =>
   Object.fromEntries(notFolders(look).flatMap(([path, { top }]) => (top === undefined ? [] : [[path, top]])));
 
-export const outOf = ({ out }: Look): Record<string, string> => Object.fromEntries(out);
+export const outOf = ({ out }: Scan): Record<string, string> => Object.fromEntries(out);
 
 /** All paths below the root, except `.git`. */
 export function namesBelow(root: string, folder = ''): string[] {

@@ -1,8 +1,8 @@
 import { appendFileSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { HashMemory } from '../../../../../src/adapters/workspace/look/hash-memory.ts';
-import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+import { HashCache } from '../../../../src/sync/scan/hash-cache.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
 const STAMP = { ino: 2 ** 60, size: 3, mtimeMs: 1_700_000_000_000.123, ctimeMs: -0.5 };
@@ -10,13 +10,13 @@ const HASH = 'a'.repeat(64);
 
 test('the newest row of each path is read again, whatever bytes the path has', () => {
   const file = join(temporary(), 'new/memory');
-  const memory = new HashMemory(file);
+  const memory = new HashCache(file);
   for (let count = 0; count < 2500; count++) memory.set(`\xff\n${count}`, STAMP, count, HASH, null);
   memory.flush();
   memory.set('\xff\n0', STAMP, 7, null, true);
   memory.set('\xff\n1', STAMP, 8, HASH, false);
   memory.flush();
-  const again = new HashMemory(file);
+  const again = new HashCache(file);
   expect([0, 1, 2499, 2500].map((count) => again.get(`\xff\n${count}`))).toEqual([
     { ...STAMP, timeUs: 7, hash: null, isCode: true },
     { ...STAMP, timeUs: 8, hash: HASH, isCode: false },
@@ -31,21 +31,21 @@ test.each([
 ])('what a crash leaves at the end is dropped: %s', (_, crash, kept) => {
   const file = join(temporary(), 'memory');
   const note = (path: string): void => {
-    const memory = new HashMemory(file);
+    const memory = new HashCache(file);
     memory.set(path, STAMP, 1, HASH, null);
     memory.flush();
   };
   for (const path of ['a', 'b']) note(path);
   crash(file);
   note('c');
-  expect(['a', 'b', 'c'].map((path) => new HashMemory(file).get(path)?.hash ?? null)).toEqual([HASH, kept, HASH]);
+  expect(['a', 'b', 'c'].map((path) => new HashCache(file).get(path)?.hash ?? null)).toEqual([HASH, kept, HASH]);
 });
 
 test('outdated rows and files that are gone do not fill the file', () => {
   const file = join(temporary(), 'memory');
-  const memory = new HashMemory(file);
+  const memory = new HashCache(file);
   for (let count = 0; count < 6000; count++) memory.set(count % 2 === 0 ? 'a' : `${count}`, STAMP, count, HASH, null);
   memory.forgetOthers(new Map([['a', true]]));
   memory.flush();
-  expect([statSync(file).size < 200, new HashMemory(file).get('a')?.timeUs]).toEqual([true, 5998]);
+  expect([statSync(file).size < 200, new HashCache(file).get('a')?.timeUs]).toEqual([true, 5998]);
 });

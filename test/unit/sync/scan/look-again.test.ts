@@ -13,14 +13,14 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
-import { TICK_MS } from '../../../../../src/adapters/workspace/files/disk-clock.ts';
-import type { Look, LookHere } from '../../../../../src/adapters/workspace/look/look.ts';
-import { lookerThere } from '../../../../../src/adapters/workspace/look/lookers.ts';
-import { ifThere, UNSEEN } from '../../../../../src/host/if-there.ts';
-import { system } from '../../../../../src/host/system/system.ts';
-import { folderOf, isWithin } from '../../../../../src/wire/tree-path.ts';
-import { sized } from '../../../../fixtures/soak.ts';
-import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+import { TICK_MS } from '../../../../src/platform/disk-clock.ts';
+import type { Scan, ScanHere } from '../../../../src/sync/scan/scan-types.ts';
+import { scannerThere } from '../../../../src/sync/scan/scanners.ts';
+import { ifThere, UNSEEN } from '../../../../src/platform/if-there.ts';
+import { system } from '../../../../src/platform/system/this-system.ts';
+import { folderOf, isWithin } from '../../../../src/protocol/tree-path.ts';
+import { sized } from '../../../fixtures/soak.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { type Asked, Bench, namesBelow, sourcesOf, valueOf } from './bench.ts';
 
 const temporary = temporaryFolders();
@@ -82,7 +82,7 @@ function take(made: Bench, [kind, one, other]: Step, asked: Asked): Asked {
 }
 
 /** Which file of a top is marked as built may differ, and a first look can't know how a file was last written. */
-function comparable({ entries, out, repositories, facts, treeRules, secrets }: Look & Partial<LookHere>): object {
+function comparable({ entries, out, repositories, facts, treeRules, secrets }: Scan & Partial<ScanHere>): object {
   const built = new Set([...entries.values()].flatMap((entry) => ('isBuilt' in entry ? [entry.top] : [])));
   const plain = Object.fromEntries(
     [...entries].map(([at, entry]) => [at, { ...entry, isBuilt: undefined, isRewritten: undefined }]),
@@ -90,7 +90,7 @@ function comparable({ entries, out, repositories, facts, treeRules, secrets }: L
   return { entries: plain, built, out: Object.fromEntries(out), repositories, facts, treeRules, secrets };
 }
 
-function expectComplete(root: string, { entries, out }: Look): void {
+function expectComplete(root: string, { entries, out }: Scan): void {
   const tops = new Set(out.keys());
   for (const at of namesBelow(root)) expect([at, entries.has(at)]).toEqual([at, !isWithin(at, tops)]);
   for (const at of [...entries.keys(), ...tops])
@@ -109,7 +109,7 @@ test('watched and remembering looks find what a first look finds', async () => {
   const property = fc.asyncProperty(fc.boolean(), fc.boolean(), files, rounds, async (isGit, isCalm, first, later) => {
     const made = new Bench(temporary(), { '.gitignore': '*.o\nout/\n' }, isGit ? [] : null);
     const remembering = made.newLooker();
-    const there = lookerThere({ root: made.root, memory: join(made.home, 'there') });
+    const there = scannerThere({ root: made.root, memory: join(made.home, 'there') });
     vi.useRealTimers();
     if (isCalm) vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
     let asked: Asked = {};

@@ -13,11 +13,11 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
-import { foldsNamesIn } from '../../../../../src/adapters/workspace/look/disk-facts.ts';
-import type { Look } from '../../../../../src/adapters/workspace/look/look.ts';
-import { timeUsOf } from '../../../../../src/adapters/workspace/look/lookers.ts';
-import { isBuildState, isMachineCode } from '../../../../../src/core/workspace/machine-code.ts';
-import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+import { foldsNamesIn } from '../../../../src/sync/scan/disk-facts.ts';
+import type { Scan } from '../../../../src/sync/scan/scan-types.ts';
+import { timeUsOf } from '../../../../src/sync/scan/scanners.ts';
+import { isBuildState, isMachineCode } from '../../../../src/sync/rules/machine-code.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { Bench, outOf, sourcesOf, topsOf, valueOf } from './bench.ts';
 
 const temporary = temporaryFolders();
@@ -32,7 +32,7 @@ function setClock(made: Bench, path: string, laterMs: number): void {
   vi.useFakeTimers({ toFake: ['Date'], now: lstatSync(made.at(path)).ctimeMs + laterMs });
 }
 
-const pathsWith = ({ entries }: Look, field: string): string[] =>
+const pathsWith = ({ entries }: Scan, field: string): string[] =>
   [...entries].flatMap(([path, entry]) => (field in entry ? [path] : [])).toSorted();
 
 test('what is unchanged stays the same object, and earlier looks stay as they were', async () => {

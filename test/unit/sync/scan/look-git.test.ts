@@ -3,10 +3,10 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { findProject } from '../../../../../src/adapters/workspace/look/project-root.ts';
-import { diskClockMovedOn } from '../../../../fixtures/disk-clock.ts';
-import { sized } from '../../../../fixtures/soak.ts';
-import { temporaryFolders, writeTree } from '../../../../fixtures/temporary-folder.ts';
+import { findProject } from '../../../../src/sync/scan/project-root.ts';
+import { diskClockMovedOn } from '../../../fixtures/disk-clock.ts';
+import { sized } from '../../../fixtures/soak.ts';
+import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { Bench, outOf, sourcesOf, topsOf, valueOf } from './bench.ts';
 
 const temporary = temporaryFolders();

@@ -1,18 +1,18 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import type { LookHere } from '../../../../../src/adapters/workspace/look/look.ts';
-import { SAVED_FORMS, UNCLEAR_FORMS } from '../../../../fixtures/saved-texts.ts';
-import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+import type { ScanHere } from '../../../../src/sync/scan/scan-types.ts';
+import { SAVED_FORMS, UNCLEAR_FORMS } from '../../../fixtures/saved-texts.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { type Asked, Bench, outOf, sourcesOf, topsOf } from './bench.ts';
 
 const temporary = temporaryFolders();
 const project = (files: Readonly<Record<string, string>>, tracked: readonly string[] | null = null): Bench =>
   new Bench(temporary(), files, tracked);
-const dependenciesOf = ({ facts }: LookHere): string[] => facts.dependencies.map(({ folder }) => folder);
+const dependenciesOf = ({ facts }: ScanHere): string[] => facts.dependencies.map(({ folder }) => folder);
 
 /** Looks here, and checks that an executor would class every entry alike. */
-async function lookAtBoth(made: Bench, asked: Asked = {}): Promise<LookHere> {
+async function scanBoth(made: Bench, asked: Asked = {}): Promise<ScanHere> {
   const look = await made.look(asked);
   const there = await made.asThere(look);
   const isKeptHere = (path: string): boolean => look.out.get(path) === 'secret' || look.out.get(path) === 'outward';
@@ -34,7 +34,7 @@ test('without git, dependencies count as ignored, caches are out and products ar
   });
   made.write({ 'env3/pyvenv.cfg': '', 'tag/CACHEDIR.TAG': '', 'rust/Cargo.toml': '', 'rust/target/x': '' });
   made.write({ 'target/kept': '', 'package-lock.json': '{}', '.gitignore': 'dist\n', '.hg/x': '' });
-  const look = await lookAtBoth(made);
+  const look = await scanBoth(made);
   expect(sourcesOf(look)).toEqual(['.gitignore', 'dist/b.js', 'package-lock.json', 'rust/Cargo.toml', 'target/kept']);
   expect(outOf(look)).toEqual({
     'rust/target': 'dependency',
@@ -47,7 +47,7 @@ test('without git, dependencies count as ignored, caches are out and products ar
   expect(dependenciesOf(look)).toEqual(['node_modules', 'rust/target', 'sub/node_modules']);
   expect(look.facts.lockfiles).toEqual(['package-lock.json', 'rust/Cargo.toml']);
   made.write({ '.meshworkignore': '!node_modules/\n' });
-  expect(sourcesOf(await lookAtBoth(made))).toContain('node_modules/x');
+  expect(sourcesOf(await scanBoth(made))).toContain('node_modules/x');
 });
 
 describe.each([true, false])('with git: %s', (isGit) => {
@@ -60,7 +60,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
       only: '',
     };
     const inner = { 'sub/.meshworkignore': 'only\n!*.big\n', 'sub/only': '', 'sub/z.big': '' };
-    const look = await lookAtBoth(project({ ...files, ...inner }, isGit ? ['x.big', 'data/y'] : null));
+    const look = await scanBoth(project({ ...files, ...inner }, isGit ? ['x.big', 'data/y'] : null));
     expect(sourcesOf(look)).toEqual(['.meshworkignore', 'keep.big', 'only', 'sub/.meshworkignore', 'sub/z.big']);
     expect(outOf(look)).toEqual({ 'x.big': 'ignore_file', data: 'ignore_file', 'sub/only': 'ignore_file' });
   });
@@ -79,7 +79,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
       exclude: ['b.c', 'other.h'],
       ignored: ['cache/c1'],
     };
-    const look = await lookAtBoth(made, { ship, typedExclude: ['b.c'] });
+    const look = await scanBoth(made, { ship, typedExclude: ['b.c'] });
     expect(sourcesOf(look)).toEqual([
       '.gitignore',
       '.meshworkignore',
@@ -114,14 +114,14 @@ describe.each([true, false])('with git: %s', (isGit) => {
       'public.pem': '-----BEGIN CERTIFICATE-----',
     };
     const made = project({ ...files, ...read }, isGit ? ['tracked.env'] : null);
-    const first = await lookAtBoth(made);
+    const first = await scanBoth(made);
     const secret = ['.env', '.npmrc', 'certs/a.key', 'id_rsa', ...(isGit ? [] : ['tracked.env'])];
     expect([first.facts.withheld, first.facts.undecided, [...first.out.keys()].toSorted()]).toEqual([
       secret,
       secret,
       secret,
     ]);
-    const second = await lookAtBoth(made, {
+    const second = await scanBoth(made, {
       secrets: { '.env': 'send', 'certs/a.key': 'skip', 'tracked.env': 'skip' },
     });
     expect([[...second.secrets], second.entries.get('.env')?.top]).toEqual([['.env'], undefined]);
@@ -137,7 +137,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
       isGit ? ['conf/t.env'] : null,
     );
     made.write({ 'conf/deep/db.env': '', 'conf/local/own.env': '', 'conf/local/kept.env': '' });
-    const sent = await lookAtBoth(made, {
+    const sent = await scanBoth(made, {
       secrets: { 'conf/': 'send', 'conf/local/': 'skip', 'conf/local/own.env': 'send' },
     });
     expect([...sent.secrets]).toEqual(['conf/deep/db.env', 'conf/local/own.env', ...(isGit ? [] : ['conf/t.env'])]);
@@ -151,7 +151,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
       isGit ? [] : null,
     );
     made.write({ 'node_modules/x/b.key': '', 'node_modules/x/i.js': '' });
-    const committed = await lookAtBoth(made, {
+    const committed = await scanBoth(made, {
       ship: { include: ['.env'], ignored: ['conf', 'conf/a.key', 'node_modules'] },
     });
     expect([sourcesOf(committed), dependenciesOf(committed)]).toEqual([['.gitignore', 'node_modules/x/i.js'], []]);
@@ -160,7 +160,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
       withheldInside: ['node_modules/x/b.key'],
     });
     const include = ['/.env', 'conf/*'];
-    const typed = await lookAtBoth(made, { ship: { include }, typedInclude: include });
+    const typed = await scanBoth(made, { ship: { include }, typedInclude: include });
     expect([[...typed.secrets], typed.facts.undecided]).toEqual([['.env'], ['conf/a.key']]);
   });
 
@@ -169,7 +169,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
     symlinkSync('rules', made.at('.meshworkignore'));
     execFileSync('mkfifo', [made.at('sub/.meshworkignore'), made.at('sub/.git')]);
     truncateSync(made.at('large/.git'), 2 ** 40);
-    const look = await lookAtBoth(made);
+    const look = await scanBoth(made);
     expect([sourcesOf(look), look.repositories]).toEqual([
       ['.meshworkignore', 'a.c', 'rules', 'sub/b.c'],
       isGit ? [''] : [],
@@ -178,9 +178,9 @@ describe.each([true, false])('with git: %s', (isGit) => {
 
   test("the files of Yarn's Plug'n'Play are dependencies, unless they are sent as they are", async () => {
     const made = project({ 'yarn.lock': '', '.pnp.cjs': '', '.gitignore': '.pnp.*\n' }, isGit ? [] : null);
-    const look = await lookAtBoth(made);
+    const look = await scanBoth(made);
     expect([dependenciesOf(look), outOf(look)]).toEqual([['.pnp.cjs'], { '.pnp.cjs': 'dependency' }]);
-    const sent = await lookAtBoth(made, { ship: { ignored: ['.pnp.*'] } });
+    const sent = await scanBoth(made, { ship: { ignored: ['.pnp.*'] } });
     expect([dependenciesOf(sent), outOf(sent)]).toEqual([[], {}]);
   });
 
@@ -216,10 +216,10 @@ describe.each([true, false])('with git: %s', (isGit) => {
 
 test('a secret in an ignored folder stays here without a question, unless the user decided', async () => {
   const made = project({ '.gitignore': 'build/\n', 'build/.env': '', 'build/app': '' }, []);
-  expect((await lookAtBoth(made)).facts).toMatchObject({ withheld: [], withheldInside: ['build/.env'] });
-  const sent = await lookAtBoth(made, { secrets: { 'build/.env': 'send', '../x': 'send' } });
+  expect((await scanBoth(made)).facts).toMatchObject({ withheld: [], withheldInside: ['build/.env'] });
+  const sent = await scanBoth(made, { secrets: { 'build/.env': 'send', '../x': 'send' } });
   expect([sourcesOf(sent), topsOf(sent)]).toEqual([['.gitignore', 'build/.env'], { 'build/app': 'build' }]);
-  const excluded = await lookAtBoth(made, { secrets: { 'build/.env': 'send' }, ship: { exclude: ['.env'] } });
+  const excluded = await scanBoth(made, { secrets: { 'build/.env': 'send' }, ship: { exclude: ['.env'] } });
   expect(sourcesOf(excluded)).toEqual(['.gitignore']);
 });
 
@@ -227,7 +227,7 @@ test('an ignored folder that the user decided to send travels like sources, but 
   const made = project({ '.gitignore': 'certs/\nnode_modules/\n', '.meshworkignore': '*.bak\n' }, []);
   for (const path of ['a.crt', 'a.key', 'old.bak', 'in/no.txt', 'node_modules/x', '../node_modules/y'])
     made.write({ [`certs/${path}`]: '' });
-  const look = await lookAtBoth(made, {
+  const look = await scanBoth(made, {
     secrets: { 'certs/': 'send', 'certs/in/no.txt': 'skip', 'node_modules/': 'send' },
   });
   expect(sourcesOf(look)).toEqual(['.gitignore', '.meshworkignore', 'certs/a.crt', 'certs/a.key']);
@@ -236,11 +236,8 @@ test('an ignored folder that the user decided to send travels like sources, but 
 
 test('what is included from within dependencies has to name them', async () => {
   const made = project({ '.gitignore': 'node_modules/\nout/\n', 'node_modules/x/gen/a.h': '', 'out/gen/b.h': '' }, []);
-  expect(sourcesOf(await lookAtBoth(made, { ship: { include: ['**/gen/*.h'] } }))).toEqual([
-    '.gitignore',
-    'out/gen/b.h',
-  ]);
-  const exact = await lookAtBoth(made, { ship: { include: ['node_modules/x/'] } });
+  expect(sourcesOf(await scanBoth(made, { ship: { include: ['**/gen/*.h'] } }))).toEqual(['.gitignore', 'out/gen/b.h']);
+  const exact = await scanBoth(made, { ship: { include: ['node_modules/x/'] } });
   expect([sourcesOf(exact), dependenciesOf(exact)]).toEqual([
     ['.gitignore', 'node_modules/x/gen/a.h'],
     ['node_modules'],
@@ -253,7 +250,7 @@ test("`deps` holds dependencies beside Mix's lockfile alone, Cargo's `target` is
     [],
   );
   symlinkSync(made.home, made.at('node_modules'));
-  const look = await lookAtBoth(made);
+  const look = await scanBoth(made);
   expect(dependenciesOf(look)).toEqual(['ex/deps', 'node_modules', 'target']);
   expect([topsOf(look), look.facts.outward]).toEqual([
     { 'c/deps/a.c': 'c/deps', 'ex/deps/a': 'ex/deps', 'target/x': 'target' },
@@ -277,7 +274,7 @@ test('names of any bytes are listed, but none that a disk could take for .git', 
   const folder = Buffer.concat([Buffer.from(`${made.root}/`), Buffer.from([0xc0])]);
   if (process.platform === 'linux') mkdirSync(folder);
   if (process.platform === 'linux') writeFileSync(Buffer.concat([folder, Buffer.from([0x2f, 0xff])]), '');
-  const look = await lookAtBoth(made);
+  const look = await scanBoth(made);
   expect([sourcesOf(look), outOf(look)]).toEqual([
     process.platform === 'linux' ? ['\xc0/\xff'] : [],
     { 'git~1': 'special' },
@@ -299,7 +296,7 @@ test('the limits count sources only, and a refusal names the largest folders', a
 test('patterns that a regular expression would try for years', async () => {
   const [evil, name] = [`${'*a'.repeat(60)}b`, 'a'.repeat(250)];
   const made = project({ [name]: '', [`${name}b`]: '', '.meshworkignore': evil });
-  expect(sourcesOf(await lookAtBoth(made, { ship: { exclude: [`x${evil}`], ignored: [`${evil}x`] } }))).toEqual([
+  expect(sourcesOf(await scanBoth(made, { ship: { exclude: [`x${evil}`], ignored: [`${evil}x`] } }))).toEqual([
     '.meshworkignore',
     name,
   ]);
@@ -310,7 +307,7 @@ const RULES = '# Entwürfe\nEntwürfe/\n*.tmp\n!kept.tmp\n';
 test.each(SAVED_FORMS)('a .meshworkignore is read that was saved as %s', async (_, saved) => {
   const made = project({ 'Entwürfe/a': '', 'b.tmp': '', 'kept.tmp': '' });
   writeFileSync(made.at('.meshworkignore'), saved(RULES));
-  expect(sourcesOf(await lookAtBoth(made))).toEqual(['.meshworkignore', 'kept.tmp']);
+  expect(sourcesOf(await scanBoth(made))).toEqual(['.meshworkignore', 'kept.tmp']);
 });
 
 test.each(UNCLEAR_FORMS)('a .meshworkignore in %s is refused by its name and line', async (_, saved) => {

@@ -2,9 +2,9 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { findProject, homeFolders } from '../../../../../src/adapters/workspace/look/project-root.ts';
-import { gitEnvironment, gitRunner } from '../../../../fixtures/git-repositories.ts';
-import { temporaryFolders, writeTree } from '../../../../fixtures/temporary-folder.ts';
+import { findProject, homeFolders } from '../../../../src/sync/scan/project-root.ts';
+import { gitEnvironment, gitRunner } from '../../../fixtures/git-repositories.ts';
+import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
 

@@ -1,9 +1,9 @@
 import { mkdirSync, rmdirSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { hashOf } from '../../../../../src/adapters/workspace/files/file-content.ts';
-import { Contents } from '../../../../../src/adapters/workspace/shelf/contents.ts';
-import { temporaryFolders } from '../../../../fixtures/temporary-folder.ts';
+import { hashOf } from '../../../../src/sync/files/file-content.ts';
+import { Contents } from '../../../../src/sync/shelf/content-store.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
 const [needed, spare] = [Buffer.from('needed'), Buffer.alloc(100)];

@@ -1,10 +1,10 @@
 import { describe, expect, it, vi } from 'vitest';
-import { hashOf } from '../../../../src/adapters/workspace/files/file-content.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import { MIB } from '../../../../src/base/units.ts';
-import { serveChannel, TreeChannel } from '../../../../src/node/workspaces/tree-channel.ts';
-import type { WorkspaceMessageOf } from '../../../../src/wire/workspace.ts';
-import { JoinedMuxes, numbered } from '../../wire/joined-muxes.ts';
+import { hashOf } from '../../../../src/sync/files/file-content.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { MIB } from '../../../../src/util/units.ts';
+import { serveChannel, TreeChannel } from '../../../../src/sync/thread/tree-channel.ts';
+import type { WorkspaceMessageOf } from '../../../../src/protocol/tree-session.ts';
+import { JoinedMuxes, numbered } from '../../protocol/joined-muxes.ts';
 
 const PATIENCE_MS = 60_000;
 

@@ -1,9 +1,9 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { CALLS_OPEN_MAX, WorkspaceThread } from '../../../../src/adapters/workspace/workspace-thread.ts';
-import { detachable } from '../../../../src/adapters/workspace/thread-messages.ts';
-import { silentLogger } from '../../../../src/base/log.ts';
-import type { NodeId } from '../../../../src/base/ids.ts';
-import type { RoundRequest } from '../../../../src/ports/rounds.ts';
+import { CALLS_OPEN_MAX, WorkspaceThread } from '../../../../src/sync/thread/workspace-thread.ts';
+import { detachable } from '../../../../src/sync/thread/thread-messages.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import type { NodeId } from '../../../../src/util/ids.ts';
+import type { RoundRequest } from '../../../../src/sync/thread/origin-interface.ts';
 
 /** A thread that answers as `code` says; `reply(value)` and `message` are there. */
 const threadOf = (code: string): URL =>

@@ -3,8 +3,8 @@ import {
   localPortsInFile,
   localPortsInWords,
   localPortsNamedBy,
-} from '../../../../src/core/environment/local-ports.ts';
-import { passOn, variablesThere } from '../../../../src/core/environment/passed-on.ts';
+} from '../../../../../src/commands/rules/environment/local-ports.ts';
+import { passOn, variablesThere } from '../../../../../src/commands/rules/environment/sent-variables.ts';
 
 test.each<[Record<string, string>, number[]]>([
   [{ DATABASE_URL: 'postgres://me:pw@localhost:5433/x' }, [5433]],

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { usableLocale } from '../../../../src/core/environment/locales.ts';
+import { usableLocale } from '../../../../../src/commands/rules/environment/locales.ts';
 
 const LINUX = ['C', 'C.utf8', 'de_DE.utf8', 'POSIX'];
 const MACOS_13 = ['C', 'de_DE.UTF-8', 'en_US.UTF-8', 'POSIX'];

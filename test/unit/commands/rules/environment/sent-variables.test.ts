@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import { translated } from '../../../../src/core/environment/named-paths.ts';
+import { translated } from '../../../../../src/commands/rules/environment/named-paths.ts';
 import {
   noticesOf,
   PASSED_CHARS_MAX,
   passOn,
   type Submitter,
   variablesThere,
-} from '../../../../src/core/environment/passed-on.ts';
-import { ENV_NAMES_MAX, ENV_VALUE_CHARS_MAX, envSchema } from '../../../../src/wire/job-spec.ts';
+} from '../../../../../src/commands/rules/environment/sent-variables.ts';
+import { ENV_NAMES_MAX, ENV_VALUE_CHARS_MAX, envSchema } from '../../../../../src/protocol/job-spec.ts';
 
 const ROOT = '/home/me/my app';
 const topNames = new Set(['bin', 'etc', 'home', 'opt', 'srv', 'tmp', 'usr', 'proj']);

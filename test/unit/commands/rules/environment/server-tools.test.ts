@@ -1,5 +1,9 @@
 import { expect, it } from 'vitest';
-import { APPENDED_WORDS, withoutServers, withPlaces } from '../../../src/base/view-servers.ts';
+import {
+  APPENDED_WORDS,
+  withoutServers,
+  withPlaces,
+} from '../../../../../src/commands/rules/environment/server-tools.ts';
 
 it("leaves out what leads to a submitter's servers, and keeps what turns them off", () => {
   const variables = { SCCACHE_SERVER_PORT: '4300', NX_DAEMON: 'true', TURBO_DAEMON: 'false', GRADLE_OPTS: '-Xmx1g' };

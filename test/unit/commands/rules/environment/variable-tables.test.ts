@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { fitsOnePlatform } from '../../../../src/core/environment/variable-tables.ts';
+import { fitsOnePlatform } from '../../../../../src/commands/rules/environment/variable-tables.ts';
 
 test.each([
   ['aarch64-apple-darwin', true],

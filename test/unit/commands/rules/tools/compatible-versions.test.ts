@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { compatible, pinSatisfied, projectPins } from '../../../../src/core/policy/tool-versions.ts';
+import { compatible, pinSatisfied, projectPins } from '../../../../../src/commands/rules/tools/compatible-versions.ts';
 
 const pins = (files: Record<string, string>) =>
   projectPins(Object.entries(files).map(([name, text]) => ({ name, text })));

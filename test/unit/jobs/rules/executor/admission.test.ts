@@ -1,13 +1,14 @@
 import { describe, expect, test } from 'vitest';
-import { base32, makeJobId, type JobId, type LeaseId, type NodeId } from '../../../../src/base/ids.ts';
-import { ENDED_SHOWS_MS, OwnerShare, WASTED_FOR_MS } from '../../../../src/core/jobs/admission.ts';
-import { Executor } from '../../../../src/core/jobs/executor.ts';
-import { LEASE_TTL_MS } from '../../../../src/core/jobs/leases.ts';
-import type { ExecutorEffect, ExecutorInput, LeaseKey } from '../../../../src/core/jobs/executor-state.ts';
-import type { Facts, Load } from '../../../../src/wire/facts.ts';
-import { type JobMessageOf, SLOTLESS_MAX } from '../../../../src/wire/jobs.ts';
-import type { Requirements } from '../../../../src/wire/job-spec.ts';
-import { PLAIN_ATTEMPT } from '../../../fixtures/plain-spec.ts';
+import { base32, makeJobId, type JobId, type LeaseId, type NodeId } from '../../../../../src/util/ids.ts';
+import { ENDED_SHOWS_MS, OwnerShare, WASTED_FOR_MS } from '../../../../../src/jobs/rules/executor/admission.ts';
+import { Executor } from '../../../../../src/jobs/rules/executor/executor.ts';
+import { LEASE_TTL_MS } from '../../../../../src/jobs/rules/executor/leases.ts';
+import type { ExecutorEffect, ExecutorInput } from '../../../../../src/jobs/rules/executor/executor-state.ts';
+import type { LeaseKey } from '../../../../../src/sync/rules/sync-events.ts';
+import type { Facts, Load } from '../../../../../src/protocol/facts.ts';
+import { type JobMessageOf, SLOTLESS_MAX } from '../../../../../src/protocol/jobs.ts';
+import type { Requirements } from '../../../../../src/protocol/job-spec.ts';
+import { PLAIN_ATTEMPT } from '../../../../fixtures/plain-spec.ts';
 import { FACTS, LOAD, NO_REQUIREMENTS } from '../scheduling/nodes.ts';
 
 const nodeId = (number: number): NodeId => base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;

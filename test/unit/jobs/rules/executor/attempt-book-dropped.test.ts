@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
-import type { JobId, NodeId } from '../../../../src/base/ids.ts';
-import { AttemptBook, endedEntry, startedEntry } from '../../../../src/core/jobs/attempt-book.ts';
+import type { JobId, NodeId } from '../../../../../src/util/ids.ts';
+import { AttemptRecords, endedEntry, startedEntry } from '../../../../../src/jobs/rules/executor/attempt-records.ts';
 
 const JOB = '01J00000000000000000000000' as JobId;
 const FROM = 'a'.repeat(52) as NodeId;
 const BOUNDS = { ageMsMax: 1e9, bytesMax: 1e9, attemptsMax: 10, logBytesMax: 1e6 };
 
 it('what was dropped was given to a runner all the same, in every attempt up to the last', () => {
-  const book = new AttemptBook(BOUNDS);
+  const book = new AttemptRecords(BOUNDS);
   const key = { job: JOB, attempt: 2 };
   const grant = { cpus: 0, memoryBytes: 0, parent: null, lender: null };
   const given = { ...key, from: FROM, durable: true, nesting: 0, grant };

@@ -1,8 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import { base32, makeJobId, type JobId, type NodeId } from '../../../../src/base/ids.ts';
-import { AttemptBook, DROPPED_MAX, endedEntry, startedEntry } from '../../../../src/core/jobs/attempt-book.ts';
-import type { AttemptResult } from '../../../../src/core/jobs/executor-state.ts';
-import type { AttemptEntry } from '../../../../src/wire/journal-entries.ts';
+import { base32, makeJobId, type JobId, type NodeId } from '../../../../../src/util/ids.ts';
+import {
+  AttemptRecords,
+  DROPPED_MAX,
+  endedEntry,
+  startedEntry,
+} from '../../../../../src/jobs/rules/executor/attempt-records.ts';
+import type { AttemptResult } from '../../../../../src/jobs/rules/executor/executor-state.ts';
+import type { AttemptEntry } from '../../../../../src/protocol/journal-entries.ts';
 
 const ORIGIN = base32(new Uint8Array(33).fill(1)).slice(0, 52) as NodeId;
 const jobId = (number: number): JobId => makeJobId(number, new Uint8Array(16));
@@ -31,8 +36,8 @@ const dropped = (number: number, atMs = 0): AttemptEntry => ({
   at_ms: atMs,
 });
 
-function bookOf(...entries: readonly AttemptEntry[]): AttemptBook {
-  const book = new AttemptBook(BOUNDS);
+function bookOf(...entries: readonly AttemptEntry[]): AttemptRecords {
+  const book = new AttemptRecords(BOUNDS);
   for (const entry of entries) book.apply(entry);
   return book;
 }
@@ -40,7 +45,7 @@ const numbers = (attempts: readonly { readonly job: JobId }[]): number[] =>
   attempts.map(({ job }) => [1, 2, 3, 4, 5, 6].find((number) => jobId(number) === job) ?? 0);
 
 describe('what is kept of ended attempts', () => {
-  const endedAt = (...list: readonly { bytes?: number; atMs?: number }[]): AttemptBook =>
+  const endedAt = (...list: readonly { bytes?: number; atMs?: number }[]): AttemptRecords =>
     bookOf(...list.flatMap((how, index) => [started(index + 1), ended(index + 1, how)]));
 
   test('is bounded by number, the oldest first', () => {

@@ -1,17 +1,17 @@
 import { describe, expect, test } from 'vitest';
-import { base32, makeJobId, type LeaseId, type NodeId } from '../../../../src/base/ids.ts';
-import { Executor } from '../../../../src/core/jobs/executor.ts';
-import { LEASE_TTL_MS } from '../../../../src/core/jobs/leases.ts';
-import { DEFAULT_TIMINGS } from '../../../../src/core/timings.ts';
+import { base32, makeJobId, type LeaseId, type NodeId } from '../../../../../src/util/ids.ts';
+import { Executor } from '../../../../../src/jobs/rules/executor/executor.ts';
+import { LEASE_TTL_MS } from '../../../../../src/jobs/rules/executor/leases.ts';
+import { DEFAULT_TIMINGS } from '../../../../../src/protocol/timings.ts';
 import type {
   AttemptResult,
   ExecutorEffect,
   ExecutorInput,
   RestoredAttempt,
-} from '../../../../src/core/jobs/executor-state.ts';
-import type { JobMessage, JobMessageOf } from '../../../../src/wire/jobs.ts';
+} from '../../../../../src/jobs/rules/executor/executor-state.ts';
+import type { JobMessage, JobMessageOf } from '../../../../../src/protocol/jobs.ts';
 import { FACTS, LOAD, NO_REQUIREMENTS } from '../scheduling/nodes.ts';
-import { PLAIN_ATTEMPT } from '../../../fixtures/plain-spec.ts';
+import { PLAIN_ATTEMPT } from '../../../../fixtures/plain-spec.ts';
 
 /** Every state of an attempt at its executor × everything that can happen, and what the executor does about it. */
 type State =

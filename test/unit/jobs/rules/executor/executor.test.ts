@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { base32, makeJobId, type LeaseId, type NodeId } from '../../../../src/base/ids.ts';
-import { CHECKS_MAX, CHECKS_PER_ORIGIN_MAX, Executor } from '../../../../src/core/jobs/executor.ts';
-import type { ExecutorEffect, ExecutorInput } from '../../../../src/core/jobs/executor-state.ts';
-import { HINT_HOLD_MS, Waiters, WAITERS_MAX } from '../../../../src/core/jobs/waiters.ts';
-import type { Requirements } from '../../../../src/wire/job-spec.ts';
-import type { JobMessageOf } from '../../../../src/wire/jobs.ts';
+import { base32, makeJobId, type LeaseId, type NodeId } from '../../../../../src/util/ids.ts';
+import { CHECKS_MAX, CHECKS_PER_ORIGIN_MAX, Executor } from '../../../../../src/jobs/rules/executor/executor.ts';
+import type { ExecutorEffect, ExecutorInput } from '../../../../../src/jobs/rules/executor/executor-state.ts';
+import { HINT_HOLD_MS, Waiters, WAITERS_MAX } from '../../../../../src/jobs/rules/executor/waiting-origins.ts';
+import type { Requirements } from '../../../../../src/protocol/job-spec.ts';
+import type { JobMessageOf } from '../../../../../src/protocol/jobs.ts';
 import { FACTS, LOAD, NO_REQUIREMENTS } from '../scheduling/nodes.ts';
-import { PLAIN_ATTEMPT } from '../../../fixtures/plain-spec.ts';
+import { PLAIN_ATTEMPT } from '../../../../fixtures/plain-spec.ts';
 
 const nodeId = (number: number): NodeId =>
   base32(Uint8Array.from({ length: 33 }, (_, i) => (i === 0 ? number >> 8 : number & 255))).slice(0, 52) as NodeId;

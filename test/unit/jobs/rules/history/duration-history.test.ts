@@ -7,9 +7,9 @@ import {
   KEYS_MAX,
   NODES_MAX,
   SAMPLES_MAX,
-} from '../../../../src/core/history/duration-history.ts';
-import type { NodeId } from '../../../../src/base/ids.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
+} from '../../../../../src/jobs/rules/history/duration-history.ts';
+import type { NodeId } from '../../../../../src/util/ids.ts';
+import { seededRandom } from '../../../../../src/util/random.ts';
 
 const PLACE: ProjectPlace = { id: '/home/u/p', root: '/home/u/p', prefix: '' };
 const keyOf = (line: string, place: ProjectPlace = PLACE) => commandKey(place, { kind: 'line', line });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { KEYS_MAX } from '../../../../src/core/history/duration-history.ts';
-import { MemoryHistory, PEAKS_MAX } from '../../../../src/core/history/memory-history.ts';
+import { KEYS_MAX } from '../../../../../src/jobs/rules/history/duration-history.ts';
+import { MemoryHistory, PEAKS_MAX } from '../../../../../src/jobs/rules/history/memory-history.ts';
 
 const GIB = 2 ** 30;
 const key = (exact: string, general = exact) => ({ exact, general: `~${general}` });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { timeHereMs } from '../../../../src/core/history/same-work.ts';
+import { timeHereMs } from '../../../../../src/jobs/rules/history/same-work.ts';
 
 const work = (durationMs: number, outputBytes = 5000) => ({ durationMs, outputBytes });
 

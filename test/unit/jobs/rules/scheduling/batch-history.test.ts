@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../../../src/base/random.ts';
-import { type CommandKey, DurationHistory } from '../../../../src/core/history/duration-history.ts';
-import type { Candidate } from '../../../../src/core/scheduling/candidate.ts';
-import { place } from '../../../../src/core/scheduling/placement.ts';
+import { seededRandom } from '../../../../../src/util/random.ts';
+import { type CommandKey, DurationHistory } from '../../../../../src/jobs/rules/history/duration-history.ts';
+import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
+import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
 import { candidate, request, RULES, self } from './nodes.ts';
 
 const SLOTS = 2;

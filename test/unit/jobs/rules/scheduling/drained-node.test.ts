@@ -1,9 +1,9 @@
 import { afterEach, describe, expect, test } from 'vitest';
-import { nameOwnHome } from '../../../../src/base/own-command.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
-import { place } from '../../../../src/core/scheduling/placement.ts';
-import { drainedReason } from '../../../../src/core/scheduling/reason.ts';
-import { DEFAULT_TIMINGS } from '../../../../src/core/timings.ts';
+import { nameOwnHome } from '../../../../../src/util/meshwork-command.ts';
+import { seededRandom } from '../../../../../src/util/random.ts';
+import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
+import { drainedReason } from '../../../../../src/protocol/refusal-reasons.ts';
+import { DEFAULT_TIMINGS } from '../../../../../src/protocol/timings.ts';
 import { candidate, idOf, LOAD, request, RULES, self } from './nodes.ts';
 import { FULL, one, OriginWorld, slotless } from './origin-world.ts';
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { JobId } from '../../../../src/base/ids.ts';
-import type { UnheardMember } from '../../../../src/core/scheduling/candidate.ts';
-import type { PlacementRequest } from '../../../../src/core/scheduling/placement-request.ts';
+import type { JobId } from '../../../../../src/util/ids.ts';
+import type { UnheardMember } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
+import type { PlacementRequest } from '../../../../../src/commands/rules/placement-request.ts';
 import { candidate, idOf, NO_REQUIREMENTS } from './nodes.ts';
 import { one, OriginWorld, slotless } from './origin-world.ts';
 

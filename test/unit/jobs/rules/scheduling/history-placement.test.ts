@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import type { NodeId } from '../../../../src/base/ids.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
-import type { Candidate } from '../../../../src/core/scheduling/candidate.ts';
-import type { Backlog } from '../../../../src/core/scheduling/ranking.ts';
-import { place, type Placement } from '../../../../src/core/scheduling/placement.ts';
+import type { NodeId } from '../../../../../src/util/ids.ts';
+import { seededRandom } from '../../../../../src/util/random.ts';
+import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
+import type { Backlog } from '../../../../../src/jobs/rules/scheduling/ranking.ts';
+import { place, type Placement } from '../../../../../src/jobs/rules/scheduling/placement.ts';
 import { candidate, idOf, request, RULES, self } from './nodes.ts';
 
 interface Known {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { makeJobId } from '../../../../src/base/ids.ts';
-import { JobQueue, type Waiting } from '../../../../src/core/scheduling/job-queue.ts';
-import { AGING_MS, NEWCOMER_TURNS } from '../../../../src/core/scheduling/job-queue.ts';
+import { makeJobId } from '../../../../../src/util/ids.ts';
+import { JobQueue, type Waiting } from '../../../../../src/jobs/rules/scheduling/job-queue.ts';
+import { AGING_MS, NEWCOMER_TURNS } from '../../../../../src/jobs/rules/scheduling/job-queue.ts';
 
 let sequence = 0;
 function waiting(submitter: string, more: Partial<Waiting> = {}): Waiting {

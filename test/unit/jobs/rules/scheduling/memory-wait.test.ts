@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../../../src/base/random.ts';
-import { place } from '../../../../src/core/scheduling/placement.ts';
-import { MEMORY_WAIT_MS_MAX } from '../../../../src/core/scheduling/slot-search.ts';
+import { seededRandom } from '../../../../../src/util/random.ts';
+import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
+import { MEMORY_WAIT_MS_MAX } from '../../../../../src/jobs/rules/scheduling/slot-search.ts';
 import { candidate, LOAD, request, RULES, self } from './nodes.ts';
 import { jobId, one, OriginWorld, slotless } from './origin-world.ts';
 

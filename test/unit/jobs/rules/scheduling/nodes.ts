@@ -1,8 +1,8 @@
-import { base32, type NodeId } from '../../../../src/base/ids.ts';
-import type { Candidate } from '../../../../src/core/scheduling/candidate.ts';
-import type { PlacementRequest, ToolRules } from '../../../../src/core/scheduling/placement-request.ts';
-import type { Facts, Load } from '../../../../src/wire/facts.ts';
-import type { Requirements } from '../../../../src/wire/job-spec.ts';
+import { base32, type NodeId } from '../../../../../src/util/ids.ts';
+import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
+import type { PlacementRequest, ToolRules } from '../../../../../src/commands/rules/placement-request.ts';
+import type { Facts, Load } from '../../../../../src/protocol/facts.ts';
+import type { Requirements } from '../../../../../src/protocol/job-spec.ts';
 
 /** A node id that begins with the name, so that failures can be read. */
 export function idOf(name: string): NodeId {

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import type { AttemptPlace, RestoredJob } from '../../../../src/core/scheduling/origin-job.ts';
-import { ATTACH_TIMEOUT_MS } from '../../../../src/core/scheduling/attempt-watch.ts';
-import { START_SILENCE_MS } from '../../../../src/core/scheduling/origin-ledger.ts';
+import type { AttemptPlace, RestoredJob } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
+import { ATTACH_TIMEOUT_MS } from '../../../../../src/jobs/rules/scheduling/attempt-watch.ts';
+import { START_SILENCE_MS } from '../../../../../src/jobs/rules/scheduling/origin-state.ts';
 import { idOf } from './nodes.ts';
 import { FULL, jobId, LEASE, one, OriginWorld, slotless, submissionOf } from './origin-world.ts';
-import { DEFAULT_TIMINGS } from '../../../../src/core/timings.ts';
+import { DEFAULT_TIMINGS } from '../../../../../src/protocol/timings.ts';
 
 const AWAY = { reachable: false, state: 'suspect' } as const;
 const PLACE: AttemptPlace = {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { JobTerms } from '../../../../src/core/scheduling/origin-job.ts';
-import { LOOK_MS } from '../../../../src/core/scheduling/reach-watch.ts';
-import { DEFAULT_PATIENCE, LINK_SILENCE_MS, SUSPICION_MS, timingsOf } from '../../../../src/core/timings.ts';
+import type { JobTerms } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
+import { LOOK_MS } from '../../../../../src/jobs/rules/scheduling/reach-watch.ts';
+import { DEFAULT_PATIENCE, LINK_SILENCE_MS, SUSPICION_MS, timingsOf } from '../../../../../src/protocol/timings.ts';
 import { idOf, type Overrides } from './nodes.ts';
 import { jobId, one, OriginWorld, slotless } from './origin-world.ts';
 

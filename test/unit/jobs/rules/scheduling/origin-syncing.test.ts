@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import type { JobId, LeaseId } from '../../../../src/base/ids.ts';
-import { RETRY_MS } from '../../../../src/core/scheduling/slot-search.ts';
-import { SYNC_FAILURES_MAX } from '../../../../src/core/scheduling/sync-watch.ts';
-import type { OriginEffect } from '../../../../src/core/scheduling/origin-job.ts';
-import { SENT_ANYWHERE } from '../../../../src/core/scheduling/placement-request.ts';
+import type { JobId, LeaseId } from '../../../../../src/util/ids.ts';
+import { RETRY_MS } from '../../../../../src/jobs/rules/scheduling/slot-search.ts';
+import { SYNC_FAILURES_MAX } from '../../../../../src/jobs/rules/scheduling/sync-watch.ts';
+import type { OriginEffect } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
+import { SENT_ANYWHERE } from '../../../../../src/commands/rules/placement-request.ts';
 import { LOAD, self, type request } from './nodes.ts';
 import { LEASE, one, OriginWorld, slotless } from './origin-world.ts';
-import { DEFAULT_TIMINGS, SYNC_SILENCE_MS } from '../../../../src/core/timings.ts';
+import { DEFAULT_TIMINGS, SYNC_SILENCE_MS } from '../../../../../src/protocol/timings.ts';
 
 const ANY = { target: { kind: 'any' }, workspace: SENT_ANYWHERE } as const;
 const BETA = { target: { kind: 'node', node: 'beta' }, workspace: SENT_ANYWHERE } as const;

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { makeJobId, type JobId, type LeaseId, type NodeId } from '../../../../src/base/ids.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
-import { Origin } from '../../../../src/core/scheduling/origin.ts';
-import type { OriginEffect, OriginInput, Submission } from '../../../../src/core/scheduling/origin-job.ts';
-import { type PlacementRequest, SENT_ANYWHERE } from '../../../../src/core/scheduling/placement-request.ts';
-import type { JobMessage } from '../../../../src/wire/jobs.ts';
+import { makeJobId, type JobId, type LeaseId, type NodeId } from '../../../../../src/util/ids.ts';
+import { seededRandom } from '../../../../../src/util/random.ts';
+import { Origin } from '../../../../../src/jobs/rules/scheduling/origin.ts';
+import type { OriginEffect, OriginInput, Submission } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
+import { type PlacementRequest, SENT_ANYWHERE } from '../../../../../src/commands/rules/placement-request.ts';
+import type { JobMessage } from '../../../../../src/protocol/jobs.ts';
 import { candidate, idOf, LOAD, request, RULES, self } from './nodes.ts';
 
 /** Every state of a job at its origin × everything that can happen, and what the origin does about it. */

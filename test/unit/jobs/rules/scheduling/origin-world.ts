@@ -1,8 +1,8 @@
-import { makeJobId, type JobId, type LeaseId, type NodeId } from '../../../../src/base/ids.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
-import type { Candidate } from '../../../../src/core/scheduling/candidate.ts';
-import { Origin } from '../../../../src/core/scheduling/origin.ts';
-import type { OriginOptions } from '../../../../src/core/scheduling/origin-ledger.ts';
+import { makeJobId, type JobId, type LeaseId, type NodeId } from '../../../../../src/util/ids.ts';
+import { seededRandom } from '../../../../../src/util/random.ts';
+import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
+import { Origin } from '../../../../../src/jobs/rules/scheduling/origin.ts';
+import type { OriginOptions } from '../../../../../src/jobs/rules/scheduling/origin-state.ts';
 import {
   PLAIN_TERMS,
   type JobResult,
@@ -10,9 +10,9 @@ import {
   type OriginEffect,
   type OriginInput,
   type Submission,
-} from '../../../../src/core/scheduling/origin-job.ts';
-import type { JobMessage, Outcome, Reason } from '../../../../src/wire/jobs.ts';
-import type { Load } from '../../../../src/wire/facts.ts';
+} from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
+import type { JobMessage, Outcome, Reason } from '../../../../../src/protocol/jobs.ts';
+import type { Load } from '../../../../../src/protocol/facts.ts';
 import { candidate, idOf, LOAD, request, RULES, self, type Overrides } from './nodes.ts';
 
 export const FULL: Partial<Load> = { slots_free: 0, jobs_running: 4 };

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import type { Candidate } from '../../../../src/core/scheduling/candidate.ts';
-import { QUEUED_JOBS_MAX } from '../../../../src/core/scheduling/slot-search.ts';
-import { ATTEMPTS_MAX } from '../../../../src/wire/jobs.ts';
+import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
+import { QUEUED_JOBS_MAX } from '../../../../../src/jobs/rules/scheduling/slot-search.ts';
+import { ATTEMPTS_MAX } from '../../../../../src/protocol/jobs.ts';
 import { jobId, LEASE, OriginWorld } from './origin-world.ts';
 import { candidate, idOf, LOAD, self, type Overrides } from './nodes.ts';
-import { DEFAULT_TIMINGS } from '../../../../src/core/timings.ts';
+import { DEFAULT_TIMINGS } from '../../../../../src/protocol/timings.ts';
 
 const worldOf = (...nodes: Candidate[]): OriginWorld => new OriginWorld(nodes);
 

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../../../src/base/random.ts';
-import type { Candidate } from '../../../../src/core/scheduling/candidate.ts';
-import { NO_HISTORY } from '../../../../src/core/scheduling/placement-request.ts';
-import { rank } from '../../../../src/core/scheduling/ranking.ts';
-import { expectationOf, scoreOf } from '../../../../src/core/scheduling/score.ts';
+import { seededRandom } from '../../../../../src/util/random.ts';
+import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
+import { NO_HISTORY } from '../../../../../src/commands/rules/placement-request.ts';
+import { rank } from '../../../../../src/jobs/rules/scheduling/ranking.ts';
+import { expectationOf, scoreOf } from '../../../../../src/jobs/rules/scheduling/score.ts';
 import { candidate } from './nodes.ts';
 
 const expected = (jobClass: 'heavy' | 'other') => expectationOf(jobClass, 4, NO_HISTORY);

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../../../src/base/random.ts';
-import type { Candidate } from '../../../../src/core/scheduling/candidate.ts';
-import { SENT_ANYWHERE, type WorkspaceTerms } from '../../../../src/core/scheduling/placement-request.ts';
-import { place } from '../../../../src/core/scheduling/placement.ts';
-import type { Requirements } from '../../../../src/wire/job-spec.ts';
+import { seededRandom } from '../../../../../src/util/random.ts';
+import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
+import { SENT_ANYWHERE, type WorkspaceTerms } from '../../../../../src/commands/rules/placement-request.ts';
+import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
+import type { Requirements } from '../../../../../src/protocol/job-spec.ts';
 import { candidate, idOf, type Overrides, request, RULES, self } from './nodes.ts';
 
 const MAC = { os: 'darwin', arch: 'arm64', tools: { make: '4.3' } } as const;

@@ -1,11 +1,11 @@
 import { assert as checkAll, boolean, constantFrom, integer, property, record } from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { NodeId } from '../../../../src/base/ids.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
-import type { Candidate } from '../../../../src/core/scheduling/candidate.ts';
-import { place, type Placement } from '../../../../src/core/scheduling/placement.ts';
-import { SENT_ANYWHERE, type WorkspaceTerms } from '../../../../src/core/scheduling/placement-request.ts';
-import type { Reason } from '../../../../src/wire/jobs.ts';
+import type { NodeId } from '../../../../../src/util/ids.ts';
+import { seededRandom } from '../../../../../src/util/random.ts';
+import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
+import { place, type Placement } from '../../../../../src/jobs/rules/scheduling/placement.ts';
+import { SENT_ANYWHERE, type WorkspaceTerms } from '../../../../../src/commands/rules/placement-request.ts';
+import type { Reason } from '../../../../../src/protocol/jobs.ts';
 import { candidate, idOf, request, RULES, self, type Overrides } from './nodes.ts';
 
 const MB = 1e6;

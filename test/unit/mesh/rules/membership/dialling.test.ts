@@ -6,9 +6,9 @@ import {
   DIALS_UNDER_WAY_MAX,
   DIAL_TARGETS_MAX,
   DialSchedule,
-} from '../../../../src/core/membership/dialling.ts';
+} from '../../../../../src/mesh/rules/membership/dialling.ts';
 import { A, B } from './fixtures.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
+import { seededRandom } from '../../../../../src/util/random.ts';
 
 const at = (last: number) => [{ host: `10.0.0.${last}`, port: 47_470 }];
 const schedule = () => new DialSchedule(seededRandom(7));

@@ -1,9 +1,14 @@
-import type { MeshId, NodeId } from '../../../../src/base/ids.ts';
-import { seededRandom } from '../../../../src/base/random.ts';
-import type { MembershipEffect, MembershipInput } from '../../../../src/core/membership/contract.ts';
-import { Membership } from '../../../../src/core/membership/membership.ts';
-import type { Facts, Load } from '../../../../src/wire/facts.ts';
-import type { MemberMessage, MemberMessageOf, MemberRecord, RecordItem } from '../../../../src/wire/membership.ts';
+import type { MeshId, NodeId } from '../../../../../src/util/ids.ts';
+import { seededRandom } from '../../../../../src/util/random.ts';
+import type { MembershipEffect, MembershipInput } from '../../../../../src/mesh/rules/membership/membership-types.ts';
+import { Membership } from '../../../../../src/mesh/rules/membership/membership.ts';
+import type { Facts, Load } from '../../../../../src/protocol/facts.ts';
+import type {
+  MemberMessage,
+  MemberMessageOf,
+  MemberRecord,
+  RecordItem,
+} from '../../../../../src/protocol/membership.ts';
 
 export const nodeId = (letter: string): NodeId => letter.repeat(52) as NodeId;
 const MESH = 'm'.repeat(52) as MeshId;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { FULL_MESH_SUSPICION, remainingSuspicionMs } from '../../../../src/core/membership/member-table.ts';
+import { FULL_MESH_SUSPICION, remainingSuspicionMs } from '../../../../../src/mesh/rules/membership/member-table.ts';
 
 const limits = { minMs: 4000, maxMs: 24_000, confirmationsWanted: 3 };
 

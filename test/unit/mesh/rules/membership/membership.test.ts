@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { MeshError } from '../../../../src/base/errors.ts';
-import type { MeshId } from '../../../../src/base/ids.ts';
-import { VERIFICATIONS_PER_PEER_MAX } from '../../../../src/core/membership/membership.ts';
-import { MEMBERS_MAX, TOMBSTONE_MS, type DigestEntry } from '../../../../src/wire/membership.ts';
+import { MeshError } from '../../../../../src/util/errors.ts';
+import type { MeshId } from '../../../../../src/util/ids.ts';
+import { VERIFICATIONS_PER_PEER_MAX } from '../../../../../src/mesh/rules/membership/membership.ts';
+import { MEMBERS_MAX, TOMBSTONE_MS, type DigestEntry } from '../../../../../src/protocol/membership.ts';
 import { A, B, C, facts, item, load, nodeId, Rig } from './fixtures.ts';
 
 const linkedRig = (): { rig: Rig; link: number } => {

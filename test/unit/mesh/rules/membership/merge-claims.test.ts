@@ -1,7 +1,12 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { mergeClaim, type Claim, type VersionedState, type Merged } from '../../../../src/core/membership/merge.ts';
-import type { MemberState } from '../../../../src/wire/membership.ts';
+import {
+  mergeClaim,
+  type Claim,
+  type VersionedState,
+  type Merged,
+} from '../../../../../src/mesh/rules/membership/merge-claims.ts';
+import type { MemberState } from '../../../../../src/protocol/membership.ts';
 
 type View = MemberState | 'unknown';
 /** Of which incarnation, with or without the record, what is claimed. */

@@ -1,6 +1,12 @@
 import { expect, test } from 'vitest';
-import { isNewer, pageRecords, recordBytes, recordFits, utf8Bytes } from '../../../../src/core/membership/record.ts';
-import { memberRecordSchema, MEMBER_MESSAGE_BYTES_MAX } from '../../../../src/wire/membership.ts';
+import {
+  isNewer,
+  pageRecords,
+  recordBytes,
+  recordFits,
+  utf8Bytes,
+} from '../../../../../src/mesh/rules/membership/record.ts';
+import { memberRecordSchema, MEMBER_MESSAGE_BYTES_MAX } from '../../../../../src/protocol/membership.ts';
 import { B, facts, item, nodeId, record } from './fixtures.ts';
 
 test('what is signed does not depend on the order of keys, and survives the wire', () => {

@@ -1,22 +1,22 @@
 import { describe, expect, it } from 'vitest';
-import { base32, type InviteId, type NodeId } from '../../../../src/base/ids.ts';
+import { base32, type InviteId, type NodeId } from '../../../../../src/util/ids.ts';
 import {
   INVITE_TRIES_MAX,
   INVITE_TTL_MS_DEFAULT,
   INVITE_TTL_MS_MAX,
-  InviteBook,
+  InviteTable,
   INVITES_CLOSED_MAX,
   INVITES_OPEN_MAX,
-} from '../../../../src/core/trust/invites.ts';
-import type { Grant } from '../../../../src/wire/trust.ts';
+} from '../../../../../src/mesh/rules/trust/invites.ts';
+import type { Grant } from '../../../../../src/protocol/trust.ts';
 
 const inviteId = (n: number): InviteId => base32(new Uint8Array([n >>> 8, n, 0, 0, 0, 0, 0, 1])) as InviteId;
 const nodeId = (n: number): NodeId => base32(new Uint8Array(32).fill(n)) as NodeId;
 const SECRET = new Uint8Array(16).fill(9);
 const TTL_MS = INVITE_TTL_MS_DEFAULT;
 
-function bookWith(count = 1, ttlMs = TTL_MS): InviteBook {
-  const book = new InviteBook();
+function bookWith(count = 1, ttlMs = TTL_MS): InviteTable {
+  const book = new InviteTable();
   for (let n = 0; n < count; n++) {
     const made = book.create({ id: inviteId(n), secret: SECRET, roles: ['submit', 'run'], ttlMs }, 0);
     expect(made.ok).toBe(true);
@@ -24,7 +24,7 @@ function bookWith(count = 1, ttlMs = TTL_MS): InviteBook {
   return book;
 }
 
-const codeOf = (result: ReturnType<InviteBook['redeem']>): string => (result.ok ? 'ok' : result.error.code);
+const codeOf = (result: ReturnType<InviteTable['redeem']>): string => (result.ok ? 'ok' : result.error.code);
 
 describe('an invitation', () => {
   it('binds to the first right proof; that node may repeat it and gets the same grant, others are refused', () => {
@@ -84,7 +84,7 @@ describe('an invitation', () => {
 
   it('lasts a bounded time', () => {
     for (const ttlMs of [0, -1, 999, INVITE_TTL_MS_MAX + 1, Number.NaN]) {
-      const made = new InviteBook().create({ id: inviteId(0), secret: SECRET, roles: ['submit'], ttlMs }, 0);
+      const made = new InviteTable().create({ id: inviteId(0), secret: SECRET, roles: ['submit'], ttlMs }, 0);
       expect(made).toMatchObject({ ok: false, error: { code: 'bad_argument' } });
     }
   });
@@ -101,7 +101,7 @@ describe('the book of invitations', () => {
   });
 
   it('forgets the oldest closed ones beyond its bound, never an open one', () => {
-    const book = new InviteBook();
+    const book = new InviteTable();
     const create = (n: number): void => {
       expect(book.create({ id: inviteId(n), secret: SECRET, roles: ['submit'], ttlMs: TTL_MS }, 0).ok).toBe(true);
     };

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeId } from '../../../../src/base/ids.ts';
-import type { VerifiedStatement } from '../../../../src/core/trust/authority.ts';
-import { TrustMachine } from '../../../../src/core/trust/trust-machine.ts';
-import type { Grant, UnsignedGrant } from '../../../../src/wire/trust.ts';
+import type { NodeId } from '../../../../../src/util/ids.ts';
+import type { VerifiedStatement } from '../../../../../src/mesh/rules/trust/authority.ts';
+import { TrustMachine } from '../../../../../src/mesh/rules/trust/trust-machine.ts';
+import type { Grant, UnsignedGrant } from '../../../../../src/protocol/trust.ts';
 import { makeGenesis, makeGrant, makeRevoke, nodeAt } from './statements.ts';
 
 const DAY_MS = 86_400_000;

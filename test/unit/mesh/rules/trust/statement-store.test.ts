@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { StatementStore } from '../../../../src/core/trust/statement-store.ts';
-import { KEPT_MAX } from '../../../../src/wire/trust.ts';
+import { StatementStore } from '../../../../../src/mesh/rules/trust/statement-store.ts';
+import { KEPT_MAX } from '../../../../../src/protocol/trust.ts';
 import { makeGenesis, makeGrant, makeRevoke, nodeAt } from './statements.ts';
 
 it('takes the revocation that all nodes keep in place of another one, however full the store is', () => {

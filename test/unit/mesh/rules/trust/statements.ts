@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import { base32, type MeshId, type NodeId } from '../../../../src/base/ids.ts';
-import type { VerifiedStatement } from '../../../../src/core/trust/authority.ts';
+import { base32, type MeshId, type NodeId } from '../../../../../src/util/ids.ts';
+import type { VerifiedStatement } from '../../../../../src/mesh/rules/trust/authority.ts';
 import {
   hashedText,
   ROLES,
@@ -9,7 +9,7 @@ import {
   type Role,
   type Statement,
   type StatementHash,
-} from '../../../../src/wire/trust.ts';
+} from '../../../../../src/protocol/trust.ts';
 
 /** Statements as the core sees them, verified already: the signatures are stand-ins. */
 const digest = (text: string): Buffer => createHash('sha256').update(text).digest();

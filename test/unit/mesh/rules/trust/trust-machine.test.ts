@@ -1,9 +1,9 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { MeshId, NodeId } from '../../../../src/base/ids.ts';
-import { pick, seededRandom } from '../../../../src/base/random.ts';
-import type { VerifiedStatement } from '../../../../src/core/trust/authority.ts';
-import { GRANTS_PER_ISSUER_MAX } from '../../../../src/core/trust/statement-store.ts';
+import type { MeshId, NodeId } from '../../../../../src/util/ids.ts';
+import { pick, seededRandom } from '../../../../../src/util/random.ts';
+import type { VerifiedStatement } from '../../../../../src/mesh/rules/trust/authority.ts';
+import { GRANTS_PER_ISSUER_MAX } from '../../../../../src/mesh/rules/trust/statement-store.ts';
 import {
   DIGEST_BURST_MAX,
   DIGEST_INTERVAL_MS,
@@ -13,9 +13,9 @@ import {
   VERIFYING_PER_PEER_MAX,
   type TrustEffect,
   type TrustInput,
-} from '../../../../src/core/trust/trust-machine.ts';
-import { EXPIRY_TOLERANCE_MS } from '../../../../src/core/trust/trust-set.ts';
-import { KEPT_MAX, trustMessageSchema, type Statement, type TrustMessage } from '../../../../src/wire/trust.ts';
+} from '../../../../../src/mesh/rules/trust/trust-machine.ts';
+import { EXPIRY_TOLERANCE_MS } from '../../../../../src/mesh/rules/trust/trust-set.ts';
+import { KEPT_MAX, trustMessageSchema, type Statement, type TrustMessage } from '../../../../../src/protocol/trust.ts';
 import { makeGenesis, makeGrant, makeRevoke, nodeAt, verified } from './statements.ts';
 
 const [G, A, B, C, Z] = [nodeAt(50), nodeAt(1), nodeAt(2), nodeAt(3), nodeAt(99)];

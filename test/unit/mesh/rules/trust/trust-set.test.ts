@@ -1,13 +1,18 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { NodeId } from '../../../../src/base/ids.ts';
+import type { NodeId } from '../../../../../src/util/ids.ts';
 import {
   judgeStatements,
   type VerifiedStatement,
   chainsOf,
   relevantStatements,
-} from '../../../../src/core/trust/authority.ts';
-import { evaluate, EXPIRY_TOLERANCE_MS, keptGrants, type TrustSet } from '../../../../src/core/trust/trust-set.ts';
+} from '../../../../../src/mesh/rules/trust/authority.ts';
+import {
+  evaluate,
+  EXPIRY_TOLERANCE_MS,
+  keptGrants,
+  type TrustSet,
+} from '../../../../../src/mesh/rules/trust/trust-set.ts';
 import { makeGenesis, makeGrant, makeRevoke, nodeAt, type GrantOptions } from './statements.ts';
 
 const ADMIN: GrantOptions = { roles: ['submit', 'run', 'admin'] };

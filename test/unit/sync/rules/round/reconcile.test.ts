@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { reconcile, type ReconcileRules } from '../../../../../src/core/workspace/rounds/reconcile.ts';
+import { reconcile, type ReconcileRules } from '../../../../../src/sync/rules/round/reconcile.ts';
 import {
   type At,
   FOLDER,
@@ -10,8 +10,8 @@ import {
   isSame,
   type States,
   unitsOf,
-} from '../../../../../src/core/workspace/rounds/states.ts';
-import type { Entry, FileEntry } from '../../../../../src/wire/entry.ts';
+} from '../../../../../src/sync/rules/round/path-states.ts';
+import type { Entry, FileEntry } from '../../../../../src/protocol/file-entry.ts';
 
 type Tree = Readonly<Record<string, At>>;
 

@@ -1,6 +1,6 @@
-import { MeshError } from '../../base/errors.ts';
-import { KIB } from '../../base/units.ts';
-import type { ApiClient } from './client.ts';
+import { MeshError } from '../util/errors.ts';
+import { KIB } from '../util/units.ts';
+import type { ApiClient } from './api-client.ts';
 import type { LogsRequest } from './logs.ts';
 
 type Log = Pick<LogsRequest, 'job' | 'stream'>;
@@ -24,8 +24,7 @@ export async function offsetOfTail(api: ApiClient, log: Log, lines: number): Pro
   return 0;
 }
 
-/** `sizeOf` reads a log's size from these words of a refusal. Earlier releases send them, too, so they must stay. */
-export const sizeText = (bytes: number): string => `has ${bytes} ${bytes === 1 ? 'byte' : 'bytes'};`;
+/** Matches `sizeText` of src/protocol/job-query.ts. */
 const SIZE_TEXT = / has (\d+) bytes?;/;
 
 /** Reads past the end of a log, since the refusal names its size. The record of a running job lacks that size. */

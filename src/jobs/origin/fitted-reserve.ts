@@ -1,0 +1,24 @@
+import { knowsContext } from '../../commands/environment/job-context.ts';
+import { namedFunctions } from '../../commands/rules/environment/shell-functions.ts';
+import { settingsForOlder } from '../../commands/tools/user-settings.ts';
+import type { JobContext } from '../../protocol/job-spec.ts';
+import { type JobMessage, type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../protocol/jobs.ts';
+import { isBeforeProtocol4 } from '../../protocol/version.ts';
+import type { OriginServiceOptions } from './active-job.ts';
+
+/** Fits a request for a slot to what the release at the other end of `link` knows. */
+export function fittedReserve(
+  reserve: JobMessageOf<'job.reserve'>,
+  link: ReturnType<OriginServiceOptions['executor']>,
+  context: JobContext | undefined,
+): JobMessage {
+  const { command, settings } = reserve;
+  // A node that would not get the functions has no programs of their names either, so it refuses.
+  const named = knowsContext(link) ? [] : Object.keys(namedFunctions(command, context?.functions ?? {}));
+  return {
+    ...reserve,
+    tools: [...reserve.tools, ...named.map((name) => name.slice(0, TOOL_CHARS_MAX))].slice(0, TOOLS_WANTED_MAX),
+    ...(context && { context }),
+    ...(settings && isBeforeProtocol4(link) && { settings: settings.map(settingsForOlder) }),
+  };
+}

@@ -1,0 +1,7 @@
+/** A folder of the tree, and the path at which commands see it. */
+export interface ShownFolder {
+  readonly folder: string;
+  readonly path: string;
+  /** `path` is an extra path in this node's home. If no folder can be made there, the view leaves this path out. */
+  readonly isInHome?: true;
+}

@@ -1,0 +1,37 @@
+// What the transfer of a project's files reports to the state machines of jobs, at the origin and at the executor.
+import type { Reason } from '../../protocol/jobs.ts';
+import type { AttemptKey, JobId, LeaseId } from '../../util/ids.ts';
+
+/** `syncing`: a project's files are sent. `preparing`: their dependencies are installed at the executor. */
+export type SyncPhase = 'syncing' | 'preparing';
+
+/** Names one transfer of files. An attempt that did not start keeps its number, but gets a new lease. */
+export interface SyncKey {
+  readonly job: JobId;
+  readonly attempt: number;
+  readonly lease: LeaseId;
+}
+
+/** Answers to a `sync` effect. An answer with another lease than the job's present one is outdated and ignored. */
+export type SyncInput =
+  /** The transfer goes on. Must come within SYNC_SILENCE_MS. `detail`: one line for people, without the node's name. */
+  | (SyncKey & { readonly kind: 'sync_progress'; readonly phase: SyncPhase; readonly detail: string })
+  | (SyncKey & { readonly kind: 'synced'; readonly cwd: string })
+  /** `final`: the node is not asked again for this job. A lost link is reported by `link_down` instead. */
+  | (SyncKey & { readonly kind: 'sync_failed'; readonly reason: Reason; readonly final: boolean });
+
+/**
+ * Names an attempt and its slot. If the attempt could not start, it is tried again under its number, with a new lease.
+ */
+export interface LeaseKey extends AttemptKey {
+  readonly lease: LeaseId;
+}
+
+/** News of the project files that are sent for a lease. Ignored if there is no such lease. */
+export type LeaseInput =
+  /** The files are on their way, so the lease lasts for at least `ttlMs` from now. */
+  | (LeaseKey & { readonly kind: 'renew'; readonly ttlMs: number })
+  /** The files are in place. The attempt may be started within `ttlMs`, and runs in `cwd`. */
+  | (LeaseKey & { readonly kind: 'ready'; readonly cwd: string; readonly ttlMs: number })
+  /** The files will not come, so the slot is free. `wasted`: the origin fell silent, which counts against it. */
+  | (LeaseKey & { readonly kind: 'unlease'; readonly wasted: boolean });
