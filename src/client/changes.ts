@@ -1,4 +1,4 @@
-import type { Changes } from '../protocol/changes.ts';
+import type { Changes } from '../protocol/sync/changes.ts';
 
 /** Counts the changes of each kind, including those that the capped lists leave out. */
 export function changeCounts(changes: Changes): {

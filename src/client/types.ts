@@ -1,5 +1,5 @@
 /** The types that fronts may use. This file keeps the control API's validation code out of them. */
-export type { Changes, LeftThere } from '../protocol/changes.ts';
+export type { Changes, LeftThere } from '../protocol/sync/changes.ts';
 export type {
   ApiResults,
   ApplyReport,

@@ -1,6 +1,6 @@
 import { CONTAINER_CLIENTS, NEED_ACCOUNTS } from './rules/environment/server-tools.ts';
 import type { Invocation } from './rules/command-walk.ts';
-import type { ViewNeeds } from '../protocol/tree-session.ts';
+import type { ViewNeeds } from '../protocol/sync/tree-session.ts';
 
 /** A view's wrappers are found by its PATH alone, so a client that is found in another way would miss its own. */
 const isHindered = ({ name, onPath, privatePath }: Invocation): boolean =>

@@ -9,7 +9,7 @@ import { whenAnswering } from '../platform/user-files.ts';
 import type { MirrorFiles, ProjectFiles, ShelfTerms } from '../sync/thread/origin-interface.ts';
 import type { WorkspaceFiles } from '../sync/thread/executor-interface.ts';
 import { type Facts, haveOnePlatform } from '../protocol/facts.ts';
-import type { WorkspaceMessage, WorkspaceMessageOf } from '../protocol/tree-session.ts';
+import type { WorkspaceMessage, WorkspaceMessageOf } from '../protocol/sync/tree-session.ts';
 import { Mirrors } from '../compat/executors/mirrors.ts';
 import { AllJobEnds } from '../compat/executors/old-ends.ts';
 import { OldStarts } from '../compat/executors/old-starts.ts';

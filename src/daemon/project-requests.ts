@@ -13,7 +13,7 @@ import type { Project, WorkspaceFiles } from '../sync/thread/executor-interface.
 import type { LoginEnvironment } from '../platform/machine/machine-interface.ts';
 import type { ApiParams, ApiResults, SecretsReport } from '../protocol/control-socket.ts';
 import type { ApiHandlers } from './control/server.ts';
-import { joinedChanges, NO_CHANGES } from '../protocol/changes.ts';
+import { joinedChanges, NO_CHANGES } from '../protocol/sync/changes.ts';
 import type { JobRecord } from '../protocol/job-record.ts';
 import { type ClientEnvironment, ENV_NAME } from '../protocol/job-spec.ts';
 import { changeCounts } from '../client/changes.ts';

@@ -18,7 +18,7 @@ import type { JobMessage } from '../protocol/jobs.ts';
 import { parsePeerMessage } from '../protocol/peer-messages.ts';
 import { mismatchText, UNRELEASED_TEXT } from '../protocol/version.ts';
 import type { TunnelMessage } from '../protocol/ports.ts';
-import type { WorkspaceMessage } from '../protocol/tree-session.ts';
+import type { WorkspaceMessage } from '../protocol/sync/tree-session.ts';
 import { advertisedAddresses, isAnyHost } from './known-addresses.ts';
 import { LinkTable, type Peer } from './link-table.ts';
 import { Nearby } from './nearby.ts';

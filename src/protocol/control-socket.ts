@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import type { ArchName, OsName } from './facts.ts';
-import type { Changes } from './changes.ts';
+import type { Changes } from './sync/changes.ts';
 import type { DoctorReport } from './doctor.ts';
 import { type LoadOfDay, LOG_STREAMS, type LogRead, watchShape } from './job-query.ts';
 import type { Away, JobPort, JobRecord } from './job-record.ts';

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { ARCH_NAMES, OS_NAMES } from './facts.ts';
-import { changesSchema } from './changes.ts';
+import { changesSchema } from './sync/changes.ts';
 import { ATTEMPTS_MAX, jobIdSchema, REASON_CHARS_MAX } from './jobs.ts';
 import { PATH_CHARS_MAX, PORTS_MAX, portSchema, SUBMITTER_CHARS_MAX } from './job-spec.ts';
 import { meshIdSchema, nodeIdSchema } from './trust.ts';

@@ -11,7 +11,7 @@ import {
   requirementsSchema,
   terminalSizeSchema,
 } from './job-spec.ts';
-import { changePackSchema } from './changes.ts';
+import { changePackSchema } from './sync/changes.ts';
 import { STREAM_ID_MAX } from './stream-frame.ts';
 import { STREAM_CREDIT_BYTES_MAX } from './stream-mux.ts';
 

@@ -5,7 +5,7 @@ import { jobMessageSchema, type JobMessage } from './jobs.ts';
 import { memberMessageSchema, type MemberMessage } from './membership.ts';
 import { trustMessageSchema, type TrustMessage } from './trust.ts';
 import { tunnelMessageSchema, type TunnelMessage } from './ports.ts';
-import { workspaceMessageSchema, type WorkspaceMessage } from './tree-session.ts';
+import { workspaceMessageSchema, type WorkspaceMessage } from './sync/tree-session.ts';
 
 export type PeerMessage =
   | { readonly family: 'member'; readonly message: MemberMessage }

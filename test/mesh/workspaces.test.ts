@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { NO_CHANGES } from '../../src/protocol/changes.ts';
+import { NO_CHANGES } from '../../src/protocol/sync/changes.ts';
 import { finished } from '../fixtures/job-rig.ts';
 import { fullMesh, IDLE, NodeSet, until, type RunEnd, type RunOptions, type TestNode } from '../fixtures/mesh-nodes.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';

@@ -13,7 +13,7 @@ import type { ProjectCarrier } from '../../src/jobs/origin/active-job.ts';
 import { OriginService } from '../../src/jobs/origin/origin-service.ts';
 import type { Returned } from '../../src/sync/origin/job-ends.ts';
 import { CoreLoop } from '../../src/platform/core-loop.ts';
-import { NO_CHANGES } from '../../src/protocol/changes.ts';
+import { NO_CHANGES } from '../../src/protocol/sync/changes.ts';
 import type { Load } from '../../src/protocol/facts.ts';
 import type { JobMessage, JobMessageOf } from '../../src/protocol/jobs.ts';
 import { StreamMux } from '../../src/protocol/stream-mux.ts';

@@ -15,7 +15,7 @@ import { bytesOfText } from '../../util/byte-text.ts';
 import type { JobId } from '../../util/ids.ts';
 import { RecentMap } from '../../util/recent-map.ts';
 import { DAY_MS } from '../../util/units.ts';
-import { type GitSetting, parseGitConfig, parseGitConfigList } from '../../protocol/git-config.ts';
+import { type GitSetting, parseGitConfig, parseGitConfigList } from '../../protocol/sync/git-config.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import { identitySchema, type JobContext } from '../../protocol/job-spec.ts';

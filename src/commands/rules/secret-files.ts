@@ -1,4 +1,4 @@
-import { nameOf } from '../../protocol/tree-path.ts';
+import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, isUtf8 } from '../../util/byte-text.ts';
 
 /** Only untracked files are judged: what git tracks is in every clone already. Paths are bytes as in TreePath. */

@@ -4,7 +4,7 @@ import { attemptName, type JobId, type NodeId } from '../../util/ids.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import { pause } from '../../platform/pause.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
-import type { WorkspaceMessageOf } from '../../protocol/tree-session.ts';
+import type { WorkspaceMessageOf } from '../../protocol/sync/tree-session.ts';
 import type { WorkspaceLink } from '../../sync/thread/tree-channel.ts';
 
 const LOOK_AGAIN_MS = 200;

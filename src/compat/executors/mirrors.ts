@@ -8,7 +8,7 @@ import {
   SPARE_MIRROR,
   type TreeTerms,
 } from '../../sync/thread/origin-interface.ts';
-import { SHARED_TREE } from '../../protocol/tree-session.ts';
+import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { ProjectRegistry } from '../../sync/origin/project-registry.ts';
 import { decisionsOf, isOldExecutor } from '../../sync/origin/project-parts.ts';
 import type { SecretDecisions } from '../../sync/origin/secret-decisions.ts';

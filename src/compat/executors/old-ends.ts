@@ -8,9 +8,9 @@ import { bindsProject } from '../../sync/rules/newest-products.ts';
 import { pause } from '../../platform/pause.ts';
 import { goneBackText, isOldExecutor, settingsOf } from '../../sync/origin/project-parts.ts';
 import type { RoundOutcome, TreeTerms } from '../../sync/thread/origin-interface.ts';
-import { cappedChanges, type ChangePack, type Changes, NO_CHANGES, NONE_MORE } from '../../protocol/changes.ts';
+import { cappedChanges, type ChangePack, type Changes, NO_CHANGES, NONE_MORE } from '../../protocol/sync/changes.ts';
 import { endedByItself } from '../../protocol/jobs.ts';
-import { SHARED_TREE, type WorkspaceMessage } from '../../protocol/tree-session.ts';
+import { SHARED_TREE, type WorkspaceMessage } from '../../protocol/sync/tree-session.ts';
 import {
   APPLY_PATIENCE_MS,
   heldNotice,

@@ -4,7 +4,7 @@ import { SYNC_SIGN_MS } from '../../protocol/timings.ts';
 import type { Offer, RoundOutcome, RoundProgress, RoundRequest } from '../../sync/thread/origin-interface.ts';
 import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import { encodeFrameHeader } from '../packs/workspace-frame.ts';
-import type { WorkspaceMessage, WorkspaceMessageOf, WsOpen } from '../../protocol/tree-session.ts';
+import type { WorkspaceMessage, WorkspaceMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import { consentedPaths } from '../../sync/origin/consented-paths.ts';
 import type { OldStart, OldStarter } from '../../sync/origin/job-starts.ts';
 import { goneBackText, isOldExecutor } from '../../sync/origin/project-parts.ts';

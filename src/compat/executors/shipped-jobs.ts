@@ -8,9 +8,9 @@ import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import type { Project } from '../../sync/thread/executor-interface.ts';
 import { attemptShape } from '../../protocol/jobs.ts';
-import { manifestHashSchema } from '../../protocol/manifest.ts';
+import { manifestHashSchema } from '../../protocol/sync/manifest.ts';
 import { nodeIdSchema } from '../../protocol/trust.ts';
-import { projectKeySchema } from '../../protocol/tree-session.ts';
+import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
 import type { TreeTerms } from '../../sync/thread/origin-interface.ts';
 import type { Returned } from '../../sync/origin/job-ends.ts';
 

@@ -5,7 +5,7 @@ import { type AttemptKey, attemptName, type NodeId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { STREAM_CREDIT_BYTES_MAX, STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
-import type { WorkspaceMessageOf } from '../../protocol/tree-session.ts';
+import type { WorkspaceMessageOf } from '../../protocol/sync/tree-session.ts';
 import type { WorkspaceLink } from '../../sync/thread/tree-channel.ts';
 
 const READ_BYTES = 256 * 1024;

@@ -3,7 +3,7 @@ import type { WorkspaceRefusal } from '../../sync/thread/executor-interface.ts';
 import { STREAM_CREDIT_BYTES_MAX, type IncomingStream, type StreamMux } from '../../protocol/stream-mux.ts';
 import { WorkspaceFrameDecoder, type WorkspaceFrame } from '../packs/workspace-frame.ts';
 import type { NodeId } from '../../util/ids.ts';
-import { MANIFEST_BYTES_MAX } from '../../protocol/tree-session.ts';
+import { MANIFEST_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
 
 const FRAME_HEAD_BYTES = 5;
 /**

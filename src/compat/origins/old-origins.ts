@@ -4,7 +4,7 @@ import type { NodeId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
 import { err, ok } from '../../util/result.ts';
 import { CHANGE_PACKS_FOLDER, type OldTalk, type WorkspaceFiles } from '../../sync/thread/executor-interface.ts';
-import type { WorkspaceMessageOf, WsOpen } from '../../protocol/tree-session.ts';
+import type { WorkspaceMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import type { Filler, Progress } from '../../sync/executor/tree-session.ts';
 import type { WorkspaceLink } from '../../sync/thread/tree-channel.ts';
 import { ChangePacks } from './change-packs.ts';

@@ -1,5 +1,5 @@
 import { assert } from '../../util/assert.ts';
-import type { ObjectHash } from '../../protocol/manifest.ts';
+import type { ObjectHash } from '../../protocol/sync/manifest.ts';
 
 /** Thrown by readers when bytes are malformed. Decoders turn it into a refusal, so it never leaves them. */
 export class Malformed extends Error {

@@ -2,9 +2,9 @@ import { err, type Result } from '../../util/result.ts';
 import { ByteReader, Malformed, ByteWriter } from './byte-codec.ts';
 import { ENTRY_BYTES_TYPICAL, readEntries, readPaths, writeEntries, writePaths } from './entry-codec.ts';
 import { readMagic, refusing, writeMagic } from './manifest-codec.ts';
-import { MANIFEST_ENTRIES_MAX, type ManifestEntry, type TreePath } from '../../protocol/manifest.ts';
-import { shownPath } from '../../protocol/tree-path.ts';
-import { MANIFEST_BYTES_MAX } from '../../protocol/tree-session.ts';
+import { MANIFEST_ENTRIES_MAX, type ManifestEntry, type TreePath } from '../../protocol/sync/manifest.ts';
+import { shownPath } from '../../protocol/sync/tree-path.ts';
+import { MANIFEST_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
 
 /**
  * What a job changed in its tree, as one file. A path below a deleted one means that a file became a folder.

@@ -9,7 +9,7 @@ import {
   TREE_PATH_BYTES_MAX,
   type TreePath,
   WHOLE_FILE_BYTES_MAX,
-} from '../../protocol/manifest.ts';
+} from '../../protocol/sync/manifest.ts';
 import {
   isAbsoluteLink,
   isPortableLink,
@@ -17,7 +17,7 @@ import {
   parseTreePath,
   shownPath,
   wrongWithKind,
-} from '../../protocol/tree-path.ts';
+} from '../../protocol/sync/tree-path.ts';
 
 /**
  * Sorted lists of entries and paths in binary form. A path shares as many bytes as it can with the one before it.

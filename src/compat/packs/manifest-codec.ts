@@ -7,7 +7,7 @@ import {
   MANIFEST_ENTRIES_MAX,
   type ManifestEntry,
   type ObjectHash,
-} from '../../protocol/manifest.ts';
+} from '../../protocol/sync/manifest.ts';
 
 /** A manifest in binary form: `MWMF`, version, entries (`entry-codec.ts`). Each manifest has exactly one encoding. */
 const MAGIC = 'MWMF';

@@ -8,8 +8,8 @@ import {
   type ManifestEntry,
   type ManifestHash,
   type TreePath,
-} from '../../protocol/manifest.ts';
-import { shownPath } from '../../protocol/tree-path.ts';
+} from '../../protocol/sync/manifest.ts';
+import { shownPath } from '../../protocol/sync/tree-path.ts';
 
 /** The difference of two manifests in binary form: `MWMD`, version, hash of the base, removed paths, put entries. */
 const MAGIC = 'MWMD';

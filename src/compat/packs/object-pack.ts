@@ -1,6 +1,6 @@
 import { err, ok, type Result } from '../../util/result.ts';
-import { CHUNK_BYTES_MAX, WHOLE_FILE_BYTES_MAX } from '../../protocol/manifest.ts';
-import { PACK_BYTES_MAX } from '../../protocol/tree-session.ts';
+import { CHUNK_BYTES_MAX, WHOLE_FILE_BYTES_MAX } from '../../protocol/sync/manifest.ts';
+import { PACK_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
 
 /**
  * Many objects as one pack, a series of blocks: `method u8 | objects u32 | stored u32 | heads | body`, little-endian. A

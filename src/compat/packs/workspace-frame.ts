@@ -1,4 +1,4 @@
-import { CHANGED_PACK_BYTES_MAX, MANIFEST_BYTES_MAX, PACK_BYTES_MAX } from '../../protocol/tree-session.ts';
+import { CHANGED_PACK_BYTES_MAX, MANIFEST_BYTES_MAX, PACK_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 
 /**

@@ -24,7 +24,7 @@ import { UNSEEN, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/job-spec.ts';
-import type { ViewNeeds } from '../../protocol/tree-session.ts';
+import type { ViewNeeds } from '../../protocol/sync/tree-session.ts';
 import { requiredTools, toolsHere } from '../executor/job-check.ts';
 import type { ProjectService } from '../../sync/origin/project-service.ts';
 import { nowMs } from '../../platform/core-loop.ts';

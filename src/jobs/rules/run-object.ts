@@ -1,6 +1,6 @@
 import { ownCommand } from '../../util/meshwork-command.ts';
 import type { RunObject } from '../../protocol/control-socket.ts';
-import type { Changes } from '../../protocol/changes.ts';
+import type { Changes } from '../../protocol/sync/changes.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 
 /** Not imported from `wire/changes.ts`: the command line would load zod with it. */

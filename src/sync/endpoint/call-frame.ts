@@ -1,7 +1,7 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import { KIB } from '../../util/units.ts';
-import { CALL_BYTES_MAX } from '../../protocol/tree-calls.ts';
+import { CALL_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import { zeroBytesIn } from '../files/sparse-files.ts';
 
 /** A call or an answer as bytes: `u8 flags | u32 length of the JSON (big endian) | JSON | body`. */

@@ -18,8 +18,8 @@ import { MeshError } from '../../util/errors.ts';
 import { MIB } from '../../util/units.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
-import { type Entry, FOLDER_MODE_BITS } from '../../protocol/file-entry.ts';
-import type { Chunk } from '../../protocol/manifest.ts';
+import { type Entry, FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
+import type { Chunk } from '../../protocol/sync/manifest.ts';
 import {
   BODY_BYTES_MAX,
   type Hashed,
@@ -27,8 +27,8 @@ import {
   type Placed,
   type Placing,
   type ToHash,
-} from '../../protocol/tree-calls.ts';
-import { folderOf, nameOf } from '../../protocol/tree-path.ts';
+} from '../../protocol/sync/tree-calls.ts';
+import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { listFolder } from '../files/byte-files.ts';
 import { ContentChunks } from '../files/chunker.ts';
 import { CLOCKS_APART_MS, TICK_MS, waitForDiskClock } from '../../platform/disk-clock.ts';

@@ -1,6 +1,6 @@
 import { hasSameContent } from '../rules/round/path-states.ts';
-import type { Entry } from '../../protocol/file-entry.ts';
-import type { Placed, Placing } from '../../protocol/tree-calls.ts';
+import type { Entry } from '../../protocol/sync/file-entry.ts';
+import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
 import type { Endpoint } from './folder-endpoint.ts';
 
 /**

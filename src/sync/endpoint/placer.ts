@@ -22,9 +22,9 @@ import {
 import { systemCodeOf } from '../../util/errors.ts';
 import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
-import { type Entry, type FileEntry, FOLDER_MODE_BITS, type FolderEntry } from '../../protocol/file-entry.ts';
-import type { Placed, Placing } from '../../protocol/tree-calls.ts';
-import { folderOf, nameOf } from '../../protocol/tree-path.ts';
+import { type Entry, type FileEntry, FOLDER_MODE_BITS, type FolderEntry } from '../../protocol/sync/file-entry.ts';
+import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
+import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { isTemporary, pathOf } from '../files/byte-files.ts';
 import { hashing, isDiskFull, openRegular, withReadable } from '../files/file-content.ts';
 import { freshStat } from '../files/fresh-stat.ts';

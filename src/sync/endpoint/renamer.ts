@@ -1,7 +1,7 @@
 import { lstatSync, renameSync } from 'node:fs';
 import { systemCodeOf } from '../../util/errors.ts';
 import type { Rename } from '../rules/round/renames.ts';
-import { foldedPath, folderOf, nameOf } from '../../protocol/tree-path.ts';
+import { foldedPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { listNames } from '../files/byte-files.ts';
 import { isDiskFull } from '../files/file-content.ts';
 import { at, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';

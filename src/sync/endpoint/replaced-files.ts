@@ -14,7 +14,7 @@ import { systemCodeOf } from '../../util/errors.ts';
 import { MIB } from '../../util/units.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
-import { below, folderOf } from '../../protocol/tree-path.ts';
+import { below, folderOf } from '../../protocol/sync/tree-path.ts';
 import { lookAt, pathOf, readBytes, temporaryName } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import { StoredMap } from '../files/stored-map.ts';

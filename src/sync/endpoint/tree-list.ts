@@ -1,5 +1,5 @@
-import type { Entries, Entry, OutReason } from '../../protocol/file-entry.ts';
-import type { Placed, Placing } from '../../protocol/tree-calls.ts';
+import type { Entries, Entry, OutReason } from '../../protocol/sync/file-entry.ts';
+import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
 import { isAlike } from '../scan/snapshot-map.ts';
 
 export type Difference = readonly [path: string, entry: Entry | null][];

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { textOfBytes } from '../../util/byte-text.ts';
 import { filled } from '../../util/shell-text.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
-import type { PrepareStep } from '../../protocol/tree-session.ts';
+import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import FUNCTIONS from './copy.sh' with { type: 'text' };
 
 const wordOf = (tree: string, path: string): string => quoteWord(join(tree, textOfBytes(path)));

@@ -24,8 +24,8 @@ import {
 import type { Runner, RunRequest } from '../../processes/runner-interface.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { OpenedWorkspace, SiblingTree, WorkspaceFiles, WorkspaceRefusal } from '../thread/executor-interface.ts';
-import { shownPath } from '../../protocol/tree-path.ts';
-import type { InstalledPackage, PrepareStep, TreeWish } from '../../protocol/tree-session.ts';
+import { shownPath } from '../../protocol/sync/tree-path.ts';
+import type { InstalledPackage, PrepareStep, TreeWish } from '../../protocol/sync/tree-session.ts';
 import type { AuditLog } from '../../mesh/audit/audit-log.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { jobEnvironment } from '../../commands/environment/job-environment.ts';

@@ -7,7 +7,7 @@ import { isBroughtBy } from '../../util/managed-tools.ts';
 import { isJobId } from '../../util/ids.ts';
 import { recipeOf } from '../rules/dependency-recipes.ts';
 import { whenThere } from '../../platform/if-there.ts';
-import { type InstalledPackage, PREPARE_INPUTS_MAX, type PrepareStep } from '../../protocol/tree-session.ts';
+import { type InstalledPackage, PREPARE_INPUTS_MAX, type PrepareStep } from '../../protocol/sync/tree-session.ts';
 
 /** A note of this name beside each tree tells which steps were run in the tree, and on which inputs. */
 export const NOTE = 'prepare';

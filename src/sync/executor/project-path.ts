@@ -11,8 +11,8 @@ import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
 import { ifThere, UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import type { Command } from '../../protocol/job-spec.ts';
-import { parseTreePath } from '../../protocol/tree-path.ts';
-import type { TreeWish, ViewNeeds } from '../../protocol/tree-session.ts';
+import { parseTreePath } from '../../protocol/sync/tree-path.ts';
+import type { TreeWish, ViewNeeds } from '../../protocol/sync/tree-session.ts';
 
 /** How a command sees the project that it works on. */
 export interface ProjectPlace {

@@ -11,7 +11,7 @@ import type { LeaseInput, LeaseKey } from '../rules/sync-events.ts';
 import { SYNC_SIGN_MS } from '../../protocol/timings.ts';
 import type { OldJob, OpenedWorkspace, WorkspaceFiles, WorkspaceRefusal } from '../thread/executor-interface.ts';
 import { REASON_CHARS_MAX } from '../../protocol/jobs.ts';
-import type { WorkspaceMessageOf, WsOpen } from '../../protocol/tree-session.ts';
+import type { WorkspaceMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { nowMs } from '../../platform/core-loop.ts';
 import { type AskedPlace, folderWithin, placeOf, type ProjectPlace, whatShunsView } from './project-path.ts';

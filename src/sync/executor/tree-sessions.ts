@@ -3,9 +3,9 @@ import { unreachable } from '../../util/assert.ts';
 import { messageOf } from '../../util/errors.ts';
 import { type AttemptKey, attemptKey, attemptName, type NodeId } from '../../util/ids.ts';
 import type { LeaseKey } from '../rules/sync-events.ts';
-import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../protocol/changes.ts';
+import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../protocol/sync/changes.ts';
 import { endedByItself, type Outcome, REASON_CHARS_MAX } from '../../protocol/jobs.ts';
-import type { WorkspaceMessageOf } from '../../protocol/tree-session.ts';
+import type { WorkspaceMessageOf } from '../../protocol/sync/tree-session.ts';
 import { placeOf, type ProjectPlace } from './project-path.ts';
 import { wrongStepPath } from './dependency-installer.ts';
 import {

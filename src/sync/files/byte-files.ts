@@ -12,7 +12,7 @@ import {
 } from 'node:fs';
 import { hash } from 'node:crypto';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
-import { RULES_CHARS_MAX } from '../../protocol/tree-session.ts';
+import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import { freshStat } from './fresh-stat.ts';
 
 // These functions take paths as strings with one character per byte, since file names need not be UTF-8.

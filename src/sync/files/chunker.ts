@@ -1,4 +1,4 @@
-import { type Chunk, CHUNK_BYTES_MAX, WHOLE_FILE_BYTES_MAX } from '../../protocol/manifest.ts';
+import { type Chunk, CHUNK_BYTES_MAX, WHOLE_FILE_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { hashOf } from './file-content.ts';
 
 /** Only the last chunk of a file may be smaller. */

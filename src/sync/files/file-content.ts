@@ -1,7 +1,7 @@
 import { createHash, hash as digest } from 'node:crypto';
 import { chmodSync, closeSync, constants, fstatSync, openSync, readSync, writeSync, type Stats } from 'node:fs';
 import { systemCodeOf } from '../../util/errors.ts';
-import type { ObjectHash } from '../../protocol/manifest.ts';
+import type { ObjectHash } from '../../protocol/sync/manifest.ts';
 import type { TimeSlice } from './time-slice.ts';
 
 /** O_NONBLOCK: opening a FIFO that took a file's place must not wait for a writer. */

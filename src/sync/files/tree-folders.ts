@@ -19,7 +19,7 @@ import {
 import { bytesOfText } from '../../util/byte-text.ts';
 import { systemCodeOf } from '../../util/errors.ts';
 import { ifThere } from '../../platform/if-there.ts';
-import { folderOf, nameOf } from '../../protocol/tree-path.ts';
+import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { nativePath } from './byte-files.ts';
 import { OWNER_ALL, OWNER_READS, unlock } from './folder-modes.ts';
 import type { TimeSlice } from './time-slice.ts';

@@ -1,8 +1,8 @@
 import { textOfBytes } from '../../util/byte-text.ts';
 import { escapeControls } from '../../util/escape.ts';
-import type { GitSetting } from '../../protocol/git-config.ts';
+import type { GitSetting } from '../../protocol/sync/git-config.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
-import { below } from '../../protocol/tree-path.ts';
+import { below } from '../../protocol/sync/tree-path.ts';
 import { readIgnoreFile } from '../files/byte-files.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 

@@ -1,5 +1,5 @@
 import { isAbsolute } from 'node:path';
-import { below } from '../../protocol/tree-path.ts';
+import { below } from '../../protocol/sync/tree-path.ts';
 import { lookThroughLinks, readByteText, resolveLinks } from '../files/byte-files.ts';
 
 /** Where a work tree's repository lies (gitrepository-layout(5)): absolute, no links, one character per byte. */

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { err, ok, type Result } from '../../util/result.ts';
 import { INDEX } from '../rules/git-state.ts';
-import { OBJECT_BYTES, type ObjectFormat } from '../../protocol/git-calls.ts';
+import { OBJECT_BYTES, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import { lookThroughLinks, pathOf, readBytes } from '../files/byte-files.ts';
 import type { Git } from './run-git.ts';
 

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { appendFileSync, readFileSync } from 'node:fs';
 import { INDEX, objectsOf } from '../rules/git-state.ts';
 import { ifThere } from '../../platform/if-there.ts';
-import { foldedPath } from '../../protocol/tree-path.ts';
+import { foldedPath } from '../../protocol/sync/tree-path.ts';
 import { pathOf, readByteText } from '../files/byte-files.ts';
 import { addIndex, type GitIndex, pathsInIndex } from './index-file.ts';
 import type { GitPlaces } from './git-folders.ts';

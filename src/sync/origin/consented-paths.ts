@@ -6,8 +6,8 @@ import { directoryAt, type Typed } from '../../commands/rules/command-walk.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { fromDotName } from '../rules/tool-config-files.ts';
 import type { ProjectFacts } from '../thread/executor-interface.ts';
-import type { TreePath } from '../../protocol/manifest.ts';
-import { isProtected, parseChangedPath } from '../../protocol/tree-path.ts';
+import type { TreePath } from '../../protocol/sync/manifest.ts';
+import { isProtected, parseChangedPath } from '../../protocol/sync/tree-path.ts';
 
 /** Of the paths that a command names, only so many count. Changes of the others wait for `meshwork apply`. */
 const CONSENTED_MAX = 64;

@@ -5,7 +5,7 @@ import { ownCommand } from '../../util/meshwork-command.ts';
 import { CHANGES_PATIENCE_MS } from '../../protocol/timings.ts';
 import { pause } from '../../platform/pause.ts';
 import { otherPlaceText, type RoundOutcome } from '../thread/origin-interface.ts';
-import { type Changes, NO_CHANGES } from '../../protocol/changes.ts';
+import { type Changes, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { type Ended, endedByItself, type Outcome } from '../../protocol/jobs.ts';
 import { nowMs } from '../../platform/core-loop.ts';
 import { sendCommand } from './consented-paths.ts';

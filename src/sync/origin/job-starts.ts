@@ -11,7 +11,7 @@ import { reasonOf } from '../../protocol/refusal-reasons.ts';
 import { tellIfBlocked } from '../../platform/user-files.ts';
 import type { Receiver } from '../rules/sent-dependencies.ts';
 import type { RoundFault, RoundOutcome, RoundProgress, TreeTerms } from '../thread/origin-interface.ts';
-import { NO_CHANGES } from '../../protocol/changes.ts';
+import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import type { ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
 import {
   GONE_MAX,
@@ -20,7 +20,7 @@ import {
   SHARED_TREE,
   type TreeWish,
   type WorkspaceMessageOf,
-} from '../../protocol/tree-session.ts';
+} from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/core-loop.ts';
 import type { WorkspaceLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';

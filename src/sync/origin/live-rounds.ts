@@ -1,6 +1,6 @@
 import type { JobId } from '../../util/ids.ts';
 import type { TreeTerms } from '../thread/origin-interface.ts';
-import { isUnchanged } from '../../protocol/changes.ts';
+import { isUnchanged } from '../../protocol/sync/changes.ts';
 import { nowMs } from '../../platform/core-loop.ts';
 import type { Rounds } from './round-queue.ts';
 import { treeIdOf, type TreeJobs } from './tree-jobs.ts';

@@ -1,7 +1,7 @@
 import { bytesOfText } from '../../util/byte-text.ts';
 import type { Typed } from '../../commands/rules/command-walk.ts';
 import type { Survey } from '../thread/origin-interface.ts';
-import { below, folderOf } from '../../protocol/tree-path.ts';
+import { below, folderOf } from '../../protocol/sync/tree-path.ts';
 
 /** The tool whose build folder may come from another work tree: it checks itself what in it is up to date. */
 const TOOL = { name: 'cargo', lock: 'Cargo.lock', makes: 'target' } as const;

@@ -12,8 +12,8 @@ import { type DependencyRecipe, makersOf, RECIPES } from '../rules/dependency-re
 import { type PrepareRefusal, prepareSteps, withoutOwnInstall } from '../rules/prepare-steps.ts';
 import type { ProjectFacts } from '../thread/executor-interface.ts';
 import type { Command } from '../../protocol/job-spec.ts';
-import { below, folderOf, nameOf } from '../../protocol/tree-path.ts';
-import type { PrepareStep } from '../../protocol/tree-session.ts';
+import { below, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
+import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { labelOf } from '../executor/dependency-installer.ts';
 import type { ProjectSettings } from './project-settings.ts';
 

@@ -13,7 +13,7 @@ import type { TreeTerms } from '../thread/origin-interface.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import { PATH_CHARS_MAX } from '../../protocol/job-spec.ts';
 import { nodeIdSchema } from '../../protocol/trust.ts';
-import { projectKeySchema } from '../../protocol/tree-session.ts';
+import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
 
 export const PROJECTS_MAX = 256;
 const NODES_MAX = 32;

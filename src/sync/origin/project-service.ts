@@ -30,9 +30,9 @@ import { BEST_RECEIVER, type Passage, passageOf, type Receiver } from '../rules/
 import type { Budget } from '../rules/round/carried-products.ts';
 import type { Lacks, ProjectFiles, Survey, SurveyRequest } from '../thread/origin-interface.ts';
 import type { Project, ScanRefusal, ScanRequest, WorkspaceFiles } from '../thread/executor-interface.ts';
-import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/changes.ts';
+import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/sync/changes.ts';
 import type { JobSpec, SyncSpec } from '../../protocol/job-spec.ts';
-import type { PrepareStep, ViewNeeds } from '../../protocol/tree-session.ts';
+import type { PrepareStep, ViewNeeds } from '../../protocol/sync/tree-session.ts';
 import { PROJECTS_MAX, type ProjectRegistry } from './project-registry.ts';
 import { Installs } from './installs.ts';
 import { needsPreparation, planPreparation, preparationMark, preparationNotice } from './preparation-plan.ts';

@@ -2,9 +2,9 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import { MeshError } from '../../util/errors.ts';
 import { SYNC_GLOBS_MAX } from '../../protocol/job-spec.ts';
-import { TREE_PATH_BYTES_MAX } from '../../protocol/manifest.ts';
-import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/changes.ts';
-import { PREPARE_INPUTS_MAX } from '../../protocol/tree-session.ts';
+import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
+import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/sync/changes.ts';
+import { PREPARE_INPUTS_MAX } from '../../protocol/sync/tree-session.ts';
 import { faultIn, type KnownSettings, readUserSettingsFile, shownValue } from '../../settings/toml-file.ts';
 
 /** The settings file in a project's root. It travels with the project. Only `meshwork apply` brings changes back. */

@@ -16,8 +16,8 @@ import type {
   TreeTerms,
 } from '../thread/origin-interface.ts';
 import type { Project, ScanRequest } from '../thread/executor-interface.ts';
-import { isUnchanged, joinedChanges, NO_CHANGES } from '../../protocol/changes.ts';
-import { SHARED_TREE } from '../../protocol/tree-session.ts';
+import { isUnchanged, joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
+import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { nowMs } from '../../platform/core-loop.ts';
 import { TreeChannel, type WorkspaceLink } from '../thread/tree-channel.ts';

@@ -4,7 +4,7 @@ import { MeshError, messageOf } from '../../util/errors.ts';
 import { isAtOrBelow } from '../../util/path-below.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import { fileFault } from '../../platform/file-fault.ts';
-import { TREE_PATH_BYTES_MAX } from '../../protocol/manifest.ts';
+import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { writeWhole } from './project-registry.ts';
 
 const ROOTS_MAX = 1024;

@@ -5,7 +5,7 @@ import { pause } from '../../platform/pause.ts';
 import type { ProjectFiles } from '../thread/origin-interface.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
-import { GONE_MAX } from '../../protocol/tree-session.ts';
+import { GONE_MAX } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/core-loop.ts';
 import type { WorkspaceLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';

@@ -6,7 +6,7 @@ import type { Logger } from '../../util/log.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import type { RoundJob, TreeTerms } from '../thread/origin-interface.ts';
-import type { Changes } from '../../protocol/changes.ts';
+import type { Changes } from '../../protocol/sync/changes.ts';
 
 /** How many files of the folder are read at a start: as many as jobs are kept (jobs.keep_max). */
 const JOBS_MAX = 10_000;

@@ -8,7 +8,7 @@ import { HEAD_BYTES, isMachineCode } from '../rules/machine-code.ts';
 import { isCacheName } from '../rules/tool-caches.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import type { PackageMemory, ReadPackage } from '../thread/executor-interface.ts';
-import type { InstalledPackage } from '../../protocol/tree-session.ts';
+import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 import { type FolderEntry, listFolder, lookAt, pathOf, readBytes } from '../files/byte-files.ts';
 import { openRegular, readAt } from '../files/file-content.ts';
 import type { TimeSlice } from '../files/time-slice.ts';

@@ -1,6 +1,6 @@
 import { posix } from 'node:path';
 import { bytesOfText } from '../../util/byte-text.ts';
-import type { InstalledPackage } from '../../protocol/tree-session.ts';
+import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 import { lookAt, readByteText, resolveLinks } from '../files/byte-files.ts';
 import { readManifest } from './node-modules.ts';
 

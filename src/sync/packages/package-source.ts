@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { posix } from 'node:path';
 import { isAtOrBelow } from '../../util/path-below.ts';
-import type { InstalledPackage } from '../../protocol/tree-session.ts';
+import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 
 const PRINT_CHARS = 10;
 

@@ -3,7 +3,7 @@ import { parse, TomlError } from 'smol-toml';
 import { z } from 'zod';
 import { MIB } from '../../util/units.ts';
 import { editableFolderOf } from '../rules/sent-dependencies.ts';
-import type { InstalledPackage } from '../../protocol/tree-session.ts';
+import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 import { listFolder, readBytes } from '../files/byte-files.ts';
 import { type Ground, linkTo, printOf, withAllNeeded } from './package-source.ts';
 

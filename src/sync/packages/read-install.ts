@@ -2,7 +2,7 @@ import { posix } from 'node:path';
 import { bytesOfText } from '../../util/byte-text.ts';
 import { isAtOrBelow } from '../../util/path-below.ts';
 import type { InstallRequest, PackageMemory, ReadInstall } from '../thread/executor-interface.ts';
-import { below, nameOf } from '../../protocol/tree-path.ts';
+import { below, nameOf } from '../../protocol/sync/tree-path.ts';
 import { lookAt, resolveLinks } from '../files/byte-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { printOf } from './package-source.ts';

@@ -1,5 +1,5 @@
-import { folderOf, nameOf } from '../../protocol/tree-path.ts';
-import type { IgnoreRules } from '../../protocol/tree-session.ts';
+import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
+import type { IgnoreRules } from '../../protocol/sync/tree-session.ts';
 import { matchesPath, pathPattern, type PathPattern } from './path-pattern.ts';
 
 /** The part of a pattern before its first wildcard. Git compares it as plain text. */

@@ -1,5 +1,5 @@
 import { deltaOf, type GitState, NO_STATE } from '../rules/git-state.ts';
-import type { ObjectFormat } from '../../protocol/git-calls.ts';
+import type { ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import type { StoredMap } from '../files/stored-map.ts';
 
 export interface Agreement {

@@ -28,8 +28,8 @@ import {
   withoutUncommitted,
 } from '../rules/git-state.ts';
 import { judgeSecret } from '../../commands/rules/secret-files.ts';
-import type { GitMarks } from '../../protocol/git-calls.ts';
-import { below, foldedPath, isWithin, shownPath } from '../../protocol/tree-path.ts';
+import type { GitMarks } from '../../protocol/sync/git-calls.ts';
+import { below, foldedPath, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { listNames, lookAt } from '../files/byte-files.ts';
 import { noteNodeEntries } from '../git/node-entries.ts';
 import { onlyIgnoresMore } from '../patterns/ignore-matcher.ts';

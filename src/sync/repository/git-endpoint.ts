@@ -1,6 +1,6 @@
 import { RecentMap } from '../../util/recent-map.ts';
-import type { GitMarks } from '../../protocol/git-calls.ts';
-import { wrongWithFilePath } from '../../protocol/tree-path.ts';
+import type { GitMarks } from '../../protocol/sync/git-calls.ts';
+import { wrongWithFilePath } from '../../protocol/sync/tree-path.ts';
 import { lookAt } from '../files/byte-files.ts';
 import { wordsOfFailure } from './failure.ts';
 import { refreshIndex } from './move-refs.ts';

@@ -14,8 +14,8 @@ import {
 } from 'node:fs';
 import { GIT_FILE_BYTES_MAX } from '../rules/git-state.ts';
 import { ifThere } from '../../platform/if-there.ts';
-import { GIT_PIECE_BYTES } from '../../protocol/git-calls.ts';
-import { folderOf, shownPath } from '../../protocol/tree-path.ts';
+import { GIT_PIECE_BYTES } from '../../protocol/sync/git-calls.ts';
+import { folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import { lookAt, lookThroughLinks, pathOf, readBytes, resolveLinks } from '../files/byte-files.ts';
 import { isSettled } from '../../platform/disk-clock.ts';
 import { GitFailure } from './failure.ts';

@@ -1,7 +1,7 @@
 import { type GitState, withDelta } from '../rules/git-state.ts';
 import { type At, foldersAbove } from '../rules/round/path-states.ts';
-import type { GitMarks } from '../../protocol/git-calls.ts';
-import { below } from '../../protocol/tree-path.ts';
+import type { GitMarks } from '../../protocol/sync/git-calls.ts';
+import { below } from '../../protocol/sync/tree-path.ts';
 import type { StoredMap } from '../files/stored-map.ts';
 import { GIT_IS_MISSING } from '../git/run-git.ts';
 import { AgreedStates, type GitAgreed } from './agreed-states.ts';

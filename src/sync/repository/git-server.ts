@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { constants, copyFileSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { RecentMap } from '../../util/recent-map.ts';
-import { describesDisk, writeGitConfig } from '../../protocol/git-config.ts';
+import { describesDisk, writeGitConfig } from '../../protocol/sync/git-config.ts';
 import { CONFIG, deltaOf, type GitDelta, isRef, NO_STATE, withDelta } from '../rules/git-state.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import {
@@ -14,7 +14,7 @@ import {
   objectIdsSchema,
   packOrderSchema,
   type ReadAnswer,
-} from '../../protocol/git-calls.ts';
+} from '../../protocol/sync/git-calls.ts';
 import { pathOf } from '../files/byte-files.ts';
 import { GitFailure, wordsOfFailure } from './failure.ts';
 import { digestOf, readPiece, withFile } from './git-files.ts';

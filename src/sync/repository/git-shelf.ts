@@ -21,7 +21,7 @@ import {
   SYMBOLIC,
   withDelta,
 } from '../rules/git-state.ts';
-import { below, shownPath } from '../../protocol/tree-path.ts';
+import { below, shownPath } from '../../protocol/sync/tree-path.ts';
 import { GitFailure, wordsOfFailure } from './failure.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { reconcile } from './reconcile-refs.ts';

@@ -1,7 +1,7 @@
 import { fstatSync, writeFileSync } from 'node:fs';
 import type { z } from 'zod';
 import { escapeControls } from '../../util/escape.ts';
-import { GIT_PIECE_BYTES, gitAnswerSchema, type GitRequest } from '../../protocol/git-calls.ts';
+import { GIT_PIECE_BYTES, gitAnswerSchema, type GitRequest } from '../../protocol/sync/git-calls.ts';
 import { GitFailure } from './failure.ts';
 import { readPiece, withFile } from './git-files.ts';
 

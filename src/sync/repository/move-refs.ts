@@ -20,8 +20,8 @@ import {
   SYMBOLIC,
   withDelta,
 } from '../rules/git-state.ts';
-import { OBJECT_BYTES } from '../../protocol/git-calls.ts';
-import { STASH_LOG } from '../../protocol/tree-path.ts';
+import { OBJECT_BYTES } from '../../protocol/sync/git-calls.ts';
+import { STASH_LOG } from '../../protocol/sync/tree-path.ts';
 import { listNames, lookAt, pathOf } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX } from '../git/index-file.ts';
 import { GitFailure } from './failure.ts';

@@ -12,7 +12,7 @@ import {
   tipsOf,
   withDelta,
 } from '../rules/git-state.ts';
-import { moveAnswerSchema, OBJECT_BYTES, objectIdsSchema, readAnswerSchema } from '../../protocol/git-calls.ts';
+import { moveAnswerSchema, OBJECT_BYTES, objectIdsSchema, readAnswerSchema } from '../../protocol/sync/git-calls.ts';
 import { pathOf } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
 import type { GitLink } from './link-lost.ts';

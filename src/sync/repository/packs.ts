@@ -14,8 +14,8 @@ import {
   textOf,
   tipsOf,
 } from '../rules/git-state.ts';
-import type { PackOrder } from '../../protocol/git-calls.ts';
-import { shownPath } from '../../protocol/tree-path.ts';
+import type { PackOrder } from '../../protocol/sync/git-calls.ts';
+import { shownPath } from '../../protocol/sync/tree-path.ts';
 import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
 import { withFile } from './git-files.ts';

@@ -3,7 +3,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { foldersAbove } from '../rules/round/path-states.ts';
 import { bytesOfText, isUtf8, textOfBytes } from '../../util/byte-text.ts';
-import { isRepositoryFolder, type ObjectFormat } from '../../protocol/git-calls.ts';
+import { isRepositoryFolder, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import { lookAt, pathOf, resolveLinks } from '../files/byte-files.ts';
 import { createGit } from '../git/run-git.ts';
 import { gitPlacesOf } from '../git/git-folders.ts';

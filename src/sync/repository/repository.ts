@@ -6,10 +6,10 @@ import {
   type GitSetting,
   parseGitConfigList,
   refusedKeys,
-} from '../../protocol/git-config.ts';
+} from '../../protocol/sync/git-config.ts';
 import { CONFIG, EXCLUDE, type GitState, linesOf, REFUSED, SYMBOLIC, textOf } from '../rules/git-state.ts';
-import type { ObjectFormat } from '../../protocol/git-calls.ts';
-import { shownPath } from '../../protocol/tree-path.ts';
+import type { ObjectFormat } from '../../protocol/sync/git-calls.ts';
+import { shownPath } from '../../protocol/sync/tree-path.ts';
 import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
 import { createGit, foreignOwner, type Git, type GitResult, type GitStreams } from '../git/run-git.ts';
 import { addIndex, type GitIndex, readGitIndex } from '../git/index-file.ts';

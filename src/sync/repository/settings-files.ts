@@ -1,9 +1,9 @@
 import { readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
 import { bytesOfText } from '../../util/byte-text.ts';
-import { GIT_CONFIG_BYTES_MAX, type GitSetting, parseGitConfig } from '../../protocol/git-config.ts';
+import { GIT_CONFIG_BYTES_MAX, type GitSetting, parseGitConfig } from '../../protocol/sync/git-config.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import { folderOf, nameOf } from '../../protocol/tree-path.ts';
+import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { listFolder, pathOf, resolveLinks } from '../files/byte-files.ts';
 import type { GitPlaces } from '../git/git-folders.ts';
 import { digestOf, type GitFiles, Remembered, type Seen } from './git-files.ts';

@@ -2,8 +2,8 @@ import { hash, randomUUID } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ifThere } from '../../platform/if-there.ts';
-import { GIT_LEFTOVERS_FOLDER } from '../../protocol/git-calls.ts';
-import { folderOf } from '../../protocol/tree-path.ts';
+import { GIT_LEFTOVERS_FOLDER } from '../../protocol/sync/git-calls.ts';
+import { folderOf } from '../../protocol/sync/tree-path.ts';
 import { lookAt, pathOf, readBytes, resolveLinks } from '../files/byte-files.ts';
 import { wordsOfFailure } from './failure.ts';
 

@@ -10,8 +10,8 @@ import {
   SHARED_FILES,
   SYMBOLIC,
 } from '../rules/git-state.ts';
-import { type GitMarks, OBJECT_BYTES, type ObjectFormat } from '../../protocol/git-calls.ts';
-import { STASH_LOG } from '../../protocol/tree-path.ts';
+import { type GitMarks, OBJECT_BYTES, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
+import { STASH_LOG } from '../../protocol/sync/tree-path.ts';
 import { listFolder, listNames, lookAt, resolveLinks } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, type GitIndex, parseGitIndex } from '../git/index-file.ts';
 import { type GitPlaces, TABLES_LIST } from '../git/git-folders.ts';

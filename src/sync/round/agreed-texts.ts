@@ -10,7 +10,7 @@ import {
 } from '../rules/round/merge-kinds.ts';
 import { type FileAt, fileOf, filesOf, type States, timeOf } from '../rules/round/path-states.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
-import type { Entry, FileEntry } from '../../protocol/file-entry.ts';
+import type { Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
 import { hashOf, readAt } from '../files/file-content.ts';
 import { createGit } from '../git/run-git.ts';
 import { isUnchanged, type Endpoint } from '../endpoint/folder-endpoint.ts';

@@ -6,9 +6,9 @@ import { fileOf, isLog, isSame, seemsTheSame, sizeOf } from '../rules/round/path
 import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
 import { pause } from '../../platform/pause.ts';
 import type { RoundRequest } from '../thread/origin-interface.ts';
-import type { Entries, Entry } from '../../protocol/file-entry.ts';
-import type { GitMarks } from '../../protocol/git-calls.ts';
-import { isWithin } from '../../protocol/tree-path.ts';
+import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
+import type { GitMarks } from '../../protocol/sync/git-calls.ts';
+import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { CLOCKS_APART_MS } from '../../platform/disk-clock.ts';
 import { hashOf } from '../files/file-content.ts';
 import type { ScanHere } from '../scan/scan-types.ts';

@@ -4,9 +4,9 @@ import { isDependencyFolder, tellingLocks } from '../rules/dependency-recipes.ts
 import { fileOf, filesOf, foldersAbove, pathsWhere, type States } from '../rules/round/path-states.ts';
 import { changedThere, type WaitRules } from '../rules/round/held-changes.ts';
 import { judgeSteering, readsLikeSettings } from '../rules/tool-config-files.ts';
-import type { OutReason } from '../../protocol/file-entry.ts';
-import { below, folderOf, isWithin, nameOf } from '../../protocol/tree-path.ts';
-import { RULES_CHARS_MAX } from '../../protocol/tree-session.ts';
+import type { OutReason } from '../../protocol/sync/file-entry.ts';
+import { below, folderOf, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';
+import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import { lookAt, readIgnoreFile } from '../files/byte-files.ts';
 import { IGNORE_FILE } from '../scan/path-classifier.ts';
 import type { ScanHere } from '../scan/scan-types.ts';

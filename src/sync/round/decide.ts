@@ -29,8 +29,8 @@ import {
   type WaitRules,
 } from '../rules/round/held-changes.ts';
 import type { RoundJob } from '../thread/origin-interface.ts';
-import type { FileEntry } from '../../protocol/file-entry.ts';
-import { isProtected } from '../../protocol/tree-path.ts';
+import type { FileEntry } from '../../protocol/sync/file-entry.ts';
+import { isProtected } from '../../protocol/sync/tree-path.ts';
 import { mayBeSince } from '../../platform/disk-clock.ts';
 import { isLfsPointer, lfsMatcher, mayBeLfsPointer } from '../git/filters.ts';
 import type { GitRound } from '../repository/git-round.ts';

@@ -4,7 +4,7 @@ import { outdatedRecords } from '../rules/round/tool-records.ts';
 import { fileOf, pathsWhere, type SideName, timeOf } from '../rules/round/path-states.ts';
 import { recordOf } from '../rules/tool-caches.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
-import type { Entry } from '../../protocol/file-entry.ts';
+import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { nativePath } from '../files/byte-files.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { clearOn } from '../endpoint/only-copy.ts';

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { hasLinesOf, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { type At, fileOf, looksTheSame, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
-import type { Entries } from '../../protocol/file-entry.ts';
-import { type Placed, type Placing, RECEIPT } from '../../protocol/tree-calls.ts';
+import type { Entries } from '../../protocol/sync/file-entry.ts';
+import { type Placed, type Placing, RECEIPT } from '../../protocol/sync/tree-calls.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';

@@ -12,9 +12,9 @@ import {
 } from '../rules/round/path-states.ts';
 import { OLDEST_US } from '../rules/round/file-times.ts';
 import { waitingChanges } from '../rules/round/held-changes.ts';
-import type { Entry } from '../../protocol/file-entry.ts';
-import type { Placed } from '../../protocol/tree-calls.ts';
-import { isWithin } from '../../protocol/tree-path.ts';
+import type { Entry } from '../../protocol/sync/file-entry.ts';
+import type { Placed } from '../../protocol/sync/tree-calls.ts';
+import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { OutputGlobs } from '../patterns/output-globs.ts';
 import { bringHere } from './place-here.ts';
 import type { Compared, RoundParts } from './compare.ts';

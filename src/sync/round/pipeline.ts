@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { MIB } from '../../util/units.ts';
-import { CHUNK_BYTES_MAX } from '../../protocol/manifest.ts';
-import { PATHS_PER_CALL_MAX, type Piece, PIECE_BYTES } from '../../protocol/tree-calls.ts';
+import { CHUNK_BYTES_MAX } from '../../protocol/sync/manifest.ts';
+import { PATHS_PER_CALL_MAX, type Piece, PIECE_BYTES } from '../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 

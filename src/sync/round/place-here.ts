@@ -1,6 +1,6 @@
 import { inPlacingOrder } from '../rules/round/reconcile.ts';
 import { type At, fileOf, isSame, looksTheSame } from '../rules/round/path-states.ts';
-import type { Placed, Placing } from '../../protocol/tree-calls.ts';
+import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import { placeOn, type WhySpare } from '../endpoint/only-copy.ts';
 import { intendedCall, type Purpose } from './intentions.ts';

@@ -6,7 +6,7 @@ import type { At, SideName } from '../rules/round/path-states.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import type { Project, ScanRequest } from '../thread/executor-interface.ts';
-import type { Entry } from '../../protocol/file-entry.ts';
+import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { Scanner, ScanHere } from '../scan/scan-types.ts';
 import { scannerHere } from '../scan/scanners.ts';

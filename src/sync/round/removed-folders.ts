@@ -1,6 +1,6 @@
 import { bytesOfText } from '../../util/byte-text.ts';
 import { type At, foldersAbove, isFileOrLink, pathsWhere } from '../rules/round/path-states.ts';
-import { folderOf, isWithin, shownPath } from '../../protocol/tree-path.ts';
+import { folderOf, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { lookAt } from '../files/byte-files.ts';
 import type { Scan } from '../scan/scan-types.ts';
 import { clearOn } from '../endpoint/only-copy.ts';

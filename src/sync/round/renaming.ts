@@ -15,8 +15,8 @@ import { DecidedSecrets, judgeSecret } from '../../commands/rules/secret-files.t
 import { isEnvironment } from '../rules/sent-dependencies.ts';
 import { fromDotName } from '../rules/tool-config-files.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
-import type { Entries, OutReason } from '../../protocol/file-entry.ts';
-import { folderOf, nameOf } from '../../protocol/tree-path.ts';
+import type { Entries, OutReason } from '../../protocol/sync/file-entry.ts';
+import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { lookAt, readIgnoreFile } from '../files/byte-files.ts';
 import { OWNER_READS } from '../files/folder-modes.ts';
 import type { StoredMap } from '../files/stored-map.ts';

@@ -3,8 +3,8 @@ import { namesOf } from '../../util/name-list.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { type At, isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
-import { cappedChanges, type Changes, type LeftThere } from '../../protocol/changes.ts';
-import { folderOf } from '../../protocol/tree-path.ts';
+import { cappedChanges, type Changes, type LeftThere } from '../../protocol/sync/changes.ts';
+import { folderOf } from '../../protocol/sync/tree-path.ts';
 
 const NOTICES_MAX = 16;
 /** If more paths change in a folder of dependencies, that folder stands for them, so that they crowd out no source. */

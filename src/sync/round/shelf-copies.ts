@@ -1,5 +1,5 @@
 import { fileOf, hasSameContent } from '../rules/round/path-states.ts';
-import type { Entry } from '../../protocol/file-entry.ts';
+import type { Entry } from '../../protocol/sync/file-entry.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
 import type { WhySpare } from '../endpoint/only-copy.ts';
 import type { RoundParts } from './compare.ts';

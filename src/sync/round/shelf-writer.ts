@@ -8,7 +8,7 @@ import {
   type SideName,
 } from '../rules/round/path-states.ts';
 import { needsWarning, type WaitReason } from '../rules/round/held-changes.ts';
-import { folderOf, isProtected, nameOf } from '../../protocol/tree-path.ts';
+import { folderOf, isProtected, nameOf } from '../../protocol/sync/tree-path.ts';
 import { pathOf } from '../files/byte-files.ts';
 import { copyWithHoles } from '../files/sparse-files.ts';
 import { at, TreeFolders } from '../files/tree-folders.ts';

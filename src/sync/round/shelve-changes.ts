@@ -16,7 +16,7 @@ import {
   withUnits,
 } from '../rules/round/path-states.ts';
 import { recordOf } from '../rules/tool-caches.ts';
-import type { Placing } from '../../protocol/tree-calls.ts';
+import type { Placing } from '../../protocol/sync/tree-calls.ts';
 import { hashOf } from '../files/file-content.ts';
 import type { GitRound } from '../repository/git-round.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';

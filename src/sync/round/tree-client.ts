@@ -1,8 +1,8 @@
 import { messageOf } from '../../util/errors.ts';
 import type { Rename } from '../rules/round/renames.ts';
 import type { Ask, RoundFault, RoundProgress, RoundRequest } from '../thread/origin-interface.ts';
-import type { Entries, OutReason } from '../../protocol/file-entry.ts';
-import { type Chunk, MANIFEST_ENTRIES_MAX } from '../../protocol/manifest.ts';
+import type { Entries, OutReason } from '../../protocol/sync/file-entry.ts';
+import { type Chunk, MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import {
   answerSchema,
   type Hashed,
@@ -16,7 +16,7 @@ import {
   type TreeCall,
   type TreeCallOf,
   type UvRecord,
-} from '../../protocol/tree-calls.ts';
+} from '../../protocol/sync/tree-calls.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { TreeList } from '../endpoint/tree-list.ts';

@@ -1,5 +1,5 @@
-import { nameOf } from '../../protocol/tree-path.ts';
-import type { PrepareStep } from '../../protocol/tree-session.ts';
+import { nameOf } from '../../protocol/sync/tree-path.ts';
+import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 

@@ -1,5 +1,5 @@
-import { shownPath, wrongWithFilePath } from '../../protocol/tree-path.ts';
-import { allowedValues, describesDisk } from '../../protocol/git-config.ts';
+import { shownPath, wrongWithFilePath } from '../../protocol/sync/tree-path.ts';
+import { allowedValues, describesDisk } from '../../protocol/sync/git-config.ts';
 import { foldersAbove } from './round/path-states.ts';
 
 /**

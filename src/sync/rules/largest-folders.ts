@@ -1,5 +1,5 @@
 import { formatSize, MIB } from '../../util/units.ts';
-import { shownPath } from '../../protocol/tree-path.ts';
+import { shownPath } from '../../protocol/sync/tree-path.ts';
 
 const SHOWN_MAX = 10;
 

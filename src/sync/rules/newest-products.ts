@@ -1,5 +1,5 @@
-import type { LeftThere } from '../../protocol/changes.ts';
-import { nameOf } from '../../protocol/tree-path.ts';
+import type { LeftThere } from '../../protocol/sync/changes.ts';
+import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { isCacheName } from './tool-caches.ts';
 
 /** Files that tools write for themselves, or that matter only for a moment. The next command needs none of them. */

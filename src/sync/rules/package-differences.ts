@@ -1,6 +1,6 @@
 import { textOfBytes } from '../../util/byte-text.ts';
 import { namesOf } from '../../util/name-list.ts';
-import type { InstalledPackage, PrepareStep } from '../../protocol/tree-session.ts';
+import type { InstalledPackage, PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 
 const SHOWN_MAX = 3;

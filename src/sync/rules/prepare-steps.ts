@@ -1,10 +1,10 @@
 import { textOfBytes } from '../../util/byte-text.ts';
 import { namesOf } from '../../util/name-list.ts';
 import { err, ok, type Result } from '../../util/result.ts';
-import { PREPARE_INPUTS_MAX, PREPARE_STEPS_MAX, type PrepareStep } from '../../protocol/tree-session.ts';
+import { PREPARE_INPUTS_MAX, PREPARE_STEPS_MAX, type PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { type Typed, walkCommand } from '../../commands/rules/command-walk.ts';
 import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';
-import { below, folderOf, nameOf } from '../../protocol/tree-path.ts';
+import { below, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { type DependencyRecipe, madePart, makersOf, recipeOf } from './dependency-recipes.ts';
 
 /** The dependencies of a project at its origin. Paths are bytes, relative to the root. */

@@ -1,6 +1,6 @@
 import { escapeControls } from '../../util/escape.ts';
 import { managedVersions } from '../../util/managed-tools.ts';
-import { below, folderOf, nameOf, shownPath } from '../../protocol/tree-path.ts';
+import { below, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import { compatible } from '../../commands/rules/tools/compatible-versions.ts';
 import { isBuildFolder, makersOf, RECIPES } from './dependency-recipes.ts';
 

@@ -1,4 +1,4 @@
-import { nameOf } from '../../protocol/tree-path.ts';
+import { nameOf } from '../../protocol/sync/tree-path.ts';
 
 /**
  * Tells apart what tools keep for themselves. A cache stays on its side only if it is known to be harmless there. All

@@ -1,7 +1,7 @@
 import { closeSync, constants, openSync, readSync, type Stats } from 'node:fs';
 import { HEAD_BYTES, isBoundContent, isBuildState } from '../rules/machine-code.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import type { Entry, FileEntry } from '../../protocol/file-entry.ts';
+import type { Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
 import { nativePath } from '../files/byte-files.ts';
 import { mayBeSince } from '../../platform/disk-clock.ts';
 import type { TimeSlice } from '../files/time-slice.ts';

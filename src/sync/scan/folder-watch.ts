@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { systemCodeOf } from '../../util/errors.ts';
 import { UNSEEN } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
-import { below, nameOf } from '../../protocol/tree-path.ts';
+import { below, nameOf } from '../../protocol/sync/tree-path.ts';
 import { isTemporary, nativePath, readByteText } from '../files/byte-files.ts';
 
 /** This is far below the 16,384 reports at which Linux drops further ones. Node.js does not tell when that happens. */

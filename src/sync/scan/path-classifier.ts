@@ -12,9 +12,9 @@ import {
 } from '../rules/dependency-recipes.ts';
 import { isOfOneMachine } from '../rules/sent-dependencies.ts';
 import { isCacheName, isSelfChecking } from '../rules/tool-caches.ts';
-import type { OutReason } from '../../protocol/file-entry.ts';
-import { below, folderOf, nameOf, shownPath } from '../../protocol/tree-path.ts';
-import type { TreeRules } from '../../protocol/tree-rules.ts';
+import type { OutReason } from '../../protocol/sync/file-entry.ts';
+import { below, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
+import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 import { lookAt, resolveLinks } from '../files/byte-files.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 import { OutputGlobs } from '../patterns/output-globs.ts';

@@ -1,5 +1,5 @@
-import type { OutReason } from '../../protocol/file-entry.ts';
-import { foldedPath, folderOf } from '../../protocol/tree-path.ts';
+import type { OutReason } from '../../protocol/sync/file-entry.ts';
+import { foldedPath, folderOf } from '../../protocol/sync/tree-path.ts';
 import type { Patterns } from '../patterns/ignore-matcher.ts';
 
 /** Paths of files, and of folders with a slash at their end. */

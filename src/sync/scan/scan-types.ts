@@ -1,8 +1,8 @@
 import type { Stats } from 'node:fs';
 import type { Result } from '../../util/result.ts';
 import type { ProjectFacts, ScanRefusal } from '../thread/executor-interface.ts';
-import type { Entries, Entry, OutReason } from '../../protocol/file-entry.ts';
-import type { TreeRules } from '../../protocol/tree-rules.ts';
+import type { Entries, Entry, OutReason } from '../../protocol/sync/file-entry.ts';
+import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 
 /**
  * How much a look may take on trust. `thorough` asks the disk about every file. `watched` asks only about what the

@@ -4,10 +4,15 @@ import { isDependencyFile } from '../rules/dependency-recipes.ts';
 import { whyTooLarge } from '../rules/largest-folders.ts';
 import { needsOwnPath } from '../rules/own-path.ts';
 import type { ProjectFacts, ScanRefusal } from '../thread/executor-interface.ts';
-import type { Entries, Entry } from '../../protocol/file-entry.ts';
-import { below, folderOf, shownPath } from '../../protocol/tree-path.ts';
-import { charsOf, RULED_PATHS_CHARS_MAX, RULED_REPOSITORIES_MAX, type TreeRules } from '../../protocol/tree-rules.ts';
-import { RULES_CHARS_MAX } from '../../protocol/tree-session.ts';
+import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
+import { below, folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
+import {
+  charsOf,
+  RULED_PATHS_CHARS_MAX,
+  RULED_REPOSITORIES_MAX,
+  type TreeRules,
+} from '../../protocol/sync/tree-rules.ts';
+import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import type { Remark } from './secret-filter.ts';
 import { type PathClassifier, needsIndex } from './path-classifier.ts';
 import type { Repository, Scope } from './path-set.ts';

@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { MIB } from '../../util/units.ts';
 import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { ifThere } from '../../platform/if-there.ts';
-import type { Chunk } from '../../protocol/manifest.ts';
+import type { Chunk } from '../../protocol/sync/manifest.ts';
 import { hashOf, readAt, writeWhole } from '../files/file-content.ts';
 import { copyWithHoles, SECTOR_BYTES, writeFileWithHoles } from '../files/sparse-files.ts';
 import { StoredMap } from '../files/stored-map.ts';

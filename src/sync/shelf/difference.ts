@@ -1,5 +1,5 @@
 import { closeSync, fstatSync, fsyncSync, openSync } from 'node:fs';
-import { CHUNK_BYTES_MAX, type Chunk } from '../../protocol/manifest.ts';
+import { CHUNK_BYTES_MAX, type Chunk } from '../../protocol/sync/manifest.ts';
 import { ContentChunks } from '../files/chunker.ts';
 import { hashing, readAt, writeWhole } from '../files/file-content.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';

@@ -1,7 +1,7 @@
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { fileOf, hasSameContent, sizeOf } from '../rules/round/path-states.ts';
 import type { WaitReason } from '../rules/round/held-changes.ts';
-import type { Entry } from '../../protocol/file-entry.ts';
+import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { GitChange } from '../repository/git-shelf.ts';
 

@@ -1,8 +1,14 @@
 import type { AttemptKey, NodeId } from '../../util/ids.ts';
 import type { Result } from '../../util/result.ts';
-import type { ChangePack } from '../../protocol/changes.ts';
-import type { ManifestHash } from '../../protocol/manifest.ts';
-import type { IgnoreRules, InstalledPackage, PrepareStep, WsFailure, WsOpen } from '../../protocol/tree-session.ts';
+import type { ChangePack } from '../../protocol/sync/changes.ts';
+import type { ManifestHash } from '../../protocol/sync/manifest.ts';
+import type {
+  IgnoreRules,
+  InstalledPackage,
+  PrepareStep,
+  WsFailure,
+  WsOpen,
+} from '../../protocol/sync/tree-session.ts';
 
 /**
  * File operations on project trees, in a thread of their own, because they would block the daemon. Every method may

@@ -13,8 +13,8 @@ import type {
   WorkspaceFiles,
   WorkspaceRefusal,
 } from './executor-interface.ts';
-import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../protocol/tree-calls.ts';
-import { SHARED_TREE, type WsOpen } from '../../protocol/tree-session.ts';
+import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../protocol/sync/tree-calls.ts';
+import { SHARED_TREE, type WsOpen } from '../../protocol/sync/tree-session.ts';
 import { isDiskFull } from '../files/file-content.ts';
 import { OldTrees } from '../../compat/origins/thread/old-trees.ts';
 import { readInstall } from '../packages/read-install.ts';

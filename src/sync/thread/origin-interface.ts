@@ -4,9 +4,9 @@ import type { Budget } from '../rules/round/carried-products.ts';
 import type { JobInTree } from '../rules/round/held-changes.ts';
 import type { Installed } from '../rules/sent-dependencies.ts';
 import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-socket.ts';
-import type { Changes, LeftThere } from '../../protocol/changes.ts';
-import type { ManifestHash } from '../../protocol/manifest.ts';
-import type { WsFailure, WsOpen } from '../../protocol/tree-session.ts';
+import type { Changes, LeftThere } from '../../protocol/sync/changes.ts';
+import type { ManifestHash } from '../../protocol/sync/manifest.ts';
+import type { WsFailure, WsOpen } from '../../protocol/sync/tree-session.ts';
 import type { Project, ProjectFacts, ScanRefusal, ScanRequest } from './executor-interface.ts';
 
 /** The work on this node's own projects, in the workspace thread. Methods reject as those of `WorkspaceFiles` do. */

@@ -10,8 +10,8 @@ import {
   STREAM_CREDIT_BYTES_MAX,
   type StreamMux,
 } from '../../protocol/stream-mux.ts';
-import { CALL_BYTES_MAX } from '../../protocol/tree-calls.ts';
-import type { WorkspaceMessage, WorkspaceMessageOf } from '../../protocol/tree-session.ts';
+import { CALL_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
+import type { WorkspaceMessage, WorkspaceMessageOf } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/core-loop.ts';
 
 /**

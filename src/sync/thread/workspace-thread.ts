@@ -11,7 +11,7 @@ import { workspaceTrail } from '../../platform/thread-position.ts';
 import { holdingThread } from '../../platform/user-files.ts';
 import type { MirrorFiles, ProjectFiles } from './origin-interface.ts';
 import type { WorkspaceFiles } from './executor-interface.ts';
-import { GIT_LEFTOVERS_FOLDER } from '../../protocol/git-calls.ts';
+import { GIT_LEFTOVERS_FOLDER } from '../../protocol/sync/git-calls.ts';
 import { ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-messages.ts';
 
 /** Limit for calls that wait for the thread. A node's sessions and jobs need far fewer. */

@@ -1,8 +1,8 @@
 import { lstatSync, readlinkSync } from 'node:fs';
 import { installPartOf } from '../rules/package-json.ts';
 import { ifThere, whenThere } from '../../platform/if-there.ts';
-import { WHOLE_FILE_BYTES_MAX } from '../../protocol/manifest.ts';
-import { nameOf } from '../../protocol/tree-path.ts';
+import { WHOLE_FILE_BYTES_MAX } from '../../protocol/sync/manifest.ts';
+import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { hashFileInTurns, hashOf, readRegular, withReadable } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';

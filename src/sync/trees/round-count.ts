@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ifThere } from '../../platform/if-there.ts';
-import { type Counts, roundCountSchema } from '../../protocol/tree-calls.ts';
+import { type Counts, roundCountSchema } from '../../protocol/sync/tree-calls.ts';
 
 /**
  * Counts a round of the tree whose records lie in `meta`, unless its count is not the origin's. Then one of the two

@@ -8,7 +8,7 @@ import { keptFolderOf } from '../../commands/rules/environment/server-tools.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { restorePlainPath } from '../../platform/plain-path.ts';
 import type { OpenRequest } from '../thread/executor-interface.ts';
-import { projectKeySchema, SHARED_TREE, treeNameSchema } from '../../protocol/tree-session.ts';
+import { projectKeySchema, SHARED_TREE, treeNameSchema } from '../../protocol/sync/tree-session.ts';
 import { isLocked, OWNER_ALL } from '../files/folder-modes.ts';
 import { handOver } from '../files/change-owner.ts';
 import { ownerFor, Remover, type TreeOwner } from '../files/tree-folders.ts';

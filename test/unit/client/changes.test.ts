@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { namesOf } from '../../../src/util/name-list.ts';
 import { changeCounts } from '../../../src/client/changes.ts';
-import { NO_CHANGES } from '../../../src/protocol/changes.ts';
+import { NO_CHANGES } from '../../../src/protocol/sync/changes.ts';
 
 describe('what is said of changes', () => {
   test('counts what is beyond the lists', () => {

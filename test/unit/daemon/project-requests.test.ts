@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { ok } from '../../../src/util/result.ts';
 import { ProjectRequests, type ProjectRequestsOptions } from '../../../src/daemon/project-requests.ts';
-import { NO_CHANGES } from '../../../src/protocol/changes.ts';
+import { NO_CHANGES } from '../../../src/protocol/sync/changes.ts';
 import { jobId } from '../jobs/rules/scheduling/origin-world.ts';
 
 const JOB = jobId(1);

@@ -9,7 +9,13 @@ import {
 } from '../../../src/compat/packs/change-pack.ts';
 import { decodeManifest, encodeManifest, objectsOf, sortEntries } from '../../../src/compat/packs/manifest-codec.ts';
 import { applyDifference, isDifference } from '../../../src/compat/packs/manifest-difference.ts';
-import type { Manifest, ManifestEntry, ManifestHash, ObjectHash, TreePath } from '../../../src/protocol/manifest.ts';
+import type {
+  Manifest,
+  ManifestEntry,
+  ManifestHash,
+  ObjectHash,
+  TreePath,
+} from '../../../src/protocol/sync/manifest.ts';
 import { parsePack } from '../../../src/compat/packs/object-pack.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
 import { compareManifests, encodeDifference } from '../../fixtures/old-encoders.ts';

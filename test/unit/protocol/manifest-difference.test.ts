@@ -2,7 +2,13 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeManifest, encodeManifest, sortEntries } from '../../../src/compat/packs/manifest-codec.ts';
 import { applyDifference } from '../../../src/compat/packs/manifest-difference.ts';
-import type { Manifest, ManifestEntry, ManifestHash, ObjectHash, TreePath } from '../../../src/protocol/manifest.ts';
+import type {
+  Manifest,
+  ManifestEntry,
+  ManifestHash,
+  ObjectHash,
+  TreePath,
+} from '../../../src/protocol/sync/manifest.ts';
 import { encodeDifference } from '../../fixtures/old-encoders.ts';
 import { sized } from '../../fixtures/soak.ts';
 

@@ -10,7 +10,7 @@ import { memberMessageSchema } from '../../../src/protocol/membership.ts';
 import { pairHeadSchema, pairReplySchema, pairRequestSchema } from '../../../src/protocol/pairing.ts';
 import { fromRunnerSchema, toRunnerSchema } from '../../../src/protocol/runner.ts';
 import { trustMessageSchema } from '../../../src/protocol/trust.ts';
-import { workspaceMessageSchema } from '../../../src/protocol/tree-session.ts';
+import { workspaceMessageSchema } from '../../../src/protocol/sync/tree-session.ts';
 
 /** What nodes of the first release say and understand, and what fronts, daemon and runner of that release do. */
 const FIRST_RELEASE = {

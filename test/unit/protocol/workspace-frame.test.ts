@@ -5,7 +5,7 @@ import {
   type WorkspaceFrame,
   WorkspaceFrameDecoder,
 } from '../../../src/compat/packs/workspace-frame.ts';
-import { CHANGED_PACK_BYTES_MAX, MANIFEST_BYTES_MAX, PACK_BYTES_MAX } from '../../../src/protocol/tree-session.ts';
+import { CHANGED_PACK_BYTES_MAX, MANIFEST_BYTES_MAX, PACK_BYTES_MAX } from '../../../src/protocol/sync/tree-session.ts';
 import { encodeChangedHeader } from '../../fixtures/old-encoders.ts';
 
 const frame = (kind: WorkspaceFrame['kind'], payload: Uint8Array = new Uint8Array()): Uint8Array =>

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { BATCH_BYTES, copyLarge } from '../../../src/sync/round/pipeline.ts';
 import type { Endpoint } from '../../../src/sync/endpoint/folder-endpoint.ts';
 import { MIB } from '../../../src/util/units.ts';
-import { PIECE_BYTES } from '../../../src/protocol/tree-calls.ts';
+import { PIECE_BYTES } from '../../../src/protocol/sync/tree-calls.ts';
 
 const FILE_BYTES = 64 * MIB + 5;
 const ZEROS = new Uint8Array(PIECE_BYTES);

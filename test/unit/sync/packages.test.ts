@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { readInstall } from '../../../src/sync/packages/read-install.ts';
 import { amendingLine, differencesOf, differencesText } from '../../../src/sync/rules/package-differences.ts';
-import type { PrepareStep } from '../../../src/protocol/tree-session.ts';
+import type { PrepareStep } from '../../../src/protocol/sync/tree-session.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();

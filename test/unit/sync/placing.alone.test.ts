@@ -6,7 +6,7 @@ import { hashOf } from '../../../src/sync/files/file-content.ts';
 import { scannerThere } from '../../../src/sync/scan/scanners.ts';
 import { FolderEndpoint } from '../../../src/sync/endpoint/folder-endpoint.ts';
 import { clearOn, placeOn } from '../../../src/sync/endpoint/only-copy.ts';
-import type { Placing } from '../../../src/protocol/tree-calls.ts';
+import type { Placing } from '../../../src/protocol/sync/tree-calls.ts';
 import { readTree, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 /** Is called before each call that changes the file with this inode. A write that it fails is half done. */

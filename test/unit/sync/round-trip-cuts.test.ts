@@ -3,8 +3,8 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { decodeCallFrame, encodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
-import type { TreeCall } from '../../../src/protocol/tree-calls.ts';
-import { SHARED_TREE } from '../../../src/protocol/tree-session.ts';
+import type { TreeCall } from '../../../src/protocol/sync/tree-calls.ts';
+import { SHARED_TREE } from '../../../src/protocol/sync/tree-session.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 

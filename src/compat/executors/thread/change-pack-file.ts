@@ -6,7 +6,7 @@ import { RecentMap } from '../../../util/recent-map.ts';
 import type { Result } from '../../../util/result.ts';
 import { formatSize } from '../../../util/units.ts';
 import { CHANGE_HEAD_BYTES, type ChangeList, decodeChangeHead, decodeChangeList } from '../../packs/change-pack.ts';
-import type { FileEntry } from '../../../protocol/manifest.ts';
+import type { FileEntry } from '../../../protocol/sync/manifest.ts';
 import {
   BLOCK_HEAD_BYTES,
   blockBytes,
@@ -16,8 +16,8 @@ import {
   parsePack,
   sizeInHead,
 } from '../../packs/object-pack.ts';
-import { shownPath } from '../../../protocol/tree-path.ts';
-import { PACK_BYTES_MAX } from '../../../protocol/tree-session.ts';
+import { shownPath } from '../../../protocol/sync/tree-path.ts';
+import { PACK_BYTES_MAX } from '../../../protocol/sync/tree-session.ts';
 import { hashing, hashOf, readAt } from '../../../sync/files/file-content.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 

@@ -12,7 +12,7 @@ import {
   SPARE_MIRROR,
 } from '../../../sync/thread/origin-interface.ts';
 import type { Project } from '../../../sync/thread/executor-interface.ts';
-import type { Manifest, ManifestHash } from '../../../protocol/manifest.ts';
+import type { Manifest, ManifestHash } from '../../../protocol/sync/manifest.ts';
 import type { ProjectStore } from '../../../sync/round/project-store.ts';
 import { runRound } from '../../../sync/round/round.ts';
 import { keepWithinLimit } from '../../../sync/round/shelf-limit.ts';

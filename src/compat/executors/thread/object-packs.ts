@@ -2,7 +2,7 @@ import { closeSync } from 'node:fs';
 import { MeshError } from '../../../util/errors.ts';
 import { MIB } from '../../../util/units.ts';
 import { isWanted, objectsOf, wantFits } from '../../packs/manifest-codec.ts';
-import type { FileEntry, Manifest } from '../../../protocol/manifest.ts';
+import type { FileEntry, Manifest } from '../../../protocol/sync/manifest.ts';
 import {
   BLOCK_HEAD_BYTES,
   METHODS,
@@ -10,7 +10,7 @@ import {
   writeBlockHead,
   writeObjectHead,
 } from '../../packs/object-pack.ts';
-import { shownPath } from '../../../protocol/tree-path.ts';
+import { shownPath } from '../../../protocol/sync/tree-path.ts';
 import { pathOf } from '../../../sync/files/byte-files.ts';
 import { hashOf, openRegular, readAt } from '../../../sync/files/file-content.ts';
 import { isGitState, type Mirror } from './mirror.ts';

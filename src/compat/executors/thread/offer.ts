@@ -6,7 +6,7 @@ import { MeshError } from '../../../util/errors.ts';
 import { excludesBeside, PLAIN_EXCLUDES, PLAIN_IGNORED } from '../../../sync/rules/dependency-recipes.ts';
 import { foldersAbove, isSame, seemsTheSame } from '../../../sync/rules/round/path-states.ts';
 import type { Offer, RoundRequest } from '../../../sync/thread/origin-interface.ts';
-import type { Entries } from '../../../protocol/file-entry.ts';
+import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { encodeManifest, sortEntries } from '../../packs/manifest-codec.ts';
 import {
   type FileEntry,
@@ -16,7 +16,7 @@ import {
   type ObjectHash,
   type TreePath,
   WHOLE_FILE_BYTES_MAX,
-} from '../../../protocol/manifest.ts';
+} from '../../../protocol/sync/manifest.ts';
 import {
   below,
   folderOf,
@@ -27,14 +27,14 @@ import {
   nameOf,
   shownPath,
   wrongWithPath,
-} from '../../../protocol/tree-path.ts';
-import type { TreeRules } from '../../../protocol/tree-rules.ts';
+} from '../../../protocol/sync/tree-path.ts';
+import type { TreeRules } from '../../../protocol/sync/tree-rules.ts';
 import {
   IGNORED_APART_MAX,
   type IgnoreRules,
   RULE_FILES_MAX,
   RULES_CHARS_MAX,
-} from '../../../protocol/tree-session.ts';
+} from '../../../protocol/sync/tree-session.ts';
 import { listFolder, lookAt, pathOf, readIgnoreFile } from '../../../sync/files/byte-files.ts';
 import { chunksOf, ContentChunks } from '../../../sync/files/chunker.ts';
 import { hashing, openRegular } from '../../../sync/files/file-content.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { ifThere } from '../../../platform/if-there.ts';
 import { replaceFile } from '../../../platform/replace-file.ts';
 import { decodeManifest } from '../../packs/manifest-codec.ts';
-import type { Manifest } from '../../../protocol/manifest.ts';
+import type { Manifest } from '../../../protocol/sync/manifest.ts';
 import { hashOf } from '../../../sync/files/file-content.ts';
 
 /**

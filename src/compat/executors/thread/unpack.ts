@@ -1,15 +1,15 @@
 import { createHash } from 'node:crypto';
 import { closeSync, fchmodSync, futimesSync, lstatSync, openSync, rmdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { GIT_CONFIG_BYTES_MAX, parseGitConfig, refusedKeys } from '../../../protocol/git-config.ts';
+import { GIT_CONFIG_BYTES_MAX, parseGitConfig, refusedKeys } from '../../../protocol/sync/git-config.ts';
 import { deltaOf, type GitState, withDelta } from '../../../sync/rules/git-state.ts';
 import { TEXT_BYTES_MAX } from '../../../sync/rules/round/merge-kinds.ts';
 import { fileOf, foldersAbove } from '../../../sync/rules/round/path-states.ts';
 import { ifThere } from '../../../platform/if-there.ts';
 import type { FetchedPack } from '../../../sync/thread/origin-interface.ts';
-import type { Entry, FileEntry as AgreedFile } from '../../../protocol/file-entry.ts';
+import type { Entry, FileEntry as AgreedFile } from '../../../protocol/sync/file-entry.ts';
 import { isSameContent } from '../../packs/manifest-difference.ts';
-import type { FileEntry, Manifest, ManifestEntry } from '../../../protocol/manifest.ts';
+import type { FileEntry, Manifest, ManifestEntry } from '../../../protocol/sync/manifest.ts';
 import {
   below,
   folderOf,
@@ -20,7 +20,7 @@ import {
   STASH_LOG,
   wrongWithFilePath,
   wrongWithPath,
-} from '../../../protocol/tree-path.ts';
+} from '../../../protocol/sync/tree-path.ts';
 import { pathOf } from '../../../sync/files/byte-files.ts';
 import { hashOf, readRegular, secondsOf, writeWhole } from '../../../sync/files/file-content.ts';
 import { StoredMap } from '../../../sync/files/stored-map.ts';

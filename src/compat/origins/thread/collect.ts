@@ -11,10 +11,10 @@ import {
   CHANGES_SHOWN_CHARS_MAX,
   LEFT_THERE_MAX,
   NO_CHANGE_PACK,
-} from '../../../protocol/changes.ts';
+} from '../../../protocol/sync/changes.ts';
 import { sortEntries } from '../../packs/manifest-codec.ts';
-import { MANIFEST_ENTRIES_MAX, type ManifestEntry, type TreePath } from '../../../protocol/manifest.ts';
-import { parseChangedPath, shownPath, wrongWithKind } from '../../../protocol/tree-path.ts';
+import { MANIFEST_ENTRIES_MAX, type ManifestEntry, type TreePath } from '../../../protocol/sync/manifest.ts';
+import { parseChangedPath, shownPath, wrongWithKind } from '../../../protocol/sync/tree-path.ts';
 import { isSettled } from '../../../platform/disk-clock.ts';
 import { isDiskFull } from '../../../sync/files/file-content.ts';
 import { TreeChanges } from './changes.ts';

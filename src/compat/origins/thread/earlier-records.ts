@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import { ifThere, UNSEEN } from '../../../platform/if-there.ts';
 import type { OldJob } from '../../../sync/thread/executor-interface.ts';
-import { manifestHashSchema } from '../../../protocol/manifest.ts';
-import { ignoreRulesSchema } from '../../../protocol/tree-session.ts';
+import { manifestHashSchema } from '../../../protocol/sync/manifest.ts';
+import { ignoreRulesSchema } from '../../../protocol/sync/tree-session.ts';
 import { readRecord, type Tree } from '../../../sync/trees/tree.ts';
 import { contentOf, GONE, type HashedManifest, type Ledger, readManifest, type Stamp } from './tree-state.ts';
 

@@ -11,9 +11,9 @@ import {
   type OldTalk,
   type WorkspaceRefusal,
 } from '../../../sync/thread/executor-interface.ts';
-import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../../protocol/changes.ts';
-import type { Entries } from '../../../protocol/file-entry.ts';
-import { SHARED_TREE, type WsOpen } from '../../../protocol/tree-session.ts';
+import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../../protocol/sync/changes.ts';
+import type { Entries } from '../../../protocol/sync/file-entry.ts';
+import { SHARED_TREE, type WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { lookAt } from '../../../sync/files/byte-files.ts';
 import { isDiskFull } from '../../../sync/files/file-content.ts';
 import type { EarlierUse, Surroundings } from '../../../sync/trees/tree-server.ts';

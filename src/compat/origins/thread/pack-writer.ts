@@ -12,7 +12,7 @@ import {
   type ObjectHash,
   type TreePath,
   WHOLE_FILE_BYTES_MAX,
-} from '../../../protocol/manifest.ts';
+} from '../../../protocol/sync/manifest.ts';
 import {
   BLOCK_HEAD_BYTES,
   METHODS,

@@ -1,8 +1,8 @@
 import type { Stats } from 'node:fs';
 import { isSameEntry } from '../../packs/manifest-difference.ts';
-import type { FileEntry, Manifest, ManifestEntry } from '../../../protocol/manifest.ts';
-import { foldedPath, isProtected, isWithin } from '../../../protocol/tree-path.ts';
-import type { WsOpen } from '../../../protocol/tree-session.ts';
+import type { FileEntry, Manifest, ManifestEntry } from '../../../protocol/sync/manifest.ts';
+import { foldedPath, isProtected, isWithin } from '../../../protocol/sync/tree-path.ts';
+import type { WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { CLOCKS_APART_MS } from '../../../platform/disk-clock.ts';
 import { contentOf, FOLDER, GONE, type Ledger, type Row, stampOf } from './tree-state.ts';
 import { foldersAbove, isInGit, type TreeReader } from './tree-reader.ts';

@@ -8,7 +8,7 @@ import {
   type ManifestEntry,
   type ManifestHash,
   manifestHashSchema,
-} from '../../../protocol/manifest.ts';
+} from '../../../protocol/sync/manifest.ts';
 import { hashOf } from '../../../sync/files/file-content.ts';
 import { StoredMap } from '../../../sync/files/stored-map.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, type Tree } from '../../../sync/trees/tree.ts';

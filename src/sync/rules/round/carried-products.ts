@@ -1,6 +1,6 @@
-import type { LeftThere } from '../../../protocol/changes.ts';
-import type { Entries, Entry, OutReason } from '../../../protocol/file-entry.ts';
-import { foldedPath, isWithin } from '../../../protocol/tree-path.ts';
+import type { LeftThere } from '../../../protocol/sync/changes.ts';
+import type { Entries, Entry, OutReason } from '../../../protocol/sync/file-entry.ts';
+import { foldedPath, isWithin } from '../../../protocol/sync/tree-path.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
 import { type HeldRecords, heldRecords } from './tool-records.ts';
 import { OLDEST_US } from './file-times.ts';

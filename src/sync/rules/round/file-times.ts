@@ -1,5 +1,5 @@
-import type { Entries } from '../../../protocol/file-entry.ts';
-import { folderOf, nameOf } from '../../../protocol/tree-path.ts';
+import type { Entries } from '../../../protocol/sync/file-entry.ts';
+import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import {
   type At,
   fileOf,

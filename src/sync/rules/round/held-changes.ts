@@ -1,5 +1,5 @@
-import type { Entries } from '../../../protocol/file-entry.ts';
-import { foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../protocol/tree-path.ts';
+import type { Entries } from '../../../protocol/sync/file-entry.ts';
+import { foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { meansTheSame } from '../own-path.ts';
 import { fromDotName, judgeSteering } from '../tool-config-files.ts';
 import {

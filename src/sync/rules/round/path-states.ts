@@ -1,4 +1,4 @@
-import type { Entries, Entry, FileEntry } from '../../../protocol/file-entry.ts';
+import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entry.ts';
 
 /** The three states that a round compares, and the words in which its rules speak of them. */
 

@@ -1,4 +1,4 @@
-import { isWithin } from '../../../protocol/tree-path.ts';
+import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import type { Reconciled } from './reconcile.ts';
 import {
   foldersAbove,

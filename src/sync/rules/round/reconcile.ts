@@ -1,5 +1,5 @@
-import type { FileEntry } from '../../../protocol/file-entry.ts';
-import { folderOf } from '../../../protocol/tree-path.ts';
+import type { FileEntry } from '../../../protocol/sync/file-entry.ts';
+import { folderOf } from '../../../protocol/sync/tree-path.ts';
 import { isBuildState } from '../machine-code.ts';
 import {
   type At,

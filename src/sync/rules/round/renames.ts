@@ -1,5 +1,5 @@
-import type { Entries, Entry } from '../../../protocol/file-entry.ts';
-import { foldedPath, folderOf, isWithin, nameOf } from '../../../protocol/tree-path.ts';
+import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
+import { foldedPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { type At, fileOf, foldersAbove, isSame, pathsWhere, type SideName, type States } from './path-states.ts';
 
 /**

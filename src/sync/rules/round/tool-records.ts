@@ -1,4 +1,4 @@
-import { folderOf } from '../../../protocol/tree-path.ts';
+import { folderOf } from '../../../protocol/sync/tree-path.ts';
 import { isAboutProducts, isToolCache, recordFoldersIn, recordOf } from '../tool-caches.ts';
 import {
   type At,

@@ -19,7 +19,7 @@ import { CoreLoop } from '../../../../src/platform/core-loop.ts';
 import { ExecutorService } from '../../../../src/jobs/executor/executor-service.ts';
 import type { KeptAttempt, ReadRequest, RunHandlers, Runner } from '../../../../src/processes/runner-interface.ts';
 import type { JobMessage, JobMessageOf, RunResult } from '../../../../src/protocol/jobs.ts';
-import { NO_CHANGE_PACK } from '../../../../src/protocol/changes.ts';
+import { NO_CHANGE_PACK } from '../../../../src/protocol/sync/changes.ts';
 import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
 import { PLAIN_ATTEMPT } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';

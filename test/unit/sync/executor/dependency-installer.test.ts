@@ -9,7 +9,7 @@ import type { AuditEntry } from '../../../../src/mesh/audit/audit-log.ts';
 import { type PrepareRequest, DependencyInstaller } from '../../../../src/sync/executor/dependency-installer.ts';
 import type { DetectedFacts } from '../../../../src/platform/machine/machine-interface.ts';
 import type { SiblingTree } from '../../../../src/sync/thread/executor-interface.ts';
-import type { PrepareStep } from '../../../../src/protocol/tree-session.ts';
+import type { PrepareStep } from '../../../../src/protocol/sync/tree-session.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { alive, BASE_ENV, makeRig, type Rig, until } from '../../processes/runner/rig.ts';
 

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CHUNK_BYTES_AVERAGE, CHUNK_BYTES_MIN, chunkEnd, ContentChunks } from '../../../../src/sync/files/chunker.ts';
-import { CHUNK_BYTES_MAX } from '../../../../src/protocol/manifest.ts';
+import { CHUNK_BYTES_MAX } from '../../../../src/protocol/sync/manifest.ts';
 
 const MIB = 1024 * 1024;
 

@@ -19,10 +19,10 @@ import type { WorkspaceLink } from '../../../../src/sync/thread/tree-channel.ts'
 import { userFiles } from '../../../../src/platform/user-files.ts';
 import { pause } from '../../../../src/platform/pause.ts';
 import type { Ask, RoundOutcome, RoundRequest } from '../../../../src/sync/thread/origin-interface.ts';
-import { NO_CHANGES } from '../../../../src/protocol/changes.ts';
+import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
 import type { SyncSpec } from '../../../../src/protocol/job-spec.ts';
 import type { Outcome } from '../../../../src/protocol/jobs.ts';
-import { SHARED_TREE, type WorkspaceMessage } from '../../../../src/protocol/tree-session.ts';
+import { SHARED_TREE, type WorkspaceMessage } from '../../../../src/protocol/sync/tree-session.ts';
 import { lineSpec, SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { idOf } from '../../jobs/rules/scheduling/nodes.ts';

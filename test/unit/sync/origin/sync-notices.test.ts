@@ -3,7 +3,7 @@ import type { LeaseId } from '../../../../src/util/ids.ts';
 import type { ProjectCarrier } from '../../../../src/jobs/origin/active-job.ts';
 import { progressText } from '../../../../src/sync/origin/job-starts.ts';
 import { RepeatedNotices } from '../../../../src/sync/origin/repeated-notices.ts';
-import { NO_CHANGES } from '../../../../src/protocol/changes.ts';
+import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
 import type { Command } from '../../../../src/protocol/job-spec.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { LOAD } from '../../jobs/rules/scheduling/nodes.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { GitDelta } from '../../../../src/sync/rules/git-state.ts';
-import { gitMarksSchema } from '../../../../src/protocol/git-calls.ts';
+import { gitMarksSchema } from '../../../../src/protocol/sync/git-calls.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { toolFolder } from '../../../fixtures/real-tools.ts';
 import { START, TwoFolders } from './two-folders.ts';

@@ -8,7 +8,7 @@ import { type GitAgreed, GitRound } from '../../../../src/sync/repository/git-ro
 import { type GitChange, prepareGitChange } from '../../../../src/sync/repository/git-shelf.ts';
 import { GitEndpoint } from '../../../../src/sync/repository/git-endpoint.ts';
 import type { GitCall } from '../../../../src/sync/repository/link-lost.ts';
-import { GIT_PIECE_BYTES, gitMarksSchema } from '../../../../src/protocol/git-calls.ts';
+import { GIT_PIECE_BYTES, gitMarksSchema } from '../../../../src/protocol/sync/git-calls.ts';
 
 export const START = 'git init -q -b main; seq 9 > a; echo 1 > b; git add .; git commit -qm start';
 const ASK = `git status --porcelain -b; git for-each-ref refs/heads refs/tags refs/remotes refs/notes; git ls-files -s -v

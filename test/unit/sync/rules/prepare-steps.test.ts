@@ -11,7 +11,7 @@ import {
   tellingLocks,
 } from '../../../../src/sync/rules/dependency-recipes.ts';
 import { prepareSteps, type PrepareSettings, withoutOwnInstall } from '../../../../src/sync/rules/prepare-steps.ts';
-import { PREPARE_STEPS_MAX, prepareStepSchema } from '../../../../src/protocol/tree-session.ts';
+import { PREPARE_STEPS_MAX, prepareStepSchema } from '../../../../src/protocol/sync/tree-session.ts';
 import { typed } from '../../../fixtures/typed.ts';
 
 const NO_SETTINGS: PrepareSettings = { run: null, inputs: [], makes: [] };

@@ -6,7 +6,7 @@ import { scannerHere, scannerThere, type RulesThere } from '../../../../src/sync
 import { findProject } from '../../../../src/sync/scan/project-root.ts';
 import type { Result } from '../../../../src/util/result.ts';
 import type { ScanRefusal, ScanRequest, ShipSettings } from '../../../../src/sync/thread/executor-interface.ts';
-import { treeRulesSchema } from '../../../../src/protocol/tree-rules.ts';
+import { treeRulesSchema } from '../../../../src/protocol/sync/tree-rules.ts';
 import { gitEnvironment, gitRunner } from '../../../fixtures/git-repositories.ts';
 import { writeTree } from '../../../fixtures/temporary-folder.ts';
 

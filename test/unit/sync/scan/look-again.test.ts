@@ -18,7 +18,7 @@ import type { Scan, ScanHere } from '../../../../src/sync/scan/scan-types.ts';
 import { scannerThere } from '../../../../src/sync/scan/scanners.ts';
 import { ifThere, UNSEEN } from '../../../../src/platform/if-there.ts';
 import { system } from '../../../../src/platform/system/this-system.ts';
-import { folderOf, isWithin } from '../../../../src/protocol/tree-path.ts';
+import { folderOf, isWithin } from '../../../../src/protocol/sync/tree-path.ts';
 import { sized } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { type Asked, Bench, namesBelow, sourcesOf, valueOf } from './bench.ts';

@@ -11,7 +11,7 @@ import {
   type States,
   unitsOf,
 } from '../../../../../src/sync/rules/round/path-states.ts';
-import type { Entry, FileEntry } from '../../../../../src/protocol/file-entry.ts';
+import type { Entry, FileEntry } from '../../../../../src/protocol/sync/file-entry.ts';
 
 type Tree = Readonly<Record<string, At>>;
 

@@ -1,9 +1,9 @@
 import { z } from 'zod';
-import { MIB } from '../util/units.ts';
+import { MIB } from '../../util/units.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from './changes.ts';
 import { contentHashSchema, entrySchema, filePathSchema, OUT_REASONS } from './file-entry.ts';
 import { gitMarksSchema } from './git-calls.ts';
-import { jobIdSchema } from './jobs.ts';
+import { jobIdSchema } from '../jobs.ts';
 import { CHUNKS_PER_FILE_MAX, MANIFEST_ENTRIES_MAX, TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { treeRulesSchema } from './tree-rules.ts';
 import { projectKeySchema, treeNameSchema } from './tree-session.ts';

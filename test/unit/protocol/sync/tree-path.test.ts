@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { bytesOfText } from '../../../src/util/byte-text.ts';
+import { bytesOfText } from '../../../../src/util/byte-text.ts';
 import {
   foldedPath,
   isPortableLink,
@@ -7,8 +7,8 @@ import {
   parseChangedPath,
   parseTreePath,
   wrongWithKind,
-} from '../../../src/protocol/tree-path.ts';
-import type { TreePath } from '../../../src/protocol/manifest.ts';
+} from '../../../../src/protocol/sync/tree-path.ts';
+import type { TreePath } from '../../../../src/protocol/sync/manifest.ts';
 
 const path = (text: string): TreePath => {
   const parsed = parseChangedPath(bytesOfText(text));

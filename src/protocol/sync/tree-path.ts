@@ -1,6 +1,6 @@
-import { isUtf8, textOfBytes } from '../util/byte-text.ts';
-import { escapeControls } from '../util/escape.ts';
-import { err, ok, type Result } from '../util/result.ts';
+import { isUtf8, textOfBytes } from '../../util/byte-text.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { err, ok, type Result } from '../../util/result.ts';
 import { TREE_PATH_BYTES_MAX, type ManifestEntry, type TreePath } from './manifest.ts';
 
 /** Decides which paths a manifest or a change pack may hold. Only this file makes a TreePath. */

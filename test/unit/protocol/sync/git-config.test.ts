@@ -7,7 +7,7 @@ import {
   refusedKeys,
   sanitiseGitConfig,
   writeGitConfig,
-} from '../../../src/protocol/git-config.ts';
+} from '../../../../src/protocol/sync/git-config.ts';
 
 const MINIMAL = '[core]\n\tbare = "false"\n\trepositoryformatversion = "0"\n';
 

@@ -1,8 +1,8 @@
 import { z } from 'zod';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from './changes.ts';
-import { attemptShape, leaseIdSchema, REASON_CHARS_MAX, streamIdSchema } from './jobs.ts';
+import { attemptShape, leaseIdSchema, REASON_CHARS_MAX, streamIdSchema } from '../jobs.ts';
 import { manifestHashSchema, TREE_PATH_BYTES_MAX } from './manifest.ts';
-import { envSchema, PATH_CHARS_MAX } from './job-spec.ts';
+import { envSchema, PATH_CHARS_MAX } from '../job-spec.ts';
 
 /**
  * Messages by which a job gets a tree at its executor. Files travel by the calls of `tree-calls.ts`.
