@@ -10,7 +10,7 @@ import {
   type NamedPort,
 } from './rules/environment/local-ports.ts';
 import type { StaysHere, WorkspaceTerms } from './rules/placement-request.ts';
-import { judgeSecret } from './rules/secret-files.ts';
+import { classifySecret } from './rules/secret-files.ts';
 import { system } from '../platform/system/this-system.ts';
 import { type ClientEnvironment, type JobContext, type JobSpec, PORTS_MAX } from '../protocol/job-spec.ts';
 import { SmallFileReader } from '../platform/small-file-reader.ts';
@@ -71,7 +71,7 @@ async function portsInFiles({ calls, sent }: Leaving): Promise<NamedPort[]> {
     argv.flatMap(({ text }) => (/\.\w+$/.test(text) ? resolve(folder, text.replace(/^-[\w-]+=/, '')) : [])),
   );
   // A secret that is sent is among the settings.
-  const plain = [...new Set(named)].filter((path) => isAtOrBelow(root, path) && judgeSecret(path, true) === 'plain');
+  const plain = [...new Set(named)].filter((path) => isAtOrBelow(root, path) && classifySecret(path, true) === 'plain');
   const ofSettings = PORTS.get(settings) ?? (await portsIn(settings));
   PORTS.set(settings, ofSettings);
   return [...ofSettings, ...(await portsIn(plain.slice(0, NAMED_FILES_MAX)))];

@@ -2,7 +2,7 @@ import { messageOf } from '../util/errors.ts';
 import type { NodeId } from '../util/ids.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import { formatSize } from '../util/units.ts';
-import type { WorkspaceFiles } from '../sync/thread/executor-interface.ts';
+import type { ExecutorFiles } from '../sync/thread/executor-interface.ts';
 import type { JobRecord } from '../protocol/job-record.ts';
 import { namesOf } from '../util/name-list.ts';
 import type { ExecutorJobs } from '../jobs/executor/executor-options.ts';
@@ -15,7 +15,7 @@ export interface DataLeftBehindOptions {
   readonly submitted: () => readonly JobRecord[];
   readonly executor: Pick<ExecutorJobs, 'records'>;
   readonly sentTo: () => readonly NodeId[];
-  readonly files: Pick<WorkspaceFiles, 'list'>;
+  readonly files: Pick<ExecutorFiles, 'list'>;
   /** @returns null, or why that node keeps what it has of this one */
   readonly askToForget: (node: NodeId) => Promise<string | null>;
   readonly keepDays: number;

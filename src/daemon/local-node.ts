@@ -4,7 +4,7 @@ import { groupsLeft } from '../processes/control-groups.ts';
 import { PathViews } from '../processes/views/path-views.ts';
 import { killTrees } from '../processes/process-tree.ts';
 import { KNOWN_TOOLS } from '../platform/machine/version-questions.ts';
-import { WorkspaceThread } from '../sync/thread/workspace-thread.ts';
+import { SyncThread } from '../sync/thread/sync-thread.ts';
 import { MeshError, messageOf, stackOf } from '../util/errors.ts';
 import { isJobId, type JobId, type NodeId } from '../util/ids.ts';
 import { Executor } from '../jobs/rules/executor/executor.ts';
@@ -85,7 +85,7 @@ export class LocalNode {
     receive: (from, message) => this.#receive(from, message),
   });
   readonly #control: MeshControl;
-  readonly #thread: WorkspaceThread;
+  readonly #thread: SyncThread;
   readonly #views: PathViews;
   readonly #projects: LocalProjects;
   readonly #environments: EnvironmentPassing;
@@ -128,7 +128,7 @@ export class LocalNode {
       log,
       onLost: (message) => this.#executors.runnerLost(message),
     });
-    this.#thread = new WorkspaceThread({
+    this.#thread = new SyncThread({
       folder: options.home.workspaces,
       home: options.login.home,
       env: options.login.env,

@@ -7,9 +7,9 @@ import type { LeaseInput, LeaseKey } from '../sync/rules/sync-events.ts';
 import type { Receiver } from '../sync/rules/sent-dependencies.ts';
 import { whenAnswering } from '../platform/user-files.ts';
 import type { MirrorFiles, ProjectFiles, ShelfTerms } from '../sync/thread/origin-interface.ts';
-import type { WorkspaceFiles } from '../sync/thread/executor-interface.ts';
+import type { ExecutorFiles } from '../sync/thread/executor-interface.ts';
 import { type Facts, haveOnePlatform } from '../protocol/facts.ts';
-import type { WorkspaceMessage, WorkspaceMessageOf } from '../protocol/sync/tree-session.ts';
+import type { TreeMessage, TreeMessageOf } from '../protocol/sync/tree-session.ts';
 import { Mirrors } from '../compat/executors/mirrors.ts';
 import { AllJobEnds } from '../compat/executors/old-ends.ts';
 import { OldStarts } from '../compat/executors/old-starts.ts';
@@ -19,7 +19,7 @@ import type { ProjectCarrier } from '../jobs/origin/active-job.ts';
 import { ProjectRegistry } from '../sync/origin/project-registry.ts';
 import { JobStarts, type JobStartsOptions } from '../sync/origin/job-starts.ts';
 import { TemporaryProjects } from '../sync/origin/temporary-projects.ts';
-import { Rounds } from '../sync/origin/round-queue.ts';
+import { RoundQueue } from '../sync/origin/round-queue.ts';
 import { SecretDecisions } from '../sync/origin/secret-decisions.ts';
 import { ProjectService } from '../sync/origin/project-service.ts';
 import { LiveRounds } from '../sync/origin/live-rounds.ts';
@@ -27,9 +27,9 @@ import { TreeJobs } from '../sync/origin/tree-jobs.ts';
 import type { Config } from '../settings/config-schema.ts';
 import type { Home } from '../settings/home-paths.ts';
 import type { ProjectPlace } from '../sync/executor/project-path.ts';
-import { WorkspaceSessions } from '../sync/executor/tree-sessions.ts';
-import type { WorkspaceLink } from '../sync/thread/tree-channel.ts';
-import { DependencyInstaller, type WorkspacePreparerOptions } from '../sync/executor/dependency-installer.ts';
+import { TreeSessions } from '../sync/executor/tree-sessions.ts';
+import type { TreeLink } from '../sync/thread/tree-channel.ts';
+import { DependencyInstaller, type DependencyInstallerOptions } from '../sync/executor/dependency-installer.ts';
 
 const DAY_MS = 86_400_000;
 const SWEEP_MS = 3_600_000;
@@ -37,14 +37,14 @@ const SWEEP_MS = 3_600_000;
 const FIRST_SWEEP_MS = 60_000;
 
 export interface LocalProjectsOptions
-  extends Omit<WorkspacePreparerOptions, 'files' | 'exec'>, Pick<JobStartsOptions, 'post' | 'notify' | 'announce'> {
+  extends Omit<DependencyInstallerOptions, 'files' | 'exec'>, Pick<JobStartsOptions, 'post' | 'notify' | 'announce'> {
   readonly factsOf: (node: NodeId) => Facts | null;
   readonly home: Home;
   readonly config: Config;
-  readonly files: MirrorFiles & ProjectFiles & WorkspaceFiles;
+  readonly files: MirrorFiles & ProjectFiles & ExecutorFiles;
   readonly self: () => { readonly id: NodeId; readonly name: string };
   readonly isAlone: () => boolean;
-  readonly link: (node: NodeId) => WorkspaceLink | null;
+  readonly link: (node: NodeId) => TreeLink | null;
   readonly holdsLease: (from: NodeId, key: LeaseKey) => boolean;
   readonly postLease: (input: LeaseInput) => void;
   readonly views: PathViews;
@@ -57,14 +57,14 @@ export interface LocalProjectsOptions
 export class LocalProjects implements ProjectCarrier {
   readonly service: ProjectService;
   readonly secrets: SecretDecisions;
-  readonly sessions: WorkspaceSessions;
+  readonly sessions: TreeSessions;
   readonly preparer: DependencyInstaller;
   readonly sync: JobStarts;
   readonly returns: AllJobEnds;
   readonly passing: TemporaryProjects;
   readonly #oldStarts: OldStarts;
   readonly #options: LocalProjectsOptions;
-  readonly #book: ProjectRegistry;
+  readonly #registry: ProjectRegistry;
   readonly #jobs: TreeJobs;
   readonly #ticker: LiveRounds;
   readonly #oldOrigins: OldOrigins;
@@ -73,29 +73,36 @@ export class LocalProjects implements ProjectCarrier {
   constructor(options: LocalProjectsOptions) {
     const { home, log, link, holdsLease, postLease } = options;
     this.#options = options;
-    const book = new ProjectRegistry(join(home.workspaces, 'projects.json'), log);
-    this.#book = book;
+    const registry = new ProjectRegistry(join(home.workspaces, 'projects.json'), log);
+    this.#registry = registry;
     this.secrets = new SecretDecisions(home.secrets);
     const hasThisPlatform = (node: NodeId): boolean => this.#hasThisPlatform(node);
     const isAlike = (node: NodeId): boolean => hasThisPlatform(node) && link(node)?.ownPaths !== false;
     const receiverOf = (node: NodeId): Receiver | null => this.#receiverOf(node);
-    const projects = new ProjectService({ ...options, book, secrets: this.secrets, isAlike, receiverOf });
+    const projects = new ProjectService({ ...options, registry, secrets: this.secrets, isAlike, receiverOf });
     this.service = projects;
     const jobs = new TreeJobs(join(home.workspaces, 'jobs'), log);
     this.#jobs = jobs;
-    const rounds = new Rounds({
+    const rounds = new RoundQueue({
       ...options,
       jobs,
-      book,
+      registry,
       secrets: this.secrets,
       conflicts: home.conflicts,
       jobsOf: (project) => projects.jobsOf(project),
       noteApplied: (project) => projects.noteApplied(project),
     });
-    this.passing = new TemporaryProjects({ ...options, projects, book, jobs });
+    this.passing = new TemporaryProjects({ ...options, projects, registry, jobs });
     this.#ticker = new LiveRounds({ ...options, rounds, jobs });
     const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
-    const mirrors = new Mirrors({ ...options, jobs, shipped, book, secrets: this.secrets, conflicts: home.conflicts });
+    const mirrors = new Mirrors({
+      ...options,
+      jobs,
+      shipped,
+      registry,
+      secrets: this.secrets,
+      conflicts: home.conflicts,
+    });
     this.#oldStarts = new OldStarts(mirrors);
     this.returns = new AllJobEnds({ ...options, rounds, jobs, mirrors, starts: this.#oldStarts, projects });
     this.sync = new JobStarts({
@@ -103,7 +110,7 @@ export class LocalProjects implements ProjectCarrier {
       projects,
       rounds,
       jobs,
-      book,
+      registry,
       hasThisPlatform,
       receiverOf,
       old: this.#oldStarts,
@@ -112,7 +119,7 @@ export class LocalProjects implements ProjectCarrier {
     });
     this.preparer = new DependencyInstaller({ ...options, exec: options.config.exec });
     this.#oldOrigins = new OldOrigins({ ...options, folder: home.workspaces });
-    this.sessions = new WorkspaceSessions({
+    this.sessions = new TreeSessions({
       ...options,
       filler: (...session) => this.#oldOrigins.filler(...session),
       preparer: this.preparer,
@@ -176,7 +183,7 @@ export class LocalProjects implements ProjectCarrier {
     if (this.#sweepTimer !== null) clearTimeout(this.#sweepTimer);
   }
 
-  receive(from: NodeId, message: WorkspaceMessage): void {
+  receive(from: NodeId, message: TreeMessage): void {
     switch (message.t) {
       case 'ws.tree':
       case 'ws.open':
@@ -225,7 +232,7 @@ export class LocalProjects implements ProjectCarrier {
 
   /** Nodes that have, or had, files of this node's projects. */
   get sentTo(): readonly NodeId[] {
-    return this.#book.nodes;
+    return this.#registry.nodes;
   }
 
   /** Removes an origin's trees. @returns how many projects stay, since a job still uses them */
@@ -236,7 +243,7 @@ export class LocalProjects implements ProjectCarrier {
     return (await files.list()).workspaces.filter((one) => one.origin === origin).length;
   }
 
-  async #removeGone(from: NodeId, { projects, for_good: isForGood }: WorkspaceMessageOf<'ws.gone'>): Promise<void> {
+  async #removeGone(from: NodeId, { projects, for_good: isForGood }: TreeMessageOf<'ws.gone'>): Promise<void> {
     const { files, log } = this.#options;
     try {
       await files.removeGone(from, projects, isForGood);

@@ -9,7 +9,7 @@ import { userFiles, whenAnswering } from '../platform/user-files.ts';
 import { describesMachine, looksSecret } from '../commands/rules/environment/variable-tables.ts';
 import type { SecretDecision } from '../commands/rules/secret-files.ts';
 import type { ProjectFiles, ShelvedJob, Taken, TakeRequest } from '../sync/thread/origin-interface.ts';
-import type { Project, WorkspaceFiles } from '../sync/thread/executor-interface.ts';
+import type { Project, ExecutorFiles } from '../sync/thread/executor-interface.ts';
 import type { LoginEnvironment } from '../platform/machine/machine-interface.ts';
 import type { ApiParams, ApiResults, SecretsReport } from '../protocol/control-socket.ts';
 import type { ApiHandlers } from './control/server.ts';
@@ -22,7 +22,7 @@ import { settingsOf } from '../sync/origin/project-parts.ts';
 import { variableKey } from '../sync/origin/secret-decisions.ts';
 
 export interface ProjectRequestsOptions {
-  readonly files: ProjectFiles & Pick<WorkspaceFiles, 'list' | 'remove'>;
+  readonly files: ProjectFiles & Pick<ExecutorFiles, 'list' | 'remove'>;
   readonly projects: LocalProjects;
   readonly find: (prefix: string) => readonly JobRecord[];
   /** Called when all held changes of a job were applied. */
@@ -90,7 +90,7 @@ export class ProjectRequests {
     const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)), 'any');
     const isFinished = find(job)[0]?.state === 'finished';
     // Looking must not change the project, so only a round that would hold the job's changes back is run for it.
-    const owed = projects.returns.owedNotice(job);
+    const owed = projects.returns.pendingNotice(job);
     const late = offset > 0 || !isFinished ? null : (owed ?? (await projects.returns.catchUp(job).catch(messageOf)));
     const [shelved] = await files.findShelved(job);
     const report =

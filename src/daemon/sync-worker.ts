@@ -21,7 +21,7 @@ keepNotesOfLeftovers(settings.folder);
 removeLeftovers();
 process.on('exit', removeLeftovers);
 const origin = new OriginOperations(settings);
-const mirrors = new MirrorOperations(settings, (project, work) => origin.inTurn(project, work));
+const mirrors = new MirrorOperations(settings, (project, work) => origin.enqueue(project, work));
 let executor: ExecutorOperations | undefined;
 
 async function run(op: string, args: readonly unknown[]): Promise<unknown> {

@@ -18,7 +18,7 @@ import type { JobMessage } from '../protocol/jobs.ts';
 import { parsePeerMessage } from '../protocol/peer-messages.ts';
 import { mismatchText, UNRELEASED_TEXT } from '../protocol/version.ts';
 import type { TunnelMessage } from '../protocol/ports.ts';
-import type { WorkspaceMessage } from '../protocol/sync/tree-session.ts';
+import type { TreeMessage } from '../protocol/sync/tree-session.ts';
 import { advertisedAddresses, isAnyHost } from './known-addresses.ts';
 import { LinkTable, type Peer } from './link-table.ts';
 import { Nearby } from './nearby.ts';
@@ -72,7 +72,7 @@ export interface MeshOptions {
   readonly onPair: (request: unknown, context: PairContext) => Promise<unknown>;
   readonly onJob: (from: NodeId, message: JobMessage) => void;
   readonly onQuery: (from: NodeId, message: QueryMessage) => void;
-  readonly onWorkspace: (from: NodeId, message: WorkspaceMessage) => void;
+  readonly onWorkspace: (from: NodeId, message: TreeMessage) => void;
   readonly onPort: (from: NodeId, message: TunnelMessage) => void;
   readonly onPeerUp: (peer: NodeId) => void;
   readonly onPeerDown: (peer: NodeId, heardAtMs: number) => void;

@@ -5,7 +5,7 @@ import { jobMessageSchema, type JobMessage } from './jobs.ts';
 import { memberMessageSchema, type MemberMessage } from './membership.ts';
 import { trustMessageSchema, type TrustMessage } from './trust.ts';
 import { tunnelMessageSchema, type TunnelMessage } from './ports.ts';
-import { workspaceMessageSchema, type WorkspaceMessage } from './sync/tree-session.ts';
+import { treeMessageSchema, type TreeMessage } from './sync/tree-session.ts';
 
 export type PeerMessage =
   | { readonly family: 'member'; readonly message: MemberMessage }
@@ -13,7 +13,7 @@ export type PeerMessage =
   | { readonly family: 'job'; readonly message: JobMessage }
   | { readonly family: 'query'; readonly message: QueryMessage }
   | { readonly family: 'port'; readonly message: TunnelMessage }
-  | { readonly family: 'ws'; readonly message: WorkspaceMessage };
+  | { readonly family: 'ws'; readonly message: TreeMessage };
 
 const ISSUE_CHARS_MAX = 200;
 
@@ -39,7 +39,7 @@ export function parsePeerMessage(json: string): Result<PeerMessage, string> {
     case 'port':
       return parseWith(tunnelMessageSchema, raw, type, (message) => ({ family: 'port', message }));
     case 'ws':
-      return parseWith(workspaceMessageSchema, raw, type, (message) => ({ family: 'ws', message }));
+      return parseWith(treeMessageSchema, raw, type, (message) => ({ family: 'ws', message }));
     default:
       return err(`an unknown message "${type.slice(0, 40)}"`);
   }

@@ -52,7 +52,7 @@ const FROM_ENVIRONMENT = /[:=]\s*["']?\$\{?[A-Za-z_]\w*[^}\s]*\}?["']?\s*$/gm;
 type SecretVerdict = 'secret' | 'content' | 'plain';
 
 /** Judges an untracked file by its name. A `.key` file among test data is plain, unless it `isIgnored`. */
-export function judgeSecret(path: string, isIgnored: boolean): SecretVerdict {
+export function classifySecret(path: string, isIgnored: boolean): SecretVerdict {
   const name = nameOf(path).toLowerCase();
   if (MAYBE_SECRET.has(name)) return 'content';
   if (NAMES.has(name) || SSH_KEY.test(name)) return 'secret';

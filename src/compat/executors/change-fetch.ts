@@ -4,8 +4,8 @@ import { attemptName, type JobId, type NodeId } from '../../util/ids.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import { pause } from '../../platform/pause.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
-import type { WorkspaceMessageOf } from '../../protocol/sync/tree-session.ts';
-import type { WorkspaceLink } from '../../sync/thread/tree-channel.ts';
+import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
+import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 
 const LOOK_AGAIN_MS = 200;
 /** How often in a row the executor may end a read without any new byte. */
@@ -31,24 +31,24 @@ export interface FetchRefusal {
 /** How a read over one link ended. `cut_off`: the link was lost or silent, which says nothing about the pack. */
 type ReadEnd =
   | { readonly kind: 'all' | 'ended' | 'cut_off' }
-  | { readonly kind: 'refused'; readonly failed: WorkspaceMessageOf<'ws.failed'> };
+  | { readonly kind: 'refused'; readonly failed: TreeMessageOf<'ws.failed'> };
 
 interface Reading {
   readonly node: NodeId;
-  fail(failed: WorkspaceMessageOf<'ws.failed'>): void;
+  fail(failed: TreeMessageOf<'ws.failed'>): void;
 }
 
 /** Fetches change packs from executors. An interrupted fetch goes on over the next link from the same offset. */
 export class ChangeFetch {
-  readonly #link: (node: NodeId) => WorkspaceLink | null;
+  readonly #link: (node: NodeId) => TreeLink | null;
   readonly #readings = new Map<string, Reading>();
 
-  constructor(link: (node: NodeId) => WorkspaceLink | null) {
+  constructor(link: (node: NodeId) => TreeLink | null) {
     this.#link = link;
   }
 
   /** Takes an executor's refusal of a fetch. @returns false if no such fetch is running */
-  failed(from: NodeId, message: WorkspaceMessageOf<'ws.failed'>): boolean {
+  failed(from: NodeId, message: TreeMessageOf<'ws.failed'>): boolean {
     const reading = this.#readings.get(attemptName(message));
     if (reading?.node !== from) return false;
     reading.fail(message);
@@ -89,7 +89,7 @@ export class ChangeFetch {
   }
 
   /** Reads over one link until it ends, fails, or the pack is complete. */
-  #readOnce(request: FetchRequest, link: WorkspaceLink, part: string, signal: AbortSignal): Promise<ReadEnd> {
+  #readOnce(request: FetchRequest, link: TreeLink, part: string, signal: AbortSignal): Promise<ReadEnd> {
     const { job, attempt, bytes, node } = request;
     if (this.#readings.has(attemptName(request))) {
       return Promise.reject(new MeshError('internal', `the changes of ${job} are being fetched already`));

@@ -14,19 +14,19 @@ import { decisionsOf, isOldExecutor } from '../../sync/origin/project-parts.ts';
 import type { SecretDecisions } from '../../sync/origin/secret-decisions.ts';
 import type { TreeJobs } from '../../sync/origin/tree-jobs.ts';
 import type { Config } from '../../settings/config-schema.ts';
-import type { WorkspaceLink } from '../../sync/thread/tree-channel.ts';
+import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 import type { ShippedJobs } from './shipped-jobs.ts';
 
 export interface MirrorsOptions {
   readonly files: MirrorFiles;
   readonly shipped: ShippedJobs;
   readonly jobs: TreeJobs;
-  readonly book: ProjectRegistry;
+  readonly registry: ProjectRegistry;
   readonly secrets: SecretDecisions;
   readonly config: Pick<Config, 'workspaces' | 'jobs'>;
   readonly conflicts: string;
   readonly log: Logger;
-  readonly link: (node: NodeId) => WorkspaceLink | null;
+  readonly link: (node: NodeId) => TreeLink | null;
 }
 
 /** What the starts and the ends of jobs on old executors have in common. One mirror serves all jobs of a project there. */
@@ -52,7 +52,7 @@ export class Mirrors {
   }
 
   requestOf(terms: TreeTerms, jobs: Pick<RoundRequest, 'jobs' | 'starting'>): RoundRequest {
-    const { config, conflicts, secrets, book } = this.options;
+    const { config, conflicts, secrets, registry } = this.options;
     const { scan, node } = terms;
     const link = this.options.link(node);
     return {
@@ -65,7 +65,7 @@ export class Mirrors {
       scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },
       tree: link !== null && isOldExecutor(link) && this.stranded(terms) === null ? SHARED_TREE : SPARE_MIRROR,
       isFar: link?.isHere === false,
-      newerThere: book.productsOn(scan.project, node).map(bytesOfText),
+      newerThere: registry.productsOn(scan.project, node).map(bytesOfText),
       bytesMax: config.workspaces.quota_bytes,
       shelfBytesMax: config.workspaces.shelf_bytes_max,
     };

@@ -10,7 +10,7 @@ import { goneBackText, isOldExecutor, settingsOf } from '../../sync/origin/proje
 import type { RoundOutcome, TreeTerms } from '../../sync/thread/origin-interface.ts';
 import { cappedChanges, type ChangePack, type Changes, NO_CHANGES, NONE_MORE } from '../../protocol/sync/changes.ts';
 import { endedByItself } from '../../protocol/jobs.ts';
-import { SHARED_TREE, type WorkspaceMessage } from '../../protocol/sync/tree-session.ts';
+import { SHARED_TREE, type TreeMessage } from '../../protocol/sync/tree-session.ts';
 import {
   APPLY_PATIENCE_MS,
   heldNotice,
@@ -23,7 +23,7 @@ import {
   type Returned,
   whyCut,
 } from '../../sync/origin/job-ends.ts';
-import { type Rounds, unmatchedNotices } from '../../sync/origin/round-queue.ts';
+import { type RoundQueue, unmatchedNotices } from '../../sync/origin/round-queue.ts';
 import type { ProjectService } from '../../sync/origin/project-service.ts';
 import type { TreeJobs } from '../../sync/origin/tree-jobs.ts';
 import { nowMs } from '../../platform/core-loop.ts';
@@ -37,7 +37,7 @@ const SENT_KEPT_MS = 10 * 60_000;
 const ANY_SIZE = { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
 
 export interface OldEndsOptions {
-  readonly rounds: Rounds;
+  readonly rounds: RoundQueue;
   readonly jobs: TreeJobs;
   readonly mirrors: Mirrors;
   readonly starts: OldStarts;
@@ -72,7 +72,7 @@ export class AllJobEnds extends JobEnds {
     return this.#mirrors.options.shipped;
   }
 
-  receive(from: NodeId, message: WorkspaceMessage): void {
+  receive(from: NodeId, message: TreeMessage): void {
     if (message.t === 'ws.failed') this.#fetch.failed(from, message);
   }
 
@@ -334,17 +334,17 @@ export class AllJobEnds extends JobEnds {
 
   /** Notes which products the job left on its node, and strikes off earlier ones there that it asked to have back. */
   #noteProducts(terms: TreeTerms, outputs: readonly string[], { left_there: left }: ChangePack): void {
-    const { book } = this.#mirrors.options;
-    const earlier = book.productsOn(terms.scan.project, terms.node);
+    const { registry } = this.#mirrors.options;
+    const earlier = registry.productsOn(terms.scan.project, terms.node);
     const globs = new OutputGlobs(outputs);
     // The odd name stands for any file in the folder.
     const kept = earlier.filter((path) => !globs.matches(`${bytesOfText(path)}/ / `));
     const paths = [...new Set([...kept, ...left.filter(bindsProject).map(({ path }) => path)])];
-    book.noteProducts(terms, paths);
+    registry.noteProducts(terms, paths);
   }
 }
 
-const isAllHome = ({ owes, missing }: RoundOutcome): boolean => !owes && missing === null;
+const isAllHome = ({ hasPending, missing }: RoundOutcome): boolean => !hasPending && missing === null;
 
 function withLeftThere(changes: Changes, pack: ChangePack | null): Changes {
   if (pack === null) return changes;

@@ -4,7 +4,7 @@ import { SYNC_SIGN_MS } from '../../protocol/timings.ts';
 import type { Offer, RoundOutcome, RoundProgress, RoundRequest } from '../../sync/thread/origin-interface.ts';
 import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import { encodeFrameHeader } from '../packs/workspace-frame.ts';
-import type { WorkspaceMessage, WorkspaceMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
+import type { TreeMessage, TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import { consentedPaths } from '../../sync/origin/consented-paths.ts';
 import type { OldStart, OldStarter } from '../../sync/origin/job-starts.ts';
 import { goneBackText, isOldExecutor } from '../../sync/origin/project-parts.ts';
@@ -52,7 +52,7 @@ export class OldStarts implements OldStarter {
     await this.#mirrors.inTurn(terms, sending).finally(() => clearInterval(signs));
   }
 
-  receive(from: NodeId, message: WorkspaceMessage): void {
+  receive(from: NodeId, message: TreeMessage): void {
     const session = 'job' in message ? this.#sessions.get(attemptName(message)) : undefined;
     if (session?.node === from) session.receive(message);
   }
@@ -63,7 +63,7 @@ export class OldStarts implements OldStarter {
     await Promise.all(sessions.map(({ placed }) => placed));
   }
 
-  #remember({ wish, terms, spec, looked, withheld }: OldStart, outcome: RoundOutcome, { manifest }: Offer): void {
+  #remember({ wish, terms, spec, scanned, withheld }: OldStart, outcome: RoundOutcome, { manifest }: Offer): void {
     const { project, folder, outputs, settings } = looked;
     const { job, attempt, returns } = wish;
     const record = {
@@ -82,14 +82,14 @@ export class OldStarts implements OldStarter {
       scanned_ms: outcome.atMs,
       at_ms: Date.now(),
       bound_here: outcome.boundHere,
-      ...consentedPaths(looked.typed, project.root, folder),
+      ...consentedPaths(scanned.typed, project.root, folder),
       asked: outputs.slice(settings.outputs.length),
     };
     this.#mirrors.options.shipped.save(record, spec.durable);
   }
 
   async #transfer(session: Session, start: OldStart, request: RoundRequest, offer: Offer): Promise<void> {
-    const { link, wish, looked } = start;
+    const { link, wish, scanned } = start;
     const { budget } = request;
     const { manifest, files, bytes, rules, apart } = offer;
     const ignored = budget && { bytes_max: budget.bytesMax, files_max: budget.filesMax, apart: [...apart] };
@@ -101,9 +101,9 @@ export class OldStarts implements OldStarter {
       bytes,
       rules,
       up: session.open(),
-      is_git: looked.project.kind === 'git',
-      outputs: [...looked.outputs],
-      clean: looked.sync.clean,
+      is_git: scanned.project.kind === 'git',
+      outputs: [...scanned.outputs],
+      clean: scanned.sync.clean,
       ...(ignored === null ? {} : { ignored }),
     };
     link.send(open);
@@ -125,8 +125,8 @@ class Session {
   readonly node: NodeId;
   /** Resolves when the files are in place there, or were given up. */
   readonly placed: Promise<void>;
-  base: WorkspaceMessageOf<'ws.base'> | null = null;
-  want: WorkspaceMessageOf<'ws.want'> | null = null;
+  base: TreeMessageOf<'ws.base'> | null = null;
+  want: TreeMessageOf<'ws.want'> | null = null;
   readonly #start: OldStart;
   #stream: OutgoingStream | null = null;
   #onPlaced: () => void = () => undefined;
@@ -151,7 +151,7 @@ class Session {
     return id;
   }
 
-  receive(message: WorkspaceMessage): void {
+  receive(message: TreeMessage): void {
     if (message.t === 'ws.base') this.base ??= message;
     if (message.t === 'ws.want') this.want ??= message;
     if (message.t === 'ws.ready' || (message.t === 'ws.progress' && message.phase === 'preparing')) this.#close();

@@ -5,8 +5,8 @@ import { type AttemptKey, attemptName, type NodeId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { STREAM_CREDIT_BYTES_MAX, STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
-import type { WorkspaceMessageOf } from '../../protocol/sync/tree-session.ts';
-import type { WorkspaceLink } from '../../sync/thread/tree-channel.ts';
+import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
+import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 
 const READ_BYTES = 256 * 1024;
 const DAY_MS = 86_400_000;
@@ -30,7 +30,7 @@ export class ChangePacks {
   }
 
   /** Sends a pack to its origin from an offset on, or `ws.failed` with the reason. */
-  serve(origin: NodeId, fetch: WorkspaceMessageOf<'ws.fetch'>, link: WorkspaceLink): void {
+  serve(origin: NodeId, fetch: TreeMessageOf<'ws.fetch'>, link: TreeLink): void {
     const refuse = (code: 'expired' | 'refused' | 'busy' | 'io', message: string): void => {
       link.send({ t: 'ws.failed', job: fetch.job, attempt: fetch.attempt, code, message });
     };
@@ -120,6 +120,6 @@ export class ChangePacks {
   }
 }
 
-type Fetch = WorkspaceMessageOf<'ws.fetch'>;
+type Fetch = TreeMessageOf<'ws.fetch'>;
 
 const namesIn = (folder: string): string[] => ifThere(() => readdirSync(folder)) ?? [];

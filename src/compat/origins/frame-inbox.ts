@@ -1,5 +1,5 @@
 import { err, ok, type Result } from '../../util/result.ts';
-import type { WorkspaceRefusal } from '../../sync/thread/executor-interface.ts';
+import type { TreeRefusal } from '../../sync/thread/executor-interface.ts';
 import { STREAM_CREDIT_BYTES_MAX, type IncomingStream, type StreamMux } from '../../protocol/stream-mux.ts';
 import { WorkspaceFrameDecoder, type WorkspaceFrame } from '../packs/workspace-frame.ts';
 import type { NodeId } from '../../util/ids.ts';
@@ -15,7 +15,7 @@ const SLOW_BYTES_MIN = 16 * 1024;
 /** How many frames may wait while the workspace thread is busy. Only very small frames reach this within one window. */
 const FRAMES_WAITING_MAX = 65_536;
 
-const NOTHING_MORE: WorkspaceRefusal = { code: 'refused', message: 'nothing more was asked for' };
+const NOTHING_MORE: TreeRefusal = { code: 'refused', message: 'nothing more was asked for' };
 
 /** A budget of memory for frames that must be complete before they are used. */
 interface FrameRoom {
@@ -31,7 +31,7 @@ export class FrameInbox {
   readonly #reader = new WorkspaceFrameDecoder();
   readonly #frames: WorkspaceFrame[] = [];
   #expectsManifest = true;
-  #failure: WorkspaceRefusal | null = null;
+  #failure: TreeRefusal | null = null;
   /** How long the sender was waited for, and how many bytes came then, since `#waitForMore` began to count. */
   #waitedMs = 0;
   #waitedBytes = 0;
@@ -56,7 +56,7 @@ export class FrameInbox {
   }
 
   /** The next frame, or a refusal: `expired` if hardly anything came for SLOW_MS_MAX, `busy` without room for it. */
-  async next(): Promise<Result<WorkspaceFrame, WorkspaceRefusal>> {
+  async next(): Promise<Result<WorkspaceFrame, TreeRefusal>> {
     for (;;) {
       const frame = this.#frames.shift();
       if (frame !== undefined) {
@@ -73,7 +73,7 @@ export class FrameInbox {
   }
 
   /** Why nothing more will come; null while something may. */
-  get failure(): WorkspaceRefusal | null {
+  get failure(): TreeRefusal | null {
     return this.#failure;
   }
 
@@ -150,12 +150,12 @@ export class FrameInbox {
     return false;
   }
 
-  #abort(why: WorkspaceRefusal): void {
+  #abort(why: TreeRefusal): void {
     this.#stream.abort();
     this.#setFailure(why);
   }
 
-  #setFailure(why: WorkspaceRefusal): void {
+  #setFailure(why: TreeRefusal): void {
     this.#failure ??= why;
     this.#wake();
   }

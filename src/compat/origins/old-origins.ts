@@ -3,10 +3,10 @@ import { messageOf } from '../../util/errors.ts';
 import type { NodeId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
 import { err, ok } from '../../util/result.ts';
-import { CHANGE_PACKS_FOLDER, type OldTalk, type WorkspaceFiles } from '../../sync/thread/executor-interface.ts';
-import type { WorkspaceMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
+import { CHANGE_PACKS_FOLDER, type OldTalk, type ExecutorFiles } from '../../sync/thread/executor-interface.ts';
+import type { TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import type { Filler, Progress } from '../../sync/executor/tree-session.ts';
-import type { WorkspaceLink } from '../../sync/thread/tree-channel.ts';
+import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 import { ChangePacks } from './change-packs.ts';
 import { FrameInbox, ManifestBudget } from './frame-inbox.ts';
 
@@ -16,8 +16,8 @@ const WAITING_SIGN_MS = 5000;
 export interface OldOriginsOptions {
   /** MESHWORK_HOME/workspaces. */
   readonly folder: string;
-  readonly files: Pick<WorkspaceFiles, 'fillOld' | 'settleOld'>;
-  readonly link: (node: NodeId) => WorkspaceLink | null;
+  readonly files: Pick<ExecutorFiles, 'fillOld' | 'settleOld'>;
+  readonly link: (node: NodeId) => TreeLink | null;
   readonly log: Logger;
 }
 
@@ -32,7 +32,7 @@ export class OldOrigins {
     this.packs = new ChangePacks(join(options.folder, CHANGE_PACKS_FOLDER), options.log);
   }
 
-  receive(from: NodeId, message: WorkspaceMessageOf<'ws.fetch' | 'ws.drop'>): void {
+  receive(from: NodeId, message: TreeMessageOf<'ws.fetch' | 'ws.drop'>): void {
     const { files, log } = this.#options;
     const link = this.#options.link(from);
     if (message.t === 'ws.fetch') return link === null ? undefined : this.packs.serve(from, message, link);
@@ -43,7 +43,7 @@ export class OldOrigins {
   }
 
   /** Opens the stream of a session. */
-  filler(from: NodeId, open: WsOpen, link: WorkspaceLink): Filler {
+  filler(from: NodeId, open: WsOpen, link: TreeLink): Filler {
     const inbox = new FrameInbox(link.mux, open.up, {
       take: (bytes) => this.#manifests.take(from, bytes),
       give: (bytes) => this.#manifests.give(from, bytes),
@@ -69,12 +69,7 @@ export class OldOrigins {
   }
 }
 
-function talkOf(
-  open: WsOpen,
-  link: WorkspaceLink,
-  inbox: FrameInbox,
-  onProgress: (progress: Progress) => void,
-): OldTalk {
+function talkOf(open: WsOpen, link: TreeLink, inbox: FrameInbox, onProgress: (progress: Progress) => void): OldTalk {
   const { job, attempt } = open;
   let packBytes = 0;
   const next = async (isManifest: boolean): ReturnType<OldTalk> => {

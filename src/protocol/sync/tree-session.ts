@@ -169,7 +169,7 @@ const viewNeedsSchema = z.object({
 });
 export type ViewNeeds = z.infer<typeof viewNeedsSchema>;
 
-export const workspaceMessageSchema = z.discriminatedUnion('t', [
+export const treeMessageSchema = z.discriminatedUnion('t', [
   /** Origin → executor: asks for a tree of the project. A private one is for this job alone. */
   z.object({
     t: z.literal('ws.tree'),
@@ -277,6 +277,6 @@ export const workspaceMessageSchema = z.discriminatedUnion('t', [
     for_good: z.boolean().optional(),
   }),
 ]);
-export type WorkspaceMessage = z.infer<typeof workspaceMessageSchema>;
-export type WorkspaceMessageOf<T extends WorkspaceMessage['t']> = Extract<WorkspaceMessage, { t: T }>;
-export type WsOpen = WorkspaceMessageOf<'ws.open'>;
+export type TreeMessage = z.infer<typeof treeMessageSchema>;
+export type TreeMessageOf<T extends TreeMessage['t']> = Extract<TreeMessage, { t: T }>;
+export type WsOpen = TreeMessageOf<'ws.open'>;

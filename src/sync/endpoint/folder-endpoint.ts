@@ -44,7 +44,7 @@ import { InPlaceWriter } from './in-place-writer.ts';
 
 const READ_BYTES = MIB;
 /** Asking whether the turn is over costs as much as a system call, so it is done once for this many files. */
-const FILES_PER_TURN_LOOK = 32;
+const FILES_PER_SLICE_CHECK = 32;
 const COUNTED_MAX = 20_000;
 /** A staged file whose name begins so is named after its content. A round that was cut off leaves it for the next one. */
 const RESUMABLE = 'part-';
@@ -160,13 +160,13 @@ export class FolderEndpoint implements Endpoint {
   }
 
   async hash(files: readonly ToHash[]): Promise<readonly (Hashed | null)[]> {
-    const turn = new TimeSlice();
+    const slice = new TimeSlice();
     return this.withFiles(async (open) => {
       const hashed: (Hashed | null)[] = [];
       for (const wanted of files) {
         const file = ifThere(() => open(wanted.path), UNSEEN);
         try {
-          hashed.push(file === null ? null : await turn.runInTurns(this.#hashing(wanted, file)));
+          hashed.push(file === null ? null : await slice.runInSlices(this.#hashing(wanted, file)));
         } finally {
           if (file !== null) closeSync(file.fd);
         }
@@ -202,7 +202,7 @@ export class FolderEndpoint implements Endpoint {
     const root = bytesOfText(this.#options.root);
     return this.#withFolders((folders) => {
       const files = paths.flatMap((name) => {
-        const stat = ifThere(() => folders.look(name), UNSEEN);
+        const stat = ifThere(() => folders.lstat(name), UNSEEN);
         return stat?.isFile() === true ? [{ name, path: `${root}/${name}`, stat }] : [];
       });
       return system.openForWriting(files).map(({ name }) => name);
@@ -221,10 +221,10 @@ export class FolderEndpoint implements Endpoint {
       if (file === null) return [];
       try {
         const chunks = new ContentChunks();
-        const turn = new TimeSlice();
+        const slice = new TimeSlice();
         for (let done = 0; done < file.stat.size; done += READ_BYTES) {
           chunks.add(readAt(file.fd, done, Math.min(READ_BYTES, file.stat.size - done), reading));
-          if (turn.isOver()) await turn.pass();
+          if (slice.isOver()) await slice.pass();
         }
         return chunks.finish();
       } finally {
@@ -238,7 +238,7 @@ export class FolderEndpoint implements Endpoint {
     try {
       let [position, used] = [offset, 0];
       return await this.withFiles(async (open) => {
-        const turn = new TimeSlice();
+        const slice = new TimeSlice();
         for (const part of parts) {
           const size = typeof part === 'number' ? part : part.size;
           if (typeof part !== 'number' && size > READ_BYTES) return false;
@@ -246,7 +246,7 @@ export class FolderEndpoint implements Endpoint {
           if (bytes?.length !== size) return false;
           writeWithHoles(fd, bytes, position);
           position += size;
-          if (turn.isOver()) await turn.pass();
+          if (slice.isOver()) await slice.pass();
         }
         return true;
       });
@@ -261,7 +261,7 @@ export class FolderEndpoint implements Endpoint {
 
   /** The number and size of the files at and below each path that were written since then, of COUNTED_MAX in all. */
   async written(paths: readonly string[], sinceMs: number): Promise<{ files: number; bytes: number }[]> {
-    const turn = new TimeSlice();
+    const slice = new TimeSlice();
     let counted = 0;
     return this.#withFolders(async (folders) => {
       const sums = [];
@@ -269,12 +269,12 @@ export class FolderEndpoint implements Endpoint {
         const sum = { files: 0, bytes: 0 };
         for (const ahead = [top]; ahead.length > 0 && counted < COUNTED_MAX; counted++) {
           const path = ahead.pop() ?? '';
-          const stat = ifThere(() => folders.look(path), UNSEEN);
+          const stat = ifThere(() => folders.lstat(path), UNSEEN);
           const prefix = stat?.isDirectory() === true ? ifThere(() => folders.enter(path), UNSEEN) : null;
           for (const { name } of prefix === null ? [] : (listFolder(prefix) ?? [])) ahead.push(`${path}/${name}`);
           if (stat?.isFile() === true && stat.ctimeMs >= sinceMs - TICK_MS)
             Object.assign(sum, { files: sum.files + 1, bytes: sum.bytes + stat.size });
-          if (turn.isOver()) await turn.pass();
+          if (slice.isOver()) await slice.pass();
         }
         sums.push(sum);
       }
@@ -286,7 +286,7 @@ export class FolderEndpoint implements Endpoint {
   async hashOfStaged(name: string): Promise<string> {
     const fd = openSync(this.staged(name), constants.O_RDONLY);
     try {
-      return (await new TimeSlice().runInTurns(hashing(fd))).hash;
+      return (await new TimeSlice().runInSlices(hashing(fd))).hash;
     } finally {
       closeSync(fd);
     }
@@ -300,7 +300,7 @@ export class FolderEndpoint implements Endpoint {
         const prefix = folders.enter(folderOf(path));
         if (prefix === null) continue;
         folders.unlock();
-        if (remover !== null) await remover.removeInTurns(prefix, [nameOf(path)], new TimeSlice());
+        if (remover !== null) await remover.removeInSlices(prefix, [nameOf(path)], new TimeSlice());
         // What can't be removed keeps its folder, which the round allows for.
         else ifThere(() => rmSync(at(prefix, nameOf(path)), { recursive: true, force: true }), UNSEEN);
       }
@@ -328,7 +328,7 @@ export class FolderEndpoint implements Endpoint {
           receipts: this.receipts,
         };
         const placer = new Placer({ ...this.#options, ...own, folders, isQuiet, latestUs });
-        const turn = new TimeSlice();
+        const slice = new TimeSlice();
         const placed: Placed[] = [];
         let used = 0;
         for (const placing of placings) {
@@ -341,7 +341,7 @@ export class FolderEndpoint implements Endpoint {
             placing.isUnchecked === true && !(await this.#hasItsHash(placing)) ? false : placer.place(placing, bytes),
           );
           this.receipts.mark(placed.at(-1) === true ? 'placed' : 'unplaced');
-          if (placed.length % FILES_PER_TURN_LOOK === 0 && turn.isOver()) await turn.pass();
+          if (placed.length % FILES_PER_SLICE_CHECK === 0 && slice.isOver()) await slice.pass();
         }
         if (placer.newestMs <= Date.now() + CLOCKS_APART_MS) {
           this.#newestPlacedMs = Math.max(this.#newestPlacedMs, placer.newestMs);

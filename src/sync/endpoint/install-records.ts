@@ -77,15 +77,19 @@ function ownTextOf(root: string, { text, source, times, ofPnpm }: UvRecord): str
     .replace(`"src":${times[1]}`, `"src":${made}`);
 }
 
-export async function writeUvRecords(root: string, side: FolderEndpoint, records: readonly UvRecord[]): Promise<void> {
+export async function writeUvRecords(
+  root: string,
+  endpoint: FolderEndpoint,
+  records: readonly UvRecord[],
+): Promise<void> {
   for (const record of records) {
     const { path, ofPnpm } = record;
     const bytes = Buffer.from(ownTextOf(root, record), 'latin1');
-    const old = (await side.entriesAt([path])).get(path);
+    const old = (await endpoint.entriesAt([path])).get(path);
     // pnpm has written a newer state there.
     if (ofPnpm !== undefined && timeOf(old) > ofPnpm.timeUs) continue;
     const isAsLong = old?.kind === 'file' && old.size === bytes.length;
-    const [content] = isAsLong ? await side.read([{ path, offset: 0, size: old.size }]) : [];
+    const [content] = isAsLong ? await endpoint.read([{ path, offset: 0, size: old.size }]) : [];
     if (content && bytes.equals(content)) continue;
     const entry = {
       kind: 'file',
@@ -94,9 +98,9 @@ export async function writeUvRecords(root: string, side: FolderEndpoint, records
       timeUs: ofPnpm?.timeUs ?? Date.now() * 1000,
       hash: hashOf(bytes),
     } as const;
-    await clearOn(side, [path], () => 'remakeable');
+    await clearOn(endpoint, [path], () => 'remakeable');
     await placeOn(
-      side,
+      endpoint,
       { placings: [{ path, entry, content: bytes.length }], body: bytes, areClocksApart: false },
       () => null,
     );

@@ -44,26 +44,26 @@ interface PlaceCall {
 
 /** `Endpoint.place`, for the placings that destroy no only copy. */
 export function placeOn(
-  side: Endpoint,
+  endpoint: Endpoint,
   { placings, body, areClocksApart, id, intend }: PlaceCall,
   whySpare: WhySpare,
 ): Promise<readonly Placed[]> {
   const refused = new Set(placings.filter((one) => one.seen !== undefined && !mayGo(one, whySpare)));
   const allowed = placings.filter((one) => !refused.has(one));
   intend?.(allowed);
-  if (refused.size === 0) return side.place(placings, body, areClocksApart, id);
+  if (refused.size === 0) return endpoint.place(placings, body, areClocksApart, id);
   let used = 0;
   const parts = placings.flatMap((one) => {
     const part = body.subarray(used, (used += typeof one.content === 'number' ? one.content : 0));
     return refused.has(one) ? [] : [part];
   });
   let at = 0;
-  return side
+  return endpoint
     .place(allowed, Buffer.concat(parts), areClocksApart, id)
     .then((results) => placings.map((one) => (refused.has(one) ? ONLY_COPY : (results[at++] ?? false))));
 }
 
 /** Removes those of the paths that are spare, with all that is in them. */
-export function clearOn(side: Endpoint, paths: readonly string[], whySpare: WhySpare): Promise<void> {
-  return side.clear(paths.filter((path) => mayGo({ path }, whySpare)));
+export function clearOn(endpoint: Endpoint, paths: readonly string[], whySpare: WhySpare): Promise<void> {
+  return endpoint.clear(paths.filter((path) => mayGo({ path }, whySpare)));
 }

@@ -130,7 +130,7 @@ export class Placer {
     if (now === mode) return true;
     if (now !== null && seen?.kind === 'folder' && now !== seen.mode) return false;
     // A new folder here inherits setgid from its parent, as it would if a command had made it here.
-    const inherited = side === 'here' && now === null ? (folders.look(path)?.mode ?? 0) & SET_GROUP_ID : 0;
+    const inherited = side === 'here' && now === null ? (folders.lstat(path)?.mode ?? 0) & SET_GROUP_ID : 0;
     if (side === 'here') memory.noteFolder(path, mode);
     return folders.setMode(path, mode | inherited);
   }
@@ -302,7 +302,7 @@ export class Placer {
   }
 
   #inodeAt(path: string): number | undefined {
-    return ifThere(() => this.#options.folders.look(path), UNSEEN)?.ino;
+    return ifThere(() => this.#options.folders.lstat(path), UNSEEN)?.ino;
   }
 
   /** Gives the entry's twin a name among the staged files. Null if there is none, or the path is that file already. */

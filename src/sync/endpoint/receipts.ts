@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { bytesOfText } from '../../util/byte-text.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { RECEIPT } from '../../protocol/sync/tree-calls.ts';
-import { lookAt } from '../files/byte-files.ts';
+import { lstatOrNull } from '../files/byte-files.ts';
 import { writeWhole } from '../files/file-content.ts';
 import { identityOf } from '../scan/disk-facts.ts';
 
@@ -30,7 +30,7 @@ const WITNESS = /^(\d+) (\S+) (".*")$/;
 
 /** A link and a rename both change this. A copy from a backup has another part before the first slash. */
 function stateOf(path: string): string {
-  const stat = lookAt(bytesOfText(path));
+  const stat = lstatOrNull(bytesOfText(path));
   return stat === null ? 'gone' : `${identityOf(stat)}/${stat.nlink}/${stat.ctimeMs}`;
 }
 

@@ -11,11 +11,11 @@ export function renameAll(
   root: string,
   owner: TreeOwner,
   whose: 'ours' | 'theirs',
-  looker: { rest(): void },
+  scanner: { rest(): void },
   renames: readonly Rename[],
 ): boolean[] {
   // Reports of changes may come late, and a look that still showed the old names would take the renames back.
-  looker.rest();
+  scanner.rest();
   return renames.map((rename) => {
     const [source, target] = [new TreeFolders(root, owner, whose), new TreeFolders(root, owner, whose)];
     try {

@@ -15,7 +15,7 @@ import { MIB } from '../../util/units.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { below, folderOf } from '../../protocol/sync/tree-path.ts';
-import { lookAt, pathOf, readBytes, temporaryName } from '../files/byte-files.ts';
+import { lstatOrNull, pathOf, readBytes, temporaryName } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { TreeFolders } from '../files/tree-folders.ts';
@@ -99,7 +99,7 @@ export class ReplacedFiles {
       return aside;
     };
     const files = [...this.#notes.all].flatMap(([path, note]) => {
-      const stat = lookAt(reach(path));
+      const stat = lstatOrNull(reach(path));
       if (stat === null) this.#notes.set(path, null);
       return stat === null ? [] : [{ path, note, stat }];
     });
@@ -107,7 +107,7 @@ export class ReplacedFiles {
     for (const file of files) {
       if (open.has(file) && !file.note.isUnreplaced) continue;
       const { path, size, mtimeMs, hash, isUnreplaced } = file.note;
-      const stat = lookAt(reach(file.path)) ?? file.stat;
+      const stat = lstatOrNull(reach(file.path)) ?? file.stat;
       // With another name, the file is still in the project or somebody else's, and what changed it is seen there.
       const isTouched = stat.nlink === 1 && (stat.size !== size || stat.mtimeMs !== mtimeMs);
       // A restored backup changes times, too.
@@ -127,7 +127,7 @@ export class ReplacedFiles {
     const where = folders.find(note.path);
     if (where === null) return;
     folders.unlock();
-    const now = lookAt(where.toString('latin1'));
+    const now = lstatOrNull(where.toString('latin1'));
     if (now === null) return renameSync(pathOf(aside), where);
     if (!isChanged) return;
     const content = now.isFile() ? readBytes(aside, APPENDED_TO_BYTES_MAX) : null;
@@ -138,7 +138,7 @@ export class ReplacedFiles {
     }
     let number = 1;
     const kept = (): string => `${where.toString('latin1')}.meshwork-kept-${number}`;
-    while (lookAt(kept()) !== null) number += 1;
+    while (lstatOrNull(kept()) !== null) number += 1;
     renameSync(pathOf(aside), pathOf(kept()));
   }
 

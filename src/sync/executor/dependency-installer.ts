@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { killTrees } from '../../processes/process-tree.ts';
-import { lookAt } from '../files/byte-files.ts';
+import { lstatOrNull } from '../files/byte-files.ts';
 import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
 import { escapeControls } from '../../util/escape.ts';
 import { makeJobId, type NodeId } from '../../util/ids.ts';
@@ -23,7 +23,7 @@ import {
 } from '../rules/package-differences.ts';
 import type { Runner, RunRequest } from '../../processes/runner-interface.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
-import type { OpenedWorkspace, SiblingTree, WorkspaceFiles, WorkspaceRefusal } from '../thread/executor-interface.ts';
+import type { OpenedTree, SiblingTree, ExecutorFiles, TreeRefusal } from '../thread/executor-interface.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 import type { InstalledPackage, PrepareStep, TreeWish } from '../../protocol/sync/tree-session.ts';
 import type { AuditLog } from '../../mesh/audit/audit-log.ts';
@@ -52,9 +52,9 @@ const OUTCOME_CHARS_MAX = 200;
 /** Steps ask no questions and install no git hooks. */
 const UNATTENDED = { CI: 'true', HUSKY: '0', COREPACK_ENABLE_DOWNLOAD_PROMPT: '0' };
 
-export interface WorkspacePreparerOptions {
+export interface DependencyInstallerOptions {
   readonly runner: () => Runner | null;
-  readonly files: Pick<WorkspaceFiles, 'digest' | 'readNote' | 'writeNote' | 'siblings' | 'readInstall'>;
+  readonly files: Pick<ExecutorFiles, 'digest' | 'readNote' | 'writeNote' | 'siblings' | 'readInstall'>;
   readonly probe: Pick<NodeProbe, 'facts' | 'whenLooked' | 'hasTool'> & Partial<Pick<NodeProbe, 'managers'>>;
   readonly exec: Pick<Config['exec'], 'mode' | 'allow' | 'deny' | 'env_allow' | 'timeout_max_s'>;
   readonly login: LoginEnvironment;
@@ -67,7 +67,7 @@ export interface PrepareRequest {
   readonly by: NodeId;
   readonly wish: Pick<TreeWish, 'job' | 'builds' | 'env' | 'umask'> & { readonly prepare: readonly PrepareStep[] };
   /** The project's files must be in place there. */
-  readonly workspace: Pick<OpenedWorkspace, 'id' | 'tree'>;
+  readonly workspace: Pick<OpenedTree, 'id' | 'tree'>;
   /** The steps see the project as commands do. */
   readonly place: Pick<ProjectPlace, 'root' | 'enter'>;
   /** Ends the running step; `prepare` resolves once its processes are gone. */
@@ -77,7 +77,7 @@ export interface PrepareRequest {
 }
 
 /** With the code `needs_prepare`, another node may be able to do what this one could not. */
-type Prepared<T> = Promise<Result<T, WorkspaceRefusal>>;
+type Prepared<T> = Promise<Result<T, TreeRefusal>>;
 
 interface Ready {
   readonly notices: readonly string[];
@@ -91,12 +91,12 @@ interface Ready {
 export class DependencyInstaller {
   /** The job ids of the running steps. Nobody has submitted these jobs. */
   readonly running = new Set<string>();
-  readonly #options: WorkspacePreparerOptions;
+  readonly #options: DependencyInstallerOptions;
   /** A tree has one preparation at a time, since the commands that share it wait for the same dependencies. */
-  readonly #turns = new KeyedQueue();
+  readonly #queue = new KeyedQueue();
   readonly #reader: InstallReader;
 
-  constructor(options: WorkspacePreparerOptions) {
+  constructor(options: DependencyInstallerOptions) {
     this.#options = options;
     this.#reader = new InstallReader(options.files);
   }
@@ -108,7 +108,7 @@ export class DependencyInstaller {
     const runner = this.#options.runner();
     if (runner === null) return err({ code: 'needs_prepare', message: 'the runner of that node is starting again' });
     request.onProgress('');
-    return this.#turns.take(request.workspace.tree, async () => {
+    return this.#queue.take(request.workspace.tree, async () => {
       const startedMs = performance.now();
       const [running, reader] = [this.running, this.#reader];
       const preparation = new Preparation({ ...this.#options, ...request, runner, running, reader });
@@ -127,7 +127,7 @@ export function wrongStepPath({ prepare, builds = [] }: Pick<TreeWish, 'prepare'
   return wrong === undefined ? null : `${shownPath(wrong)} is not in the project`;
 }
 
-interface Context extends Omit<WorkspacePreparerOptions, 'runner'>, PrepareRequest {
+interface Context extends Omit<DependencyInstallerOptions, 'runner'>, PrepareRequest {
   readonly runner: Runner;
   readonly running: Set<string>;
   readonly reader: InstallReader;
@@ -185,12 +185,12 @@ class Preparation {
   async changesSince(): Promise<string | null> {
     const names: string[] = [];
     for (const [step, before] of this.#seen)
-      names.push(...differencesOf(before, await this.#look(step), isUntouched).map(({ name }) => name));
+      names.push(...differencesOf(before, await this.#readInstalled(step), isUntouched).map(({ name }) => name));
     return names.length === 0 ? null : someOf(names);
   }
 
   /** What is installed in a step's folders. Nothing is looked at for an origin that has not told what it has. */
-  async #look(step: PrepareStep): Promise<readonly InstalledPackage[]> {
+  async #readInstalled(step: PrepareStep): Promise<readonly InstalledPackage[]> {
     const { here, ...plain } = step;
     if (here === undefined) return [];
     const request = {
@@ -210,7 +210,7 @@ class Preparation {
    * has installed since, as with another patch, or if a command has changed the packages that must match.
    */
   async #isOutdated(step: PrepareStep, known: PrepareNote['entries'][number]): Promise<boolean> {
-    const [{ here }, there] = [step, await this.#look(step)];
+    const [{ here }, there] = [step, await this.#readInstalled(step)];
     if (here === undefined) return false;
     if (known.print === here.print)
       return here.must_match && known.left !== leftOf(there) && differencesOf(here.packages, there).length > 0;
@@ -222,10 +222,10 @@ class Preparation {
 
   /** Runs what a fresh install still lacks. If that fails, the comparison says what differs. @returns notices */
   async #amend(step: PrepareStep): Promise<readonly string[]> {
-    const line = amendingLine(step, step.here?.packages ?? [], await this.#look(step));
+    const line = amendingLine(step, step.here?.packages ?? [], await this.#readInstalled(step));
     if (line === null || !judge({ kind: 'line', line }, this.#context.exec).ok) return [];
     const ran = await this.#run(step, line);
-    await this.#look(step);
+    await this.#readInstalled(step);
     return ran.ok ? [] : [`${labelOf({ ...step, run: line })} ${ran.error}`];
   }
 
@@ -240,8 +240,8 @@ class Preparation {
     const known = entryOf(this.#note, step);
     const isMade = known?.stamp === stamp && known.made.every(this.#has);
     if (isMade && !(await this.#isOutdated(step, known))) return ok([]);
-    const judged = judge({ kind: 'line', line: step.run }, exec);
-    if (!judged.ok) return err({ code: 'needs_prepare', message: `is not run here: ${judged.error.text}` });
+    const checked = judge({ kind: 'line', line: step.run }, exec);
+    if (!checked.ok) return err({ code: 'needs_prepare', message: `is not run here: ${checked.error.text}` });
     if (step.tool !== '' && !isBroughtBy(installed, step.tool) && !(await probe.hasTool(step.tool)))
       return err({ code: 'needs_prepare', message: `needs ${step.tool}, which this node has not` });
 
@@ -283,7 +283,7 @@ class Preparation {
     const ran = await this.#run(step, copyLine(tree, this.#tree, { ...step, makes: made }));
     const isStillIdle = (await this.#idleSiblings()).some((sibling) => sibling.tree === tree);
     const isWhole = ran.ok && isStillIdle && made.every(this.#has);
-    const isLike = isWhole && differencesOf(step.here?.packages ?? [], await this.#look(step)).length === 0;
+    const isLike = isWhole && differencesOf(step.here?.packages ?? [], await this.#readInstalled(step)).length === 0;
     await this.#noteEnd(step, isLike ? { stamp, made } : null);
     if (isLike) return copiedText(made, ran.value);
     const why = isWhole ? 'they differ from those of the origin' : ran.ok ? 'a command has begun there' : ran.error;
@@ -364,7 +364,7 @@ class Preparation {
     return this.#context.files.writeNote(this.#context.workspace.id, NOTE, JSON.stringify(note));
   }
 
-  readonly #has = (path: string): boolean => lookAt(`${bytesOfText(this.#tree)}/${path}`) !== null;
+  readonly #has = (path: string): boolean => lstatOrNull(`${bytesOfText(this.#tree)}/${path}`) !== null;
 }
 
 interface CopySource {

@@ -1,22 +1,22 @@
 import { RecentMap } from '../../util/recent-map.ts';
 import { KeyedQueue } from '../../util/keyed-queue.ts';
-import type { InstallRequest, PackageMemory, ReadInstall, WorkspaceFiles } from '../thread/executor-interface.ts';
+import type { InstallRequest, PackageMemory, ReadInstall, ExecutorFiles } from '../thread/executor-interface.ts';
 
 const REMEMBERED_MAX = 32;
 
 /** Has the workspace thread list what is installed. That thread ends when it is idle, so its hashes are kept here. */
 export class InstallReader {
-  readonly #files: Pick<WorkspaceFiles, 'readInstall'>;
+  readonly #files: Pick<ExecutorFiles, 'readInstall'>;
   readonly #memories = new RecentMap<string, PackageMemory>(REMEMBERED_MAX);
-  readonly #turns = new KeyedQueue();
+  readonly #queue = new KeyedQueue();
 
-  constructor(files: Pick<WorkspaceFiles, 'readInstall'>) {
+  constructor(files: Pick<ExecutorFiles, 'readInstall'>) {
     this.#files = files;
   }
 
   read(request: InstallRequest): Promise<ReadInstall> {
     const key = JSON.stringify([request.root, request.step.folder, request.step.tool]);
-    return this.#turns.take(key, async () => {
+    return this.#queue.take(key, async () => {
       const read = await this.#files.readInstall(request, this.#memories.get(key) ?? []);
       this.#memories.set(key, read.memory);
       return read;

@@ -84,14 +84,14 @@ function failureText({ outcome, duration_ms: durationMs }: RunResult, timeoutMs:
 
 function readOutput(runner: Runner, streamId: number, onProgress: (line: string) => void): Promise<HeadTail> {
   const output = new HeadTail(HEAD_BYTES_MAX, TAIL_BYTES_MAX);
-  let toldMs = -Infinity;
+  let reportedMs = -Infinity;
   return new Promise((resolve) => {
     const stream = runner.mux.openIncoming(streamId, STREAM_WINDOW_BYTES, {
       onData: (bytes) => {
         output.push(bytes);
         stream.consumed(bytes.byteLength);
-        if (performance.now() - toldMs < PROGRESS_MS) return;
-        toldMs = performance.now();
+        if (performance.now() - reportedMs < PROGRESS_MS) return;
+        reportedMs = performance.now();
         const line = plainLinesOf(output).at(-1);
         if (line !== undefined) onProgress(line.slice(0, PROGRESS_CHARS_MAX));
       },

@@ -9,14 +9,14 @@ import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { tellIfBlocked, userFiles } from '../../platform/user-files.ts';
 import type { LeaseInput, LeaseKey } from '../rules/sync-events.ts';
 import { SYNC_SIGN_MS } from '../../protocol/timings.ts';
-import type { OldJob, OpenedWorkspace, WorkspaceFiles, WorkspaceRefusal } from '../thread/executor-interface.ts';
+import type { OldJob, OpenedTree, ExecutorFiles, TreeRefusal } from '../thread/executor-interface.ts';
 import { REASON_CHARS_MAX } from '../../protocol/jobs.ts';
-import type { WorkspaceMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
+import type { TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { nowMs } from '../../platform/core-loop.ts';
 import { type AskedPlace, folderWithin, placeOf, type ProjectPlace, whatShunsView } from './project-path.ts';
 import { type DependencyInstaller, wrongStepPath } from './dependency-installer.ts';
-import type { WorkspaceLink } from '../thread/tree-channel.ts';
+import type { TreeLink } from '../thread/tree-channel.ts';
 
 const PROGRESS_MS_MIN = 200;
 const NOTICES_MAX = 16;
@@ -29,17 +29,17 @@ const RENEW_MS = 4 * SYNC_SIGN_MS;
 const READY_MS = 10_000;
 const SYSTEM_PYTHON = /^(?:\/usr(?:\/local)?)?\/bin\/python[\d.]*$/;
 
-export type Progress = Omit<WorkspaceMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
-export type Wish = WorkspaceMessageOf<'ws.tree' | 'ws.open'>;
+export type Progress = Omit<TreeMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
+export type Wish = TreeMessageOf<'ws.tree' | 'ws.open'>;
 
 /** Fills a tree for an origin that speaks version 1 or 2 of the protocol, and so runs no round. */
 export interface Filler {
-  fill(id: string, onProgress: (progress: Progress) => void): Promise<Result<null, WorkspaceRefusal>>;
+  fill(id: string, onProgress: (progress: Progress) => void): Promise<Result<null, TreeRefusal>>;
   close(why: string): void;
 }
 
 export interface SessionOptions {
-  readonly files: WorkspaceFiles;
+  readonly files: ExecutorFiles;
   readonly preparer: DependencyInstaller;
   readonly log: Logger;
   readonly user: TreeOwner;
@@ -50,7 +50,7 @@ export interface SessionOptions {
   /** The home of the account that runs commands. */
   readonly accountHome: string;
   readonly post: (input: LeaseInput) => void;
-  readonly filler: (from: NodeId, open: WsOpen, link: WorkspaceLink) => Filler;
+  readonly filler: (from: NodeId, open: WsOpen, link: TreeLink) => Filler;
 }
 
 /** What the next daemon needs to take over a running job's tree. `asked` is null if the first release started the job. */
@@ -61,7 +61,7 @@ export interface SessionNote {
 
 /** A tree that is kept for one attempt. */
 export interface TakenTree {
-  readonly workspace: OpenedWorkspace;
+  readonly workspace: OpenedTree;
   place: ProjectPlace | null;
   old?: OldJob | undefined;
   /** Names what has changed in the dependencies that were prepared for the attempt. */
@@ -78,7 +78,7 @@ export async function letGo(taken: TakenTree, isUnused: boolean, { files, log }:
 }
 
 /** Gets a tree ready for one attempt, from `ws.tree` to `ws.ready`. The origin fills it meanwhile, by a round. */
-export class WorkspaceSession {
+export class TreeSession {
   readonly from: NodeId;
   readonly key: LeaseKey;
   /** Call this when the origin's round has ended. */
@@ -86,15 +86,15 @@ export class WorkspaceSession {
   #wish: Wish;
   readonly #filler: Filler | null;
   readonly #options: SessionOptions;
-  readonly #link: WorkspaceLink;
+  readonly #link: TreeLink;
   readonly #over = new AbortController();
   readonly #startedMs = nowMs();
   #taken: TakenTree | null = null;
   #isReady = false;
   #progress: Progress = { phase: 'receiving', files: 0, bytes: 0, line: '' };
-  #toldAtMs = 0;
+  #reportedAtMs = 0;
 
-  constructor(from: NodeId, wish: Wish, link: WorkspaceLink, options: SessionOptions) {
+  constructor(from: NodeId, wish: Wish, link: TreeLink, options: SessionOptions) {
     this.from = from;
     this.key = { ...attemptKey(wish), lease: wish.lease };
     this.#wish = wish;
@@ -116,8 +116,8 @@ export class WorkspaceSession {
   async serve(): Promise<void> {
     const { log, post } = this.#options;
     post({ kind: 'renew', ...this.key, ttlMs: RENEW_MS });
-    const lifeSign = setInterval(() => this.#tell(), SYNC_SIGN_MS);
-    const refusal = await this.#getReady().catch((error: unknown): WorkspaceRefusal => {
+    const lifeSign = setInterval(() => this.#reportProgress(), SYNC_SIGN_MS);
+    const refusal = await this.#getReady().catch((error: unknown): TreeRefusal => {
       if (!this.#isOver) log.error('a workspace session failed', { error: messageOf(error) });
       return { code: 'io', message: messageOf(error) };
     });
@@ -143,7 +143,7 @@ export class WorkspaceSession {
   }
 
   /** @returns null if the tree is ready, or if the session was closed meanwhile */
-  async #getReady(): Promise<WorkspaceRefusal | null> {
+  async #getReady(): Promise<TreeRefusal | null> {
     const [wish, { files, preparer, user, log, post }] = [this.#wish, this.#options];
     const { project, label, root, repository, job, attempt, folder, typed, parts } = wish;
     const isPrivate = wish.t === 'ws.tree' ? wish.is_private : wish.clean || !wish.returns;
@@ -212,10 +212,10 @@ export class WorkspaceSession {
   }
 
   #fill(
-    { id, name }: OpenedWorkspace,
+    { id, name }: OpenedTree,
     { isOwnPath }: ProjectPlace,
     programs: Record<string, string>,
-  ): Promise<Result<null, WorkspaceRefusal>> {
+  ): Promise<Result<null, TreeRefusal>> {
     if (this.#filler !== null) return this.#filler.fill(id, (progress) => this.#noteProgress(progress));
     return new Promise((resolve) => {
       this.filled = (prepare = this.#wish.prepare) => {
@@ -232,14 +232,14 @@ export class WorkspaceSession {
   #noteProgress(progress: Progress): void {
     const isNewPhase = progress.phase !== this.#progress.phase;
     this.#progress = progress;
-    if (isNewPhase || nowMs() - this.#toldAtMs >= PROGRESS_MS_MIN) this.#tell();
+    if (isNewPhase || nowMs() - this.#reportedAtMs >= PROGRESS_MS_MIN) this.#reportProgress();
   }
 
   /** Tells the origin of the progress, and renews the lease. */
-  #tell(): void {
+  #reportProgress(): void {
     if (this.#isOver || this.#isReady) return;
     if (this.#progress.phase === 'receiving' && nowMs() - this.#startedMs > FILL_MS_MAX) return;
-    this.#toldAtMs = nowMs();
+    this.#reportedAtMs = nowMs();
     this.#options.post({ kind: 'renew', ...this.key, ttlMs: RENEW_MS });
     this.#link.send({ t: 'ws.progress', ...attemptKey(this.key), ...this.#progress });
   }

@@ -5,7 +5,7 @@ import { type AttemptKey, attemptKey, attemptName, type NodeId } from '../../uti
 import type { LeaseKey } from '../rules/sync-events.ts';
 import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../protocol/sync/changes.ts';
 import { endedByItself, type Outcome, REASON_CHARS_MAX } from '../../protocol/jobs.ts';
-import type { WorkspaceMessageOf } from '../../protocol/sync/tree-session.ts';
+import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { placeOf, type ProjectPlace } from './project-path.ts';
 import { wrongStepPath } from './dependency-installer.ts';
 import {
@@ -14,24 +14,24 @@ import {
   type SessionOptions,
   type TakenTree,
   type Wish,
-  WorkspaceSession,
+  TreeSession,
 } from './tree-session.ts';
-import { serveChannel, type WorkspaceLink } from '../thread/tree-channel.ts';
+import { serveChannel, type TreeLink } from '../thread/tree-channel.ts';
 
 /** Slots bound running sessions; this also counts those that are still letting go of their trees. */
 const SESSIONS_MAX = 1024;
 
-interface WorkspaceSessionsOptions extends SessionOptions {
+interface TreeSessionsOptions extends SessionOptions {
   /** The folder in which all trees lie. */
   readonly folder: string;
-  readonly origin: (node: NodeId) => WorkspaceLink | null;
+  readonly origin: (node: NodeId) => TreeLink | null;
   /** Whether the origin holds that lease for a job whose files are sent. Its rights were checked before. */
   readonly holdsLease: (from: NodeId, key: LeaseKey) => boolean;
 }
 
 /** What the executor's service needs of the trees that its attempts run in. */
 export type AttemptWorkspaces = Pick<
-  WorkspaceSessions,
+  TreeSessions,
   | 'leaseEnded'
   | 'begin'
   | 'release'
@@ -44,19 +44,19 @@ export type AttemptWorkspaces = Pick<
 >;
 
 /** Manages the trees of other nodes' projects: gets them ready, keeps them for attempts, and serves their origins. */
-export class WorkspaceSessions {
-  readonly #options: WorkspaceSessionsOptions;
-  readonly #sessions = new Map<string, WorkspaceSession>();
+export class TreeSessions {
+  readonly #options: TreeSessionsOptions;
+  readonly #sessions = new Map<string, TreeSession>();
   /** The trees of attempts that have begun. An attempt of an earlier daemon has null if its tree is gone. */
   readonly #inUse = new Map<string, TakenTree | null>();
   /** For each origin, the function that closes the streams which carry its calls. */
   readonly #channels = new Map<NodeId, () => void>();
 
-  constructor(options: WorkspaceSessionsOptions) {
+  constructor(options: TreeSessionsOptions) {
     this.#options = options;
   }
 
-  receive(from: NodeId, message: Wish | WorkspaceMessageOf<'ws.filled' | 'ws.close' | 'ws.channel'>): void {
+  receive(from: NodeId, message: Wish | TreeMessageOf<'ws.filled' | 'ws.close' | 'ws.channel'>): void {
     const { files, log, origin } = this.#options;
     const link = origin(from);
     switch (message.t) {
@@ -180,7 +180,7 @@ export class WorkspaceSessions {
   }
 
   /** Serves a new session until its tree is ready, or tells the origin why there is none. */
-  async #open(from: NodeId, wish: Wish, link: WorkspaceLink): Promise<void> {
+  async #open(from: NodeId, wish: Wish, link: TreeLink): Promise<void> {
     const { job, attempt, lease } = wish;
     const [key, name] = [{ job, attempt, lease }, attemptName(wish)];
     const { holdsLease, post } = this.#options;
@@ -198,14 +198,14 @@ export class WorkspaceSessions {
     if (outside !== null) return refuse('refused', `a preparation names what it must not: ${outside}`);
     if (wish.t === 'ws.open' && !link.mux.canOpen([wish.up]))
       return refuse('refused', 'the stream of the request is in use');
-    const session = new WorkspaceSession(from, wish, link, this.#options);
+    const session = new TreeSession(from, wish, link, this.#options);
     this.#sessions.set(name, session);
     await session.serve();
     if (session.ready === null && this.#sessions.get(name) === session) this.#sessions.delete(name);
   }
 
   /** A session that is still being served is removed by `#open`, once its tree is free. */
-  #end(session: WorkspaceSession, why: string): void {
+  #end(session: TreeSession, why: string): void {
     if (session.ready !== null) this.#sessions.delete(attemptName(session.key));
     session.close(why);
   }

@@ -62,16 +62,16 @@ export function readByteText(file: string): string | null {
 
 /** Reads an ignore file, like git not through a link. Empty if it is missing, unreadable or too large to travel. */
 export function readIgnoreFile(file: string): string {
-  const stats = lookAt(file);
+  const stats = lstatOrNull(file);
   return stats?.isFile() === true && stats.size <= RULES_CHARS_MAX ? (readByteText(file) ?? '') : '';
 }
 
-export function lookAt(path: string): Stats | null {
+export function lstatOrNull(path: string): Stats | null {
   return orNull(() => freshStat(pathOf(path)) ?? null);
 }
 
-export function lookThroughLinks(path: string): Stats | null {
-  const stat = lookAt(path);
+export function statOrNull(path: string): Stats | null {
+  const stat = lstatOrNull(path);
   return stat?.isSymbolicLink() === true ? orNull(() => statSync(pathOf(path))) : stat;
 }
 
@@ -79,7 +79,7 @@ export function resolveLinks(path: string): string | null {
   return orNull(() => realpathSync.native(pathOf(path), { encoding: 'buffer' }).toString('latin1'));
 }
 
-const orNull = <T>(look: () => T): T | null => ifThere(look, UNSEEN);
+const orNull = <T>(read: () => T): T | null => ifThere(read, UNSEEN);
 
 const NOT_ASCII = /[^\0-\x7f]/;
 

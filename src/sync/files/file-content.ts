@@ -68,11 +68,11 @@ export function* hashing(
 }
 
 /** Hashes with pauses for other operations, also a file that a job has made unreadable. Null if there is no regular file. */
-export async function hashFileInTurns(where: Buffer, mode: number, turn: TimeSlice): Promise<ObjectHash | null> {
+export async function hashFileInSlices(where: Buffer, mode: number, slice: TimeSlice): Promise<ObjectHash | null> {
   const open = withReadable(where, mode, () => openRegular(where));
   if (open === null) return null;
   try {
-    return (await turn.runInTurns(hashing(open.fd))).hash;
+    return (await slice.runInSlices(hashing(open.fd))).hash;
   } finally {
     closeSync(open.fd);
   }

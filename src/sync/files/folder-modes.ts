@@ -1,6 +1,6 @@
 import { chmodSync, lstatSync, type Stats } from 'node:fs';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import { listNames, lookAt, pathOf } from './byte-files.ts';
+import { listNames, lstatOrNull, pathOf } from './byte-files.ts';
 import type { TimeSlice } from './time-slice.ts';
 
 /** A folder's mode may keep its own owner out. Then a round unlocks the folder for as long as it works in it. */
@@ -42,15 +42,15 @@ export function unlock(folder: string | Buffer, stat: Stats, needed: number): ((
  * If a folder is locked, gives its owner back the use of it and of all in it, for good. This is for the folders of a
  * tree whose modes do not travel, since no later round would unlock them. @param top one character per byte
  */
-export async function unlockForGood(top: string, turn: TimeSlice): Promise<void> {
-  const first = lookAt(top);
+export async function unlockForGood(top: string, slice: TimeSlice): Promise<void> {
+  const first = lstatOrNull(top);
   for (const ahead = first?.isDirectory() === true && isLocked(first, OWNER_ALL) ? [top] : []; ahead.length > 0;) {
     const path = ahead.pop() ?? top;
-    const stat = lookAt(path);
+    const stat = lstatOrNull(path);
     if (stat === null || stat.isSymbolicLink()) continue;
     const needed = stat.isDirectory() ? OWNER_ALL : OWNER_EDITS_FILE;
     if (isLocked(stat, needed)) changeMode(pathOf(path), stat.mode | needed);
     for (const name of stat.isDirectory() ? listNames(path) : []) ahead.push(`${path}/${name}`);
-    if (turn.isOver()) await turn.pass();
+    if (slice.isOver()) await slice.pass();
   }
 }

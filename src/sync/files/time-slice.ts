@@ -1,5 +1,5 @@
 /** An operation may block the other operations of the thread for this long. */
-const TURN_MS = 30;
+const SLICE_MS = 30;
 
 export function runAtOnce<T>(steps: Generator<void, T>): T {
   for (;;) {
@@ -14,7 +14,7 @@ export class TimeSlice {
 
   /** Asking the clock costs as much as an `lstat`, so call this only every few files. */
   isOver(): boolean {
-    return performance.now() - this.#sinceMs > TURN_MS;
+    return performance.now() - this.#sinceMs > SLICE_MS;
   }
 
   /** Lets other operations run, and begins a new turn. */
@@ -23,7 +23,7 @@ export class TimeSlice {
     this.#sinceMs = performance.now();
   }
 
-  async runInTurns<T>(steps: Generator<void, T>): Promise<T> {
+  async runInSlices<T>(steps: Generator<void, T>): Promise<T> {
     for (;;) {
       const step = steps.next();
       if (step.done === true) return step.value;

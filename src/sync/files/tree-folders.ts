@@ -31,7 +31,7 @@ export const FOLDER_FLAGS = constants.O_RDONLY | constants.O_DIRECTORY | constan
 const NEW_FOLDER_MODE = 0o755;
 const STEP_FILES = 64;
 /** System calls take up to PATH_MAX bytes: 4,096 on Linux, 1,024 on macOS. Longer paths are walked folder by folder. */
-const LOOK_PATH_BYTES_MAX = 2048;
+const STAT_PATH_BYTES_MAX = 2048;
 
 /**
  * Node.js lacks openat(2), which opens a name relative to an open folder. On Linux, `/proc/self/fd/N/name` does the
@@ -112,8 +112,8 @@ export class TreeFolders {
    * Takes a third of the time of `find`, but follows links in the folders above. Call it only if these are known to be
    * real: a job may have moved one and left a link to it. Undefined if nothing is there, or the path is too long.
    */
-  look(path: string): Stats | undefined {
-    if (path.length > LOOK_PATH_BYTES_MAX) return undefined;
+  lstat(path: string): Stats | undefined {
+    if (path.length > STAT_PATH_BYTES_MAX) return undefined;
     const where = nativePath(path === '' ? this.#root : `${this.#root}/${path}`);
     return ifThere(() => lstatSync(where, { throwIfNoEntry: false }), ['ENOTDIR']) ?? undefined;
   }
@@ -219,7 +219,7 @@ export class TreeFolders {
     }
     const isPlain =
       this.#isAlone &&
-      where.length < LOOK_PATH_BYTES_MAX &&
+      where.length < STAT_PATH_BYTES_MAX &&
       (this.#stack.at(-1)?.prefix.startsWith(this.#root) ?? true);
     const prefix = isPlain ? `${where.toString('latin1')}/` : prefixOf(fd, where);
     this.#stack.push({ path, fd, prefix, where, isNew, relocks: relock === null ? [] : [relock] });
@@ -261,8 +261,8 @@ export class Remover {
     if (leftovers === 'removed') for (const name of this.#leftovers()) this.remove(this.#trash, name);
   }
 
-  async emptyInTurns(turn: TimeSlice): Promise<void> {
-    await this.removeInTurns(this.#trash, this.#leftovers(), turn);
+  async emptyInSlices(slice: TimeSlice): Promise<void> {
+    await this.removeInSlices(this.#trash, this.#leftovers(), slice);
   }
 
   #leftovers(): string[] {
@@ -277,8 +277,8 @@ export class Remover {
   }
 
   /** Moves the entries to the trash at once, then deletes them with pauses for other operations. */
-  removeInTurns(prefix: string, names: readonly string[], turn: TimeSlice): Promise<number> {
-    return this.removeMoved(this.moveAway(prefix, names), turn);
+  removeInSlices(prefix: string, names: readonly string[], slice: TimeSlice): Promise<number> {
+    return this.removeMoved(this.moveAway(prefix, names), slice);
   }
 
   /** The first half of `removeInTurns`. @returns names in the trash, for `removeMoved` */
@@ -289,12 +289,12 @@ export class Remover {
   }
 
   /** The second half of `removeInTurns`. @returns how many files and folders were removed */
-  async removeMoved(moved: readonly string[], turn: TimeSlice): Promise<number> {
+  async removeMoved(moved: readonly string[], slice: TimeSlice): Promise<number> {
     let removed = 0;
     for (const name of moved) {
       for (const count of this.#removeInSteps(this.#trash, name)) {
         removed += count;
-        if (turn.isOver()) await turn.pass();
+        if (slice.isOver()) await slice.pass();
       }
     }
     return removed;

@@ -1,6 +1,6 @@
 import { isAbsolute } from 'node:path';
 import { below } from '../../protocol/sync/tree-path.ts';
-import { lookThroughLinks, readByteText, resolveLinks } from '../files/byte-files.ts';
+import { statOrNull, readByteText, resolveLinks } from '../files/byte-files.ts';
 
 /** Where a work tree's repository lies (gitrepository-layout(5)): absolute, no links, one character per byte. */
 export interface GitPlaces {
@@ -15,11 +15,11 @@ export const TABLES_LIST = 'reftable/tables.list';
 /** Returns null if `top` is not the top of a work tree, or its `.git` file names a missing folder. */
 export function gitPlacesOf(top: string): GitPlaces | null {
   const dotGit = below(top, '.git');
-  const stats = lookThroughLinks(dotGit);
+  const stats = statOrNull(dotGit);
   if (stats === null) return null;
   const named = stats.isDirectory() ? '.git' : /^gitdir: (.*[^\r\n])/s.exec(readByteText(dotGit) ?? '')?.[1];
   const own = named === undefined ? null : resolvedFrom(top, named);
-  if (own === null || lookThroughLinks(below(own, 'HEAD')) === null) return null;
+  if (own === null || statOrNull(below(own, 'HEAD')) === null) return null;
   const common = readByteText(below(own, 'commondir'))?.trimEnd();
   const shared = common === undefined ? own : resolvedFrom(own, common);
   return shared === null ? null : { own, shared };

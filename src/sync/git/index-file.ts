@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { err, ok, type Result } from '../../util/result.ts';
 import { INDEX } from '../rules/git-state.ts';
 import { OBJECT_BYTES, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
-import { lookThroughLinks, pathOf, readBytes } from '../files/byte-files.ts';
+import { statOrNull, pathOf, readBytes } from '../files/byte-files.ts';
 import type { Git } from './run-git.ts';
 
 /** An index of this size describes about a million files. With a larger one, `.git` is not sent. */
@@ -89,7 +89,7 @@ export async function readGitIndex(
   git: Pick<Git, 'run'>,
   format: ObjectFormat,
 ): Promise<Result<GitIndex, string>> {
-  if (lookThroughLinks(`${own}/index`) === null) return ok({ bytes: Buffer.alloc(0), entries: [] });
+  if (statOrNull(`${own}/index`) === null) return ok({ bytes: Buffer.alloc(0), entries: [] });
   const source = readBytes(`${own}/index`, GIT_INDEX_BYTES_MAX);
   if (source === null) return err("its index can't be read");
   const read = parseGitIndex(source, format);

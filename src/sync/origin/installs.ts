@@ -7,7 +7,7 @@ import { looksSecret } from '../../commands/rules/environment/variable-tables.ts
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import type { Survey } from '../thread/origin-interface.ts';
-import type { Project, ReadInstall, WorkspaceFiles } from '../thread/executor-interface.ts';
+import type { Project, ReadInstall, ExecutorFiles } from '../thread/executor-interface.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/core-loop.ts';
@@ -55,7 +55,7 @@ export class Installs {
   readonly #reader: InstallReader;
   readonly #outcomes = new RecentMap<string, Map<NodeId, Outcome>>(PROJECTS_MAX);
 
-  constructor(files: Pick<WorkspaceFiles, 'readInstall'>) {
+  constructor(files: Pick<ExecutorFiles, 'readInstall'>) {
     this.#reader = new InstallReader(files);
   }
 

@@ -10,7 +10,7 @@ import { type Ended, endedByItself, type Outcome } from '../../protocol/jobs.ts'
 import { nowMs } from '../../platform/core-loop.ts';
 import { sendCommand } from './consented-paths.ts';
 import { fromOwnFolder } from './project-parts.ts';
-import type { Rounds, Wish } from './round-queue.ts';
+import type { RoundQueue, Wish } from './round-queue.ts';
 import type { TreeJob, TreeJobs } from './tree-jobs.ts';
 
 /** `meshwork apply` waits less for a node than the end of a job does, since it can be repeated. */
@@ -40,11 +40,11 @@ export interface Returned {
 
 /** Has a round follow the end of each job in a tree, and says what came of it. */
 export class JobEnds {
-  readonly #rounds: Rounds;
+  readonly #rounds: RoundQueue;
   readonly #jobs: TreeJobs;
   readonly #waiting = new Map<JobId, AbortController>();
 
-  constructor(rounds: Rounds, jobs: TreeJobs) {
+  constructor(rounds: RoundQueue, jobs: TreeJobs) {
     this.#rounds = rounds;
     this.#jobs = jobs;
   }
@@ -80,19 +80,19 @@ export class JobEnds {
     const round =
       returns && !isOver ? await this.#roundFor(key.job, { terms, why, lingersMs }, CHANGES_PATIENCE_MS) : null;
     const job = this.#jobs.get(key) ?? begun;
-    const told = { changes: job.changes, notices: [...lackedNotices(job, outcome), ...job.notices], missing: null };
+    const known = { changes: job.changes, notices: [...lackedNotices(job, outcome), ...job.notices], missing: null };
     const { nodeName } = terms;
-    const held = (because: string): Returned => ({ ...told, missing: heldNotice(job.job, nodeName, because) });
-    if (round === null) return told;
+    const held = (because: string): Returned => ({ ...known, missing: heldNotice(job.job, nodeName, because) });
+    if (round === null) return known;
     // Another round may have brought the changes since this one failed.
-    if (round.fault === null || job.stage === 'home') return round.missing === null ? told : held(round.missing);
+    if (round.fault === null || job.stage === 'home') return round.missing === null ? known : held(round.missing);
     const { code, message } = round.fault;
     // How the job ended has to outlast a restart now, since its end is not told again.
     this.#jobs.update(key, code === 'gone' ? { stage: 'home' } : {});
-    if (code === 'gone') return { ...told, missing: `what it changed on ${nodeName} is lost: ${message}` };
-    if (code === 'away') return { ...told, missing: awayNotice(job.job, nodeName) };
+    if (code === 'gone') return { ...known, missing: `what it changed on ${nodeName} is lost: ${message}` };
+    if (code === 'away') return { ...known, missing: awayNotice(job.job, nodeName) };
     if (code !== 'rests') return held(`it could not be brought here (${message})`);
-    return { ...told, notices: [...told.notices, `what it changed stays on ${nodeName} for now, since ${message}`] };
+    return { ...known, notices: [...known.notices, `what it changed stays on ${nodeName} for now, since ${message}`] };
   }
 
   /** Brings home the changes that a running job has made so far, and files them under the id `part`. Never throws. */
@@ -153,7 +153,7 @@ export class JobEnds {
   }
 
   /** Says that a job ended by itself and has changes still on its node; else null. */
-  owedNotice(job: JobId): string | null {
+  pendingNotice(job: JobId): string | null {
     const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage === 'done' || stage === 'owed');
     if (due === undefined) return null;
     return `some of what it changed is still on ${due.terms.nodeName}, and is not shown: \`${ownCommand(`apply ${job}`)}\` brings it`;

@@ -19,17 +19,17 @@ import {
   type PrepareStep,
   SHARED_TREE,
   type TreeWish,
-  type WorkspaceMessageOf,
+  type TreeMessageOf,
 } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/core-loop.ts';
-import type { WorkspaceLink } from '../thread/tree-channel.ts';
+import type { TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import { consentedPaths, withheldFrom } from './consented-paths.ts';
 import { type Comparison, withWithheld } from './installs.ts';
 import { missingBuilds } from './missing-builds.ts';
 import { rootsOf } from './project-parts.ts';
 import { preparationMark, unpreparedNotice } from './preparation-plan.ts';
-import type { Rounds, Wish } from './round-queue.ts';
+import type { RoundQueue, Wish } from './round-queue.ts';
 import { buildsNamedBy, dependenciesTo, type JobProject, type ProjectService } from './project-service.ts';
 import { RepeatedNotices } from './repeated-notices.ts';
 import { uncarriedNotices } from './unsent-paths.ts';
@@ -45,7 +45,7 @@ const COSTLY_FAILURE_MS = 20_000;
 /** Minimum time between two messages about progress that are passed on. */
 const PROGRESS_MS_MIN = 200;
 
-export type StartMessage = WorkspaceMessageOf<'ws.taken' | 'ws.progress' | 'ws.ready' | 'ws.failed'>;
+export type StartMessage = TreeMessageOf<'ws.taken' | 'ws.progress' | 'ws.ready' | 'ws.failed'>;
 
 /** Files that the executor lacked, and their bytes. */
 export type SentFiles = RoundOutcome['sent'];
@@ -55,9 +55,9 @@ export interface OldStart {
   readonly wish: TreeWish;
   readonly terms: TreeTerms;
   readonly spec: JobSpec;
-  readonly looked: JobProject;
+  readonly scanned: JobProject;
   readonly withheld: readonly string[];
-  readonly link: WorkspaceLink;
+  readonly link: TreeLink;
   readonly signal: AbortSignal;
   readonly onProgress: (progress: RoundProgress | null) => void;
   /** Called before the executor hears of the job. Unless the round has failed, `ws.ready` or `ws.failed` will follow. */
@@ -66,18 +66,18 @@ export interface OldStart {
 }
 
 export interface OldStarter {
-  isOld(link: WorkspaceLink): boolean;
+  isOld(link: TreeLink): boolean;
   send(start: OldStart): Promise<void>;
 }
 
 export interface JobStartsOptions {
   readonly old?: OldStarter;
   readonly projects: ProjectService;
-  readonly rounds: Rounds;
+  readonly rounds: RoundQueue;
   readonly jobs: TreeJobs;
-  readonly book: ProjectRegistry;
+  readonly registry: ProjectRegistry;
   readonly log: Logger;
-  readonly link: (node: NodeId) => WorkspaceLink | null;
+  readonly link: (node: NodeId) => TreeLink | null;
   readonly hasThisPlatform: (node: NodeId) => boolean;
   readonly receiverOf: (node: NodeId) => Receiver | null;
   readonly post: (input: SyncInput) => void;
@@ -97,7 +97,7 @@ interface Start {
   readonly environment: ClientEnvironment;
   readonly node: NodeId;
   readonly name: string;
-  readonly link: WorkspaceLink;
+  readonly link: TreeLink;
   readonly startedAtMs: number;
   readonly over: AbortController;
   stage: 'looking' | 'taken' | 'filling' | 'ready';
@@ -108,7 +108,7 @@ interface Start {
   notices: readonly string[];
   sent: SentFiles;
   /** What was last passed on as progress, when, and since when it has been the same. */
-  told: { readonly detail: string; readonly atMs: number; readonly sinceMs: number };
+  reported: { readonly detail: string; readonly atMs: number; readonly sinceMs: number };
 }
 
 /** Gets a tree ready for each job that an executor has granted a slot. It carries out the scheduler's `sync` effects. */
@@ -154,7 +154,7 @@ export class JobStarts {
       comparison: null,
       notices: [],
       sent: { files: 0, bytes: 0 },
-      told: { detail: '', atMs: startedAtMs, sinceMs: startedAtMs },
+      reported: { detail: '', atMs: startedAtMs, sinceMs: startedAtMs },
     };
     this.#starts.get(job)?.over.abort();
     this.#starts.set(job, start);
@@ -187,42 +187,42 @@ export class JobStarts {
 
   async #askForTree(start: Start): Promise<void> {
     const { key, spec, link } = start;
-    const looked = await this.#options.projects.fresh(key.job, spec);
+    const scanned = await this.#options.projects.fresh(key.job, spec);
     if (start.over.signal.aborted) return;
-    if (looked === null) return this.#fail(start, { code: 'busy', message: 'its project is not known any more' });
-    if (!looked.ok) return this.#fail(start, looked.error);
-    start.project = looked.value;
+    if (scanned === null) return this.#fail(start, { code: 'busy', message: 'its project is not known any more' });
+    if (!scanned.ok) return this.#fail(start, scanned.error);
+    start.project = scanned.value;
     const { old } = this.#options;
-    if (old?.isOld(link) === true) return this.#sendToOld(start, looked.value, old);
+    if (old?.isOld(link) === true) return this.#sendToOld(start, scanned.value, old);
     start.stage = 'taken';
-    const [{ compiles, home }, view] = [looked.value.survey, looked.value.view];
-    const wish = this.#wishOf(start, looked.value);
-    const interpreters = new Set(looked.value.survey.installed.flatMap(({ interpreter }) => interpreter?.path ?? []));
+    const [{ compiles, home }, view] = [scanned.value.survey, scanned.value.view];
+    const wish = this.#wishOf(start, scanned.value);
+    const interpreters = new Set(scanned.value.survey.installed.flatMap(({ interpreter }) => interpreter?.path ?? []));
     const programs = [...interpreters].slice(0, PREPARE_STEPS_MAX);
-    link.send({ t: 'ws.tree', ...wish, home, is_private: isPrivate(spec, looked.value), compiles, ...view, programs });
+    link.send({ t: 'ws.tree', ...wish, home, is_private: isPrivate(spec, scanned.value), compiles, ...view, programs });
   }
 
-  async #sendToOld(start: Start, looked: JobProject, old: OldStarter): Promise<void> {
+  async #sendToOld(start: Start, scanned: JobProject, old: OldStarter): Promise<void> {
     const { spec, link, name, over } = start;
     if (spec.sync?.live === true) {
       const remedy = `install the newest meshwork on ${name}, or leave out --live`;
       return this.#fail(start, { code: 'refused', message: `--live needs a newer node: ${remedy}` });
     }
     start.stage = 'filling';
-    const all = this.#termsOf(start, looked, SHARED_TREE, link.ownPaths, null);
+    const all = this.#termsOf(start, scanned, SHARED_TREE, link.ownPaths, null);
     if (all === null) return;
     // The first release takes no ignored files. The second gives a job without them a tree of its own.
     const terms = link.protocol === 1 || all.isSecondCopy ? { ...all, budget: null } : all;
-    start.notices = [...start.notices, ...(await this.#roundsBeside(terms, looked.item))];
+    start.notices = [...start.notices, ...(await this.#roundsBeside(terms, scanned.item))];
     if (over.signal.aborted) return;
     await old.send({
-      wish: this.#wishOf(start, looked),
+      wish: this.#wishOf(start, scanned),
       terms,
       spec,
-      looked,
+      scanned,
       link,
       signal: over.signal,
-      withheld: withheldOf(looked),
+      withheld: withheldOf(scanned),
       onProgress: (progress) => this.#progress(start, 'syncing', progress),
       onFilled: ({ fault, startNotices, notices }) => {
         if (fault !== null) return this.#fail(start, fault);
@@ -288,7 +288,7 @@ export class JobStarts {
   }
 
   /** Runs a round with every other node that works on the project, and then the job's own. */
-  async #fill(start: Start, taken: WorkspaceMessageOf<'ws.taken'>): Promise<void> {
+  async #fill(start: Start, taken: TreeMessageOf<'ws.taken'>): Promise<void> {
     const { rounds, projects } = this.#options;
     const { key, name, project, spec, over } = start;
     if (start.stage !== 'taken' || project === null || (taken.tree !== SHARED_TREE) !== isPrivate(spec, project)) {
@@ -335,11 +335,11 @@ export class JobStarts {
   }
 
   /** Stores what later rounds need of the job, and has the executor prepare the tree. */
-  #onFilled(start: Start, looked: JobProject, terms: TreeTerms, outcome: RoundOutcome): void {
+  #onFilled(start: Start, scanned: JobProject, terms: TreeTerms, outcome: RoundOutcome): void {
     const { key, spec, name } = start;
     const { fault, atMs, boundHere } = outcome;
     if (fault !== null && fault.code !== 'rests' && fault.code !== 'locked') return;
-    const { project, folder, sync, settings, outputs, isLive } = looked;
+    const { project, folder, sync, settings, outputs, isLive } = scanned;
     const isAlone = this.#options.rounds.jobsIn(terms).length === 0;
     const old = fault === null ? [] : [`the files on ${name} are older than those here, since ${fault.message}`];
     start.notices = [...start.notices, ...old, ...outcome.startNotices, ...(isAlone ? outcome.notices : [])];
@@ -353,10 +353,10 @@ export class JobStarts {
       outputs,
       asked: outputs.slice(settings.outputs.length),
       returns: sync.returns,
-      ...consentedPaths(looked.typed, project.root, folder, spec.group?.commands.length),
-      withheld: withheldOf(looked),
+      ...consentedPaths(scanned.typed, project.root, folder, spec.group?.commands.length),
+      withheld: withheldOf(scanned),
       boundHere,
-      namesBuild: buildsNamedBy(looked).some((build) => boundHere.includes(build)),
+      namesBuild: buildsNamedBy(scanned).some((build) => boundHere.includes(build)),
       stage: 'running',
       isPreparing: start.prepare.length > 0 && this.#options.old?.isOld(start.link) !== true,
       whyCut: null,
@@ -376,13 +376,13 @@ export class JobStarts {
 
   /** Passes progress on, at a limited rate. @param news is null if the executor has only said that it is still there */
   #progress(start: Start, phase: 'syncing' | 'preparing', news: RoundProgress | string | null): void {
-    const { told, startedAtMs } = start;
+    const { reported, startedAtMs } = start;
     const atMs = nowMs();
-    if (phase === 'syncing' && atMs - told.atMs < PROGRESS_MS_MIN) return;
+    if (phase === 'syncing' && atMs - reported.atMs < PROGRESS_MS_MIN) return;
     const detail =
-      news === null ? told.detail : typeof news === 'string' ? news : progressText(news, atMs - startedAtMs);
-    start.told = { detail, atMs, sinceMs: detail === told.detail ? told.sinceMs : atMs };
-    if (start.stage !== 'filling' && atMs - start.told.sinceMs > STILL_PREPARING_MS_MAX) {
+      news === null ? reported.detail : typeof news === 'string' ? news : progressText(news, atMs - startedAtMs);
+    start.reported = { detail, atMs, sinceMs: detail === reported.detail ? reported.sinceMs : atMs };
+    if (start.stage !== 'filling' && atMs - start.reported.sinceMs > STILL_PREPARING_MS_MAX) {
       const message = `nothing has moved there for ${formatDuration(STILL_PREPARING_MS_MAX)}`;
       return this.#fail(start, { code: 'busy', message });
     }
@@ -390,7 +390,7 @@ export class JobStarts {
   }
 
   /** Has a round put back the sources that a preparation changed. All jobs that shared the preparation wait for it. */
-  async #onPrepared(start: Start, ready: WorkspaceMessageOf<'ws.ready'>): Promise<void> {
+  async #onPrepared(start: Start, ready: TreeMessageOf<'ws.ready'>): Promise<void> {
     const { jobs, rounds } = this.#options;
     const job = jobs.get(start.key);
     if (job?.isPreparing !== true) return this.#onReady(start, ready);
@@ -407,9 +407,9 @@ export class JobStarts {
   }
 
   /** The tree is ready: the scheduler may start the command. */
-  #onReady(start: Start, { cwd, notices }: WorkspaceMessageOf<'ws.ready'>): void {
+  #onReady(start: Start, { cwd, notices }: TreeMessageOf<'ws.ready'>): void {
     const { key, node, spec, link } = start;
-    const { book, log, notify, post } = this.#options;
+    const { registry, log, notify, post } = this.#options;
     if (start.stage !== 'ready' || start.project === null) return;
     const { project, survey, containers } = start.project;
     this.#starts.delete(key.job);
@@ -421,13 +421,13 @@ export class JobStarts {
     post({ kind: 'synced', ...key, cwd });
     // Written last: it only speeds up the next job, and the command should not wait for the disk.
     const git = survey.sharedGit ?? null;
-    book.sentTo(project, node, git?.isLinked === true ? git.folder : undefined);
-    if (start.prepare.length > 0) book.notePrepared(project, preparationMark(node, start.prepare));
-    if (containers !== null) book.noteContainers(project, node, containers);
-    if (link.protocol > 1) void this.#failOnError(start, () => this.#tellOfRemoved(start));
+    registry.sentTo(project, node, git?.isLinked === true ? git.folder : undefined);
+    if (start.prepare.length > 0) registry.notePrepared(project, preparationMark(node, start.prepare));
+    if (containers !== null) registry.noteContainers(project, node, containers);
+    if (link.protocol > 1) void this.#failOnError(start, () => this.#reportRemoved(start));
   }
 
-  #onFailed(start: Start, { code, message, differs }: WorkspaceMessageOf<'ws.failed'>): void {
+  #onFailed(start: Start, { code, message, differs }: TreeMessageOf<'ws.failed'>): void {
     const { prepare, project, environment, spec } = start;
     if (differs === true) start.comparison?.note(message);
     if (code !== 'prepare_failed' || project === null) return this.#fail(start, { code, message });
@@ -440,10 +440,10 @@ export class JobStarts {
   }
 
   /** Trees of work trees that were removed here can go there, too. */
-  async #tellOfRemoved({ node, link }: Start): Promise<void> {
-    const { book } = this.#options;
-    const projects = (await book.removedWorkTreesAt(node)).slice(0, GONE_MAX);
-    if (projects.length > 0 && link.send({ t: 'ws.gone', projects })) book.treesRemoved(node, projects);
+  async #reportRemoved({ node, link }: Start): Promise<void> {
+    const { registry } = this.#options;
+    const projects = (await registry.removedWorkTreesAt(node)).slice(0, GONE_MAX);
+    if (projects.length > 0 && link.send({ t: 'ws.gone', projects })) registry.treesRemoved(node, projects);
   }
 
   #giveUp(start: Start): void {

@@ -2,19 +2,19 @@ import type { JobId } from '../../util/ids.ts';
 import type { TreeTerms } from '../thread/origin-interface.ts';
 import { isUnchanged } from '../../protocol/sync/changes.ts';
 import { nowMs } from '../../platform/core-loop.ts';
-import type { Rounds } from './round-queue.ts';
+import type { RoundQueue } from './round-queue.ts';
 import { treeIdOf, type TreeJobs } from './tree-jobs.ts';
 
 const TICK_MS = 1000;
-const LOOK_MS = 200;
+const POLL_MS = 200;
 /** Where looks are slow, the pause between two rounds is this many times what a round without changes takes. */
 const PAUSE_PER_DURATION = 30;
 const PAUSE_MS_MAX = 30_000;
 /** The quickest of so many rounds counts, since a busy machine or a thorough look makes single ones slow. */
 const DURATIONS_KEPT = 3;
 
-export interface TickerOptions {
-  readonly rounds: Rounds;
+export interface LiveRoundsOptions {
+  readonly rounds: RoundQueue;
   readonly jobs: TreeJobs;
   /** Whether the job has not finished, as far as this node knows. */
   readonly isOpen: (job: JobId) => boolean;
@@ -27,18 +27,18 @@ interface Ticked {
 
 /** Asks for a round every second with each tree in which jobs run, and for a last one after a batch. */
 export class LiveRounds {
-  readonly #options: TickerOptions;
+  readonly #options: LiveRoundsOptions;
   readonly #trees = new Map<string, Ticked>();
   #timer: NodeJS.Timeout | null = null;
   #isStopped = false;
 
-  constructor(options: TickerOptions) {
+  constructor(options: LiveRoundsOptions) {
     this.#options = options;
   }
 
   /** Called when a job may have begun to run. An idle daemon has no timer. */
   wake(): void {
-    if (!this.#isStopped) this.#timer ??= setInterval(() => this.#look(), LOOK_MS).unref();
+    if (!this.#isStopped) this.#timer ??= setInterval(() => this.#poll(), POLL_MS).unref();
   }
 
   stop(): void {
@@ -51,7 +51,7 @@ export class LiveRounds {
     this.#timer = null;
   }
 
-  #look(): void {
+  #poll(): void {
     const { rounds, jobs, isOpen } = this.#options;
     const busy = new Map<string, TreeTerms>();
     for (const job of jobs.all) {
@@ -64,11 +64,11 @@ export class LiveRounds {
     const wanted = new Map([...rounds.unclosed, ...busy]);
     for (const name of this.#trees.keys()) if (!wanted.has(name)) this.#trees.delete(name);
     for (const [name, terms] of wanted) {
-      const ticked = this.#trees.get(name) ?? { dueAtMs: nowMs() + TICK_MS - LOOK_MS, durationsMs: [] };
+      const ticked = this.#trees.get(name) ?? { dueAtMs: nowMs() + TICK_MS - POLL_MS, durationsMs: [] };
       this.#trees.set(name, ticked);
       // The rounds of a batch do what this one would, and the batch is not over while ends wait for theirs.
       const isNeedless = busy.has(name)
-        ? nowMs() - rounds.servedAtMs(terms) < TICK_MS - LOOK_MS
+        ? nowMs() - rounds.servedAtMs(terms) < TICK_MS - POLL_MS
         : rounds.jobsIn(terms).some(({ job, stage }) => stage === 'done' && isOpen(job));
       if (isNeedless || ticked.dueAtMs > nowMs()) continue;
       if (!busy.has(name)) rounds.unclosed.delete(name);
@@ -84,6 +84,6 @@ export class LiveRounds {
     const wasIdle = fault === null && isUnchanged(changes) && sent.files === 0;
     if (wasIdle) ticked.durationsMs = [...ticked.durationsMs, nowMs() - beganMs].slice(-DURATIONS_KEPT);
     const usualMs = ticked.durationsMs.length < DURATIONS_KEPT ? 0 : Math.min(...ticked.durationsMs);
-    ticked.dueAtMs = nowMs() + Math.min(Math.max(TICK_MS - LOOK_MS, PAUSE_PER_DURATION * usualMs), PAUSE_MS_MAX);
+    ticked.dueAtMs = nowMs() + Math.min(Math.max(TICK_MS - POLL_MS, PAUSE_PER_DURATION * usualMs), PAUSE_MS_MAX);
   }
 }

@@ -29,7 +29,7 @@ import type { PrepareRefusal } from '../rules/prepare-steps.ts';
 import { BEST_RECEIVER, type Passage, passageOf, type Receiver } from '../rules/sent-dependencies.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
 import type { Lacks, ProjectFiles, Survey, SurveyRequest } from '../thread/origin-interface.ts';
-import type { Project, ScanRefusal, ScanRequest, WorkspaceFiles } from '../thread/executor-interface.ts';
+import type { Project, ScanRefusal, ScanRequest, ExecutorFiles } from '../thread/executor-interface.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/sync/changes.ts';
 import type { JobSpec, SyncSpec } from '../../protocol/job-spec.ts';
 import type { PrepareStep, ViewNeeds } from '../../protocol/sync/tree-session.ts';
@@ -53,8 +53,8 @@ const SCAN_AGE_PER_DURATION = 2;
 const NAMES_SHOWN_MAX = 5;
 
 export interface ProjectServiceOptions {
-  readonly files: Pick<ProjectFiles, 'findProject' | 'survey'> & Pick<WorkspaceFiles, 'readInstall'>;
-  readonly book: ProjectRegistry;
+  readonly files: Pick<ProjectFiles, 'findProject' | 'survey'> & Pick<ExecutorFiles, 'readInstall'>;
+  readonly registry: ProjectRegistry;
   readonly secrets: SecretDecisions;
   readonly config: Pick<Config, 'workspaces' | 'sync'>;
   readonly self: () => { readonly id: NodeId; readonly name: string };
@@ -65,7 +65,7 @@ export interface ProjectServiceOptions {
   readonly receiverOf: (node: NodeId) => Receiver | null;
 }
 
-type Judged = Pick<Classification, 'class' | 'typed'> & Pick<PlacementRequest, 'mustLeave'>;
+type ClassifiedCommand = Pick<Classification, 'class' | 'typed'> & Pick<PlacementRequest, 'mustLeave'>;
 
 interface Scanned {
   readonly survey: Survey;
@@ -129,7 +129,7 @@ export class ProjectService {
   async terms(
     job: JobId,
     spec: JobSpec,
-    classified: Judged &
+    classified: ClassifiedCommand &
       Pick<Classification, 'invocations' | 'files' | 'servesOrWatches' | 'purpose' | 'containers'> &
       Pick<JobProject, 'view'>,
     outside: (roots: readonly string[]) => Promise<StaysHere | null> = async () => null,
@@ -137,7 +137,7 @@ export class ProjectService {
     const { sync } = spec;
     const submittedMs = nowMs();
     const jobClass = classified.class;
-    const elsewhere = this.#options.book.withProductsElsewhere(spec.cwd);
+    const elsewhere = this.#options.registry.withProductsElsewhere(spec.cwd);
     if (elsewhere !== undefined && (jobClass === 'heavy' || jobClass === 'other')) this.#makers.set(job, elsewhere);
     if (sync === null || !this.mayLeave(spec, classified)) return null;
     await whenAnswering(spec.cwd);
@@ -148,7 +148,7 @@ export class ProjectService {
     const tied = await outside(rootsOf(project));
     const isNamed = isChosen({ target: spec.target, mustLeave: classified.mustLeave });
     if (tied !== null && !isNamed) {
-      return { ...SENT_ANYWHERE, staysHere: tied, productsAt: this.#options.book.productsAt(project) };
+      return { ...SENT_ANYWHERE, staysHere: tied, productsAt: this.#options.registry.productsAt(project) };
     }
     const folder = await folderBelow(project, spec.cwd);
     const settings = await settingsOf(project);
@@ -170,12 +170,12 @@ export class ProjectService {
       view: classified.view,
       versions: {},
     };
-    const looked = await this.#scanProject(asked, spec, submittedMs);
-    if (!looked.ok) return cannotBeSent(looked.error);
+    const scanned = await this.#scanProject(asked, spec, submittedMs);
+    if (!scanned.ok) return cannotBeSent(scanned.error);
     // A job that a requirement sends away gets large folders from here. Else its large products stay there, as ever.
-    const needsLarge = isNamed && looked.value.survey.cold.alike.missed.length > 0;
-    this.#jobs.set(job, needsLarge ? { ...looked.value, budget: this.#budgetOf(sync, true) } : looked.value);
-    const terms = this.#termsOf(looked.value, spec, classified.purpose, await this.installs.differences(asked));
+    const needsLarge = isNamed && scanned.value.survey.cold.alike.missed.length > 0;
+    this.#jobs.set(job, needsLarge ? { ...scanned.value, budget: this.#budgetOf(sync, true) } : scanned.value);
+    const terms = this.#termsOf(scanned.value, spec, classified.purpose, await this.installs.differences(asked));
     return tied === null ? terms : { ...terms, staysHere: tied };
   }
 
@@ -188,29 +188,29 @@ export class ProjectService {
     const appliedMs = known.scanTookMs <= SCAN_AGE_MS_MAX ? this.#appliedAtMs.get(known.project.key) : undefined;
     const afterMs = Math.max(nowMs() - ageMaxMs, appliedMs ?? Number.NEGATIVE_INFINITY);
     if (known.scannedAtMs > afterMs) return ok(known);
-    const looked = await this.#scanProject({ ...known, settings: await settingsOf(known.project) }, spec, afterMs);
-    if (looked.ok) {
-      this.#jobs.set(job, looked.value);
-      return looked;
+    const scanned = await this.#scanProject({ ...known, settings: await settingsOf(known.project) }, spec, afterMs);
+    if (scanned.ok) {
+      this.#jobs.set(job, scanned.value);
+      return scanned;
     }
-    const { code, message } = looked.error;
+    const { code, message } = scanned.error;
     return err({ code: code === 'needs_prepare' ? 'unstable' : code, message });
   }
 
   /** The notice that a node will run these steps; none if it has prepared the project by the same commands before. */
   announcement({ project, settings }: JobProject, node: NodeId, name: string, steps: readonly PrepareStep[]): string[] {
-    if (steps.length === 0 || this.#options.book.hasPrepared(project, preparationMark(node, steps))) return [];
+    if (steps.length === 0 || this.#options.registry.hasPrepared(project, preparationMark(node, steps))) return [];
     return [preparationNotice(name, steps, settings.prepare.run !== null)];
   }
 
   /** Adds to a report of `explain` what the node that it has chosen would run first, and what would not travel. */
   withPreparation(job: JobId, report: ExplainReport): ExplainReport {
-    const [looked, node] = [this.#jobs.get(job), report.would_run_on_id as NodeId | null];
-    if (looked === undefined || node === null || node === this.#options.self().id) return report;
-    const { prepare } = dependenciesTo(this.#options.receiverOf(node), looked);
-    const steps = prepare.ok && looked.awaits(prepare.value) ? prepare.value : [];
-    const announced = this.announcement(looked, node, report.would_run_on ?? node, steps);
-    return { ...report, notices: [...report.notices, ...uncarriedNotices(looked), ...announced] };
+    const [scanned, node] = [this.#jobs.get(job), report.would_run_on_id as NodeId | null];
+    if (scanned === undefined || node === null || node === this.#options.self().id) return report;
+    const { prepare } = dependenciesTo(this.#options.receiverOf(node), scanned);
+    const steps = prepare.ok && scanned.awaits(prepare.value) ? prepare.value : [];
+    const announced = this.announcement(scanned, node, report.would_run_on ?? node, steps);
+    return { ...report, notices: [...report.notices, ...uncarriedNotices(scanned), ...announced] };
   }
 
   noteVersions(job: JobId, versions: Readonly<Record<string, string>> = {}): void {
@@ -245,9 +245,9 @@ export class ProjectService {
   }
 
   /** Warns if a command stays here but seems to use products whose newest version is elsewhere; else null. */
-  missedHere(spec: JobSpec, classified: Judged & Pick<Classification, 'tools'>): string | null {
+  missedHere(spec: JobSpec, classified: ClassifiedCommand & Pick<Classification, 'tools'>): string | null {
     const { class: jobClass, tools } = classified;
-    const { root = '', products_at: products = null } = this.#options.book.withProductsElsewhere(spec.cwd) ?? {};
+    const { root = '', products_at: products = null } = this.#options.registry.withProductsElsewhere(spec.cwd) ?? {};
     if (products === null || this.mayLeave(spec, classified)) return null;
     // Commands that publish use the products without naming them.
     const isPublished = jobClass === 'bound' && tools.some((tool) => tool !== 'git');
@@ -258,11 +258,11 @@ export class ProjectService {
 
   /** Notes that the newest products are here, if they exist now. A command that failed may have made none. */
   async #noteIfHere(project: Pick<Project, 'key' | 'root'>): Promise<void> {
-    const { book } = this.#options;
-    const products = book.productsAt(project);
+    const { registry } = this.#options;
+    const products = registry.productsAt(project);
     const paths = products?.paths ?? [];
     const areHere = paths.length === 0 || (await userFiles.hasAny(project.root, paths));
-    if (areHere && book.productsAt(project) === products) book.setProductsAt(project, null);
+    if (areHere && registry.productsAt(project) === products) registry.setProductsAt(project, null);
   }
 
   /** What to look for in a project, with the globs that the user typed. @throws MeshError `bad_config` */
@@ -300,7 +300,7 @@ export class ProjectService {
       throw new MeshError('bad_argument', `${astray}: ${remedy}; nothing was run`);
     }
     const scan = this.scanRequest(project, settings, sync);
-    const warm = this.#options.book.warm(project);
+    const warm = this.#options.registry.warm(project);
     const request = { scan, budget, warm, isBusy: this.jobsOf(project) > 0 };
     const scanned = await this.#scans.scan(request, afterMs);
     if (!scanned.ok) return scanned;
@@ -316,14 +316,14 @@ export class ProjectService {
 
   /** What placement must know of a project's files: what keeps them here, and what each node lacks. */
   #termsOf(
-    looked: JobProject,
+    scanned: JobProject,
     { requires }: JobSpec,
     purpose: Purpose,
     differences: ReadonlyMap<NodeId, string>,
   ): WorkspaceTerms {
-    const { project, survey, warm, settings, sync } = looked;
-    const { book, isAlike, receiverOf } = this.#options;
-    const productsAt = book.productsAt(project);
+    const { project, survey, warm, settings, sync } = scanned;
+    const { registry, isAlike, receiverOf } = this.#options;
+    const productsAt = registry.productsAt(project);
     const lacksOf = (node: NodeId): Lacks => survey.warm[warm.indexOf(node)] ?? survey.cold;
     /** Names ignored files that are too large for automatic routing to send, unless a node has newer ones; else null. */
     const lackedOf = ({ missed }: Lacks['alike']): string | null => {
@@ -335,7 +335,7 @@ export class ProjectService {
     const isOnlyHere = [survey.cold.unlike, ...warm.map(lackOf)].every((lack) => lackedOf(lack) !== null);
     const large = isOnlyHere ? ({ code: 'products', text: lackedOf(survey.cold.alike) ?? '' } as const) : null;
     // Who takes any platform is content with a build of that platform.
-    const [build] = requires.os !== 'any' ? buildsNamedBy(looked) : [];
+    const [build] = requires.os !== 'any' ? buildsNamedBy(scanned) : [];
     const unbuilt = (node: NodeId): string | null =>
       build === undefined || isAlike(node)
         ? null
@@ -343,22 +343,22 @@ export class ProjectService {
     const isBuildWanted = purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0;
     const installedBytesTo = (node: NodeId): number => {
       const lacked = [...lacksOf(node).installedBytes].filter(([, bytes]) => bytes > 0);
-      const staying = new Set(lacked.length === 0 ? [] : dependenciesTo(receiverOf(node), looked).staying);
+      const staying = new Set(lacked.length === 0 ? [] : dependenciesTo(receiverOf(node), scanned).staying);
       return lacked.reduce((sum, [top, bytes]) => sum + (staying.has(top) ? 0 : bytes), 0);
     };
     return {
-      staysHere: whyHere(survey, project) ?? whyUncarried(looked) ?? large,
-      needsOwnPath: whyAtOwnPath(survey, looked.typed, rootsOf(project)),
+      staysHere: whyHere(survey, project) ?? whyUncarried(scanned) ?? large,
+      needsOwnPath: whyAtOwnPath(survey, scanned.typed, rootsOf(project)),
       refused: null,
       refusedBy: (node) => {
-        const prepare = looked.plan.ok ? looked.plan : dependenciesTo(receiverOf(node), looked).prepare;
+        const prepare = scanned.plan.ok ? scanned.plan : dependenciesTo(receiverOf(node), scanned).prepare;
         return prepare.ok ? null : { code: prepare.error.code, text: prepare.error.message };
       },
       bytesTo: (node) => lackOf(node).bytes + installedBytesTo(node),
       lackedBy: (node) =>
         lacksOf(node).rests ?? lackedOf(lackOf(node)) ?? unbuilt(node) ?? differences.get(node) ?? null,
       productsAt,
-      imagesAt: book.imagesAt(project),
+      imagesAt: registry.imagesAt(project),
       runsAnywhere: purpose === 'check' && settings.route.os === 'any' && settings.ship.ignored.length === 0,
       checksRunAnywhere: settings.route.os === 'any',
       buildsInVain: (node) => isBuildWanted && !isAlike(node),
@@ -366,7 +366,7 @@ export class ProjectService {
   }
 
   /** Whether the job could run on another node, so that its files would be sent. */
-  mayLeave({ target, requires }: JobSpec, { class: jobClass, mustLeave }: Judged): boolean {
+  mayLeave({ target, requires }: JobSpec, { class: jobClass, mustLeave }: ClassifiedCommand): boolean {
     if (this.#options.isAlone()) return false;
     if (mustLeave !== undefined) return true;
     const { id, name } = this.#options.self();
@@ -526,7 +526,7 @@ type ScanResult = Result<Scanned, ScanRefusal>;
 /** Runs one scan at a time for each request. All for whom a scan begins late enough share it. */
 export class ScanQueue {
   readonly #files: Pick<ProjectFiles, 'survey'>;
-  readonly #turns = new KeyedQueue();
+  readonly #queue = new KeyedQueue();
   readonly #last = new RecentMap<string, { atMs: number; readonly done: Promise<ScanResult> }>(PROJECTS_MAX);
 
   constructor(files: Pick<ProjectFiles, 'survey'>) {
@@ -543,7 +543,7 @@ export class ScanQueue {
       const result = await this.#files.survey(request);
       return result.ok ? ok({ survey: result.value, scannedAtMs, scanTookMs: nowMs() - scannedAtMs }) : result;
     };
-    const next = { atMs: Number.POSITIVE_INFINITY, done: this.#turns.take(key, run) };
+    const next = { atMs: Number.POSITIVE_INFINITY, done: this.#queue.take(key, run) };
     this.#last.set(key, next);
     return next.done;
   }

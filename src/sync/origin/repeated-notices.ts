@@ -8,18 +8,18 @@ const KEPT_MAX = 256;
 
 /** Decides which notices a job repeats: a batch of a thousand jobs would say each a thousand times. */
 export class RepeatedNotices {
-  readonly #told = new RecentMap<string, { readonly job: JobId; readonly atMs: number }>(KEPT_MAX);
+  readonly #reported = new RecentMap<string, { readonly job: JobId; readonly atMs: number }>(KEPT_MAX);
 
   /** The notices to show now; they count as told. A command that names git gets all: they may explain its output. */
   dueFor(job: JobId, command: Command, project: string, notices: readonly string[], atMs: number): string[] {
     const isGit = /\bgit\b/.test(command.kind === 'line' ? command.line : command.argv.join(' '));
     return notices.filter((text) => {
       const name = `${project}\0${text}`;
-      const told = this.#told.get(name);
+      const reported = this.#reported.get(name);
       // The job's files are being sent again, so the notice belongs to it still.
-      if (told?.job === job) return true;
-      const isDue = told === undefined || atMs - told.atMs >= AGAIN_MS;
-      if (isDue) this.#told.set(name, { job, atMs });
+      if (reported?.job === job) return true;
+      const isDue = reported === undefined || atMs - reported.atMs >= AGAIN_MS;
+      if (isDue) this.#reported.set(name, { job, atMs });
       return isDue || isGit;
     });
   }

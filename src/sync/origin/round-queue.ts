@@ -20,7 +20,7 @@ import { isUnchanged, joinedChanges, NO_CHANGES } from '../../protocol/sync/chan
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { nowMs } from '../../platform/core-loop.ts';
-import { TreeChannel, type WorkspaceLink } from '../thread/tree-channel.ts';
+import { TreeChannel, type TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import { decisionsOf, goneBackText, isOldExecutor } from './project-parts.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
@@ -36,15 +36,15 @@ const SERVES_MS = 1000;
 const SERVING_MAX = 256;
 const NOTICES_MAX = 16;
 
-export interface RoundsOptions {
+export interface RoundQueueOptions {
   readonly files: Pick<ProjectFiles, 'round'>;
   readonly jobs: TreeJobs;
-  readonly book: ProjectRegistry;
+  readonly registry: ProjectRegistry;
   readonly secrets: SecretDecisions;
   readonly config: Pick<Config, 'workspaces'>;
   readonly conflicts: string;
   readonly log: Logger;
-  readonly link: (node: NodeId) => WorkspaceLink | null;
+  readonly link: (node: NodeId) => TreeLink | null;
   /** How many jobs of the project are under way, wherever they are. */
   readonly jobsOf: (project: Project) => number;
   readonly noteApplied: (project: Project) => void;
@@ -85,19 +85,19 @@ interface Serving extends Pick<Wish, 'why' | 'item'> {
 }
 
 /** The queues of rounds, one for each project. No other code moves a project's files between nodes. */
-export class Rounds {
+export class RoundQueue {
   /** Trees that may hold more of a batch than its last round saw. */
   readonly unclosed = new Map<string, TreeTerms>();
-  readonly #options: RoundsOptions;
+  readonly #options: RoundQueueOptions;
   readonly #waiting = new Set<Waiting>();
   /** The keys of the projects that have a round now. */
   readonly #working = new Set<string>();
   readonly #serving = new RecentMap<string, Serving>(SERVING_MAX);
   /** For each tree, the notices of rounds that had no job to tell. The next job that starts there gets them. */
   readonly #untold = new RecentMap<string, readonly string[]>(SERVING_MAX);
-  readonly #channels = new WeakMap<WorkspaceLink['mux'], TreeChannel>();
+  readonly #channels = new WeakMap<TreeLink['mux'], TreeChannel>();
 
-  constructor(options: RoundsOptions) {
+  constructor(options: RoundQueueOptions) {
     this.#options = options;
   }
 
@@ -198,14 +198,14 @@ export class Rounds {
       return channel.call(call, isNeeded ? PATIENCE_MS : SHORT_PATIENCE_MS);
     };
     const beganMs = nowMs();
-    const outcome = this.#withUntold(request, wishes, await this.#options.files.round(request, ask));
+    const outcome = this.#withUnreported(request, wishes, await this.#options.files.round(request, ask));
     this.#noteServing(request, wishes, beganMs, outcome);
     this.#note(terms, request, jobs, outcome);
     for (const { starting, signal } of wishes) if (signal?.aborted !== true) starting?.onFilled(outcome);
     return outcome;
   }
 
-  #withUntold(request: RoundRequest, wishes: readonly Wish[], outcome: RoundOutcome): RoundOutcome {
+  #withUnreported(request: RoundRequest, wishes: readonly Wish[], outcome: RoundOutcome): RoundOutcome {
     const name = treeIdOf(request);
     const untold = this.#untold.get(name) ?? [];
     if (request.starting.length > 0 && outcome.fault === null) {
@@ -228,15 +228,15 @@ export class Rounds {
       this.#serving.set(name, { ...last, beganMs });
   }
 
-  #channelOf(link: WorkspaceLink): TreeChannel {
+  #channelOf(link: TreeLink): TreeChannel {
     const known = this.#channels.get(link.mux);
     const channel = known === undefined || known.isClosed ? new TreeChannel(link) : known;
     this.#channels.set(link.mux, channel);
     return channel;
   }
 
-  #requestOf(terms: TreeTerms, wishes: readonly Wish[], jobs: readonly TreeJob[], link: WorkspaceLink): RoundRequest {
-    const { config, conflicts, secrets, book } = this.#options;
+  #requestOf(terms: TreeTerms, wishes: readonly Wish[], jobs: readonly TreeJob[], link: TreeLink): RoundRequest {
+    const { config, conflicts, secrets, registry } = this.#options;
     const { node, tree, scan } = terms;
     const has = (wanted: Wish['why']): boolean => wishes.some(({ why }) => why === wanted);
     const all = [...jobs, ...wishes].map((one) => one.terms);
@@ -264,7 +264,7 @@ export class Rounds {
       budget: budgets[0] ?? null,
       prepared: [...new Set(all.flatMap(({ prepared }) => prepared))],
       installed: terms.installed?.filter((name) => all.every(({ installed }) => installed?.includes(name))),
-      newerThere: book.productsOn(scan.project, node).map(bytesOfText),
+      newerThere: registry.productsOn(scan.project, node).map(bytesOfText),
       bytesMax: config.workspaces.quota_bytes,
       shelfBytesMax: config.workspaces.shelf_bytes_max,
       conflicts,
@@ -273,7 +273,7 @@ export class Rounds {
 
   /** Tells each job of the tree what the round has brought, and lets go of those that are home now. */
   #note(terms: TreeTerms, request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
-    const { jobs: store, book, noteApplied } = this.#options;
+    const { jobs: store, registry, noteApplied } = this.#options;
     const { changes, fault } = outcome;
     const hasRested = request.isTick && (fault?.code === 'rests' || fault?.code === 'no_project');
     const rested = hasRested ? [`for a while no files went to or from ${terms.nodeName}: ${fault.message}`] : [];
@@ -286,20 +286,20 @@ export class Rounds {
       const isOver = isFull && job.stage !== 'running' && !outcome.running.includes(job.job);
       const own = isOver ? changes : { ...changes, left_there: [] };
       const unmatched = isOver ? unmatchedNotices(job, outcome) : [];
-      const told = [...new Set([...job.notices, ...notices, ...unmatched])].slice(0, NOTICES_MAX);
-      const stage = isOver ? ({ stage: outcome.owes ? 'owed' : 'home' } as const) : {};
-      const change = { changes: joinedChanges(job.changes, own), notices: told, ...stage };
-      if (hasNews || isOver) store.update(job, change, hasNews || outcome.owes);
+      const allNotices = [...new Set([...job.notices, ...notices, ...unmatched])].slice(0, NOTICES_MAX);
+      const stage = isOver ? ({ stage: outcome.hasPending ? 'owed' : 'home' } as const) : {};
+      const change = { changes: joinedChanges(job.changes, own), notices: allNotices, ...stage };
+      if (hasNews || isOver) store.update(job, change, hasNews || outcome.hasPending);
     }
     if (!isFull) return;
     const name = treeIdOf(terms);
     if (request.isThorough) this.unclosed.delete(name);
     else if (jobs.length > 0) this.unclosed.set(name, terms);
-    const paid = outcome.owes ? [] : store.inTree(terms).filter(({ stage }) => stage === 'owed');
+    const paid = outcome.hasPending ? [] : store.inTree(terms).filter(({ stage }) => stage === 'owed');
     for (const job of paid) store.update(job, { stage: 'home' });
     if (request.kind !== 'full' || request.budget === null || terms.tree !== SHARED_TREE) return;
     // Automatic routing follows the products that stay on the node for their size.
-    book.noteProducts(
+    registry.noteProducts(
       terms,
       outcome.overBudget.filter(bindsProject).map(({ path }) => path),
     );
@@ -339,7 +339,7 @@ const withoutRound = (fault: RoundFault | null): RoundOutcome => ({
   atMs: Date.now(),
   changes: NO_CHANGES,
   missing: null,
-  owes: false,
+  hasPending: false,
   sent: { files: 0, bytes: 0 },
   notices: [],
   startNotices: [],

@@ -7,7 +7,7 @@ import type { Project } from '../thread/executor-interface.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
 import { GONE_MAX } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/core-loop.ts';
-import type { WorkspaceLink } from '../thread/tree-channel.ts';
+import type { TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import type { ProjectService } from './project-service.ts';
 import type { TreeJobs } from './tree-jobs.ts';
@@ -17,27 +17,27 @@ const OPEN_MAX = 256;
 const JOBS_END_MS_MAX = 10_000;
 const LOOK_AGAIN_MS = 100;
 /** `ws.gone` has no answer, and a node keeps a tree that it has not let go of yet. So it is told after each of these times. */
-const TELL_AFTER_MS = [0, 100, 1000, 5000, 20_000];
+const NOTIFY_AFTER_MS = [0, 100, 1000, 5000, 20_000];
 const ANSWER_AFTER_MS = 250;
 
-export interface PassingProjectsOptions {
+export interface TemporaryProjectsOptions {
   readonly files: Pick<ProjectFiles, 'findProject' | 'forgetProject'>;
   readonly projects: Pick<ProjectService, 'jobsOf'>;
-  readonly book: ProjectRegistry;
+  readonly registry: ProjectRegistry;
   readonly jobs: TreeJobs;
   readonly log: Logger;
-  readonly link: (node: NodeId) => WorkspaceLink | null;
+  readonly link: (node: NodeId) => TreeLink | null;
 }
 
 /** Projects that last only as long as the client that made them, such as those of `doctor --try`. No node keeps them. */
 export class TemporaryProjects {
-  readonly #options: PassingProjectsOptions;
+  readonly #options: TemporaryProjectsOptions;
   /** By the root that the client has named. */
   readonly #open = new Map<string, Project>();
   /** The last projects that are over. A node that was out of reach then is told when it is back. */
   #over: readonly { readonly key: string; readonly node: NodeId }[] = [];
 
-  constructor(options: PassingProjectsOptions) {
+  constructor(options: TemporaryProjectsOptions) {
     this.#options = options;
   }
 
@@ -61,11 +61,11 @@ export class TemporaryProjects {
 
   linkUp(node: NodeId): void {
     const projects = this.#over.filter((one) => one.node === node).map(({ key }) => key);
-    if (projects.length > 0) this.#tell(node, projects);
+    if (projects.length > 0) this.#notify(node, projects);
   }
 
   async #end(root: string, node: NodeId): Promise<void> {
-    const { files, projects, book, jobs } = this.#options;
+    const { files, projects, registry, jobs } = this.#options;
     const project = this.#open.get(root);
     if (project === undefined) return;
     this.#open.delete(root);
@@ -74,17 +74,17 @@ export class TemporaryProjects {
       await pause(LOOK_AGAIN_MS);
     for (const job of jobs.all) if (job.terms.scan.project.key === key) jobs.forget(job);
     await files.forgetProject(project);
-    book.forget(project);
+    registry.forget(project);
     this.#over = [...this.#over, { key, node }].slice(-GONE_MAX);
-    this.#tell(node, [key]);
+    this.#notify(node, [key]);
     await pause(ANSWER_AFTER_MS);
   }
 
-  #tell(node: NodeId, projects: readonly string[]): void {
+  #notify(node: NodeId, projects: readonly string[]): void {
     const send = (): void => {
       const link = this.#options.link(node);
       if (link !== null && link.protocol > 1) link.send({ t: 'ws.gone', projects: [...projects], for_good: true });
     };
-    for (const afterMs of TELL_AFTER_MS) setTimeout(send, afterMs).unref();
+    for (const afterMs of NOTIFY_AFTER_MS) setTimeout(send, afterMs).unref();
   }
 }

@@ -9,13 +9,13 @@ import { isCacheName } from '../rules/tool-caches.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import type { PackageMemory, ReadPackage } from '../thread/executor-interface.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
-import { type FolderEntry, listFolder, lookAt, pathOf, readBytes } from '../files/byte-files.ts';
+import { type FolderEntry, listFolder, lstatOrNull, pathOf, readBytes } from '../files/byte-files.ts';
 import { openRegular, readAt } from '../files/file-content.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
-import { type Ground, linkTo, printOf, withAllNeeded } from './package-source.ts';
+import { type PackageContext, linkTo, printOf, withAllNeeded } from './package-source.ts';
 
 /** After so many files, a look passes over the packages whose own folder has not changed. */
-const LOOKED_FILES_MAX = 20_000;
+const CHECKED_FILES_MAX = 20_000;
 /** Of a larger file only the beginning and the size count. */
 const HASHED_BYTES_MAX = 256 * KIB;
 const MANIFEST_BYTES_MAX = 32 * MIB;
@@ -51,24 +51,24 @@ export class NodeModules {
   /** What the next look needs, to read only the packages that have changed. */
   readonly memory = new Map<string, ReadPackage>();
   readonly #links: InstalledPackage[] = [];
-  readonly #ground: Ground;
+  readonly #context: PackageContext;
   readonly #before: ReadonlyMap<string, ReadPackage>;
-  readonly #turn: TimeSlice;
-  #lookedFiles = 0;
+  readonly #slice: TimeSlice;
+  #checkedFiles = 0;
 
-  constructor(ground: Ground, before: PackageMemory, turn: TimeSlice) {
-    this.#ground = ground;
+  constructor(context: PackageContext, before: PackageMemory, slice: TimeSlice) {
+    this.#context = context;
     this.#before = new Map(before);
-    this.#turn = turn;
+    this.#slice = slice;
   }
 
   /** @param folder is relative to the root @param scope is `@scope/` within the folder of one */
   async read(folder: string, scope = ''): Promise<void> {
-    const { root } = this.#ground;
+    const { root } = this.#context;
     for (const entry of listFolder(`${root}/${folder}`) ?? []) {
       const [name, path] = [scope + entry.name, `${folder}/${entry.name}`];
       const isFolder = entry.kind === 'folder';
-      if (this.#turn.isOver()) await this.#turn.pass();
+      if (this.#slice.isOver()) await this.#slice.pass();
       if (isFolder && STORES.has(name)) {
         for (const { name: key, kind } of listFolder(`${root}/${path}`) ?? [])
           if (kind === 'folder') await this.#readInner(`${path}/${key}`);
@@ -102,15 +102,15 @@ export class NodeModules {
 
   /** Reads a package, or something generated, unless its files are as they were at the last look. */
   async readPackage(path: string, name: string, kind: FolderEntry['kind']): Promise<ReadPackage> {
-    const place = `${this.#ground.root}/${path}`;
-    const [known, changedMs] = [this.#before.get(path), lookAt(place)?.ctimeMs ?? 0];
-    if (this.#lookedFiles > LOOKED_FILES_MAX && known?.changedMs === changedMs && known.found.kind === undefined)
+    const place = `${this.#context.root}/${path}`;
+    const [known, changedMs] = [this.#before.get(path), lstatOrNull(place)?.ctimeMs ?? 0];
+    if (this.#checkedFiles > CHECKED_FILES_MAX && known?.changedMs === changedMs && known.found.kind === undefined)
       return known;
     const files = kind === 'folder' ? filesIn(place, '').sort() : [''];
-    this.#lookedFiles += files.length;
-    const times = printOf(files.map((file) => [file, lookAt(place + file)?.ctimeMs]));
+    this.#checkedFiles += files.length;
+    const times = printOf(files.map((file) => [file, lstatOrNull(place + file)?.ctimeMs]));
     if (known?.times === times) return { ...known, changedMs };
-    const contents = await contentsOf(place, files, this.#turn);
+    const contents = await contentsOf(place, files, this.#slice);
     const isPackage = files.includes('/package.json') && !name.startsWith('.');
     const manifest = isPackage ? readManifest(`${place}/package.json`) : null;
     const facts = { changedMs, times, isOfPlatform: false, needs: [], wants: [] };
@@ -132,21 +132,21 @@ export class NodeModules {
 
   async #readInner(path: string): Promise<void> {
     const inner = `${path}/node_modules`;
-    if (lookAt(`${this.#ground.root}/${inner}`)?.isDirectory() === true) await this.read(inner);
+    if (lstatOrNull(`${this.#context.root}/${inner}`)?.isDirectory() === true) await this.read(inner);
   }
 
   /** A link into the project's own `node_modules` is the package manager's way to lay packages out. */
   #readLink(path: string, name: string): void {
-    const { root, shownRoot } = this.#ground;
+    const { root, shownRoot } = this.#context;
     const text = ifThere(() => readlinkSync(pathOf(`${root}/${path}`), 'latin1'), [...UNSEEN, 'EINVAL']) ?? '';
     const target = posix.resolve(shownRoot, path, '..', text);
     const isLayout = isAtOrBelow(shownRoot, target) && target.includes('/node_modules/', shownRoot.length);
-    if (!isLayout) this.#links.push(linkTo(name, target, this.#ground));
+    if (!isLayout) this.#links.push(linkTo(name, target, this.#context));
   }
 
   /** Some versions of npm install what a package of another platform needs, although they leave that package out. */
   #strays(folder: string): string[] {
-    const at = posix.join(this.#ground.root, folder);
+    const at = posix.join(this.#context.root, folder);
     const own = Object.keys(readManifest(`${at}/package.json`)?.optionalDependencies ?? {});
     const read = [...this.memory.values()];
     const needed = new Set([...own, ...read.flatMap(({ wants }) => wants)]);
@@ -169,12 +169,12 @@ function filesIn(place: string, folder: string): string[] {
 async function contentsOf(
   place: string,
   files: readonly string[],
-  turn: TimeSlice,
+  slice: TimeSlice,
 ): Promise<Pick<InstalledPackage, 'hash' | 'is_native'>> {
   const hash = createHash('sha256');
   let isNative = false;
   for (const file of files) {
-    if (turn.isOver()) await turn.pass();
+    if (slice.isOver()) await slice.pass();
     const opened = ifThere(() => openRegular(pathOf(place + file)), UNSEEN);
     if (opened === null) continue;
     try {

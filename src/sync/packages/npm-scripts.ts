@@ -1,7 +1,7 @@
 import { posix } from 'node:path';
 import { bytesOfText } from '../../util/byte-text.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
-import { lookAt, readByteText, resolveLinks } from '../files/byte-files.ts';
+import { lstatOrNull, readByteText, resolveLinks } from '../files/byte-files.ts';
 import { readManifest } from './node-modules.ts';
 
 /** From this version on, npm runs only the install scripts that somebody has approved. */
@@ -23,7 +23,8 @@ export class NpmScripts {
     this.#env = env;
     this.#manifest = readManifest(`${folder}/package.json`);
     const programs = (env['PATH'] ?? '').split(':').map((entry) => bytesOfText(`${entry}/npm`));
-    const program = resolveLinks(programs.find((path) => path.startsWith('/') && lookAt(path) !== null) ?? '') ?? '';
+    const program =
+      resolveLinks(programs.find((path) => path.startsWith('/') && lstatOrNull(path) !== null) ?? '') ?? '';
     const own = program.endsWith('/npm-cli.js') ? readManifest(posix.join(program, '../../package.json')) : null;
     this.#major = Number.parseInt(own?.version ?? '', 10);
   }

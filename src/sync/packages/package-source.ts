@@ -6,7 +6,7 @@ import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 const PRINT_CHARS = 10;
 
 /** Where an install lies. Paths are bytes. */
-export interface Ground {
+export interface PackageContext {
   readonly root: string;
   /** The root as commands see it, and so as links and records name it. */
   readonly shownRoot: string;
@@ -18,7 +18,7 @@ export const printOf = (value: unknown): string =>
   hash('sha256', JSON.stringify(value), 'base64url').slice(0, PRINT_CHARS);
 
 /** A package that stands for a folder. Where that lies outside of the project is nothing that nodes can compare. */
-export function linkTo(name: string, target: string, { shownRoot, folder }: Ground): InstalledPackage {
+export function linkTo(name: string, target: string, { shownRoot, folder }: PackageContext): InstalledPackage {
   const path = `./${posix.relative(posix.join(shownRoot, folder), target)}`;
   return { name, kind: 'link', version: isAtOrBelow(shownRoot, target) ? path : '', hash: '' };
 }

@@ -5,7 +5,7 @@ import { MIB } from '../../util/units.ts';
 import { editableFolderOf } from '../rules/sent-dependencies.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 import { listFolder, readBytes } from '../files/byte-files.ts';
-import { type Ground, linkTo, printOf, withAllNeeded } from './package-source.ts';
+import { type PackageContext, linkTo, printOf, withAllNeeded } from './package-source.ts';
 
 const TEXT_BYTES_MAX = 32 * MIB;
 /** A new environment has these or not, depending on the tool and the version of Python. */
@@ -24,7 +24,7 @@ const foldersIn = (folder: string, names: RegExp): string[] =>
     kind === 'folder' && names.test(name) ? `${folder}/${name}` : [],
   );
 
-const infosOf = (environment: string, { root }: Ground): string[] =>
+const infosOf = (environment: string, { root }: PackageContext): string[] =>
   [/^lib(?:64)?$/, /^(?:python|pypy)/, /^site-packages$/, /-.*\.dist-info$/].reduce(
     (folders, names) => folders.flatMap((folder) => foldersIn(folder, names)),
     [`${root}/${environment}`],
@@ -36,12 +36,16 @@ function idOf(info: string): { readonly name: string; readonly version: string }
 }
 
 /** The packages of a virtual environment, by their `.dist-info`. @param inputs the files that say what to install */
-export function pythonPackages(environment: string, inputs: readonly string[], ground: Ground): InstalledPackage[] {
-  const read = infosOf(environment, ground).map((info) => ({
-    found: packageOf(info, ground),
+export function pythonPackages(
+  environment: string,
+  inputs: readonly string[],
+  context: PackageContext,
+): InstalledPackage[] {
+  const read = infosOf(environment, context).map((info) => ({
+    found: packageOf(info, context),
     requires: textOf(`${info}/METADATA`).match(/^Requires-Dist: .*/gm) ?? [],
   }));
-  const listed = inputs.flatMap((input) => textOf(`${ground.root}/${input}`).split('\n'));
+  const listed = inputs.flatMap((input) => textOf(`${context.root}/${input}`).split('\n'));
   const marked = listed.filter((line) => MARKER.test(line));
   // What an extra of some package would need says nothing of why a package is installed.
   const needs = read.map(({ requires }) => requires.filter((line) => !/\bextra\s*==/.test(line)));
@@ -59,7 +63,7 @@ export function pythonPackages(environment: string, inputs: readonly string[], g
   });
 }
 
-function packageOf(info: string, ground: Ground): InstalledPackage {
+function packageOf(info: string, context: PackageContext): InstalledPackage {
   // What follows a `+` names the build, as in `2.1.0+cpu`.
   const { name, version: whole } = idOf(info);
   const version = whole.replace(/\+.*/, '');
@@ -67,7 +71,7 @@ function packageOf(info: string, ground: Ground): InstalledPackage {
   const source = textOf(`${info}/direct_url.json`);
   if (source === '') return { name, version, hash: '' };
   const path = editableFolderOf(source);
-  if (path !== undefined) return linkTo(name, path, ground);
+  if (path !== undefined) return linkTo(name, path, context);
   const modules = textOf(`${info}/RECORD`).match(/^[^.].*\.py,.*/gm) ?? [];
   return { name, version, hash: printOf(modules.sort()) };
 }
@@ -87,10 +91,10 @@ const lockSchema = z.object({
 });
 
 /** The options of `uv sync` for the extras, groups and members that are installed. uv keeps no record of them. */
-export function uvOptions(environments: readonly string[], ground: Ground): string[] {
-  const lock = lockIn(posix.join(ground.root, ground.folder, 'uv.lock'));
+export function uvOptions(environments: readonly string[], context: PackageContext): string[] {
+  const lock = lockIn(posix.join(context.root, context.folder, 'uv.lock'));
   if (lock === null) return [];
-  const ids = environments.flatMap((environment) => infosOf(environment, ground)).map(idOf);
+  const ids = environments.flatMap((environment) => infosOf(environment, context)).map(idOf);
   const has = ({ name, version }: z.infer<typeof needSchema>): boolean =>
     ids.some((one) => one.name === name && one.version === (version ?? one.version));
   const isMet = (needs: readonly z.infer<typeof needSchema>[]): boolean =>

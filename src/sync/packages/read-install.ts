@@ -3,7 +3,7 @@ import { bytesOfText } from '../../util/byte-text.ts';
 import { isAtOrBelow } from '../../util/path-below.ts';
 import type { InstallRequest, PackageMemory, ReadInstall } from '../thread/executor-interface.ts';
 import { below, nameOf } from '../../protocol/sync/tree-path.ts';
-import { lookAt, resolveLinks } from '../files/byte-files.ts';
+import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { printOf } from './package-source.ts';
 import { NodeModules } from './node-modules.ts';
@@ -17,15 +17,15 @@ const PATCHES = ['patches', '.yarn/patches'];
 export async function readInstall(request: InstallRequest, before: PackageMemory): Promise<ReadInstall> {
   const { step, env, isTree } = request;
   const root = resolveLinks(bytesOfText(request.root)) ?? bytesOfText(request.root);
-  const ground = { root, shownRoot: bytesOfText(request.shownRoot), folder: step.folder };
+  const context = { root, shownRoot: bytesOfText(request.shownRoot), folder: step.folder };
   // A link in a tree must not make this node tell of its other files.
   const isReadable = (path: string): boolean => !isTree || isAtOrBelow(root, resolveLinks(`${root}/${path}`) ?? '');
   const [folders, inputs] = [step.makes.filter(isReadable), step.inputs.filter(isReadable)];
-  const modules = new NodeModules(ground, before, new TimeSlice());
+  const modules = new NodeModules(context, before, new TimeSlice());
   for (const folder of folders) if (nameOf(folder) === 'node_modules') await modules.read(folder);
   const found = [
     ...modules.packages(step.folder),
-    ...folders.flatMap((folder) => (nameOf(folder).endsWith('venv') ? pythonPackages(folder, inputs, ground) : [])),
+    ...folders.flatMap((folder) => (nameOf(folder).endsWith('venv') ? pythonPackages(folder, inputs, context) : [])),
   ].sort((one, other) => (`${one.name} ${one.version}` < `${other.name} ${other.version}` ? -1 : 1));
 
   const npm = step.tool === 'npm' ? new NpmScripts(posix.join(root, step.folder), env) : null;
@@ -34,8 +34,8 @@ export async function readInstall(request: InstallRequest, before: PackageMemory
   if (isTree) return { run: step.run, packages, print: '', changed: '', memory };
   const patches = PATCHES.map((name) => modules.readPackage(below(step.folder, name), name, 'folder'));
   const print = printOf([found, (await Promise.all(patches)).map((one) => one.found.hash)]);
-  const changed = printOf([print, inputs.map((input) => lookAt(`${root}/${input}`)?.mtimeMs)]);
-  const options = step.tool === 'uv' ? uvOptions(folders, ground) : [];
+  const changed = printOf([print, inputs.map((input) => lstatOrNull(`${root}/${input}`)?.mtimeMs)]);
+  const options = step.tool === 'uv' ? uvOptions(folders, context) : [];
   const run = npm?.line(step.run, packages) ?? [step.run, ...options].join(' ');
   return { run, packages, print, changed, memory };
 }

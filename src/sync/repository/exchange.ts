@@ -27,10 +27,10 @@ import {
   withDelta,
   withoutUncommitted,
 } from '../rules/git-state.ts';
-import { judgeSecret } from '../../commands/rules/secret-files.ts';
+import { classifySecret } from '../../commands/rules/secret-files.ts';
 import type { GitMarks } from '../../protocol/sync/git-calls.ts';
 import { below, foldedPath, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
-import { listNames, lookAt } from '../files/byte-files.ts';
+import { listNames, lstatOrNull } from '../files/byte-files.ts';
 import { noteNodeEntries } from '../git/node-entries.ts';
 import { onlyIgnoresMore } from '../patterns/ignore-matcher.ts';
 import type { AgreedStates } from './agreed-states.ts';
@@ -50,9 +50,9 @@ export interface ExchangeContext {
   readonly agreed: AgreedStates;
   readonly nodeName: string;
   readonly mode: 'full' | 'outward' | 'overwrite';
-  readonly tell: (notice: string) => void;
+  readonly notify: (notice: string) => void;
   /** Tells what stays true from round to round, and must not be repeated by each. */
-  readonly tellOnce: (notice: string) => void;
+  readonly notifyOnce: (notice: string) => void;
   readonly shelve: (change: GitChange, waits: 'held' | 'another branch' | null) => void;
   /** Lists the topmost paths in the project that hold what has not gone to the tree, with the reason. */
   readonly withheld: () => ReadonlyMap<string, string>;
@@ -203,7 +203,7 @@ export class Exchange {
 
   /** Sends all objects again. Nothing there is removed, since it may hold commits that have not come home. */
   async #mend(): Promise<void> {
-    const { nodeName, tell } = this.#context;
+    const { nodeName, notify } = this.#context;
     await this.#node.sendAllObjects(this.#repository);
     if ((await this.#node.read(null, true)).mark.startsWith(DAMAGED)) {
       const remedy = ownCommand(`run --on ${nodeName} -- rm -rf .git`);
@@ -211,13 +211,13 @@ export class Exchange {
         `the commit of its HEAD there is lost. After \`${remedy}\` in that repository's top folder, yours is sent anew`,
       );
     }
-    tell(`${this.#name} on ${nodeName} had lost objects, and got them again`);
+    notify(`${this.#name} on ${nodeName} had lost objects, and got them again`);
   }
 
   /** Returns whether it is a linked work tree. */
   async #readThere(): Promise<boolean> {
     if (this.#isDamaged) await this.#mend();
-    const { agreed, mode, nodeName, tellOnce } = this.#context;
+    const { agreed, mode, nodeName, notifyOnce } = this.#context;
     const old = agreed.all.get(this.folder);
     const known = old === undefined ? null : { ...old, mark: old.there ?? '', state: agreed.stateOf(this.folder) };
     if (known !== null && known.mark !== '' && known.mark === this.#marks.there?.mark) {
@@ -232,11 +232,11 @@ export class Exchange {
     if (isReplaced) {
       agreed.set(this.folder, null);
       if (this.#here !== null)
-        tellOnce(
+        notifyOnce(
           `another repository took the place of ${this.#name} on ${nodeName}: the one here keeps all its commits`,
         );
     }
-    this.#tellOfRefused(there.refused);
+    this.#reportRefused(there.refused);
     const isNew = this.#agreed.size === 0;
     this.isSettled = isNew
       ? this.#here !== null && isEmpty(there.state)
@@ -245,21 +245,21 @@ export class Exchange {
     return there.isLinked;
   }
 
-  #tellOfRefused(keys: readonly string[]): void {
-    const { nodeName, tellOnce } = this.#context;
-    const tell = (words: string, names: readonly string[]): void => {
-      if (names.length > 0) tellOnce(`${words}: ${names.slice(0, REFUSED_SHOWN_MAX).map(shownPath).join(', ')}`);
+  #reportRefused(keys: readonly string[]): void {
+    const { nodeName, notifyOnce } = this.#context;
+    const notify = (words: string, names: readonly string[]): void => {
+      if (names.length > 0) notifyOnce(`${words}: ${names.slice(0, REFUSED_SHOWN_MAX).map(shownPath).join(', ')}`);
     };
     const after = (start: string): string[] =>
       keys.flatMap((key) => (key.startsWith(start) ? key.slice(start.length) : []));
     const hooks = after(HOOK).map((path) => below(this.folder, `.git/${path}`));
     const others = keys.filter((key) => !key.startsWith(HOOK) && !key.startsWith(REFUSED));
-    tell(`hooks of git never come back from ${nodeName}: if you need it, install this here yourself`, hooks);
-    tell(
+    notify(`hooks of git never come back from ${nodeName}: if you need it, install this here yourself`, hooks);
+    notify(
       `only harmless settings of git come back: if you need it, change this in ${this.#name}/config`,
       after(REFUSED),
     );
-    tell(`${this.#name} on ${nodeName} has what git must not take, and that stays there`, others);
+    notify(`${this.#name} on ${nodeName} has what git must not take, and that stays there`, others);
   }
 
   #agree({ mark, identity, format, state }: NodeSnapshot, markHere: string | null): void {
@@ -284,12 +284,13 @@ export class Exchange {
 
   /** Commits stay here. Only a submodule whose files are all gone loses its `.git` file, and then this returns true. */
   #followDeletion(): boolean {
-    const { nodeName, tell } = this.#context;
+    const { nodeName, notify } = this.#context;
     const { top, places, files } = this.#repository;
-    const isSubmodule = this.folder !== '' && places.own === places.shared && lookAt(`${top}/.git`)?.isFile() === true;
+    const isSubmodule =
+      this.folder !== '' && places.own === places.shared && lstatOrNull(`${top}/.git`)?.isFile() === true;
     const goes = isSubmodule && !this.#isHeld && listNames(top).length === 1;
     if (goes) files.remove(`${top}/.git`);
-    tell(
+    notify(
       goes
         ? `the submodule ${shownPath(this.folder)} was removed on ${nodeName}. Its commits stay here, and "git submodule update --init" checks it out again`
         : `${this.#name} was deleted on ${nodeName}. It stays here with all its commits, until you delete it yourself`,
@@ -304,18 +305,18 @@ export class Exchange {
   }
 
   async #makeHere(): Promise<void> {
-    const { repositories, mode, nodeName, tellOnce, withheld } = this.#context;
+    const { repositories, mode, nodeName, notifyOnce, withheld } = this.#context;
     if (this.isSettled || mode !== 'full' || this.#marks.there?.busy !== null) return;
     // The shelf can't hold objects without a repository, so this one waits there for a round that brings its files.
-    if (this.#isHeld) tellOnce(`the new repository ${this.#name} stays on ${nodeName} for now`);
+    if (this.#isHeld) notifyOnce(`the new repository ${this.#name} stays on ${nodeName} for now`);
     // The ignore rules and the decisions of the project around a repository don't hold for commands in it.
     const exposes = [...withheld().keys()].some((path) => path.startsWith(`${this.folder}/`));
-    if (exposes) tellOnce(`the new repository ${this.#name} stays on ${nodeName}: files in its folder are withheld`);
+    if (exposes) notifyOnce(`the new repository ${this.#name} stays on ${nodeName}: files in its folder are withheld`);
     const hasPlace =
       !this.#isHeld && !exposes && repositories.topOf(this.folder) !== null && !repositories.hasDotGit(this.folder);
     const isLinked = hasPlace && (await this.#readThere());
     const remedy = 'run "git worktree add" to have one here, too';
-    if (isLinked) tellOnce(`the new work tree ${shownPath(this.folder)} can't be used here: ${remedy}`);
+    if (isLinked) notifyOnce(`the new work tree ${shownPath(this.folder)} can't be used here: ${remedy}`);
     if (!hasPlace || isLinked) [this.#there, this.isSettled] = [null, true];
     const there = this.#there;
     const made = there === null ? null : await repositories.make(this.folder, there.format);
@@ -349,17 +350,17 @@ export class Exchange {
   #noteNewEntries({ agreed, here, there }: GitStates): void {
     const added = deltaOf(agreed, there).filter(([key, value]) => isIndex(key) && value !== null && !here.has(key));
     if (added.length === 0) return;
-    const { nodeName, tell, withheld } = this.#context;
+    const { nodeName, notify, withheld } = this.#context;
     const { top, places } = this.#repository;
     const paths = added.map(([key]) => key.slice(INDEX.length));
     const tops = new Set([...withheld().keys()].map(foldedPath));
-    const isHere = (path: string): boolean => lookAt(`${top}/${path}`) !== null;
+    const isHere = (path: string): boolean => lstatOrNull(`${top}/${path}`) !== null;
     const staying = paths.filter((path) => isWithin(foldedPath(below(this.folder, path)), tops) && isHere(path));
-    noteNodeEntries(places, [...staying, ...paths.filter((path) => judgeSecret(path, true) !== 'plain')]);
+    noteNodeEntries(places, [...staying, ...paths.filter((path) => classifySecret(path, true) !== 'plain')]);
     const names = staying.slice(0, REFUSED_SHOWN_MAX).map((path) => shownPath(below(this.folder, path)));
     const remedy = '`git rm -f --cached FILE` takes it out again, before a commit here takes in your version';
     if (names.length > 0)
-      tell(`${nodeName} added to git's index what still stays here: ${names.join(', ')}; ${remedy}`);
+      notify(`${nodeName} added to git's index what still stays here: ${names.join(', ')}; ${remedy}`);
   }
 
   /** The state there without the changes that only the user may make. The tree gets the values that are here again. */
@@ -370,7 +371,7 @@ export class Exchange {
         : redirects(here, key, value),
     );
     const shown = (key: string): string => (key === EXCLUDE ? 'a looser info/exclude' : key.replace(CONFIG, REFUSED));
-    this.#tellOfRefused(refused.map(([key]) => shown(key)));
+    this.#reportRefused(refused.map(([key]) => shown(key)));
     const back: GitDelta = refused.map(([key]) => [key, this.#agreed.get(key) ?? null]);
     return withDelta(there, back);
   }
@@ -412,7 +413,7 @@ export class Exchange {
   }
 
   async #bringHome(read: Snapshot, there: NodeSnapshot): Promise<void> {
-    const { nodeName, tell, shelve } = this.#context;
+    const { nodeName, notify, shelve } = this.#context;
     const repository = this.#repository;
     const here = await repository.read();
     // The files were placed for the branch that was checked out then.
@@ -434,7 +435,7 @@ export class Exchange {
       if (branch !== null && moved.state.get(branch) !== here.state.get(branch))
         notices.push(`${nodeName} was on another branch: its commits are in ${shortName(branch)}`);
     }
-    for (const notice of notices) tell(this.folder === '' ? notice : `${shownPath(this.folder)}: ${notice}`);
+    for (const notice of notices) notify(this.folder === '' ? notice : `${shownPath(this.folder)}: ${notice}`);
     this.#agree(there, null);
     this.isSettled = true;
   }

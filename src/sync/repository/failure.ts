@@ -4,7 +4,7 @@ import { messageOf, systemCodeOf } from '../../util/errors.ts';
 export class GitFailure extends Error {}
 
 /** Puts a failure of git or of the disk into words. It throws all other errors, which are faults of this program. */
-export function wordsOfFailure(error: unknown): string {
+export function describeFailure(error: unknown): string {
   if (error instanceof GitFailure || (error instanceof Error && 'syscall' in error && systemCodeOf(error) !== ''))
     return messageOf(error);
   throw error;

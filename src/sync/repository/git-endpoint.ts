@@ -1,8 +1,8 @@
 import { RecentMap } from '../../util/recent-map.ts';
 import type { GitMarks } from '../../protocol/sync/git-calls.ts';
 import { wrongWithFilePath } from '../../protocol/sync/tree-path.ts';
-import { lookAt } from '../files/byte-files.ts';
-import { wordsOfFailure } from './failure.ts';
+import { lstatOrNull } from '../files/byte-files.ts';
+import { describeFailure } from './failure.ts';
 import { refreshIndex } from './move-refs.ts';
 import { type GitEndpointOptions, Repositories } from './repositories.ts';
 import type { Repository } from './repository.ts';
@@ -28,8 +28,8 @@ export class GitEndpoint {
   marks(folders: readonly string[]): GitMarks {
     return Object.fromEntries(
       folders.flatMap((folder) => {
-        const look = this.repositories.find(folder)?.look();
-        return look === undefined ? [] : [[folder, { mark: look.mark, busy: look.busy }]];
+        const scan = this.repositories.find(folder)?.scan();
+        return scan === undefined ? [] : [[folder, { mark: scan.mark, busy: scan.busy }]];
       }),
     );
   }
@@ -37,7 +37,7 @@ export class GitEndpoint {
   /** Call this only for a tree in which no job runs: a lock there was left by a git that was killed. */
   removeDeadLocks(folders: readonly string[]): void {
     for (const repository of this.#found(folders)) {
-      for (const lock of repository.look().locks()) if (lookAt(lock) !== null) repository.files.remove(lock);
+      for (const lock of repository.scan().locks()) if (lstatOrNull(lock) !== null) repository.files.remove(lock);
     }
   }
 
@@ -59,7 +59,7 @@ export class GitEndpoint {
   /** Lets commands that only read the index, like `git diff-index`, find files unchanged that a round has placed. */
   async refresh(folders: readonly string[]): Promise<void> {
     // The next `git status` does the same, and the round tells why git fails.
-    for (const repository of this.#found(folders)) await refreshIndex(repository).catch(wordsOfFailure);
+    for (const repository of this.#found(folders)) await refreshIndex(repository).catch(describeFailure);
   }
 
   #found(folders: readonly string[]): Repository[] {

@@ -16,7 +16,7 @@ import { GIT_FILE_BYTES_MAX } from '../rules/git-state.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { GIT_PIECE_BYTES } from '../../protocol/sync/git-calls.ts';
 import { folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
-import { lookAt, lookThroughLinks, pathOf, readBytes, resolveLinks } from '../files/byte-files.ts';
+import { lstatOrNull, statOrNull, pathOf, readBytes, resolveLinks } from '../files/byte-files.ts';
 import { isSettled } from '../../platform/disk-clock.ts';
 import { GitFailure } from './failure.ts';
 import { noteLeftovers } from './stale-locks.ts';
@@ -64,7 +64,7 @@ export class Remembered<T> {
   /** Returns null if the path is missing. What was made for another `question` is made anew. */
   of(path: string, make: () => T, question = ''): T | null {
     const startedMs = Date.now();
-    const found = lookThroughLinks(path);
+    const found = statOrNull(path);
     const known = this.#known.get(path);
     const stats = stampOf(found) + question;
     if (known?.stats === stats) return known.made;
@@ -146,7 +146,7 @@ export class GitFiles {
   }
 
   makeFolder(path: string): void {
-    if (lookAt(path) === null) {
+    if (lstatOrNull(path) === null) {
       this.makeFolder(folderOf(path));
       mkdirSync(pathOf(path));
       this.handOver(path);

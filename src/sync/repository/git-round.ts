@@ -6,7 +6,7 @@ import type { StoredMap } from '../files/stored-map.ts';
 import { GIT_IS_MISSING } from '../git/run-git.ts';
 import { AgreedStates, type GitAgreed } from './agreed-states.ts';
 import { type CommittedFile, Exchange, type ExchangeContext } from './exchange.ts';
-import { wordsOfFailure } from './failure.ts';
+import { describeFailure } from './failure.ts';
 import { beforeOf, type GitChange, shownGit } from './git-shelf.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { type GitCall, GitLink, LinkLost } from './link-lost.ts';
@@ -21,7 +21,7 @@ const REST_MS = 60_000;
 /** A notice that stays true is told again after this time. */
 const REPEAT_MS = 60 * 60_000;
 
-export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mode' | 'tell' | 'shelve' | 'withheld'> {
+export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mode' | 'notify' | 'shelve' | 'withheld'> {
   readonly here: GitEndpoint;
   readonly there: GitCall;
   /** All packs that the node sends in this round may have this size together. */
@@ -49,7 +49,7 @@ export class GitRound {
     const { repositories, tidied } = options.here;
     for (const repository of Object.keys(options.marks.here).flatMap((folder) => repositories.find(folder) ?? [])) {
       // If git is at work and this fails, the next round tries again.
-      if (!tidied.has(repository)) await removeShelfRef(repository).then(() => tidied.add(repository), wordsOfFailure);
+      if (!tidied.has(repository)) await removeShelfRef(repository).then(() => tidied.add(repository), describeFailure);
     }
     const round = new GitRound(options);
     await round.#each((exchange) => exchange.open());
@@ -60,7 +60,7 @@ export class GitRound {
     this.#options = options;
     const { repositories, lastMs } = options.here;
     const agreed = new AgreedStates(options.agreed);
-    const context = { ...options, repositories, agreed, tellOnce: (notice: string) => this.#tellOnce(notice) };
+    const context = { ...options, repositories, agreed, notifyOnce: (notice: string) => this.#notifyOnce(notice) };
     const link = new GitLink(options.there, options.nodeName, options.bytesMax);
     const marksHere = new Map(Object.entries(options.marks.here));
     const marksThere = new Map(Object.entries(options.marks.there));
@@ -131,8 +131,8 @@ export class GitRound {
         const named = new Map(inside.map(([path, entry]) => [path.slice(start.length), entry]));
         for (const path of await asInOwnCommits(repository, states, named)) found.add(below(folder, path));
       } catch (error) {
-        const why = wordsOfFailure(error);
-        this.#tellOnce(`the changes on ${nodeName} can't be compared with ${shownGit(folder)}: ${why}`);
+        const why = describeFailure(error);
+        this.#notifyOnce(`the changes on ${nodeName} can't be compared with ${shownGit(folder)}: ${why}`);
       }
     }
     const isFolder = (path: string): boolean => (changes.get(path)?.kind ?? 'folder') === 'folder';
@@ -168,19 +168,19 @@ export class GitRound {
         await step(exchange);
       } catch (error) {
         if (error instanceof LinkLost) throw error.cause;
-        const why = wordsOfFailure(error);
+        const why = describeFailure(error);
         this.#running.delete(exchange);
         lastMs.set(lastMs.has(name) ? `${name}\0again` : name, Date.now());
         const what = why.endsWith(GIT_IS_MISSING) ? '.git' : shownGit(exchange.folder);
-        this.#tellOnce(`${what} is not kept alike with ${this.#options.nodeName}, only the files are: ${why}`);
+        this.#notifyOnce(`${what} is not kept alike with ${this.#options.nodeName}, only the files are: ${why}`);
       }
     }
   }
 
-  #tellOnce(notice: string): void {
-    const { here, tell } = this.#options;
+  #notifyOnce(notice: string): void {
+    const { here, notify } = this.#options;
     if (Date.now() - (here.lastMs.get(notice) ?? -Infinity) < REPEAT_MS) return;
     here.lastMs.set(notice, Date.now());
-    tell(notice);
+    notify(notice);
   }
 }

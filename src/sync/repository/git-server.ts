@@ -16,7 +16,7 @@ import {
   type ReadAnswer,
 } from '../../protocol/sync/git-calls.ts';
 import { pathOf } from '../files/byte-files.ts';
-import { GitFailure, wordsOfFailure } from './failure.ts';
+import { GitFailure, describeFailure } from './failure.ts';
 import { digestOf, readPiece, withFile } from './git-files.ts';
 import { endRebase, move } from './move-refs.ts';
 import { readPack, writePack } from './packs.ts';
@@ -55,7 +55,7 @@ export class GitServer {
       if (request.kind !== 'pack') writeFileSync(answer, JSON.stringify(value ?? null));
       return await answerFrom(answer, 0);
     } catch (error) {
-      return { value: { failed: wordsOfFailure(error).slice(0, WORDS_CHARS_MAX) }, body: NO_BODY };
+      return { value: { failed: describeFailure(error).slice(0, WORDS_CHARS_MAX) }, body: NO_BODY };
     }
   }
 

@@ -22,7 +22,7 @@ import {
   withDelta,
 } from '../rules/git-state.ts';
 import { below, shownPath } from '../../protocol/sync/tree-path.ts';
-import { GitFailure, wordsOfFailure } from './failure.ts';
+import { GitFailure, describeFailure } from './failure.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { reconcile } from './reconcile-refs.ts';
 import { move } from './move-refs.ts';
@@ -71,13 +71,13 @@ export async function prepareGitChange(
   here: GitEndpoint,
   change: GitChange,
   direction: 'apply' | 'undo',
-  tell: (notice: string) => void,
+  notify: (notice: string) => void,
 ): Promise<Result<PreparedGitChange, string>> {
   const name = shownGit(change.repository);
   const inDirection = <T>(one: T, other: T): [T, T] => (direction === 'apply' ? [one, other] : [other, one]);
   try {
     const repository = here.repositories.get(change.repository);
-    if (repository.look().busy !== null)
+    if (repository.scan().busy !== null)
       return err(`git is at work in ${name}, or a rebase or bisect is under way: try again when it has ended`);
     const now = await repository.read();
     const head = now.state.get('HEAD') ?? '';
@@ -95,16 +95,16 @@ export async function prepareGitChange(
       await pinChange(repository, changeOf(change.repository, now.state, withDelta(now.state, delta)));
       const moved = await move(repository, now, delta, direction);
       if (moved === null) return null;
-      for (const notice of notices) tell(notice);
+      for (const notice of notices) notify(notice);
       return changeOf(change.repository, ...inDirection(now.state, moved.state));
     };
     const failed = (error: unknown): null => {
-      tell(`${name} was not changed: ${wordsOfFailure(error)}`);
+      notify(`${name} was not changed: ${describeFailure(error)}`);
       return null;
     };
     return ok({ carryOut: () => carryOut().catch(failed) });
   } catch (error) {
-    return err(`${name} can't take these changes: ${wordsOfFailure(error)}`);
+    return err(`${name} can't take these changes: ${describeFailure(error)}`);
   }
 }
 
@@ -139,7 +139,7 @@ export async function describeGitChange(here: GitEndpoint, change: GitChange): P
   const ids = refs
     .slice(0, LINES_MAX)
     .flatMap(([key, before, after]) => [...objectsOf(key, before), ...objectsOf(key, after)]);
-  const contents = await here.repositories.find(change.repository)?.contentsOf(ids).catch(wordsOfFailure);
+  const contents = await here.repositories.find(change.repository)?.contentsOf(ids).catch(describeFailure);
   const shown = (text: string): string => escapeControls(textOfBytes(text));
   const valueOf = (value: string | null): string => {
     if (value === null || value.startsWith(SYMBOLIC)) return value === null ? 'none' : shortName(value);

@@ -22,7 +22,7 @@ import {
 } from '../rules/git-state.ts';
 import { OBJECT_BYTES } from '../../protocol/sync/git-calls.ts';
 import { STASH_LOG } from '../../protocol/sync/tree-path.ts';
-import { listNames, lookAt, pathOf } from '../files/byte-files.ts';
+import { listNames, lstatOrNull, pathOf } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX } from '../git/index-file.ts';
 import { GitFailure } from './failure.ts';
 import { digestOf, stampOf } from './git-files.ts';
@@ -61,13 +61,13 @@ export async function move(
   return repository.files.withTemporary(repository.places.own, async (copy) => {
     if (entries.length > 0) await changeIndex(repository, entries, zeroOf(from), copy);
     return underLock(repository, async () => {
-      const { mark, busy } = repository.look();
+      const { mark, busy } = repository.scan();
       // The mark of reftables also changes with refs that are no part of a state, such as the shelf's.
       const hasMoved = mark !== from.mark && deltaOf(from.state, (await repository.read()).state).length > 0;
       if (hasMoved || busy === 'rebase') return null;
       await moveRefs(repository, from, delta, who);
       await moveHead(repository, from.state.get('HEAD') ?? '', to.get('HEAD') ?? '');
-      if (lookAt(copy) !== null) renameSync(pathOf(copy), pathOf(indexOf(repository)));
+      if (lstatOrNull(copy) !== null) renameSync(pathOf(copy), pathOf(indexOf(repository)));
       await writeFiles(repository, to, delta);
       for (const [key, value] of settings)
         await writeSetting(repository, key.slice(CONFIG.length), from.state.get(key), value);
@@ -79,16 +79,19 @@ export async function move(
 /** Tells the index the times and inodes of files that were placed. Does nothing if git is at work. */
 export async function refreshIndex(repository: Repository): Promise<void> {
   const index = indexOf(repository);
-  const before = stampOf(lookAt(index));
-  if (before === '' || repository.look().busy === 'locked') return;
+  const before = stampOf(lstatOrNull(index));
+  if (before === '' || repository.scan().busy === 'locked') return;
   // The filters that must not run are known once the settings were read.
   if (repository.isHere) await repository.read();
   await repository.files.withTemporary(repository.places.own, async (copy) => {
     copyIndex(repository, copy);
-    const copied = stampOf(lookAt(copy));
+    const copied = stampOf(lstatOrNull(copy));
     await refreshCopy(repository, copy);
-    if (stampOf(lookAt(copy)) === copied) return;
-    await underLock(repository, () => stampOf(lookAt(index)) === before && renameSync(pathOf(copy), pathOf(index)));
+    if (stampOf(lstatOrNull(copy)) === copied) return;
+    await underLock(
+      repository,
+      () => stampOf(lstatOrNull(index)) === before && renameSync(pathOf(copy), pathOf(index)),
+    );
   });
 }
 
@@ -119,7 +122,7 @@ async function underLock<T>({ files, places }: Repository, work: () => T | Promi
 
 /** Returns false if the repository has no index yet. */
 function copyIndex(repository: Repository, copy: string): boolean {
-  const stats = lookAt(indexOf(repository));
+  const stats = lstatOrNull(indexOf(repository));
   const content = repository.files.read(indexOf(repository), GIT_INDEX_BYTES_MAX);
   if (stats === null || content === null) return false;
   repository.files.create(copy, content);
@@ -146,7 +149,7 @@ async function changeIndex(repository: Repository, entries: GitDelta, zero: stri
   // A flag that git refuses is missing in the state that is read afterwards.
   const setFlag = async (args: readonly string[], some: readonly string[]): Promise<unknown> =>
     some.length > 0 && repository.attempt(args, { input: `${some.join('\0')}\0`, env });
-  const intended = flagged('i').filter((path) => lookAt(`${repository.top}/${path}`)?.isDirectory() === false);
+  const intended = flagged('i').filter((path) => lstatOrNull(`${repository.top}/${path}`)?.isDirectory() === false);
   await setFlag(['add', '-N', '-f', '--pathspec-from-file=-', '--pathspec-file-nul'], intended);
   await setFlag(['update-index', '--assume-unchanged', '-z', '--stdin'], flagged('a'));
   await setFlag(['update-index', '--skip-worktree', '-z', '--stdin'], flagged('s'));

@@ -38,7 +38,7 @@ export async function reconcile(
     taken: new Set([...(await repository.branchesOfOthers()), ...(isSplit ? [branchOf(states.here) ?? ''] : [])]),
     replay: (agreed, here, there) => joiner.replay(agreed, here, there),
     merge: (agreed, here, there) => mergeEntries(repository, [agreed, here, there]),
-    tell: (notice) => notices.push(notice),
+    notify: (notice) => notices.push(notice),
   });
   return { delta: await joiner.withTagsMoved(delta), notices };
 }

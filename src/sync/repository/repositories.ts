@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { foldersAbove } from '../rules/round/path-states.ts';
 import { bytesOfText, isUtf8, textOfBytes } from '../../util/byte-text.ts';
 import { isRepositoryFolder, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
-import { lookAt, pathOf, resolveLinks } from '../files/byte-files.ts';
+import { lstatOrNull, pathOf, resolveLinks } from '../files/byte-files.ts';
 import { createGit } from '../git/run-git.ts';
 import { gitPlacesOf } from '../git/git-folders.ts';
 import { GitFailure } from './failure.ts';
@@ -37,7 +37,7 @@ export class Repositories {
     const root = isRepositoryFolder(folder) ? this.root : null;
     if (root === null || folder === '') return root;
     const top = `${root}/${folder}`;
-    return resolveLinks(top) === top && lookAt(top)?.isDirectory() === true ? top : null;
+    return resolveLinks(top) === top && lstatOrNull(top)?.isDirectory() === true ? top : null;
   }
 
   /** There, a `.git` that leads out of the tree counts as none. */
@@ -72,7 +72,7 @@ export class Repositories {
   /** Tells whether the folder has a `.git` of any kind, usable or not. */
   hasDotGit(folder: string): boolean {
     const top = this.topOf(folder);
-    return top !== null && lookAt(`${top}/.git`) !== null;
+    return top !== null && lstatOrNull(`${top}/.git`) !== null;
   }
 
   /** Returns null if the folder is missing. */

@@ -76,30 +76,30 @@ export class Repository {
     this.#reader = new StateReader(places, this.files, this.settingsFiles, isHere);
   }
 
-  look(): Scan {
-    return this.#reader.look();
+  scan(): Scan {
+    return this.#reader.scan();
   }
 
   /** Starts git only if the settings here or reftables have changed, or for an index of a rare form. */
   async read(): Promise<Snapshot> {
-    const look = this.look();
-    if (this.#last?.mark === look.mark) return this.#last;
+    const scan = this.scan();
+    if (this.#last?.mark === scan.mark) return this.#last;
     this.#checkForm();
-    const state = look.rest();
+    const state = scan.rest();
     if (this.hasReftables)
       for (const [key, value] of await readReftables(this, isRefThatTravels)) state.set(key, value);
-    const settings = this.isHere ? await this.#listSettings(look, state.get('HEAD') ?? '') : look.settings.value;
+    const settings = this.isHere ? await this.#listSettings(scan, state.get('HEAD') ?? '') : scan.settings.value;
     for (const [key, values] of allowedValues(settings))
       if (!FORM.has(key) && !describesDisk(key)) state.set(CONFIG + key, values.join('\0'));
     for (const key of this.isHere ? [] : refusedKeys(settings)) if (!SET_BY_GIT.test(key)) state.set(REFUSED + key, '');
     const excludes = this.isHere ? this.#reader.text(this.settingsFiles.excludesFiles(settings).at(-1) ?? '') : null;
     if (excludes !== null && excludes.value !== '') state.set('excludes', excludes.value);
     if (state.get(EXCLUDE) === '') state.delete(EXCLUDE);
-    if (look.index !== null) addIndex(state, look.index.value ?? (await this.#convertIndex(look)));
-    const snapshot = { mark: look.mark, state, format: look.format };
+    if (scan.index !== null) addIndex(state, scan.index.value ?? (await this.#convertIndex(scan)));
+    const snapshot = { mark: scan.mark, state, format: scan.format };
     // What git said may be newer than the mark. Then no mark may stand for this state.
-    const hasAsked = look.index?.value === null || this.isHere || this.hasReftables;
-    if (hasAsked && this.look().mark !== look.mark) return { ...snapshot, mark: '' };
+    const hasAsked = scan.index?.value === null || this.isHere || this.hasReftables;
+    if (hasAsked && this.scan().mark !== scan.mark) return { ...snapshot, mark: '' };
     this.#last = snapshot;
     return snapshot;
   }
@@ -201,11 +201,11 @@ export class Repository {
     return this.#listed.value;
   }
 
-  async #convertIndex(look: Scan): Promise<GitIndex> {
+  async #convertIndex(scan: Scan): Promise<GitIndex> {
     // Unlike `files`, `readGitIndex` would follow a link in a job's tree.
     if (this.files.read(`${this.places.own}/index`, Infinity) === null) throw new GitFailure("its index can't be read");
     const run: Git['run'] = (args, env = {}) => this.attempt(args, { env });
-    const read = await readGitIndex(this.places.own, { run }, look.format);
+    const read = await readGitIndex(this.places.own, { run }, scan.format);
     if (!read.ok) throw new GitFailure(read.error);
     return read.value;
   }

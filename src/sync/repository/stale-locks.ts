@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { ifThere } from '../../platform/if-there.ts';
 import { GIT_LEFTOVERS_FOLDER } from '../../protocol/sync/git-calls.ts';
 import { folderOf } from '../../protocol/sync/tree-path.ts';
-import { lookAt, pathOf, readBytes, resolveLinks } from '../files/byte-files.ts';
-import { wordsOfFailure } from './failure.ts';
+import { lstatOrNull, pathOf, readBytes, resolveLinks } from '../files/byte-files.ts';
+import { describeFailure } from './failure.ts';
 
 /**
  * A process that is killed leaves its locks and temporary files in `.git`. So each is noted in MESHWORK_HOME before it
@@ -48,7 +48,7 @@ export function removeLeftovers(): void {
       for (const file of text.endsWith('}]\n') ? (JSON.parse(text) as Leftover[]) : []) removeIfOurs(file);
       rmSync(note);
     } catch (error) {
-      process.stderr.write(`a lock of git could not be removed: ${wordsOfFailure(error)}\n`);
+      process.stderr.write(`a lock of git could not be removed: ${describeFailure(error)}\n`);
     }
   }
 }
@@ -56,6 +56,6 @@ export function removeLeftovers(): void {
 function removeIfOurs({ path, sha1, along }: Leftover): void {
   const content = sha1 === undefined ? null : readBytes(path, LOCK_BYTES_MAX);
   if (sha1 !== undefined && (content === null || hash('sha1', content) !== sha1)) return;
-  for (const one of along !== undefined && lookAt(along)?.size === 0 ? [along, path] : [path])
+  for (const one of along !== undefined && lstatOrNull(along)?.size === 0 ? [along, path] : [path])
     if (resolveLinks(folderOf(one)) === folderOf(one)) rmSync(pathOf(one), { force: true, recursive: true });
 }

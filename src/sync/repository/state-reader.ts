@@ -12,7 +12,7 @@ import {
 } from '../rules/git-state.ts';
 import { type GitMarks, OBJECT_BYTES, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import { STASH_LOG } from '../../protocol/sync/tree-path.ts';
-import { listFolder, listNames, lookAt, resolveLinks } from '../files/byte-files.ts';
+import { listFolder, listNames, lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, type GitIndex, parseGitIndex } from '../git/index-file.ts';
 import { type GitPlaces, TABLES_LIST } from '../git/git-folders.ts';
 import { digestOf, type GitFiles, Remembered, type Seen } from './git-files.ts';
@@ -67,7 +67,7 @@ export class StateReader {
     this.#isHere = isHere;
   }
 
-  look(): Scan {
+  scan(): Scan {
     const { own, shared } = this.#places;
     const names = new Set(listNames(own));
     const settings = this.#isHere ? this.#settings.all() : this.#settings.own();
@@ -123,7 +123,7 @@ export class StateReader {
   /** In very old repositories, HEAD is a symbolic link to a ref. */
   #head(): string {
     const { own, shared } = this.#places;
-    const target = lookAt(`${own}/HEAD`)?.isSymbolicLink() === true ? resolveLinks(`${own}/HEAD`) : null;
+    const target = lstatOrNull(`${own}/HEAD`)?.isSymbolicLink() === true ? resolveLinks(`${own}/HEAD`) : null;
     if (target?.startsWith(`${shared}/refs/`) === true) return SYMBOLIC + target.slice(shared.length + 1);
     return this.#line(`${own}/HEAD`);
   }
@@ -163,9 +163,9 @@ export class StateReader {
     const objects = `${this.#places.shared}/objects`;
     // The loose one is looked for first, since `git gc` writes a pack before it deletes that.
     const loose = `${id.slice(0, 2)}/${id.slice(2)}`;
-    if ([loose, 'info/alternates'].some((name) => lookAt(`${objects}/${name}`) !== null)) return false;
+    if ([loose, 'info/alternates'].some((name) => lstatOrNull(`${objects}/${name}`) !== null)) return false;
     const mayList = (index: string): boolean =>
-      lookAt(index.replace(/idx$/, 'pack')) !== null &&
+      lstatOrNull(index.replace(/idx$/, 'pack')) !== null &&
       this.#files.read(index, SEARCHED_BYTES_MAX)?.includes(id, 'hex') !== false;
     const search = (): boolean =>
       listNames(`${objects}/pack`).some((name) => name.endsWith('.idx') && mayList(`${objects}/pack/${name}`));
@@ -175,7 +175,7 @@ export class StateReader {
 
 /** Lists the hooks by their paths in the git folder. A link in the place of their folder is not followed. */
 function hooksIn(gitFolder: string): string[] {
-  if (lookAt(`${gitFolder}/hooks`)?.isSymbolicLink() === true) return ['hooks'];
+  if (lstatOrNull(`${gitFolder}/hooks`)?.isSymbolicLink() === true) return ['hooks'];
   return listNames(`${gitFolder}/hooks`).flatMap((name) => (name.endsWith('.sample') ? [] : `hooks/${name}`));
 }
 

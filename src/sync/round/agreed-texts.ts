@@ -22,17 +22,21 @@ import type { ProjectStore } from './project-store.ts';
 const UNWRITTEN_BYTES_MAX = 8 * TEXT_BYTES_MAX;
 
 /** Gives their hashes to those of the files that have none yet. */
-export async function hashUnread(side: Endpoint, entries: Map<string, Entry>, paths: Iterable<string>): Promise<void> {
+export async function hashUnread(
+  endpoint: Endpoint,
+  entries: Map<string, Entry>,
+  paths: Iterable<string>,
+): Promise<void> {
   const files = filesOf(entries, paths).filter(({ entry }) => entry.hash === null);
-  const hashed = await side.hash(files.map(({ path, entry }) => ({ ...entry, path, prefixBytes: 0 })));
+  const hashed = await endpoint.hash(files.map(({ path, entry }) => ({ ...entry, path, prefixBytes: 0 })));
   for (const [at, { path, entry }] of files.entries()) entries.set(path, { ...entry, hash: hashed[at]?.hash ?? null });
 }
 
 /** Keeps the contents of files here that are about to be replaced. @returns the paths of those that have changed */
-export async function keepHere({ side, contents }: ProjectStore, files: readonly FileAt[]): Promise<string[]> {
+export async function keepHere({ endpoint, contents }: ProjectStore, files: readonly FileAt[]): Promise<string[]> {
   const changed: string[] = [];
   let unwrittenBytes = 0;
-  await side.withFiles((open) => {
+  await endpoint.withFiles((open) => {
     for (const { path, entry } of files) {
       const { hash, size } = entry;
       const file = hash === null ? null : ifThere(() => open(path), UNSEEN);
@@ -71,7 +75,7 @@ export async function mergeFile(
 ): Promise<{ readonly entry: FileEntry & { hash: string }; readonly text: Uint8Array } | 'changed' | null> {
   const [kind, mine] = [mergeKindOf(states, path), fileOf(states.here.get(path))];
   if (kind === null || mine === undefined) return null;
-  const [here = null] = await store.side.read([{ path, offset: 0, size: mine.size }]);
+  const [here = null] = await store.endpoint.read([{ path, offset: 0, size: mine.size }]);
   if (here === null || hashOf(here) !== mine.hash) return 'changed';
   const text = await mergeTexts(store, kind, fileOf(states.agreed.get(path)), here, there);
   const timeUs = Math.max(mine.timeUs, timeOf(states.there.get(path)));
@@ -100,10 +104,10 @@ async function mergeTexts(
     return mergeEnds(base.size, here, there);
   if (old === null || !isText(old)) return null;
   const files = [here, old, there].map((text) => {
-    const path = store.side.staged();
+    const path = store.endpoint.staged();
     writeFileSync(path, text, { mode: 0o600 });
     return path;
   });
-  const merged = await createGit(dirname(store.side.staged()), store.env).run(['merge-file', '-p', '-q', ...files]);
+  const merged = await createGit(dirname(store.endpoint.staged()), store.env).run(['merge-file', '-p', '-q', ...files]);
   return merged.ok ? merged.value.stdout : null;
 }

@@ -45,7 +45,7 @@ export interface Scans {
   readonly here: ScanHere;
   readonly there: ScanThere;
   readonly marksHere: GitMarks;
-  readonly lookedMs: number;
+  readonly scannedMs: number;
   /** Another folder has taken the place of the one for which earlier jobs worked. */
   readonly isNewFolder: boolean;
   /** How far the clock there is ahead, if the two are too far apart to compare times; else 0. */
@@ -60,12 +60,12 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
   const outputs = [...new Set(jobs.flatMap((job) => (job.stage === 'running' ? [] : job.outputs)))];
   let isNewFolder = false;
   for (const untilMs = Date.now() + (isTick ? 0 : GIT_WAIT_MS_MAX); ; await pause(GIT_POLL_MS)) {
-    await store.side.finish();
-    const lookedMs = Date.now();
+    await store.endpoint.finish();
+    const scannedMs = Date.now();
     const before = store.git.marks(store.repositories ?? []);
-    const looked = await store.looker.look(scan, depth);
-    if (!looked.ok) throw new RoundError(looked.error.code, looked.error.message);
-    const here = looked.value;
+    const scanned = await store.scanner.scan(scan, depth);
+    if (!scanned.ok) throw new RoundError(scanned.error.code, scanned.error.message);
+    const here = scanned.value;
     store.repositories = here.repositories;
     await settleHere(store);
     const { identities } = pair.facts;
@@ -87,17 +87,17 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
       depth: isThorough ? 'thorough' : depth,
       identity,
     } as const;
-    const seen = await lookThere(parts, call);
+    const seen = await scanThere(parts, call);
     const travels = (folder: string): boolean => mayTravel(store, here, folder);
     const allowed = Object.entries(seen.marks).filter(([folder]) => repositories.includes(folder) || travels(folder));
     const there = { ...seen, marks: Object.fromEntries(allowed) };
     const isApart = there.nowMs < askedMs - CLOCKS_APART_MS || there.nowMs > Date.now() + CLOCKS_APART_MS;
     const marksHere = store.git.marks(here.repositories);
-    const looks = {
+    const scans = {
       here: asCompared(request, withoutStaying(parts, here, there)),
       there: asCompared(request, there),
       marksHere,
-      lookedMs,
+      scannedMs,
       isNewFolder,
       skewMs: isApart ? there.nowMs - askedMs : 0,
     };
@@ -109,10 +109,10 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
     const hasMoved = Object.entries(before).some(
       ([name, { mark }]) => name in marksHere && mark !== marksHere[name]?.mark,
     );
-    if (!isBusyThere && !hasMoved && !busy(marksHere, 'locked')) return looks;
+    if (!isBusyThere && !hasMoved && !busy(marksHere, 'locked')) return scans;
     if (Date.now() < untilMs) continue;
     // Files go on while git stays locked here, since a hook may be waiting for this very round.
-    if (!isBusyThere && !isTick) return looks;
+    if (!isBusyThere && !isTick) return scans;
     throw new RoundError('locked', `git is at work ${isBusyThere ? `on ${nodeName}` : 'here'} (index.lock)`);
   }
 }
@@ -121,9 +121,9 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
  * Looks at the tree, counts the round on both sides, and settles what earlier ones left open there. The next count is
  * stored before the tree hears it. So after a cut the tree has the last count or the next; any other shows a restore.
  */
-async function lookThere(
+async function scanThere(
   parts: RoundParts,
-  call: Parameters<TreeClient['look']>[0],
+  call: Parameters<TreeClient['scan']>[0],
   isAgain = false,
 ): Promise<ScanThere> {
   const { store, pair, tree } = parts;
@@ -132,25 +132,25 @@ async function lookThere(
   const next = unconfirmed ?? `${number}-${randomBytes(4).toString('hex')}`;
   pair.update({ nextCount: next });
   pair.flush();
-  const seen = await tree.look({ ...call, counts: { last, next }, open: [...pair.intentions.all.keys()] });
+  const seen = await tree.scan({ ...call, counts: { last, next }, open: [...pair.intentions.all.keys()] });
   const { count = null, entries, receipts } = seen;
   // A tree that was copied back is another folder, and all its files look as if a job had just written them.
   const isCopy = entries.size > 0 && (pair.facts.identities?.there ?? seen.identity) !== seen.identity;
   const isOtherCount = count !== last && count !== next;
   const isRestored = pair.facts.isRestored === true || (count !== null && last !== null && (isOtherCount || isCopy));
   pair.update({ count, nextCount: undefined, isRestored });
-  await settle(store, pair, { side: tree, entries, receipts });
+  await settle(store, pair, { endpoint: tree, entries, receipts });
   // A backup may hold the count that was left unconfirmed or taken over, and would then not notice this round.
   const isCounted = unconfirmed === undefined && (count === null || !isOtherCount);
-  return isCounted || isAgain ? seen : lookThere(parts, call, true);
+  return isCounted || isAgain ? seen : scanThere(parts, call, true);
 }
 
 /** A mirror stands for a node that knows no modes of folders, so none are compared or placed. */
-function asCompared<Scan extends { readonly entries: Entries }>({ isMirror }: RoundRequest, look: Scan): Scan {
-  if (isMirror !== true) return look;
-  const entries = new Map(look.entries);
+function asCompared<Scan extends { readonly entries: Entries }>({ isMirror }: RoundRequest, snapshot: Scan): Scan {
+  if (isMirror !== true) return snapshot;
+  const entries = new Map(snapshot.entries);
   for (const [path, entry] of entries) if (entry.kind === 'folder') entries.set(path, { ...entry, mode: undefined });
-  return { ...look, entries };
+  return { ...snapshot, entries };
 }
 
 /** Whether a repository that is new there may be made here. The rules here decide, whatever the node says. */
@@ -175,33 +175,33 @@ export interface Compared extends Scope {
 }
 
 /** Finds the paths that the round exchanges, and hashes those whose content decides. */
-export async function compare(parts: RoundParts, looks: Scans): Promise<Compared> {
+export async function compare(parts: RoundParts, scans: Scans): Promise<Compared> {
   const { request, store, pair, tree } = parts;
-  const isStateless = request.kind === 'overwrite' || pair.facts.identities?.there !== looks.there.identity;
-  if (isStateless) beginAnew(parts, looks);
+  const isStateless = request.kind === 'overwrite' || pair.facts.identities?.there !== scans.there.identity;
+  if (isStateless) beginAnew(parts, scans);
   const [isRestored, doubted] = [pair.facts.isRestored === true, new Set(pair.doubted.all.keys())];
   const isInDoubt = (path: string): boolean => request.kind !== 'overwrite' && (isRestored || doubted.has(path));
   for (const path of doubted) {
     // An empty file, as a node leaves it that dies before it has written one, is no version to keep.
-    const entry = fileOf(looks.there.entries.get(path));
+    const entry = fileOf(scans.there.entries.get(path));
     if (entry?.size === 0) pair.agreed.set(path, { ...entry, hash: hashOf(NO_BYTES) });
   }
   const isUnlimited = request.budget?.bytesMax === Number.MAX_SAFE_INTEGER;
-  const budget = looks.skewMs === 0 || isUnlimited || request.budget === null ? request.budget : NO_BUDGET;
-  const mine = { ...boundOf(looks.here), entries: withPrivateSecrets(looks.here) };
+  const budget = scans.skewMs === 0 || isUnlimited || request.budget === null ? request.budget : NO_BUDGET;
+  const mine = { ...boundOf(scans.here), entries: withPrivateSecrets(scans.here) };
   const rules = { isSamePlace: request.isSamePlace, budget };
   const inputs = [
     mine.entries,
     mine.out,
-    looks.here.treeRules,
-    looks.there.entries,
-    looks.there.out,
+    scans.here.treeRules,
+    scans.there.entries,
+    scans.there.out,
     pair.agreed.revision,
     JSON.stringify([rules, request.installed, request.prepared]),
   ];
   const last = scopes.get(pair);
   const isAsBefore = last !== undefined && inputs.every((one, at) => one === last.inputs[at]);
-  const scope = isAsBefore ? last.scope : scopeOf(pair.agreed.all, mine, looks.there, rules);
+  const scope = isAsBefore ? last.scope : scopeOf(pair.agreed.all, mine, scans.there, rules);
   if (scope.changed.size === 0) scopes.set(pair, { inputs, scope });
   else scopes.delete(pair);
   if (isStateless) {
@@ -209,7 +209,7 @@ export async function compare(parts: RoundParts, looks: Scans): Promise<Compared
       if (scope.bound.has(top ?? '')) pair.agreed.set(path, null);
   }
   const [here, there] = await Promise.all([
-    hashOn(store.side, scope, scope.here, toHashHere(scope)),
+    hashOn(store.endpoint, scope, scope.here, toHashHere(scope)),
     hashOn(tree, scope, scope.there, toHashThere(scope, request)),
   ]);
   const unsteady = new Set(there.unsteady);
@@ -226,7 +226,7 @@ export async function compare(parts: RoundParts, looks: Scans): Promise<Compared
     if (isChangedThere && here.unsteady.has(path)) unsteady.add(path);
     if (isChangedThere || !isSame(here.entries.get(path), old)) changed.add(path);
   }
-  for (const path of changedByPreparation(parts, looks, { ...scope, there: there.entries, changed })) {
+  for (const path of changedByPreparation(parts, scans, { ...scope, there: there.entries, changed })) {
     // Once the version there counts as the agreed one, the one here is sent like any edit.
     if (request.followsPreparation) pair.agreed.set(path, there.entries.get(path) ?? null);
     else changed.delete(path);
@@ -240,28 +240,28 @@ export async function compare(parts: RoundParts, looks: Scans): Promise<Compared
  * Finds the sources that a preparation may have changed or deleted there. They wait while it runs, and never come home.
  * If changes of commands may lie in the tree, too, only those in the folders that it makes are taken for its own.
  */
-function changedByPreparation({ request, pair }: RoundParts, looks: Scans, scope: Scope): string[] {
+function changedByPreparation({ request, pair }: RoundParts, scans: Scans, scope: Scope): string[] {
   const preparing = request.jobs.filter(({ isPreparing }) => isPreparing).map(({ job }) => job);
   if (preparing.length === 0) return [];
-  const all = [...request.jobs.map(({ job }) => job), ...looks.there.running];
+  const all = [...request.jobs.map(({ job }) => job), ...scans.there.running];
   const isAlone = all.every((job) => preparing.includes(job));
-  const [made, owed] = [new Set(request.prepared), new Set(pair.owed.all.keys())];
+  const [made, pending] = [new Set(request.prepared), new Set(pair.pending.all.keys())];
   const { agreed, there, changed, topOf } = scope;
-  const sinceUs = (Math.min(...request.jobs.map(({ sinceMs }) => sinceMs)) + looks.skewMs) * 1000;
+  const sinceUs = (Math.min(...request.jobs.map(({ sinceMs }) => sinceMs)) + scans.skewMs) * 1000;
   const isOfEarlierJob = (path: string): boolean =>
     pair.facts.mayHoldMore && (fileOf(there.get(path))?.timeUs ?? sinceUs) < sinceUs;
   return [...changed]
     .filter((path) => agreed.has(path) && topOf(path) === null && !isSame(there.get(path), agreed.get(path)))
-    .filter((path) => ((isAlone && !isOfEarlierJob(path)) || isWithin(path, made)) && !isWithin(path, owed));
+    .filter((path) => ((isAlone && !isOfEarlierJob(path)) || isWithin(path, made)) && !isWithin(path, pending));
 }
 
-const boundOf = (look: ScanHere) => ({
-  out: look.out,
-  repositories: look.repositories,
-  foldsNames: look.foldsNames,
-  topOf: look.topOf.bind(look),
-  leavesOut: look.leavesOut.bind(look),
-  isInstalled: look.isInstalled.bind(look),
+const boundOf = (snapshot: ScanHere) => ({
+  out: snapshot.out,
+  repositories: snapshot.repositories,
+  foldsNames: snapshot.foldsNames,
+  topOf: snapshot.topOf.bind(snapshot),
+  leavesOut: snapshot.leavesOut.bind(snapshot),
+  isInstalled: snapshot.isInstalled.bind(snapshot),
 });
 
 /** Without an agreed state, all in the tree counts as an older version from here, except what was changed since a round. */
@@ -275,7 +275,7 @@ function beginAnew({ request, pair }: RoundParts, { here, there }: Scans): void 
   const isInstalled = (path: string): boolean => here.isInstalled(there.entries.get(path)?.top ?? '');
   const newer = new Set(isKept ? there.newer.filter((path) => !isInstalled(path)) : []);
   const products = new Set(isKept ? request.newerThere : []);
-  for (const path of products) pair.owed.set(path, true);
+  for (const path of products) pair.pending.set(path, true);
   for (const [path, entry] of there.entries) {
     pair.agreed.set(path, newer.has(path) || isWithin(path, products) ? (placed.get(path) ?? null) : entry);
   }
@@ -320,7 +320,7 @@ function toHashThere({ agreed, here, there, changed }: Scope, { kind, jobs }: Ro
 
 const hasGrown = (entry: Entry, old: Entry | undefined): boolean => old?.kind === 'file' && sizeOf(entry) > old.size;
 
-async function hashOn(side: Endpoint, scope: Scope, seen: Entries, paths: readonly string[]) {
+async function hashOn(endpoint: Endpoint, scope: Scope, seen: Entries, paths: readonly string[]) {
   const files = paths.flatMap((path) => {
     const entry = fileOf(seen.get(path));
     return entry === undefined ? [] : [{ path, entry, old: fileOf(scope.agreed.get(path)) }];
@@ -328,7 +328,7 @@ async function hashOn(side: Endpoint, scope: Scope, seen: Entries, paths: readon
   const asked = files.map(({ path, entry, old }) => {
     return { path, size: entry.size, timeUs: entry.timeUs, prefixBytes: old?.size ?? 0 };
   });
-  const hashed = asked.length === 0 ? [] : await side.hash(asked);
+  const hashed = asked.length === 0 ? [] : await endpoint.hash(asked);
   const known = new Map<string, Entry>();
   const [unsteady, grew] = [new Set<string>(), new Set<string>()];
   for (const [at, { path, entry, old }] of files.entries()) {

@@ -3,11 +3,11 @@ import { KIB } from '../../util/units.ts';
 import { isDependencyFolder, tellingLocks } from '../rules/dependency-recipes.ts';
 import { fileOf, filesOf, foldersAbove, pathsWhere, type States } from '../rules/round/path-states.ts';
 import { changedThere, type WaitRules } from '../rules/round/held-changes.ts';
-import { judgeSteering, readsLikeSettings } from '../rules/tool-config-files.ts';
+import { classifyToolConfig, readsLikeSettings } from '../rules/tool-config-files.ts';
 import type { OutReason } from '../../protocol/sync/file-entry.ts';
 import { below, folderOf, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
-import { lookAt, readIgnoreFile } from '../files/byte-files.ts';
+import { lstatOrNull, readIgnoreFile } from '../files/byte-files.ts';
 import { IGNORE_FILE } from '../scan/path-classifier.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import { ignoreChange, onlyIgnoresMore } from '../patterns/ignore-matcher.ts';
@@ -29,9 +29,9 @@ export function withheldIn(here: ScanHere, agreed: States['agreed']): Map<string
   return withheld;
 }
 
-export async function judgeContents(
+export async function checkContents(
   { store, request }: RoundParts,
-  { states, jobs, looks: { here: look } }: { states: Compared; jobs: readonly RoundJob[]; looks: Scans },
+  { states, jobs, scans: { here: scan } }: { states: Compared; jobs: readonly RoundJob[]; scans: Scans },
   fetcher: Fetcher,
 ): Promise<Pick<WaitRules, 'loosened' | 'readLikeSettings'>> {
   if (request.kind !== 'full') return {};
@@ -39,10 +39,10 @@ export async function judgeContents(
   const [root, theirs] = [bytesOfText(store.project.root), changedThere(states)];
   const isUpTo = (bytes: number, path: string): boolean => (fileOf(there.get(path))?.size ?? Infinity) <= bytes;
   const ruleFiles = theirs.filter(
-    (path) => RULE_FILES.has(nameInAnyCase(path)) && !look.isInstalled(topOf(path) ?? ''),
+    (path) => RULE_FILES.has(nameInAnyCase(path)) && !scan.isInstalled(topOf(path) ?? ''),
   );
   const unclear = theirs.filter(
-    (path) => judgeSteering(path) === 'content' && topOf(path) === null && isUpTo(SETTINGS_BYTES_MAX, path),
+    (path) => classifyToolConfig(path) === 'content' && topOf(path) === null && isUpTo(SETTINGS_BYTES_MAX, path),
   );
   const wanted = filesOf(there, [...unclear, ...ruleFiles.filter((path) => isUpTo(RULES_CHARS_MAX, path))]);
   // What could not be read is taken for the worst.
@@ -51,7 +51,7 @@ export async function judgeContents(
   // Dependencies go with a folder that the command removes.
   const cleared = new Set(jobs.flatMap((job) => job.cleared));
   const stays = (why: string, path: string): boolean => why !== 'dependency' || !isWithin(path, cleared);
-  const withheld = ruleFiles.length === 0 ? [] : pathsWhere(withheldIn(look, agreed), stays);
+  const withheld = ruleFiles.length === 0 ? [] : pathsWhere(withheldIn(scan, agreed), stays);
 
   const effectOf = (path: string): 'exposes' | 'may expose' | null => {
     const [folder, name] = [folderOf(path), nameInAnyCase(path)];
@@ -67,14 +67,14 @@ export async function judgeContents(
     const opens = (above: string, change = changeAt(above, true)): boolean =>
       change < 0 || (change > 0 && (isDependencyFolder(above) || tellingLocks(above).length > 0));
     const isExposed = (one: string): boolean =>
-      changeAt(one, lookAt(`${root}/${one}`)?.isDirectory() === true) < 0 ||
+      changeAt(one, lstatOrNull(`${root}/${one}`)?.isDirectory() === true) < 0 ||
       foldersAbove(one).some((above) => above.length > folder.length && opens(above));
     if (inside.some((one) => beginsProject || isExposed(one))) return 'exposes';
     const folderStays = folder === '' || there.has(folder);
     return name === IGNORE_FILE && folderStays && !onlyIgnoresMore(before, after) ? 'may expose' : null;
   };
   // Some names stand for dependencies only beside a lockfile.
-  const locks = pathsWhere(look.out, (why) => why === 'secret' || why === 'ignore_file')
+  const locks = pathsWhere(scan.out, (why) => why === 'secret' || why === 'ignore_file')
     .flatMap(foldersAbove)
     .flatMap((above) => (topOf(above) === null ? [] : tellingLocks(above).map((name) => below(folderOf(above), name))))
     .filter((lock) => states.changed.has(lock) && !here.has(lock) && !agreed.has(lock));

@@ -35,7 +35,7 @@ import { mayBeSince } from '../../platform/disk-clock.ts';
 import { isLfsPointer, lfsMatcher, mayBeLfsPointer } from '../git/filters.ts';
 import type { GitRound } from '../repository/git-round.ts';
 import type { Compared, Scans, RoundParts } from './compare.ts';
-import { judgeContents } from './consent.ts';
+import { checkContents } from './consent.ts';
 import { Fetcher, type Wanted } from './fetcher.ts';
 import type { MadeThere, ProjectStore } from './project-store.ts';
 import { comesWithTwin } from './place-there.ts';
@@ -44,7 +44,7 @@ import { mergeFile } from './agreed-texts.ts';
 /** The second step of a round: it asks the rules, and gets them what they need: merged texts, open files, contents. */
 
 export interface Situation extends Pick<WaitRules, 'verdict' | 'isSplit'> {
-  readonly looks: Scans;
+  readonly scans: Scans;
   readonly states: Compared;
   readonly jobs: readonly RoundJob[];
   readonly git: GitRound;
@@ -65,14 +65,14 @@ export interface Decided extends Waiting {
 }
 
 export async function decide(parts: RoundParts, situation: Situation): Promise<Decided> {
-  const { states, looks } = situation;
+  const { states, scans } = situation;
   const units: Units = states.there.size === 0 ? new Map() : unitsOf(states);
   const fetcher = new Fetcher(parts, states.here);
   const waiting = await waitingOf(parts, situation, units, fetcher);
   const reconciled = await reconcileAndMerge(parts, states, units, waiting, fetcher);
   const { plan, merged } = reconciled;
   const open = await openFiles(parts, situation, units, plan);
-  const limitUs = (Date.now() + Math.max(0, looks.skewMs)) * 1000 + AHEAD_US_MAX;
+  const limitUs = (Date.now() + Math.max(0, scans.skewMs)) * 1000 + AHEAD_US_MAX;
   const staying = { here: newestStaying(states, 'here', limitUs), there: newestStaying(states, 'there', limitUs) };
   const isBuilding = staying.there > parts.pair.facts.fullSinceMs * 1000;
   const hasGrown = (path: string): boolean =>
@@ -100,7 +100,7 @@ async function waitingOf(parts: RoundParts, situation: Situation, units: Units, 
   if (changedThere(states).length === 0) return { waits: new Map(), deleted: [] };
   const rules = {
     ...(await waitRulesOf(parts, situation)),
-    ...(await judgeContents(parts, situation, fetcher)),
+    ...(await checkContents(parts, situation, fetcher)),
     units,
     lostByLfs: await lostByLfs(parts, states, fetcher),
   };
@@ -134,7 +134,7 @@ async function lostByLfs({ store }: RoundParts, states: Compared, fetcher: Fetch
 
 export async function waitRulesOf(
   { store, pair }: RoundParts,
-  { states, jobs, verdict, isSplit, looks: { here } }: Situation,
+  { states, jobs, verdict, isSplit, scans: { here } }: Situation,
 ): Promise<WaitRules> {
   const { fullSinceMs, mayHoldMore, deletions } = pair.facts;
   const [root, sinceMs] = [bytesOfText(store.project.root), startOf(jobs)];
@@ -143,7 +143,7 @@ export async function waitRulesOf(
     (fileOf(states.there.get(path))?.timeUs ?? Infinity) <= fullSinceMs * 1000;
   // Hooks count whether or not their repository travels, and protected links whether or not the look lists them.
   const repositories = ['', ...here.repositories, ...here.treeRules.repositories.map(({ folder }) => folder)];
-  const unlisted = await store.side.entriesAt([...here.out.keys()].filter((path) => isProtected(path)));
+  const unlisted = await store.endpoint.entriesAt([...here.out.keys()].filter((path) => isProtected(path)));
   const entries = unlisted.size === 0 ? here.entries : new Map([...here.entries, ...unlisted]);
   return {
     verdict,
@@ -151,7 +151,7 @@ export async function waitRulesOf(
     isInDoubt: states.isInDoubt,
     root,
     units: new Map(),
-    owed: new Set([...pair.owed.all.keys(), ...(mayHoldMore ? [...states.changed].filter(wasOverlooked) : [])]),
+    pending: new Set([...pair.pending.all.keys(), ...(mayHoldMore ? [...states.changed].filter(wasOverlooked) : [])]),
     pathsThatRun: new Set([...(await store.git.pathsThatRun(repositories)), ...targetsOfProtectedLinks(entries, root)]),
     named: new Set(jobs.flatMap(({ named }) => named)),
     removed: new Set(jobs.flatMap(({ removed }) => removed)),
@@ -212,7 +212,7 @@ async function reconcileAndMerge(
 /** Asks each side which files are open for writing, of those that the round would replace there or bring from there. */
 async function openFiles(
   { request, store, tree, pair }: RoundParts,
-  { states, looks, jobs }: Situation,
+  { states, scans, jobs }: Situation,
   units: Units,
   plan: ReadonlyMap<string, At>,
 ): Promise<Decided['open']> {
@@ -226,10 +226,10 @@ async function openFiles(
   };
   const toAsk = (side: SideName, isAsked: typeof isAskedHere): string[] =>
     [...withUnits(pathsWhere(plan, isAsked), units)].filter((path) => states[side].get(path)?.kind === 'file');
-  const isRunning = jobs.some(({ stage }) => stage === 'running') || looks.there.running.length > 0;
-  const mayRun = isRunning || request.isThorough || pair.owed.all.size > 0;
+  const isRunning = jobs.some(({ stage }) => stage === 'running') || scans.there.running.length > 0;
+  const mayRun = isRunning || request.isThorough || pair.pending.all.size > 0;
   const [here, there] = await Promise.all([
-    store.side.writing(toAsk('here', isAskedHere)),
+    store.endpoint.writing(toAsk('here', isAskedHere)),
     tree.writing(mayRun ? toAsk('there', isAskedThere) : []),
   ]);
   return { here, there };

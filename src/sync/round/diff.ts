@@ -1,7 +1,7 @@
 import { textOfBytes } from '../../util/byte-text.ts';
 import { KIB } from '../../util/units.ts';
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
-import { type At, fileOf, isFileOrLink, isNewFolderMode, looksTheSame } from '../rules/round/path-states.ts';
+import { type At, fileOf, isFileOrLink, isNewFolderMode, seemsUnchanged } from '../rules/round/path-states.ts';
 import type { DiffFile, DiffReport } from '../../protocol/control-socket.ts';
 import { unifiedDiff, type Version } from '../files/unified-diff.ts';
 import { describeGitChange } from '../repository/git-shelf.ts';
@@ -44,10 +44,10 @@ export async function diffOf(store: ProjectStore, job: string, offset: number): 
 }
 
 /** Ignored files have no kept content, so a change that waits is compared with the file that is here now. */
-async function textHere({ side }: ProjectStore, path: string): Promise<Uint8Array | null> {
-  const size = fileOf((await side.entriesAt([path])).get(path))?.size ?? 0;
+async function textHere({ endpoint }: ProjectStore, path: string): Promise<Uint8Array | null> {
+  const size = fileOf((await endpoint.entriesAt([path])).get(path))?.size ?? 0;
   if (size === 0) return NO_BYTES;
-  return size > TEXT_BYTES_MAX ? null : ((await side.read([{ path, offset: 0, size }]))[0] ?? null);
+  return size > TEXT_BYTES_MAX ? null : ((await endpoint.read([{ path, offset: 0, size }]))[0] ?? null);
 }
 
 function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
@@ -56,19 +56,22 @@ function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
   const ignored = cameHome.flatMap(({ path, before }) =>
     isFileOrLink(before) && before?.top !== undefined ? [path] : [],
   );
-  report.tellOf(ignored, (names) => `it also replaced or deleted ignored files, which \`undo\` puts back: ${names}`);
+  report.notifyOfPaths(
+    ignored,
+    (names) => `it also replaced or deleted ignored files, which \`undo\` puts back: ${names}`,
+  );
   const folders = sets.flatMap(({ files }) => files.filter(({ before, after }) => isNewFolderMode(before, after)));
-  report.tellOf(
+  report.notifyOfPaths(
     [...new Set(folders.map(({ path }) => path))],
     (names) => `it changed the permissions of folders: ${names}`,
   );
   if (sets.some(({ isGone }) => isGone))
-    report.tell('the shelf has let go of some of its changes, for their age or its size');
+    report.notify('the shelf has let go of some of its changes, for their age or its size');
   const others = new Set(sets.flatMap(({ jobs }) => jobs)).size - 1;
   if (others > 0 && sets[0]?.batch === job)
-    report.tell(`these are the changes of a whole batch, in which ${others + 1} commands ran`);
+    report.notify(`these are the changes of a whole batch, in which ${others + 1} commands ran`);
   else if (others > 0)
-    report.tell(`${others} more ran in the project on that node meanwhile, and their changes are among these`);
+    report.notify(`${others} more ran in the project on that node meanwhile, and their changes are among these`);
   return [...report.notices];
 }
 
@@ -87,12 +90,12 @@ function shownFiles(sets: readonly ShelfSet[]): Shown[] {
       const state = isApplied ? 'applied' : waits;
       const at = last.get(`${state} ${path}`) ?? shown.length;
       const earlier = shown[at];
-      if (earlier !== undefined && looksTheSame(earlier.after, before)) shown[at] = { ...earlier, after };
+      if (earlier !== undefined && seemsUnchanged(earlier.after, before)) shown[at] = { ...earlier, after };
       else last.set(`${state} ${path}`, shown.push({ ...file, state }) - 1);
     }
   }
   const differing = shown.filter(
-    ({ before, after }) => (isFileOrLink(before) || isFileOrLink(after)) && !looksTheSame(before, after),
+    ({ before, after }) => (isFileOrLink(before) || isFileOrLink(after)) && !seemsUnchanged(before, after),
   );
   return differing.sort((one, other) => (one.path === other.path ? 0 : one.path < other.path ? -1 : 1));
 }

@@ -12,7 +12,7 @@ import { bringHere } from './place-here.ts';
 import type { RoundParts } from './compare.ts';
 import type { Decided, Situation } from './decide.ts';
 import { shelve } from './shelve-changes.ts';
-import type { Shelving } from './shelf-writer.ts';
+import type { ShelfWriter } from './shelf-writer.ts';
 import { spareByShelf } from './shelf-copies.ts';
 import { hashUnread } from './agreed-texts.ts';
 
@@ -20,16 +20,16 @@ import { hashUnread } from './agreed-texts.ts';
 const RECORD_EARLIER_US_MAX = 60_000_000;
 
 /** Drops the records of tools that the plan would make wrong. That comes first, so that no cut leaves one behind. */
-export async function dropRecords(parts: RoundParts, situation: Situation, decided: Decided, shelving: Shelving) {
+export async function dropRecords(parts: RoundParts, situation: Situation, decided: Decided, shelfWriter: ShelfWriter) {
   const { store, tree, report } = parts;
-  const { states, looks } = situation;
+  const { states, scans } = situation;
   const outdatedOn = (side: SideName) => {
-    const dependencies = pathsWhere(looks[side].out, (why) => why === 'dependency');
+    const dependencies = pathsWhere(scans[side].out, (why) => why === 'dependency');
     return outdatedRecords(states, decided.plan, side, dependencies);
   };
   const [mine, theirs] = [outdatedOn('here'), outdatedOn('there')];
   await clearOn(tree, [...(await notInUse(tree, theirs.files)), ...theirs.folders], () => 'remakeable');
-  await clearOn(store.side, await notInUse(store.side, mine.files), () => 'remakeable');
+  await clearOn(store.endpoint, await notInUse(store.endpoint, mine.files), () => 'remakeable');
 
   // A tool's folder may hold other files, too. So only those as new as the replaced build are removed, and the shelf keeps them.
   const built = mine.replaced.filter((path) => store.made.get(path)?.hash !== fileOf(states.here.get(path))?.hash);
@@ -37,11 +37,11 @@ export async function dropRecords(parts: RoundParts, situation: Situation, decid
   const builtUs = built.reduce((oldest, path) => Math.min(oldest, timeOf(states.here.get(path))), Infinity);
   const here = await entriesBelow(parts, mine.folders);
   const files = pathsWhere(here, (entry) => timeOf(entry) > builtUs - RECORD_EARLIER_US_MAX);
-  await hashUnread(store.side, here, files);
+  await hashUnread(store.endpoint, here, files);
   const plan = new Map(files.map((path) => [path, undefined]));
   const ofFolders = { ...states, here, agreed: new Map(), topOf: (path: string) => path };
   const only = { ...decided, plan, waits: new Map(), losers: [], units: new Map(), left: new Set<string>() };
-  await shelve(parts, { ...situation, states: ofFolders }, only, shelving);
+  await shelve(parts, { ...situation, states: ofFolders }, only, shelfWriter);
   await bringHere(store, report, {
     plan,
     here,
@@ -52,8 +52,8 @@ export async function dropRecords(parts: RoundParts, situation: Situation, decid
 }
 
 /** Leaves out the records that a tool is writing right now. */
-async function notInUse(side: Endpoint, files: readonly string[]): Promise<string[]> {
-  const used = new Set((files.length === 0 ? [] : await side.writing(files)).map(recordOf));
+async function notInUse(endpoint: Endpoint, files: readonly string[]): Promise<string[]> {
+  const used = new Set((files.length === 0 ? [] : await endpoint.writing(files)).map(recordOf));
   return files.filter((path) => !used.has(recordOf(path)));
 }
 
@@ -66,7 +66,7 @@ async function entriesBelow({ store }: RoundParts, folders: readonly string[]): 
     );
   const entries = new Map<string, Entry>();
   for (let paths = folders; paths.length > 0;) {
-    const found = await store.side.entriesAt(paths);
+    const found = await store.endpoint.entriesAt(paths);
     for (const [path, entry] of found) entries.set(path, entry);
     paths = pathsWhere(found, ({ kind }) => kind === 'folder').flatMap(pathsIn);
   }

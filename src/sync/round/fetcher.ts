@@ -54,9 +54,9 @@ export class Fetcher {
 
   /** Stages a content for a path. A text of a source is kept, too: merges and `diff` need it. */
   put({ path, entry, offset }: Wanted, bytes: Uint8Array): void {
-    const { side, contents } = this.#parts.store;
-    const content = side.newStagedName();
-    writeFileWithHoles(side.staged(content), bytes);
+    const { endpoint, contents } = this.#parts.store;
+    const content = endpoint.newStagedName();
+    writeFileWithHoles(endpoint.staged(content), bytes);
     this.#staged.set(path, offset === undefined ? { content } : { content, appends: true });
     const isWanted = entry.top === undefined && offset === undefined && contents.takesTexts;
     if (isWanted && entry.hash !== null && isText(bytes)) contents.keep(entry.hash, bytes);
@@ -70,16 +70,18 @@ export class Fetcher {
   /** Reads a small file that was fetched whole. */
   bytesOf(path: string): Uint8Array | null {
     const staged = this.#staged.get(path);
-    return staged === undefined || staged.appends ? null : readFileSync(this.#parts.store.side.staged(staged.content));
+    return staged === undefined || staged.appends
+      ? null
+      : readFileSync(this.#parts.store.endpoint.staged(staged.content));
   }
 
   /** Keeps a file that was fetched whole, for the shelf. */
   keep({ path, entry: { hash, size } }: FileAt): void {
-    const { side, contents } = this.#parts.store;
+    const { endpoint, contents } = this.#parts.store;
     const staged = this.#staged.get(path);
     if (hash === null || staged === undefined) return;
-    if (size > TEXT_BYTES_MAX) contents.keepFile(hash, side.staged(staged.content));
-    else contents.keepSurely(hash, readFileSync(side.staged(staged.content)));
+    if (size > TEXT_BYTES_MAX) contents.keepFile(hash, endpoint.staged(staged.content));
+    else contents.keepSurely(hash, readFileSync(endpoint.staged(staged.content)));
   }
 
   /** The end of a file has no hash of its own. So its node is asked whether the file still begins as it did. */
@@ -95,13 +97,13 @@ export class Fetcher {
     const content = resumableName(path, offset ?? 0, entry.hash);
     const like = offset === undefined ? likeOf(path, entry, this.#here) : null;
     const piece = { path, offset: offset ?? 0, size: entry.size - (offset ?? 0) };
-    const ends = { from: tree, to: store.side, onBytes: () => undefined };
+    const ends = { from: tree, to: store.endpoint, onBytes: () => undefined };
     const copied = await copyLarge({ ...piece, ...ends, name: content, like });
     if (copied === null) return;
     if (offset !== undefined) this.#staged.set(path, { content, appends: true });
-    else if ((copied.hash ?? (await store.side.hashOfStaged(content))) === entry.hash)
+    else if ((copied.hash ?? (await store.endpoint.hashOfStaged(content))) === entry.hash)
       this.#staged.set(path, { content });
-    else rmSync(store.side.staged(content));
+    else rmSync(store.endpoint.staged(content));
   }
 
   /** A node may announce files that would fill this disk. */

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { hasLinesOf, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
-import { type At, fileOf, looksTheSame, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
+import { type At, fileOf, seemsUnchanged, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
 import type { Entries } from '../../protocol/sync/file-entry.ts';
 import { type Placed, type Placing, RECEIPT } from '../../protocol/sync/tree-calls.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
@@ -69,17 +69,17 @@ function conclude(store: ProjectStore, holder: ProjectStore | Pair, id: string, 
 
 /** Concludes the open intentions about the project's folder, whichever tree or set they were for. */
 export async function settleHere(store: ProjectStore): Promise<void> {
-  const { side, intentions } = store;
+  const { endpoint, intentions } = store;
   if (intentions.all.size === 0) return;
-  await side.finish();
+  await endpoint.finish();
   const ids = [...intentions.all.keys()];
-  const receipts = side.receipts.keep(ids);
+  const receipts = endpoint.receipts.keep(ids);
   const paths = [...intentions.all.values()].flatMap(({ intents }) => intents.map(({ path }) => path));
-  await settle(store, store, { side, entries: await side.entriesAt(paths), receipts });
+  await settle(store, store, { endpoint, entries: await endpoint.entriesAt(paths), receipts });
 }
 
 interface Found {
-  readonly side: Endpoint;
+  readonly endpoint: Endpoint;
   readonly entries: Entries;
   /** One for each open intention, in their order. A node before protocol 4 has none. */
   readonly receipts?: readonly string[] | undefined;
@@ -100,20 +100,20 @@ export async function settle(store: ProjectStore, holder: ProjectStore | Pair, f
 }
 
 /** Where no receipt tells, the file may: if it is untouched, or if it has all that was to be placed. */
-async function shownByFile({ contents }: ProjectStore, { side, entries }: Found, intent: Intent): Promise<Outcome> {
+async function shownByFile({ contents }: ProjectStore, { endpoint, entries }: Found, intent: Intent): Promise<Outcome> {
   const { path, seen, entry } = intent;
   const now = entries.get(path);
-  const isAs = (one: At): boolean => seemsTheSame(now, one) || (now?.kind !== 'file' && looksTheSame(now, one));
-  if (looksTheSame(seen, entry)) return false;
+  const isAs = (one: At): boolean => seemsTheSame(now, one) || (now?.kind !== 'file' && seemsUnchanged(now, one));
+  if (seemsUnchanged(seen, entry)) return false;
   if (isAs(seen) !== isAs(entry)) return isAs(entry);
   if (now?.kind !== 'file' || entry?.kind !== 'file') return null;
-  const [hashed] = await side.hash([{ path, size: now.size, timeUs: now.timeUs, prefixBytes: entry.size }]);
+  const [hashed] = await endpoint.hash([{ path, size: now.size, timeUs: now.timeUs, prefixBytes: entry.size }]);
   if (hashed?.hash === entry.hash) return entry.hash !== fileOf(seen)?.hash || now.mode === entry.mode;
   if (isAs(seen)) return false;
   if (hashed?.prefixHash === entry.hash && entry.size > sizeOf(seen)) return true;
   const old = seen === undefined ? NO_BYTES : contents.read(fileOf(seen)?.hash ?? '');
   const planned = now.size > TEXT_BYTES_MAX ? null : contents.read(entry.hash ?? '');
   if (old === null || planned === null || hasLinesOf(old, planned)) return null;
-  const [text] = await side.read([{ path, offset: 0, size: now.size }]);
+  const [text] = await endpoint.read([{ path, offset: 0, size: now.size }]);
   return text && hasLinesOf(text, planned) ? true : null;
 }

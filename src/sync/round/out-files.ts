@@ -5,7 +5,7 @@ import {
   FOLDER,
   foldersAbove,
   hasSameContent,
-  looksTheSame,
+  seemsUnchanged,
   pathsWhere,
   seemsTheSame,
   timeOf,
@@ -22,7 +22,7 @@ import { type Situation, startOf, waitRulesOf } from './decide.ts';
 import { Fetcher } from './fetcher.ts';
 import { shelve } from './shelve-changes.ts';
 import { wordFor } from './report.ts';
-import type { Shelving } from './shelf-writer.ts';
+import type { ShelfWriter } from './shelf-writer.ts';
 import { spareInRound } from './shelf-copies.ts';
 import { hashUnread } from './agreed-texts.ts';
 
@@ -36,12 +36,12 @@ interface Outputs {
  * Brings the files that `--out` names and that no round exchanges, since they are bound to their place, over the budget,
  * or dependencies. They replace what is here, and are not agreed. The shelf does for them what it does in any round.
  */
-export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelving: Shelving): Promise<Outputs> {
+export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelfWriter: ShelfWriter): Promise<Outputs> {
   const { store, report } = parts;
-  const { looks, jobs } = ofRound;
+  const { scans, jobs } = ofRound;
   const globs = new OutputGlobs(jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)));
   if (globs.isEmpty) return { unplaced: new Map(), unmatched: [], globs };
-  const all = pathsWhere(looks.there.entries, ({ kind }) => kind !== 'folder');
+  const all = pathsWhere(scans.there.entries, ({ kind }) => kind !== 'folder');
   const matching = all.filter((path) => globs.matches(path));
   const states = await statesOf(parts, ofRound, matching);
   const { here, there, changed, bound } = states;
@@ -50,7 +50,7 @@ export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelvi
   const fetcher = new Fetcher(parts, here);
   const wanted = filesOf(there, changed);
   const left = new Set([
-    ...(await store.side.writing(wanted.map(({ path }) => path))),
+    ...(await store.endpoint.writing(wanted.map(({ path }) => path))),
     ...(await fetcher.fetch(wanted)),
   ]);
   const plan = new Map<string, At>();
@@ -61,12 +61,12 @@ export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelvi
     if (left.has(path)) waits.delete(path);
     else if (!waits.has(path)) plan.set(path, dated);
   }
-  await shelve(parts, situation, { plan, waits, losers: [], fetcher, units: new Map(), left }, shelving);
+  await shelve(parts, situation, { plan, waits, losers: [], fetcher, units: new Map(), left }, shelfWriter);
   const unplaced = await bringHere(store, report, {
     plan,
     here,
     contentOf: (path) => fetcher.contentOf(path),
-    areClocksApart: looks.skewMs !== 0,
+    areClocksApart: scans.skewMs !== 0,
     whySpare: spareInRound(parts, { merged: new Set(), waits }),
   });
   for (const path of left) unplaced.set(path, 'EBUSY');
@@ -76,31 +76,34 @@ export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelvi
 /** The states in which only the node has changed those outputs that differ, with their folders. All count as ignored. */
 async function statesOf(
   parts: RoundParts,
-  { states, looks, jobs }: Situation,
+  { states, scans, jobs }: Situation,
   outputs: readonly string[],
 ): Promise<Compared> {
   const { store, tree, report, request } = parts;
-  const spared = new Set([...pathsWhere(looks.here.out, (why) => why === 'secret'), ...states.folded]);
+  const spared = new Set([...pathsWhere(scans.here.out, (why) => why === 'secret'), ...states.folded]);
   const isApart = (path: string): boolean =>
-    !states.changed.has(path) && !looksTheSame(states.here.get(path), states.there.get(path));
+    !states.changed.has(path) && !seemsUnchanged(states.here.get(path), states.there.get(path));
   const paths = outputs.filter((path) => isApart(path) && !isWithin(path, spared));
   const changed = new Set([...paths, ...paths.flatMap(foldersAbove)]);
-  const here = await store.side.entriesAt(changed);
+  const here = await store.endpoint.entriesAt(changed);
   const there = new Map<string, Entry>();
   for (const path of changed) {
-    const entry = looks.there.entries.get(path) ?? FOLDER;
+    const entry = scans.there.entries.get(path) ?? FOLDER;
     there.set(path, entry.kind === 'file' ? { ...entry, twin: undefined } : entry);
     if (seemsTheSame(entry, here.get(path))) changed.delete(path);
   }
-  await Promise.all([hashUnread(store.side, here, changed), hashUnread(tree, there, changed)]);
+  await Promise.all([hashUnread(store.endpoint, here, changed), hashUnread(tree, there, changed)]);
   for (const path of changed) if (hasSameContent(there.get(path), here.get(path))) changed.delete(path);
-  const sinceUs = (startOf(jobs) + looks.skewMs) * 1000;
+  const sinceUs = (startOf(jobs) + scans.skewMs) * 1000;
   const isOutdated = (path: string): boolean =>
     (fileOf(there.get(path))?.timeUs ?? Infinity) < Math.min(sinceUs, timeOf(here.get(path)));
   const outdated = [...changed].filter((path) => isOutdated(path) && !isWithin(path, states.bound));
   for (const path of outdated) changed.delete(path);
   const isNew = `${wordFor(outdated, 'is', 'are')} as new here as on ${request.nodeName}, or newer`;
-  report.tellOf(outdated, (names) => `${names} ${isNew}, and the command wrote nothing to that: it was not replaced`);
+  report.notifyOfPaths(
+    outdated,
+    (names) => `${names} ${isNew}, and the command wrote nothing to that: it was not replaced`,
+  );
   const topOf = (path: string): string => states.topOf(path) ?? path;
   return { ...states, agreed: here, here, there, changed, topOf, unsteady: new Set() };
 }

@@ -16,9 +16,9 @@ import { quoted, Report, wordFor } from './report.ts';
 const BUILDS_NAMED_MAX = 3;
 
 /** Tells ended jobs what of their changes is not here. @param isTaken says whether `--out` has fetched a file */
-export async function tellOfLeft(
+export async function reportLeft(
   { request, report, pair, tree }: RoundParts,
-  { states, looks, jobs }: Situation,
+  { states, scans, jobs }: Situation,
   { left, open, units }: Decided,
   isTaken: (path: string) => boolean,
 ): Promise<void> {
@@ -26,8 +26,8 @@ export async function tellOfLeft(
   const ended = jobs.filter(({ stage }) => stage !== 'running');
   if (ended.length === 0) return;
 
-  const sinceMs = startOf(ended) + looks.skewMs;
-  const unlisted = pathsWhere(looks.there.out, (why) => why === 'ignore_file').slice(0, PATHS_PER_CALL_MAX);
+  const sinceMs = startOf(ended) + scans.skewMs;
+  const unlisted = pathsWhere(scans.there.out, (why) => why === 'ignore_file').slice(0, PATHS_PER_CALL_MAX);
   const sums = await tree.written(unlisted, Math.floor(sinceMs));
   const written = sums.flatMap((sum, at) => (sum.files === 0 ? [] : [{ path: unlisted[at] ?? '', ...sum }]));
   report.leftThere = [...leftThereOf(states, sinceMs * 1000, isTaken), ...written];
@@ -35,58 +35,58 @@ export async function tellOfLeft(
   const stay = `${wordFor(bound, 'stays', 'stay')} on ${node}, which ${otherPlaceText(request)}`;
   const own =
     'each machine keeps its own build, and --out fetches files from it until the node removes the unused project';
-  report.tellOf(bound, (names) => `${names} ${stay}: ${own}`, BUILDS_NAMED_MAX);
-  if (request.budget !== null) tellOfInstalls({ request, report, pair }, looks);
+  report.notifyOfPaths(bound, (names) => `${names} ${stay}: ${own}`, BUILDS_NAMED_MAX);
+  if (request.budget !== null) reportInstalls({ request, report, pair }, scans);
 
-  const isOwed = (path: string): boolean => left.has(path) && pair.owed.get(path) === true;
-  const blocked = [...withUnits(open.here, units)].filter(isOwed);
+  const isPending = (path: string): boolean => left.has(path) && pair.pending.get(path) === true;
+  const blocked = [...withUnits(open.here, units)].filter(isPending);
   for (const path of blocked) report.held.add(path);
   const once = `once it is closed, ${quoted(`apply ${jobs[0]?.job ?? ''}`)} or the next command there brings the change`;
-  report.tellOf(
+  report.notifyOfPaths(
     blocked,
     (names) => `a program here is writing to ${names}, so what was changed in it on ${node} is not here: ${once}`,
   );
-  const unclosed = ended.length === jobs.length ? open.there.filter(isOwed) : [];
-  report.tellOf(
+  const unclosed = ended.length === jobs.length ? open.there.filter(isPending) : [];
+  report.notifyOfPaths(
     unclosed,
     (names) => `a program on ${node} is still writing to ${names}: the next command there brings it`,
   );
-  const unreadable = pathsWhere(looks.there.out, (why, path) => why === 'unreadable' && !looks.here.out.has(path));
-  const countless = pathsWhere(looks.there.out, (why, path) => why === 'too_many' && !looks.here.out.has(path));
-  report.tellOf(countless, (names) => `${names} has too many files to travel, and stayed on ${node}`);
-  report.tellOf(unreadable, (names) => `${names} can't be read on ${node}, and stayed there`);
+  const unreadable = pathsWhere(scans.there.out, (why, path) => why === 'unreadable' && !scans.here.out.has(path));
+  const countless = pathsWhere(scans.there.out, (why, path) => why === 'too_many' && !scans.here.out.has(path));
+  report.notifyOfPaths(countless, (names) => `${names} has too many files to travel, and stayed on ${node}`);
+  report.notifyOfPaths(unreadable, (names) => `${names} can't be read on ${node}, and stayed there`);
   const folded = states.folded.filter((path) => states.there.has(path) && !states.here.has(path));
-  report.tellOf(
+  report.notifyOfPaths(
     folded,
     (names) => `${names} stayed on ${node}: this disk takes each for another name that is there, too`,
   );
   const wasCut = jobs.length > 1 && ended.some(({ stage, isLive }) => stage === 'cut' && !isLive);
   if (wasCut && report.returned.size + report.deleted.size > 0)
-    report.tell(
+    report.notify(
       `a command was cut off on ${node} while others ran in the project there, so all that they changed came here`,
     );
 }
 
 /** Tells of dependencies that a command has made there, or that were removed only here. Commands there use them. */
-function tellOfInstalls(
+function reportInstalls(
   { request, report, pair }: Pick<RoundParts, 'request' | 'report' | 'pair'>,
-  looks: Scans,
+  scans: Scans,
 ): void {
   const isExpected = (path: string): boolean =>
-    looks.here.entries.has(path) || looks.here.out.has(path) || request.prepared.includes(path);
-  const all = pathsWhere(looks.there.out, (why, path) => why === 'dependency' && !isExpected(path));
+    scans.here.entries.has(path) || scans.here.out.has(path) || request.prepared.includes(path);
+  const all = pathsWhere(scans.there.out, (why, path) => why === 'dependency' && !isExpected(path));
   const news = all.filter((path) => !pair.onlyThere.includes(path));
   pair.onlyThere = all;
   const only = `${wordFor(news, 'is', 'are')} installed only on ${request.nodeName}, and might not work here`;
-  report.tellOf(news, (names) => `${names} ${only}: commands here need an install here`, BUILDS_NAMED_MAX);
+  report.notifyOfPaths(news, (names) => `${names} ${only}: commands here need an install here`, BUILDS_NAMED_MAX);
 }
 
 /** What `.meshworkignore` names, and was made there by these jobs or by earlier ones. Routing follows it. */
-export function unlistedProducts({ request, report }: RoundParts, looks: Scans): LeftThere[] {
+export function unlistedProducts({ request, report }: RoundParts, scans: Scans): LeftThere[] {
   const earlier = request.newerThere.filter((path) => report.leftThere.every((left) => left.path !== path));
   // Their size is not known any more. Several files stand for something that a command may need.
   const all = [...report.leftThere, ...earlier.map((path) => ({ path, files: 2, bytes: 0 }))];
-  return all.filter(({ path }) => looks.there.out.get(path) === 'ignore_file');
+  return all.filter(({ path }) => scans.there.out.get(path) === 'ignore_file');
 }
 
 /** Whether commands have made files in the tree that no round brings, other than builds. No limit may then remove it. */
@@ -102,29 +102,32 @@ export function holdsOnlyCopies({ tree }: RoundRequest, states: Compared, { ther
 /** Tells starting jobs what they do not get. */
 export function lackedAtStart(
   { nodeName: node, budget }: RoundRequest,
-  { states, looks }: Situation,
+  { states, scans }: Situation,
   { left, open }: Decided,
 ): Pick<RoundOutcome, 'startNotices' | 'boundHere'> {
   const report = new Report();
-  const offBy = formatDuration(Math.abs(looks.skewMs));
-  if (looks.skewMs !== 0 && budget !== null && states.overBudget.length > 0)
-    report.tell(`ignored files do not travel, since the clock of ${node} is off by ${offBy}: set the clocks`);
+  const offBy = formatDuration(Math.abs(scans.skewMs));
+  if (scans.skewMs !== 0 && budget !== null && states.overBudget.length > 0)
+    report.notify(`ignored files do not travel, since the clock of ${node} is off by ${offBy}: set the clocks`);
   const older = open.there.filter((path) => left.has(path) && !isSame(states.here.get(path), states.agreed.get(path)));
-  report.tellOf(older, (names) => `${names} on ${node} is older than here, since a program there is writing to it`);
+  report.notifyOfPaths(
+    older,
+    (names) => `${names} on ${node} is older than here, since a program there is writing to it`,
+  );
   const folded = states.folded.filter((path) => states.here.has(path) && !states.there.has(path));
   const why = `the disk of ${node} takes each for another name of the project`;
-  report.tellOf(folded, (names) => `${names} did not go along: ${why}`);
+  report.notifyOfPaths(folded, (names) => `${names} did not go along: ${why}`);
   const [mine, theirs] = [newestBound(states, 'here'), newestBound(states, 'there')];
   const newer = pathsWhere(mine, (timeUs, top) => timeUs > (theirs.get(top) ?? -1));
   return { startNotices: [...report.notices], boundHere: newer.map((top) => shownPath(top)) };
 }
 
 /** Tells a job that has ended, or `apply`, that its commits are still there. */
-export function tellOfOwedGit({ request, report, pair }: RoundParts, { jobs, git }: Situation): void {
+export function reportPendingGit({ request, report, pair }: RoundParts, { jobs, git }: Situation): void {
   const ended = jobs.find(({ stage }) => stage !== 'running');
   if (!pair.facts.owesGit || (ended === undefined && (request.isTick || request.starting.length > 0))) return;
   const then = ended === undefined ? 'try again' : `${quoted(`apply ${ended.job}`)} brings it`;
-  report.tell(
+  report.notify(
     `what changed in git on ${request.nodeName} is not here yet, since ${git.whyUnsettled}: ${then} afterwards`,
   );
 }

@@ -1,5 +1,5 @@
 import { inPlacingOrder } from '../rules/round/reconcile.ts';
-import { type At, fileOf, isSame, looksTheSame } from '../rules/round/path-states.ts';
+import { type At, fileOf, isSame, seemsUnchanged } from '../rules/round/path-states.ts';
 import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import { placeOn, type WhySpare } from '../endpoint/only-copy.ts';
@@ -28,14 +28,14 @@ export async function bringHere(store: ProjectStore, report: Report, bringing: B
   const unplaced = new Map<string, Exclude<Placed, true>>();
   if (placings.length === 0) return unplaced;
   const call = intendedCall(store, store, purpose);
-  const results = await placeOn(store.side, { ...call, placings, body: NO_BYTES, areClocksApart }, whySpare);
+  const results = await placeOn(store.endpoint, { ...call, placings, body: NO_BYTES, areClocksApart }, whySpare);
   for (const [at, { path, seen, entry }] of placings.entries()) {
     const result = results[at] ?? false;
     const isOnlyDated = fileOf(entry)?.hash === null && fileOf(seen)?.mode === fileOf(entry)?.mode;
     if (result !== true) unplaced.set(path, result);
-    else if (!looksTheSame(seen, entry) && !isOnlyDated) report.placed(path, seen, entry);
+    else if (!seemsUnchanged(seen, entry) && !isOnlyDated) report.placed(path, seen, entry);
   }
   call.conclude(placings, results);
-  store.side.receipts.keep([]);
+  store.endpoint.receipts.keep([]);
   return unplaced;
 }

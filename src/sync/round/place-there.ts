@@ -44,9 +44,13 @@ type Carried = Step & { readonly entry: FileEntry; readonly offset: number };
 const isCarried = (step: Step): step is Carried => step.offset !== null;
 
 /** Whether a hard link needs no content of its own, since its twin will have it. */
-export function comesWithTwin(entry: FileEntry, plan: ReadonlyMap<string, At>, side: ReadonlyMap<string, At>): boolean {
+export function comesWithTwin(
+  entry: FileEntry,
+  plan: ReadonlyMap<string, At>,
+  entries: ReadonlyMap<string, At>,
+): boolean {
   if (entry.twin === undefined) return false;
-  const twin = (plan.has(entry.twin) ? plan : side).get(entry.twin);
+  const twin = (plan.has(entry.twin) ? plan : entries).get(entry.twin);
   return seemsTheSame(twin, entry) && fileOf(twin)?.hash === entry.hash;
 }
 
@@ -86,7 +90,7 @@ export class Sender {
     // Large files come first: the tree may have their parts in files that are about to be deleted.
     for (const step of steps) if (isCarried(step) && step.size > BATCH_BYTES) await this.#stage(step);
     const calls = new Pipeline();
-    await store.side.withFiles(async (open) => {
+    await store.endpoint.withFiles(async (open) => {
       for (const batch of batchesOf(steps, ({ size }) => (size > BATCH_BYTES ? 0 : size))) {
         const { placings, bytes } = this.#pack(batch, open);
         const intended = intendedCall(store, pair, { hasNoReceipt: !tree.speaks(4) });
@@ -94,7 +98,7 @@ export class Sender {
         // If this round ends before the answer, the next one asks for the receipt.
         void Promise.allSettled([call]);
         // These are written while the node is at work, and so need no time after it.
-        for (const stored of [store.contents, store.looker]) stored.flush();
+        for (const stored of [store.contents, store.scanner]) stored.flush();
         await calls.add(call, (placed) => this.#agree(intended, placings, placed));
       }
     });
@@ -119,28 +123,28 @@ export class Sender {
     const { path, entry, seen, offset, size } = step;
     const { store, tree } = this.#parts;
     const { there } = this.#states;
-    await store.side.withFiles(async (open) => {
+    await store.endpoint.withFiles(async (open) => {
       const file = this.#open(open, path);
       if (file === null) return;
       try {
         const now = offset > 0 ? entry : this.#entryNow(path, entry, file);
         const { ino, mtimeMs, ctimeMs } = file.stat;
         const onBytes = (bytes: number): void => void (this.progress.bytes += bytes);
-        const piece = { path, offset, size: offset > 0 ? size : now.size, from: store.side, to: tree, onBytes };
+        const piece = { path, offset, size: offset > 0 ? size : now.size, from: store.endpoint, to: tree, onBytes };
         const like = offset > 0 ? null : likeOf(path, now, there);
         let name = resumableName(path, offset, piece.size, ino, mtimeMs, ctimeMs);
         let copied = await copyLarge({ ...piece, name, like });
         // Pieces from before and after a change here fit no hash that is known.
         if (copied === null ? like !== null : copied.hash === null && offset === 0 && !isUnchanged(file)) {
-          name = store.side.newStagedName();
+          name = store.endpoint.newStagedName();
           copied = await copyLarge({ ...piece, name, like: null });
         }
         const known = offset > 0 ? entry.hash : (copied?.hash ?? now.hash);
         const [hashed] =
-          known === null && copied !== null ? await store.side.hash([{ ...now, path, prefixBytes: 0 }]) : [];
+          known === null && copied !== null ? await store.endpoint.hash([{ ...now, path, prefixBytes: 0 }]) : [];
         const hash = known ?? (hashed?.isSteady === true ? hashed.hash : null);
         if (copied === null || hash === null) return void this.unplaced.set(path, false);
-        if (offset === 0 && isUnchanged(file)) store.looker.note(path, { hash, timeUs: now.timeUs }, file.stat);
+        if (offset === 0 && isUnchanged(file)) store.scanner.note(path, { hash, timeUs: now.timeUs }, file.stat);
         const appends =
           offset > 0 ? { appends: true as const } : copied.hash === null ? { isUnchecked: true as const } : {};
         step.staged = { path, seen, entry: { ...now, hash }, content: name, ...appends };
@@ -178,7 +182,7 @@ export class Sender {
   }
 
   #with({ path, entry, seen, offset, size }: Carried, open: Open, into: Buffer, startedMs: number): Placing | null {
-    const { looker, contents } = this.#parts.store;
+    const { scanner, contents } = this.#parts.store;
     for (let reads = 1; ; reads++) {
       const file = this.#open(open, path);
       if (file === null) return null;
@@ -193,7 +197,7 @@ export class Sender {
         const isSteady = bytes.length === file.stat.size && (isSettled(file.stat, startedMs) || isUnchanged(file));
         if (!isSteady && reads < READS_MAX) continue;
         const now = { ...this.#entryNow(path, entry, file), size: bytes.length, hash: hashOf(bytes) };
-        if (isSteady) looker.note(path, now, file.stat);
+        if (isSteady) scanner.note(path, now, file.stat);
         if (now.top === undefined && contents.takesTexts && isText(bytes)) contents.keep(now.hash, bytes);
         this.progress.bytes += bytes.length;
         return { path, seen, entry: now, content: bytes.length };
@@ -218,7 +222,7 @@ export class Sender {
   /** The planned entry, or that of the file as somebody has changed it since the look. */
   #entryNow(path: string, entry: FileEntry, { stat, where }: OpenFile): FileEntry {
     if (stat.size === entry.size && Math.abs(stat.mtimeMs * 1000 - entry.timeUs - 0.5) < 1) return entry;
-    const timeUs = fileOf(this.#parts.store.looker.known(path, stat) ?? undefined)?.timeUs ?? timeUsOf(where, stat);
+    const timeUs = fileOf(this.#parts.store.scanner.known(path, stat) ?? undefined)?.timeUs ?? timeUsOf(where, stat);
     return timeUs === entry.timeUs && stat.size === entry.size
       ? entry
       : { ...entry, size: stat.size, timeUs, hash: null };

@@ -12,7 +12,7 @@ import type { Scanner, ScanHere } from '../scan/scan-types.ts';
 import { scannerHere } from '../scan/scanners.ts';
 import { agreedRepositories, type GitAgreed } from '../repository/git-round.ts';
 import { GitEndpoint } from '../repository/git-endpoint.ts';
-import { Contents } from '../shelf/content-store.ts';
+import { ContentStore } from '../shelf/content-store.ts';
 import { Shelf, type ShelfFile } from '../shelf/shelf.ts';
 import { FolderEndpoint } from '../endpoint/folder-endpoint.ts';
 import type { TreeList } from '../endpoint/tree-list.ts';
@@ -56,10 +56,10 @@ export class ProjectStore {
   readonly project: Project;
   readonly folder: string;
   readonly env: Readonly<Record<string, string>>;
-  readonly looker: Scanner<ScanRequest, ScanHere>;
-  readonly side: FolderEndpoint;
+  readonly scanner: Scanner<ScanRequest, ScanHere>;
+  readonly endpoint: FolderEndpoint;
   readonly git: GitEndpoint;
-  readonly contents: Contents;
+  readonly contents: ContentStore;
   readonly shelf: Shelf;
   readonly made: StoredMap<MadeThere>;
   readonly intentions: StoredMap<Intention>;
@@ -77,17 +77,17 @@ export class ProjectStore {
     // A project that was renamed keeps its store, which names the root that was there last.
     const [stored, text] = [ifThere(() => readFileSync(file, 'utf8')), JSON.stringify(project)];
     if (stored === null || (stored !== text && existsSync(root))) replaceFile(file, text);
-    this.looker = scannerHere({ root, memory: join(folder, 'look'), env });
-    this.side = new FolderEndpoint({
+    this.scanner = scannerHere({ root, memory: join(folder, 'look'), env });
+    this.endpoint = new FolderEndpoint({
       side: 'here',
       root,
       own: folder,
-      memory: this.looker,
+      memory: this.scanner,
       owner: null,
       isQuiet: () => false,
     });
     this.git = new GitEndpoint({ root, scratch: join(folder, 'git'), env, side: 'here' });
-    this.contents = new Contents(join(folder, 'contents'));
+    this.contents = new ContentStore(join(folder, 'contents'));
     this.shelf = new Shelf(join(folder, SHELF_FILE));
     this.made = new StoredMap(join(folder, 'made'));
     this.intentions = new StoredMap(join(folder, 'intentions'));
@@ -201,7 +201,7 @@ export class Pair {
   /** Paths of which it is not known what both sides last had in common. A version there that differs waits. */
   readonly doubted: StoredMap<true>;
   /** Paths at and below which changes of jobs were to come home, and could not yet. */
-  readonly owed: StoredMap<true>;
+  readonly pending: StoredMap<true>;
   /** Sources that are still to be raised above all products. */
   readonly renewed: StoredMap<true>;
   /** When sources arrived there while jobs ran. */
@@ -223,7 +223,7 @@ export class Pair {
       this.doubted.flush();
       if (earlier.revision > 0) earlier.clear();
     }
-    this.owed = new StoredMap(join(folder, 'owed'));
+    this.pending = new StoredMap(join(folder, 'owed'));
     this.renewed = new StoredMap(join(folder, 'renewed'));
     this.arrived = new StoredMap(join(folder, 'arrived'));
     this.#facts = new StoredMap(join(folder, 'facts'));
@@ -255,7 +255,7 @@ export class Pair {
   }
 
   get #maps(): readonly Pick<StoredMap<unknown>, 'flush' | 'clear'>[] {
-    return [this.doubted, this.agreed, this.git, this.intentions, this.owed, this.renewed, this.arrived];
+    return [this.doubted, this.agreed, this.git, this.intentions, this.pending, this.renewed, this.arrived];
   }
 }
 

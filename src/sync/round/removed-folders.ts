@@ -1,7 +1,7 @@
 import { bytesOfText } from '../../util/byte-text.ts';
 import { type At, foldersAbove, isFileOrLink, pathsWhere } from '../rules/round/path-states.ts';
 import { folderOf, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
-import { lookAt } from '../files/byte-files.ts';
+import { lstatOrNull } from '../files/byte-files.ts';
 import type { Scan } from '../scan/scan-types.ts';
 import { clearOn } from '../endpoint/only-copy.ts';
 import type { RoundParts } from './compare.ts';
@@ -36,15 +36,15 @@ function leftovers({ entries, out }: Lists, plan: Plan, goes: (path: string, why
 }
 
 /** Caches and dependencies go if an `rm -r` in the command names their folder, as they would have gone here. */
-export async function clearRemovedHere({ store, report, request }: RoundParts, { looks, jobs }: Situation, plan: Plan) {
+export async function clearRemovedHere({ store, report, request }: RoundParts, { scans, jobs }: Situation, plan: Plan) {
   const cleared = new Set(jobs.flatMap((job) => job.cleared));
   const isOld = (path: string): boolean =>
-    (lookAt(`${bytesOfText(store.project.root)}/${path}`)?.ctimeMs ?? 0) <= startOf(jobs);
+    (lstatOrNull(`${bytesOfText(store.project.root)}/${path}`)?.ctimeMs ?? 0) <= startOf(jobs);
   const goes = (path: string, why: string): boolean =>
     (why === 'cache' || why === 'dependency') && isWithin(path, cleared) && isOld(path);
-  const { going, staying } = leftovers(looks.here, plan, goes);
-  await clearOn(store.side, going, (path) => (DERIVED.test(path) ? 'remakeable' : 'unwanted'));
-  report.tellOf(
+  const { going, staying } = leftovers(scans.here, plan, goes);
+  await clearOn(store.endpoint, going, (path) => (DERIVED.test(path) ? 'remakeable' : 'unwanted'));
+  report.notifyOfPaths(
     staying,
     (names) => `a folder was deleted on ${request.nodeName}, but what had not gone there is still here: ${names}`,
   );
@@ -54,14 +54,14 @@ export async function clearRemovedHere({ store, report, request }: RoundParts, {
  * What a preparation has installed goes, and so does all in a private tree that is made like here.
  * @throws RoundError if a job would start with such a folder in the place of a file
  */
-export async function clearRemovedThere({ tree, pair, report, request }: RoundParts, { looks }: Situation, plan: Plan) {
+export async function clearRemovedThere({ tree, pair, report, request }: RoundParts, { scans }: Situation, plan: Plan) {
   const node = request.nodeName;
   const prepared = new Set([...(pair.facts.prepared ?? []), ...request.prepared]);
   const goes = (path: string, why: string): boolean =>
     request.kind === 'overwrite' ? why !== 'special' : why === 'dependency' && prepared.has(path);
-  const { going, staying } = leftovers(looks.there, plan, goes);
+  const { going, staying } = leftovers(scans.there, plan, goes);
   await clearOn(tree, going, () => (request.kind === 'overwrite' ? 'unwanted' : 'remakeable'));
-  const isCurrent = (path: string): boolean => request.prepared.includes(path) || looks.there.out.has(path);
+  const isCurrent = (path: string): boolean => request.prepared.includes(path) || scans.there.out.has(path);
   pair.update({ prepared: [...prepared].filter(isCurrent) });
   const blocking = staying.filter((path) => foldersAbove(path).some((folder) => isFileOrLink(plan.get(folder))));
   const blocked = blocking.flatMap(foldersAbove).find((folder) => isFileOrLink(plan.get(folder)));
@@ -70,7 +70,7 @@ export async function clearRemovedThere({ tree, pair, report, request }: RoundPa
     const remedy = `move or remove it there by ${quoted(`run --on ${node} --exclude /${shownPath(blocked)} -- COMMAND`)}`;
     throw new RoundError('refused', `${what}, of which there is no copy here; nothing was run. First ${remedy}.`);
   }
-  report.tellOf(
+  report.notifyOfPaths(
     staying,
     (names) => `a folder is gone here, but what had not come from ${node} is still there: ${names}`,
   );

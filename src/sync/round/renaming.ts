@@ -11,13 +11,13 @@ import {
 } from '../rules/round/renames.ts';
 import { type At, fileOf, FOLDER, foldersAbove, type SideName } from '../rules/round/path-states.ts';
 import { waitingChanges } from '../rules/round/held-changes.ts';
-import { DecidedSecrets, judgeSecret } from '../../commands/rules/secret-files.ts';
+import { DecidedSecrets, classifySecret } from '../../commands/rules/secret-files.ts';
 import { isEnvironment } from '../rules/sent-dependencies.ts';
 import { fromDotName } from '../rules/tool-config-files.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
 import type { Entries, OutReason } from '../../protocol/sync/file-entry.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { lookAt, readIgnoreFile } from '../files/byte-files.ts';
+import { lstatOrNull, readIgnoreFile } from '../files/byte-files.ts';
 import { OWNER_READS } from '../files/folder-modes.ts';
 import type { StoredMap } from '../files/stored-map.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
@@ -33,7 +33,7 @@ import { Fetcher } from './fetcher.ts';
 import { shelve } from './shelve-changes.ts';
 import type { ProjectStore } from './project-store.ts';
 import type { Report } from './report.ts';
-import type { Shelving } from './shelf-writer.ts';
+import type { ShelfWriter } from './shelf-writer.ts';
 
 /**
  * Makes one side's renames on the other side, and gives the agreed state the new names. A folder moves before anything
@@ -48,10 +48,10 @@ const canRenameThere = ({ request, tree }: RoundParts): boolean =>
   request.isMirror !== true && tree.speaks(RENAMES_PROTOCOL);
 
 /** Finds out which renames a round that was cut off has made. Call it before the looks are compared. */
-export function settleRenames(parts: RoundParts, looks: Scans): void {
+export function settleRenames(parts: RoundParts, scans: Scans): void {
   const { renaming } = parts.pair.facts;
   if (renaming === undefined) return;
-  const { entries, out } = looks[renaming.on];
+  const { entries, out } = scans[renaming.on];
   const has = (path: string): boolean => entries.has(path) || out.has(path);
   // If that is in doubt, the files at both names count as new, and so all of them stay.
   agreeOn(
@@ -67,7 +67,7 @@ async function renameOn(parts: RoundParts, on: SideName, renames: readonly Renam
   pair.update({ renaming: { on, renames } });
   pair.flush();
   const results =
-    on === 'here' ? renameAll(store.project.root, null, 'theirs', store.looker, renames) : await tree.rename(renames);
+    on === 'here' ? renameAll(store.project.root, null, 'theirs', store.scanner, renames) : await tree.rename(renames);
   const made = renames.filter((_, at) => results[at] === true);
   agreeOn(parts, made);
   return made;
@@ -82,15 +82,15 @@ function agreeOn({ store, pair }: RoundParts, renames: readonly Rename[]): void 
     map.flush();
   };
   rekey(pair.agreed, movedEntry);
-  for (const map of [pair.doubted, pair.owed, pair.renewed, pair.arrived, store.made]) rekey<unknown>(map);
+  for (const map of [pair.doubted, pair.pending, pair.renewed, pair.arrived, store.made]) rekey<unknown>(map);
   pair.update({ renaming: undefined });
   pair.flush();
 }
 
 /** Makes the renames of files that a plan stands for. @returns the states afterwards, and the paths changed there */
-export async function renameFiles(parts: RoundParts, { states, looks }: Situation, plan: ReadonlyMap<string, At>) {
+export async function renameFiles(parts: RoundParts, { states, scans }: Situation, plan: ReadonlyMap<string, At>) {
   // A secret has other permissions on the two sides.
-  const isOpen = ({ from, to }: Rename): boolean => !looks.here.secrets.has(from) && !looks.here.secrets.has(to);
+  const isOpen = ({ from, to }: Rename): boolean => !scans.here.secrets.has(from) && !scans.here.secrets.has(to);
   const found = (on: SideName): Rename[] => (states.isStateless ? [] : renamedFiles(states, plan, on).filter(isOpen));
   const [inward, outward] = [found('here'), canRenameThere(parts) ? found('there') : []];
   const here = await renameOn(parts, 'here', inward);
@@ -108,7 +108,11 @@ export async function renameFiles(parts: RoundParts, { states, looks }: Situatio
 }
 
 /** Makes the renames of folders, on one side at a time. @returns whether the looks are outdated by that */
-export async function renameFolders(parts: RoundParts, situation: Situation, shelving: Shelving): Promise<boolean> {
+export async function renameFolders(
+  parts: RoundParts,
+  situation: Situation,
+  shelfWriter: ShelfWriter,
+): Promise<boolean> {
   const { states, isSplit } = situation;
   if (states.isStateless || isSplit) return false;
   const outward = canRenameThere(parts) ? harmless(parts, situation, 'there', renamedFolders(states, 'here')) : [];
@@ -116,7 +120,7 @@ export async function renameFolders(parts: RoundParts, situation: Situation, she
   if (sent.length > 0) renewBuilt(parts, states, 'there', sent);
   if (sent.length > 0 || parts.request.kind !== 'full') return sent.length > 0;
   const inward = await unheld(parts, situation, harmless(parts, situation, 'here', renamedFolders(states, 'there')));
-  const brought = inward.length === 0 ? [] : await bringFolders(parts, situation, inward, shelving);
+  const brought = inward.length === 0 ? [] : await bringFolders(parts, situation, inward, shelfWriter);
   renewBuilt(parts, states, 'here', brought);
   return brought.length > 0;
 }
@@ -128,15 +132,15 @@ const leavesOut = (here: ScanHere, path: string): boolean =>
 function staysOut(here: ScanHere, { secrets }: ScanRequest, { from, to, value: why }: Moved<OutReason>): boolean {
   if (why === 'ignore_file' || why === 'option') return leavesOut(here, to);
   if (why !== 'secret') return why !== 'work_tree';
-  const [verdict, decided] = [judgeSecret(to, false), new DecidedSecrets(secrets)];
+  const [verdict, decided] = [classifySecret(to, false), new DecidedSecrets(secrets)];
   const isSent = (decided.ofName(to) ?? decided.ofFolders(to)) === 'send';
-  return verdict !== 'plain' && verdict === judgeSecret(from, true) && !isSent;
+  return verdict !== 'plain' && verdict === classifySecret(from, true) && !isSent;
 }
 
 /** Picks the renames by which nothing on that side gets out of the rule that keeps it there, or that ignores it. */
-function harmless(parts: RoundParts, { states, looks }: Situation, on: SideName, found: readonly Rename[]): Rename[] {
+function harmless(parts: RoundParts, { states, scans }: Situation, on: SideName, found: readonly Rename[]): Rename[] {
   if (found.length === 0) return [];
-  const { here, there } = looks;
+  const { here, there } = scans;
   const root = bytesOfText(parts.store.project.root);
   // The ignore files in a folder move with it.
   const staysIgnored = ({ from, to, by }: Moved<unknown>): boolean => {
@@ -147,7 +151,7 @@ function harmless(parts: RoundParts, { states, looks }: Situation, on: SideName,
       here.topOf(to, true) !== null ||
       leavesOut(here, to) ||
       own.match(from, true) ||
-      lookAt(`${root}/${from}/.gitignore`) !== null
+      lstatOrNull(`${root}/${from}/.gitignore`) !== null
     );
   };
   const mayMove = (moved: Moved<OutReason>): boolean => {
@@ -156,7 +160,7 @@ function harmless(parts: RoundParts, { states, looks }: Situation, on: SideName,
     // A virtual environment works at one path only, so it had better be made anew.
     return leavesOut(here, moved.to) && !(isEnvironment(moved.from) && there.running.length === 0);
   };
-  const doubted = new Set(movedBy(found, looks[on].out).flatMap((moved) => (mayMove(moved) ? [] : moved.by)));
+  const doubted = new Set(movedBy(found, scans[on].out).flatMap((moved) => (mayMove(moved) ? [] : moved.by)));
   for (const { from, to, value, by } of movedBy(found, states[on])) {
     const isFolder = value.kind === 'folder';
     const isExposed = value.top === from && !here.entries.has(to) && here.topOf(to, isFolder) === null;
@@ -172,15 +176,15 @@ function harmless(parts: RoundParts, { states, looks }: Situation, on: SideName,
     const top = states.topOf(rename.from);
     const isAlike = states.topOf(rename.to) === (top && renamedPath(top, rename));
     const isPlain = top === null || !(states.builds.has(top) || here.isInstalled(top));
-    return isAlike && isPlain && !doubted.has(rename) && !looks[on].out.has(rename.to);
+    return isAlike && isPlain && !doubted.has(rename) && !scans[on].out.has(rename.to);
   });
 }
 
 /** Picks the renames of which nothing would be held back, not even what only this side has in the folder. */
 async function unheld(parts: RoundParts, situation: Situation, found: readonly Rename[]): Promise<Rename[]> {
   if (found.length === 0) return [];
-  const { states, looks } = situation;
-  const unseen = [...looks.here.out.keys()].map((path) => [path, FOLDER] as const);
+  const { states, scans } = situation;
+  const unseen = [...scans.here.out.keys()].map((path) => [path, FOLDER] as const);
   const moved = movedBy(found, [...states.here, ...unseen]);
   const rules = await waitRulesOf(parts, situation);
   const heldOf = (there: Compared['there'], changed: ReadonlySet<string>, more: Partial<typeof rules>): string[] => [
@@ -198,7 +202,12 @@ async function unheld(parts: RoundParts, situation: Situation, found: readonly R
 }
 
 /** For `diff`, `undo` and the job's `changes`, a rename is the deletion of the agreed files and the making of new ones. */
-async function bringFolders(parts: RoundParts, situation: Situation, found: readonly Rename[], shelving: Shelving) {
+async function bringFolders(
+  parts: RoundParts,
+  situation: Situation,
+  found: readonly Rename[],
+  shelfWriter: ShelfWriter,
+) {
   const { store, pair, report } = parts;
   const { here, there, agreed, changed } = situation.states;
   const moved = movedBy(found, here).filter(({ from }) => agreed.has(from) && changed.has(from));
@@ -206,16 +215,19 @@ async function bringFolders(parts: RoundParts, situation: Situation, found: read
     renames.flatMap(({ to }) => foldersAbove(to)).filter((folder) => !here.has(folder));
   const plan = new Map<string, At>(newAbove(found).map((folder) => [folder, there.get(folder)]));
   // Ignored files need no copy on the shelf where `moveRest` can tell by the sources how to take them back.
-  const told = new Set(moved.flatMap(({ value, by }) => (value.kind === 'file' && value.top === undefined ? by : [])));
+  const reported = new Set(
+    moved.flatMap(({ value, by }) => (value.kind === 'file' && value.top === undefined ? by : [])),
+  );
   for (const one of moved)
-    if (one.value.top === undefined || !told.has(one.by)) plan.set(one.from, undefined).set(one.to, movedEntry(one));
+    if (one.value.top === undefined || !reported.has(one.by))
+      plan.set(one.from, undefined).set(one.to, movedEntry(one));
   const left = new Set<string>();
   const nothingElse = { waits: new Map(), losers: [], units: new Map(), fetcher: new Fetcher(parts, here) };
-  await shelve(parts, situation, { ...nothingElse, plan, left }, shelving);
+  await shelve(parts, situation, { ...nothingElse, plan, left }, shelfWriter);
   const made = new Set(await renameOn(parts, 'here', found));
-  shelving.strike(new Set(moved.flatMap(({ from, to, by }) => (made.has(by) ? [] : [from, to]))));
+  shelfWriter.strike(new Set(moved.flatMap(({ from, to, by }) => (made.has(by) ? [] : [from, to]))));
   // The modes that the new folders have there arrive as changes of these.
-  for (const [folder, entry] of await store.side.entriesAt(newAbove([...made]))) pair.agreed.set(folder, entry);
+  for (const [folder, entry] of await store.endpoint.entriesAt(newAbove([...made]))) pair.agreed.set(folder, entry);
   const done = moved.filter(({ by }) => made.has(by)).sort((one, other) => (one.from < other.from ? -1 : 1));
   for (const { from, value } of done.toReversed()) report.placed(from, value, undefined);
   for (const { to, value } of done) report.placed(to, undefined, value);
@@ -251,10 +263,10 @@ export async function moveRest(
   if (rest.length === 0) return;
   // A file that conflicts keeps its folder where it is, and so all else in it.
   const files = movedBy(renames, agreed).filter(({ value }) => value.kind !== 'folder');
-  const unmoved = await store.side.entriesAt(files.map(({ from }) => from));
+  const unmoved = await store.endpoint.entriesAt(files.map(({ from }) => from));
   const stuck = new Set(files.flatMap(({ from, by }) => (unmoved.has(from) ? by : [])));
   const moving = rest.filter((one) => !exposed.has(one) && !stuck.has(one.by));
-  const results = renameAll(store.project.root, null, 'theirs', store.looker, moving);
+  const results = renameAll(store.project.root, null, 'theirs', store.scanner, moving);
   const moved = new Set(moving.filter((_, at) => results[at]));
   const folders = moved.size === 0 ? [] : movedBy(renames, agreed).filter(({ value }) => value.kind === 'folder');
   const placings = folders
@@ -262,7 +274,7 @@ export async function moveRest(
     .sort()
     .toReversed()
     .map((path) => ({ path, seen: FOLDER }));
-  await placeOn(store.side, { placings, body: NO_BYTES, areClocksApart: false }, () => null);
+  await placeOn(store.endpoint, { placings, body: NO_BYTES, areClocksApart: false }, () => null);
   const staying = rest.flatMap((one) => (moved.has(one) ? [] : one.from));
-  report.tellOf(staying, (names) => `a folder was renamed, but this stays at its old place: ${names}`);
+  report.notifyOfPaths(staying, (names) => `a folder was renamed, but this stays at its old place: ${names}`);
 }

@@ -29,13 +29,13 @@ export class Report {
   readonly #withNewMode = new Set<string>();
   readonly #placedByTop = new Map<string, Set<string>>();
 
-  tell = (notice: string): void => {
+  notify = (notice: string): void => {
     if (this.notices.size < NOTICES_MAX) this.notices.add(notice);
   };
 
   /** Gives a notice that names these paths, if there are any. */
-  tellOf(paths: readonly string[], notice: (names: string) => string, shownMax?: number): void {
-    if (paths.length > 0) this.tell(notice(namesOfPaths(paths, shownMax)));
+  notifyOfPaths(paths: readonly string[], notice: (names: string) => string, shownMax?: number): void {
+    if (paths.length > 0) this.notify(notice(namesOfPaths(paths, shownMax)));
   }
 
   /** Notes what was placed here. A folder is listed only if its mode has changed, or nothing in it is listed. */

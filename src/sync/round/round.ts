@@ -1,7 +1,7 @@
 import { textOfBytes } from '../../util/byte-text.ts';
 import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
 import { leftThereOf } from '../rules/round/carried-products.ts';
-import { type At, fileOf, isFileOrLink, isSame, looksTheSame } from '../rules/round/path-states.ts';
+import { type At, fileOf, isFileOrLink, isSame, seemsUnchanged } from '../rules/round/path-states.ts';
 import { SourceTimes } from '../rules/round/file-times.ts';
 import { changedThere, verdictOn, type WaitReason } from '../rules/round/held-changes.ts';
 import { fullDiskFault } from '../../platform/file-fault.ts';
@@ -23,9 +23,9 @@ import { clearRemovedThere } from './removed-folders.ts';
 import { renameFiles, renameFolders, settleRenames } from './renaming.ts';
 import { namesOfPaths, quoted, Report } from './report.ts';
 import { Sender } from './place-there.ts';
-import { Shelving } from './shelf-writer.ts';
+import { ShelfWriter } from './shelf-writer.ts';
 import { spareInRound } from './shelf-copies.ts';
-import { holdsOnlyCopies, lackedAtStart, tellOfLeft, tellOfOwedGit, unlistedProducts } from './pending-notices.ts';
+import { holdsOnlyCopies, lackedAtStart, reportLeft, reportPendingGit, unlistedProducts } from './pending-notices.ts';
 import { RoundError, TreeClient } from './tree-client.ts';
 
 /** If files change under a round that somebody waits for, it begins again, this often at most. */
@@ -50,8 +50,8 @@ export async function runRound(store: ProjectStore, request: RoundRequest, ask: 
     try {
       let pass = 1;
       while (pass <= PASSES_MAX && (await round.pass()) === 'raced' && !request.isTick) pass += 1;
-      if (pass > PASSES_MAX && round.result.running.length === 0 && pair.owed.all.size > 0)
-        round.result.missing ??= `${namesOfPaths([...pair.owed.all.keys()])} kept changing`;
+      if (pass > PASSES_MAX && round.result.running.length === 0 && pair.pending.all.size > 0)
+        round.result.missing ??= `${namesOfPaths([...pair.pending.all.keys()])} kept changing`;
     } finally {
       await round.end();
     }
@@ -74,63 +74,63 @@ function faultOf(error: unknown, store: ProjectStore): RoundFault {
 class Round {
   readonly result: Result;
   readonly #parts: RoundParts;
-  readonly #shelving: Shelving;
+  readonly #shelfWriter: ShelfWriter;
 
   constructor(parts: RoundParts) {
     const atMs = Math.max(Date.now(), parts.pair.facts.atMs + 1);
     const lists = { startNotices: [], boundHere: [], overBudget: [], unmatched: [], running: [] };
-    this.result = { atMs, ...lists, missing: null, owes: false, sent: { files: 0, bytes: 0 } };
+    this.result = { atMs, ...lists, missing: null, hasPending: false, sent: { files: 0, bytes: 0 } };
     this.#parts = parts;
-    this.#shelving = new Shelving(parts, atMs);
+    this.#shelfWriter = new ShelfWriter(parts, atMs);
   }
 
   /** @returns `raced` if somebody changed a file while the round was at it */
   async pass(renamingsLeft = RENAMINGS_MAX): Promise<'done' | 'raced'> {
     const parts = this.#parts;
     const { request, pair, report } = parts;
-    this.#shelving.endRecord();
-    const looks = await scanBoth(parts);
-    settleRenames(parts, looks);
-    const { running } = looks.there;
+    this.#shelfWriter.endRecord();
+    const scans = await scanBoth(parts);
+    settleRenames(parts, scans);
+    const { running } = scans.there;
     const jobs = request.jobs.map((job) => {
       const stage = job.stage !== 'lost' ? job.stage : running.includes(job.job) ? 'running' : 'cut';
       return { ...job, stage };
     });
     this.result.running = jobs.flatMap(({ job, stage }) => (stage === 'running' ? [job] : []));
-    if (request.kind === 'outward' && pair.facts.identities?.there !== looks.there.identity) {
+    if (request.kind === 'outward' && pair.facts.identities?.there !== scans.there.identity) {
       throw new RoundError('rests', `the tree on ${request.nodeName} is another one`);
     }
-    if (request.kind === 'overwrite' && request.budget === null && (await this.#clearIgnored(looks))) return 'raced';
-    if (await clearOtherInstalls(parts, looks.here, looks.there)) return 'raced';
-    const states = await compare(parts, looks);
+    if (request.kind === 'overwrite' && request.budget === null && (await this.#clearIgnored(scans))) return 'raced';
+    if (await clearOtherInstalls(parts, scans.here, scans.there)) return 'raced';
+    const states = await compare(parts, scans);
     // Jobs that this node does not know of may have run, too: those of an earlier release, or after a lost journal.
-    const mayHaveRun = running.length > 0 || (states.isStateless && looks.there.isUnsettled);
+    const mayHaveRun = running.length > 0 || (states.isStateless && scans.there.isUnsettled);
     const ofJobs = jobs.length === 0 && mayHaveRun ? null : verdictOn(jobs);
     const ofState: Situation['verdict'] =
-      pair.facts.isRestored === true ? 'restored' : looks.isNewFolder ? 'no job' : null;
+      pair.facts.isRestored === true ? 'restored' : scans.isNewFolder ? 'no job' : null;
     const ofTree = request.kind === 'full' ? (ofState ?? ofJobs) : null;
-    const git = await this.#openGit(looks, states.isStateless && !looks.there.isUnsettled, ofTree ?? 'rebase');
+    const git = await this.#openGit(scans, states.isStateless && !scans.there.isUnsettled, ofTree ?? 'rebase');
     const verdict = ofTree ?? (git.waitsForRebase ? waitForRebase(request, jobs) : null);
     const isSplit = git.isSplit(changedThere(states).some((path) => states.topOf(path) === null));
     if (isSplit && request.kind === 'outward') throw new RoundError('rests', 'the two sides are on different branches');
-    const situation = { looks, states, jobs, verdict, isSplit, git };
-    if (renamingsLeft > 0 && (await renameFolders(parts, situation, this.#shelving)))
+    const situation = { scans, states, jobs, verdict, isSplit, git };
+    if (renamingsLeft > 0 && (await renameFolders(parts, situation, this.#shelfWriter)))
       return this.pass(renamingsLeft - 1);
     const decided = await decide(parts, situation);
     await this.#hashRaised(situation, decided);
-    await shelve(parts, situation, decided, this.#shelving);
-    await dropRecords(parts, situation, decided, this.#shelving);
+    await shelve(parts, situation, decided, this.#shelfWriter);
+    await dropRecords(parts, situation, decided, this.#shelfWriter);
     const isHeld = verdict === 'restored' || verdict === 'rebase' || (verdict !== null && !pair.facts.owesGit);
     await git.before({ isHeld, isSplit });
     // The tree must keep the files of commits until these are in their branch here.
     if (isSplit && verdict === null && git.hasCommitsThere) throw new RoundError('locked', git.whyUnsettled);
     const { unplaced, sent } = await this.#place(situation, decided);
-    if (request.starting.length > 0) await sendUvRecords(parts, looks.here);
+    if (request.starting.length > 0) await sendUvRecords(parts, scans.here);
     const { isSettled, hasMovedHere } = await git.after();
     if (hasMovedHere) report.returned.add('.git');
-    await removeEmptied(parts, looks.here.repositories, decided.plan);
+    await removeEmptied(parts, scans.here.repositories, decided.plan);
     this.#remember(situation, decided, sent, isSettled);
-    if (request.kind === 'full') await this.#tellOfJobs(situation, decided, unplaced);
+    if (request.kind === 'full') await this.#reportJobs(situation, decided, unplaced);
     if (request.starting.length > 0) Object.assign(this.result, lackedAtStart(request, situation, decided));
     await this.#finish(situation, decided, sent);
     if (report.noRoom !== null) return 'done';
@@ -143,15 +143,15 @@ class Round {
     pair.update({ atMs: this.result.atMs });
     pair.flush();
     store.made.flush();
-    store.looker.flush();
-    this.#shelving.close();
+    store.scanner.flush();
+    this.#shelfWriter.close();
     const { untold } = pair.facts;
     if (untold !== undefined && this.#parts.request.starting.length > 0) {
       this.result.startNotices = [untold, ...this.result.startNotices];
       pair.update({ untold: undefined });
     }
     pair.flush();
-    await store.side.finish();
+    await store.endpoint.finish();
   }
 
   /** For `--clean`. @returns whether the tree had ignored files */
@@ -173,9 +173,9 @@ class Round {
       nodeName: request.nodeName,
       mode: isOverwritten ? 'overwrite' : request.kind,
       bytesMax: request.bytesMax,
-      tell: report.tell,
+      notify: report.notify,
       withheld: () => withheldIn(here, pair.agreed.all),
-      shelve: (change, waits) => this.#shelving.addGit(waits === 'held' ? whyHeld : (waits ?? 'came home'), change),
+      shelve: (change, waits) => this.#shelfWriter.addGit(waits === 'held' ? whyHeld : (waits ?? 'came home'), change),
     });
   }
 
@@ -188,7 +188,7 @@ class Round {
         : [];
     });
     if (files.length === 0) return;
-    const hashed = await this.#parts.store.side.hash(
+    const hashed = await this.#parts.store.endpoint.hash(
       files.map(({ path, mine }) => ({ ...mine, path, prefixBytes: 0 })),
     );
     const here = new Map<string, Entry>(states.here);
@@ -205,13 +205,13 @@ class Round {
   async #place(situation: Situation, decided: Decided) {
     const parts = this.#parts;
     const { request, pair } = parts;
-    const { looks } = situation;
+    const { scans } = situation;
     const { plan, left } = decided;
     const { states, sent: renamed } = await renameFiles(parts, situation, plan);
     const unplaced = await placeHere(parts, { ...situation, states }, decided, this.result.atMs);
-    this.#shelving.strike(new Set(unplaced.keys()));
+    this.#shelfWriter.strike(new Set(unplaced.keys()));
     for (const path of unplaced.keys()) plan.delete(path);
-    const isQuiet = looks.there.running.length === 0 && this.result.running.length === 0;
+    const isQuiet = scans.there.running.length === 0 && this.result.running.length === 0;
     await clearRemovedThere(parts, situation, plan);
     const withdrawn = request.starting.length === 0 ? new Map<string, Entry>() : withdrawnOf(parts, situation, isQuiet);
     const there = withdrawn.size === 0 ? states.there : new Map([...states.there, ...withdrawn]);
@@ -221,7 +221,7 @@ class Round {
         : new Map<string, At>([...plan, ...[...withdrawn.keys()].map((path) => [path, undefined] as const)]);
     const sender = new Sender(parts, { ...states, there }, all);
     const whySpare = spareInRound(parts, decided);
-    const sent = await sender.send({ areClocksApart: looks.skewMs !== 0, isQuiet, whySpare }).finally(() => {
+    const sent = await sender.send({ areClocksApart: scans.skewMs !== 0, isQuiet, whySpare }).finally(() => {
       const { files, bytes } = this.result.sent;
       this.result.sent = { files: files + sender.progress.files, bytes: bytes + sender.progress.bytes };
     });
@@ -236,7 +236,7 @@ class Round {
 
   /** Stores what later rounds must know of this one. */
   #remember(
-    { looks, states, jobs, verdict }: Situation,
+    { scans, states, jobs, verdict }: Situation,
     decided: Decided,
     sent: readonly string[],
     isGitSettled: boolean,
@@ -258,42 +258,42 @@ class Round {
       ...new SourceTimes(states, plan).beside(gone),
     ];
     for (const path of arrived) pair.arrived.set(path, atMs);
-    const sinceMs = { here: looks.lookedMs, there: looks.there.nowMs };
+    const sinceMs = { here: scans.scannedMs, there: scans.there.nowMs };
     pair.update({
-      identities: { here: looks.here.identity, there: looks.there.identity },
+      identities: { here: scans.here.identity, there: scans.there.identity },
       begun: undefined,
       ...(left.size === 0 ? { sinceMs } : {}),
     });
     if (request.kind === 'outward') return;
     const oldestMs = Math.min(...jobs.map((job) => (job.stage === 'running' ? job.sinceMs : Number.POSITIVE_INFINITY)));
     for (const [path, whenMs] of pair.arrived.all) if (whenMs <= oldestMs) pair.arrived.set(path, null);
-    const wasOwed = new Set(pair.owed.all.keys());
+    const wasPending = new Set(pair.pending.all.keys());
     const isDue = (path: string): boolean =>
       verdict === null ||
-      isWithin(path, wasOwed) ||
+      isWithin(path, wasPending) ||
       ((verdict === 'cut off' || verdict === 'rebase') && states.topOf(path) !== null);
-    const isChangedThere = (path: string): boolean => !looksTheSame(states.there.get(path), pair.agreed.get(path));
-    const owed = [...left].filter((path) => isDue(path) && isChangedThere(path));
+    const isChangedThere = (path: string): boolean => !seemsUnchanged(states.there.get(path), pair.agreed.get(path));
+    const pending = [...left].filter((path) => isDue(path) && isChangedThere(path));
     const large = states.overBudget.flatMap(({ name, paths }) => {
       const theirs = paths.filter((path) => isDue(path) && isChangedThere(path));
       return name === '' || theirs.length === 0 ? theirs : [name];
     });
-    replaceKeys(pair.owed, [...owed, ...large, ...states.folded.filter(isDue)]);
+    replaceKeys(pair.pending, [...pending, ...large, ...states.folded.filter(isDue)]);
     const count = deleted.filter((path) => !left.has(path)).length;
     const owesGit = !isGitSettled && (verdict === null || facts.owesGit);
     pair.update({
-      fullSinceMs: looks.there.nowMs,
+      fullSinceMs: scans.there.nowMs,
       isRestored: false,
       lastJobs: jobs.length > 0 ? jobs.map(({ job }) => job) : facts.lastJobs,
       mayHoldMore: !request.isThorough && (jobs.length > 0 || facts.mayHoldMore),
       owesGit,
       deletions: [...facts.deletions, { atMs, count }].filter((one) => one.atMs > oldestMs && one.count > 0),
     });
-    this.result.owes = owed.length > 0 || owesGit;
+    this.result.hasPending = pending.length > 0 || owesGit;
   }
 
   /** Brings the outputs of jobs that have ended, and says what of their changes is not here. */
-  async #tellOfJobs(
+  async #reportJobs(
     situation: Situation,
     decided: Decided,
     unplaced: ReadonlyMap<string, Exclude<Placed, true>>,
@@ -301,7 +301,7 @@ class Round {
     const parts = this.#parts;
     const { report } = parts;
     const { states } = situation;
-    const outputs = await bringOutputs(parts, situation, this.#shelving);
+    const outputs = await bringOutputs(parts, situation, this.#shelfWriter);
     this.result.unmatched = outputs.unmatched;
     const failed = [...unplaced, ...outputs.unplaced].filter(([, code]) => code !== false);
     const codes = [...new Set(failed.map(([, code]) => code))].join(', ');
@@ -312,31 +312,31 @@ class Round {
           ? null
           : `${namesOfPaths(failed.map(([path]) => path))} could not be written here (${codes})`;
     const isTaken = (path: string): boolean => outputs.globs.matches(path);
-    tellOfOwedGit(parts, situation);
-    await tellOfLeft(parts, situation, decided, isTaken);
+    reportPendingGit(parts, situation);
+    await reportLeft(parts, situation, decided, isTaken);
     const staying = [
       ...leftThereOf(states, Number.POSITIVE_INFINITY, isTaken),
-      ...unlistedProducts(parts, situation.looks),
+      ...unlistedProducts(parts, situation.scans),
     ];
     this.result.overBudget = staying.map((left) => ({ ...left, path: textOfBytes(left.path) }));
   }
 
   /** Has both sides tidy up. Git's index is refreshed only where no command of git is likely to meet its lock. */
-  async #finish({ looks, states }: Situation, { plan }: Decided, sent: readonly string[]): Promise<void> {
+  async #finish({ scans, states }: Situation, { plan }: Decided, sent: readonly string[]): Promise<void> {
     const { request, store, pair, tree } = this.#parts;
-    const { running, owes } = this.result;
-    const isIdle = running.length === 0 && looks.there.running.length === 0;
+    const { running, hasPending } = this.result;
+    const isIdle = running.length === 0 && scans.there.running.length === 0;
     const isSettled =
-      request.kind !== 'outward' && isIdle && !owes && !pair.facts.mayHoldMore && request.starting.length === 0;
+      request.kind !== 'outward' && isIdle && !hasPending && !pair.facts.mayHoldMore && request.starting.length === 0;
     const hasSources = (paths: Iterable<string>): boolean => [...paths].some((path) => states.topOf(path) === null);
-    const repositories = isIdle && hasSources(sent) ? looks.here.repositories : [];
+    const repositories = isIdle && hasSources(sent) ? scans.here.repositories : [];
     const isRefreshed =
       !request.isTick && hasSources([...plan.keys()].filter((path) => !isSame(plan.get(path), states.here.get(path))));
-    const end = { isSettled, repositories, holdsOnlyCopies: isSettled && holdsOnlyCopies(request, states, looks) };
+    const end = { isSettled, repositories, holdsOnlyCopies: isSettled && holdsOnlyCopies(request, states, scans) };
     await Promise.all([
-      sent.length > 0 || (isSettled && looks.there.isUnsettled) ? tree.finish(end) : null,
-      store.side.finish(true),
-      isRefreshed ? store.git.refresh(looks.here.repositories) : null,
+      sent.length > 0 || (isSettled && scans.there.isUnsettled) ? tree.finish(end) : null,
+      store.endpoint.finish(true),
+      isRefreshed ? store.git.refresh(scans.here.repositories) : null,
     ]);
   }
 }
@@ -357,15 +357,15 @@ function waitForRebase({ starting, isMirror }: RoundRequest, jobs: Situation['jo
 }
 
 /** Agreed files that are out of the look now, and that a starting job must not find. A secret that a job made is its own. */
-function withdrawnOf({ store }: RoundParts, { looks, states }: Situation, isQuiet: boolean): Map<string, Entry> {
+function withdrawnOf({ store }: RoundParts, { scans, states }: Situation, isQuiet: boolean): Map<string, Entry> {
   const { agreed, there } = states;
   const isFromHere = (path: string): boolean => (store.made.get(path)?.hash ?? '') !== fileOf(agreed.get(path))?.hash;
   // After `npm link`, the published package must not stand in for the linked one.
   const isLinked = (path: string, why: string): boolean =>
-    why === 'outward' && looks.here.isInstalled(agreed.get(path)?.top ?? '');
+    why === 'outward' && scans.here.isInstalled(agreed.get(path)?.top ?? '');
   const isWithdrawn = ([path, why]: readonly [string, string]): boolean =>
     agreed.has(path) && (why === 'secret' ? isFromHere(path) : isQuiet && (why === 'option' || isLinked(path, why)));
-  const tops = new Set([...looks.here.out].filter(isWithdrawn).map(([path]) => path));
+  const tops = new Set([...scans.here.out].filter(isWithdrawn).map(([path]) => path));
   if (tops.size === 0) return new Map();
   return new Map(
     [...agreed].filter(

@@ -86,13 +86,13 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   if (isFull) contents.keepOnly((hash) => kept.has(hash), roomBytes);
   const limit = `${formatSize(bytesMax)} (workspaces.shelf_bytes_max)`;
   const what = `to stay within ${limit}, the shelf let go of what it kept for \`undo\` and \`apply\``;
-  report.tellOf([...new Set(gone.flatMap((set) => set.jobs))], (names) => `${what} of ${names}`, 3);
+  report.notifyOfPaths([...new Set(gone.flatMap((set) => set.jobs))], (names) => `${what} of ${names}`, 3);
   for (const set of named) {
     const command = quoted(`${isOnlyRecord(set) ? 'undo' : 'apply'} ${set.jobs[0] ?? ''}`);
     const risk = `a later command may push them out: run ${command} before that if you need them, or raise the limit`;
     const text = (names: string): string =>
       `the shelf, with ${limit}, is short of room for versions of ${names}; ${risk}`;
-    report.tellOf(shownPaths(set.files), text, 3);
+    report.notifyOfPaths(shownPaths(set.files), text, 3);
   }
   return [...report.notices];
 }
@@ -122,7 +122,7 @@ class KeptContents {
 }
 
 /** `undo` and `apply` replace a large file only while it is unchanged. So its other version can be stored as a difference. */
-async function keepDifferences({ shelf, contents, side }: ProjectStore): Promise<void> {
+async function keepDifferences({ shelf, contents, endpoint }: ProjectStore): Promise<void> {
   const users = new Map<string, number>();
   for (const [, set] of shelf.all) for (const hash of hashesOf(set)) users.set(hash, (users.get(hash) ?? 0) + 1);
   for (const [, { why, files, named }] of shelf.all) {
@@ -132,9 +132,10 @@ async function keepDifferences({ shelf, contents, side }: ProjectStore): Promise
       const hash = stored?.hash ?? '';
       if (stored === undefined || stored.size <= TEXT_BYTES_MAX || base === undefined || !contents.has(hash)) continue;
       if (users.get(hash) !== 1 || hashes.indexOf(hash) !== hashes.lastIndexOf(hash)) continue;
-      const here = await side.entriesAt([path]);
-      await hashUnread(side, here, [path]);
-      if (fileOf(here.get(path))?.hash === base.hash) await contents.keepAsDifference(hash, await side.chunks(path));
+      const here = await endpoint.entriesAt([path]);
+      await hashUnread(endpoint, here, [path]);
+      if (fileOf(here.get(path))?.hash === base.hash)
+        await contents.keepAsDifference(hash, await endpoint.chunks(path));
     }
   }
 }

@@ -4,7 +4,7 @@ import {
   hasSameContent,
   isFileOrLink,
   isNewFolderMode,
-  looksTheSame,
+  seemsUnchanged,
   type SideName,
 } from '../rules/round/path-states.ts';
 import { needsWarning, type WaitReason } from '../rules/round/held-changes.ts';
@@ -21,7 +21,7 @@ import { namesOfPaths, quoted, wordFor } from './report.ts';
 const CONFLICT_COPIES_MAX = 1000;
 
 /** Puts the sets of one round on the shelf, one for each reason, and says so. */
-export class Shelving {
+export class ShelfWriter {
   /** This says whose version lost at each path. Nobody needs to be told of a job's first copy. */
   readonly losses = new Map<string, SideName | 'first copy'>();
   readonly #parts: RoundParts;
@@ -42,7 +42,7 @@ export class Shelving {
     );
     return files.filter(({ path, after }) => {
       const known = held.get(path);
-      return known === undefined || (why === 'no job' && after === undefined) || !looksTheSame(known.after, after);
+      return known === undefined || (why === 'no job' && after === undefined) || !seemsUnchanged(known.after, after);
     });
   }
 
@@ -71,8 +71,8 @@ export class Shelving {
   close(): void {
     this.endRecord();
     for (const { set } of this.#sets.values()) {
-      if (set.why === 'conflict') this.#tellOfConflicts(set);
-      else if (set.why !== 'came home') this.#tellOfWaiting(set, set.why);
+      if (set.why === 'conflict') this.#reportConflicts(set);
+      else if (set.why !== 'came home') this.#reportWaiting(set, set.why);
     }
   }
 
@@ -93,7 +93,7 @@ export class Shelving {
     this.#sets.set(why, { id: store.shelf.put(set, known?.id), set });
   }
 
-  #tellOfWaiting(set: ShelfSet, why: WaitReason): void {
+  #reportWaiting(set: ShelfSet, why: WaitReason): void {
     const { report, request } = this.#parts;
     const node = request.nodeName;
     const paths = shownPaths(set.files).sort((one, other) => Number(isProtected(other)) - Number(isProtected(one)));
@@ -117,12 +117,12 @@ export class Shelving {
       lfs: `${count} held back and not applied here, since files of git-lfs are gone on ${node} or mere pointers, as git leaves them without .git/lfs of this machine: ${named}; run the command here, or if you meant that, ${applies}`,
       'mass deletion': `${count} held back and not applied here, since most of the project's files were deleted: ${named}; ${applies}`,
     };
-    report.tell(texts[why]);
+    report.notify(texts[why]);
     if (why === 'restored' && request.jobs.length > 0) this.#parts.pair.update({ untold: texts[why] });
     if (!needsWarning(why)) report.advice.push(texts[why]);
   }
 
-  #tellOfConflicts(set: ShelfSet): void {
+  #reportConflicts(set: ShelfSet): void {
     const { report, request } = this.#parts;
     const [job = ''] = set.jobs;
     const lost = set.files.filter(
@@ -140,18 +140,18 @@ export class Shelving {
     const sides = new Set(lost.map(({ path }) => this.losses.get(path)));
     const stayed =
       sides.size > 1 ? 'one version' : `the version ${sides.has('here') ? `of ${request.nodeName}` : 'that was here'}`;
-    report.tell(`${what}: ${stayed} stayed, ${other}, and ${quoted(`apply ${job} PATH`)} takes that instead`);
+    report.notify(`${what}: ${stayed} stayed, ${other}, and ${quoted(`apply ${job} PATH`)} takes that instead`);
   }
 
   #writeCopies(folder: string, files: readonly ShelfFile[]): void {
-    const { contents, side } = this.#parts.store;
+    const { contents, endpoint } = this.#parts.store;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     const folders = new TreeFolders(folder, null);
     const remove = (prefix: string, name: string): void => rmSync(at(prefix, name), { recursive: true, force: true });
     try {
       for (const { path, after } of files) {
         const prefix = folders.make(folderOf(path), remove);
-        const [where, staged] = [at(prefix, nameOf(path)), side.staged()];
+        const [where, staged] = [at(prefix, nameOf(path)), endpoint.staged()];
         remove(prefix, nameOf(path));
         if (after?.kind === 'link') symlinkSync(pathOf(after.target), where);
         if (after?.kind !== 'file' || !contents.copyTo(after.hash ?? '', staged)) continue;
@@ -173,7 +173,7 @@ export function removeCopies(shelf: Shelf, { why, jobs: [job] }: ShelfSet, confl
 
 /** The paths of files that differ, and of folders that have another mode or contain no differing path. */
 export function shownPaths(files: readonly ShelfFile[]): string[] {
-  const differing = files.filter(({ before, after }) => !looksTheSame(before, after));
+  const differing = files.filter(({ before, after }) => !seemsUnchanged(before, after));
   const filled = new Set(differing.map(({ path }) => folderOf(path)));
   const isShown = ({ path, before, after }: ShelfFile): boolean =>
     isFileOrLink(before) || isFileOrLink(after) || isNewFolderMode(before, after) || !filled.has(path);

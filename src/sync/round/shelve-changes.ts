@@ -9,7 +9,7 @@ import {
   isFileOrLink,
   isLog,
   isNewFolderMode,
-  looksTheSame,
+  seemsUnchanged,
   pathsWhere,
   type SideName,
   sizeOf,
@@ -27,7 +27,7 @@ import { type RoundParts, SECRET_MODE } from './compare.ts';
 import { type Decided, madeOf, type Situation } from './decide.ts';
 import type { Intent } from './project-store.ts';
 import { clearRemovedHere } from './removed-folders.ts';
-import type { Shelving } from './shelf-writer.ts';
+import type { ShelfWriter } from './shelf-writer.ts';
 import { spareInRound } from './shelf-copies.ts';
 import { keepHere } from './agreed-texts.ts';
 
@@ -40,7 +40,7 @@ export async function shelve(
   parts: RoundParts,
   situation: Situation,
   decided: Pick<Decided, 'plan' | 'waits' | 'losers' | 'fetcher' | 'units' | 'left'>,
-  shelving: Shelving,
+  shelfWriter: ShelfWriter,
 ): Promise<void> {
   const { store, request } = parts;
   const { states, jobs, git } = situation;
@@ -72,7 +72,7 @@ export async function shelve(
         committed.size > 0 && !isFileOrLink(before) && !isFileOrLink(after) && !isNewFolderMode(before, after);
       return isCommitted || isCommitsFolder ? [] : [fileAt(path, before, after)];
     });
-    shelving.add(why, shelving.unheld(why, files));
+    shelfWriter.add(why, shelfWriter.unheld(why, files));
   }
 
   const final = (path: string): At => (plan.has(path) ? plan : states.here).get(path);
@@ -81,15 +81,15 @@ export async function shelve(
     .filter(({ path }) => !left.has(path))
     .map(({ path, entry, side }) => {
       const isFirstCopy = request.isSecondCopy || (hasCut && madeOf(store, states, path)?.isSecondCopy === true);
-      shelving.losses.set(path, isFirstCopy ? 'first copy' : side);
+      shelfWriter.losses.set(path, isFirstCopy ? 'first copy' : side);
       return fileAt(path, final(path), entry);
     });
-  shelving.add('conflict', lost);
+  shelfWriter.add('conflict', lost);
   const real = (path: string, entry: At): At => withRealMode(situation, path, entry);
   const record = [...recorded]
     .filter((path) => !left.has(path))
     .map((path) => fileAt(path, real(path, states.here.get(path)), real(path, final(path)), true));
-  shelving.add('came home', record);
+  shelfWriter.add('came home', record);
 }
 
 /**
@@ -98,7 +98,7 @@ export async function shelve(
  */
 function isRecorded({ store, pair }: RoundParts, { states }: Situation, planned: At, path: string): boolean {
   const mine = states.here.get(path);
-  if (looksTheSame(planned, mine)) return false;
+  if (seemsUnchanged(planned, mine)) return false;
   const top = states.topOf(path);
   if (top === null || isNewFolderMode(mine, planned)) return true;
   if (!isFileOrLink(mine) || (isLog(path) && states.grewThere.has(path))) return false;
@@ -127,7 +127,7 @@ async function committedOf({ store }: RoundParts, git: GitRound, paths: readonly
 }
 
 /** A secret has narrower permissions there, and keeps its own here. */
-function withRealMode({ looks: { here } }: Situation, path: string, entry: At): At {
+function withRealMode({ scans: { here } }: Situation, path: string, entry: At): At {
   const real = here.secrets.has(path) ? fileOf(here.entries.get(path)) : undefined;
   return real !== undefined && entry?.kind === 'file' && entry.mode === SECRET_MODE
     ? { ...entry, mode: real.mode }
@@ -138,7 +138,7 @@ function withRealMode({ looks: { here } }: Situation, path: string, entry: At): 
 export async function placeHere(parts: RoundParts, situation: Situation, decided: Decided, atMs: number) {
   const { plan, fetcher } = decided;
   const { store, pair, report, request } = parts;
-  const { states, looks } = situation;
+  const { states, scans } = situation;
   await clearRemovedHere(parts, situation, plan);
   // A new file has no hash yet, so only the very same entry tells that it stays as it is.
   const changing = pathsWhere(plan, (entry, path) => entry !== states.here.get(path));
@@ -147,7 +147,7 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
   const resultOf = ({ path, seen, entry }: Placing): Pick<Intent, 'agreed' | 'made'> => {
     const theirs = states.there.get(path);
     // A new time alone says nothing about the version there.
-    const agreed = (looksTheSame(seen, entry) ? pair.agreed.get(path) : theirs) ?? null;
+    const agreed = (seemsUnchanged(seen, entry) ? pair.agreed.get(path) : theirs) ?? null;
     if (hasSameContent(seen, entry)) return { agreed };
     const hash = fileOf(entry)?.hash ?? null;
     // A text that holds a person's edit, merged with another one, is still theirs.
@@ -159,7 +159,7 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
     plan: real(plan),
     here: real(states.here),
     contentOf: (path) => fetcher.contentOf(path),
-    areClocksApart: looks.skewMs !== 0,
+    areClocksApart: scans.skewMs !== 0,
     whySpare: spareInRound(parts, decided),
     purpose: { pair: [request.node, request.tree], resultOf },
   });
@@ -175,5 +175,6 @@ export async function removeEmptied(
   const folders = repositories.flatMap((folder) => [folder, ...foldersAbove(folder)]);
   const gone = folders.filter((path) => plan.has(path) && plan.get(path) === undefined).sort();
   const placings = gone.toReversed().map((path) => ({ path, seen: FOLDER }));
-  if (placings.length > 0) await placeOn(store.side, { placings, body: NO_BYTES, areClocksApart: false }, () => null);
+  if (placings.length > 0)
+    await placeOn(store.endpoint, { placings, body: NO_BYTES, areClocksApart: false }, () => null);
 }

@@ -51,28 +51,28 @@ interface Summary {
 export async function survey(store: ProjectStore, request: SurveyRequest): Promise<Result<Survey, ScanRefusal>> {
   const { scan, isBusy, budget, warm } = request;
   // The first look that may rely on reports is thorough all the same, and begins the watching.
-  const looked = await store.looker.look(scan, isBusy || store.repositories === null ? 'watched' : 'thorough');
-  if (!looked.ok) return looked;
-  const look = looked.value;
-  store.repositories = look.repositories;
+  const scanned = await store.scanner.scan(scan, isBusy || store.repositories === null ? 'watched' : 'thorough');
+  if (!scanned.ok) return scanned;
+  const snapshot = scanned.value;
+  store.repositories = snapshot.repositories;
   const root = bytesOfText(scan.project.root);
-  const { builds, ignoredFolders, settings, compiles, installed, last } = summaryOf(look, root);
+  const { builds, ignoredFolders, settings, compiles, installed, last } = summaryOf(snapshot, root);
   const lacksOf = (agreed: Entries, revision: number, rests: string | null): Lacks => {
     const [inputs, known] = [JSON.stringify([budget, revision, rests]), last.get(agreed)];
     if (known?.inputs === inputs) return known.lacks;
     const installedBytes = new Map(installed.map(({ folder }) => [folder, 0]));
-    const changed = pathsWhere(look.entries, (entry, path) => {
+    const changed = pathsWhere(snapshot.entries, (entry, path) => {
       const [old, top] = [agreed.get(path), entry.top ?? ''];
       if (seemsTheSame(entry, old) || isSame(entry, old)) return false;
       const bytes = installedBytes.get(top);
       if (bytes !== undefined) installedBytes.set(top, bytes + sizeOf(entry) + FILE_COST_BYTES);
       return bytes === undefined;
     });
-    const travels = (path: string): boolean => !builds.has(look.entries.get(path)?.top ?? '');
-    const alike = lackOf(look, agreed, changed, budget);
+    const travels = (path: string): boolean => !builds.has(snapshot.entries.get(path)?.top ?? '');
+    const alike = lackOf(snapshot, agreed, changed, budget);
     const lacks = {
       alike,
-      unlike: builds.size === 0 ? alike : lackOf(look, agreed, changed.filter(travels), budget),
+      unlike: builds.size === 0 ? alike : lackOf(snapshot, agreed, changed.filter(travels), budget),
       installedBytes,
       rests,
     };
@@ -80,18 +80,18 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
     return lacks;
   };
   const pairs = warm.map((node) => store.pair(node, SHARED_TREE));
-  const { buildTree } = look.facts;
+  const { buildTree } = snapshot.facts;
   return ok({
-    ...look.facts,
+    ...snapshot.facts,
     sharedGit: sharedGitOf(scan.project),
     home: homeOf(scan.project.root),
-    workTrees: workTreesIn(look),
+    workTrees: workTreesIn(snapshot),
     ignoredFolders,
     settings,
     compiles,
     installed,
     builds: [...builds].map(textOfBytes),
-    isBuildTreeBound: buildTree !== null && builds.has(look.entries.get(bytesOfText(buildTree))?.top ?? ''),
+    isBuildTreeBound: buildTree !== null && builds.has(snapshot.entries.get(bytesOfText(buildTree))?.top ?? ''),
     cold: lacksOf(NOTHING, 0, null),
     warm: pairs.map(({ agreed, facts }) => lacksOf(agreed.all, agreed.revision, facts.rests)),
   });
@@ -116,14 +116,14 @@ function sharedGitOf({ root, kind, parts }: SurveyRequest['scan']['project']): S
   return places === null ? undefined : { folder: textOfBytes(places.shared), isLinked: places.own !== places.shared };
 }
 
-function summaryOf(look: ScanHere, root: string): Summary {
-  const { entries } = look;
+function summaryOf(snapshot: ScanHere, root: string): Summary {
+  const { entries } = snapshot;
   const known = summaries.get(entries);
   if (known !== undefined) return known;
   const [builds, ignoredFolders, read] = [new Set<string>(), new Array<string>(), new Array<string>()];
   let compiles = false;
-  const folders = look.facts.dependencies.map(({ folder }) => bytesOfText(folder));
-  const [tops, linked] = [new Set(folders.filter((top) => look.isInstalled(top))), new Set<string>()];
+  const folders = snapshot.facts.dependencies.map(({ folder }) => bytesOfText(folder));
+  const [tops, linked] = [new Set(folders.filter((top) => snapshot.isInstalled(top))), new Set<string>()];
   entries.forEach((entry, path) => {
     const top = entry.top ?? path;
     compiles ||= !tops.has(top) && isCompiledSource(path);

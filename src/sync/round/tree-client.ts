@@ -56,7 +56,7 @@ export class TreeClient implements Endpoint {
     return (this.#request.protocol ?? protocol) >= protocol;
   }
 
-  async look(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>): Promise<ScanThere> {
+  async scan(call: Omit<TreeCallOf<'look'>, 'op' | 'version'>): Promise<ScanThere> {
     const known = this.#known.list;
     const { value } = await this.#call({ op: 'look', ...call, version: known?.version ?? null });
     const last = value.isWhole || known === null ? new TreeList('', new Map(), new Map()) : known;

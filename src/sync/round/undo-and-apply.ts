@@ -12,7 +12,7 @@ import {
   foldersAbove,
   hasSameContent,
   isFileOrLink,
-  looksTheSame,
+  seemsUnchanged,
   pathsWhere,
   type States,
   type Units,
@@ -60,21 +60,21 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
       continue;
     }
     // A write that a crash has cut off is taken back first.
-    await store.side.finish();
-    const looked = await store.looker.look(request.scan, 'thorough');
-    if (!looked.ok) return looked;
+    await store.endpoint.finish();
+    const scanned = await store.scanner.scan(request.scan, 'thorough');
+    if (!scanned.ok) return scanned;
     const ran = `${set.jobs.length} commands ran in the project on ${set.nodeName} before this came home`;
-    if (set.jobs.length > 1 && set.batch !== job) report.tell(`${ran}, and their changes go together`);
+    if (set.jobs.length > 1 && set.batch !== job) report.notify(`${ran}, and their changes go together`);
     try {
-      await takeSet(taking, id, set, files, looked.value.entries);
-      await moveRest(taking, looked.value, files);
+      await takeSet(taking, id, set, files, scanned.value.entries);
+      await moveRest(taking, scanned.value, files);
     } finally {
-      store.looker.flush();
-      await store.side.finish();
+      store.scanner.flush();
+      await store.endpoint.finish();
     }
-    await store.git.refresh(looked.value.repositories);
+    await store.git.refresh(scanned.value.repositories);
   }
-  tellOfRest(taking, isAnyDue);
+  reportRest(taking, isAnyDue);
   return ok({ changes: report.changes, notices: [...report.notices] });
 }
 
@@ -89,16 +89,16 @@ function dueFiles({ paths, isUndo }: Taking, { why, files }: ShelfSet): ShelfFil
   return due.filter((file) => (file.unit === undefined ? isNamed(file) : units.has(file.unit.name)));
 }
 
-function tellOfRest({ store, report, job, direction, paths, isUndo, followsRound }: Taking, isAnyDue: boolean): void {
+function reportRest({ store, report, job, direction, paths, isUndo, followsRound }: Taking, isAnyDue: boolean): void {
   const sets = store.shelf.of(job).map(([, set]) => set);
   const isAnyGone = sets.some(({ isGone }) => isGone);
   const limits = 'for their age (jobs.keep_days) or its size (workspaces.shelf_bytes_max)';
-  if (isAnyGone) report.tell(`the shelf has let go of changes of ${job}, ${limits}`);
+  if (isAnyGone) report.notify(`the shelf has let go of changes of ${job}, ${limits}`);
   const lost = sets
     .flatMap(({ why, files }) => (why === 'conflict' && !isUndo && paths === null ? files : []))
     .filter(({ isApplied, after }) => !isApplied && isFileOrLink(after));
   const losers = [...new Set(lost.map(({ path, unit }) => unit?.name ?? path))];
-  report.tellOf(
+  report.notifyOfPaths(
     losers,
     (names) => `${names} lost a conflict, and comes only if you name it: ${quoted(`apply ${job} PATH`)}`,
   );
@@ -108,8 +108,8 @@ function tellOfRest({ store, report, job, direction, paths, isUndo, followsRound
     throw new MeshError('nothing_to_apply', `${what}: ${quoted(`diff ${job}`)} shows what it changed`);
   }
   if (followsRound === true) return;
-  if (isUndo) report.tell(`no change of ${job} is in effect here; to take back an earlier job, give its id`);
-  else report.tell(`the changes of ${job} are here already`);
+  if (isUndo) report.notify(`no change of ${job} is in effect here; to take back an earlier job, give its id`);
+  else report.notify(`the changes of ${job} are here already`);
 }
 
 /** Takes these files of a set, and its changes of git unless paths were named. What conflicts stays as it is. */
@@ -125,10 +125,10 @@ async function takeSet(
   for (const [at, { change, isApplied }] of set.git.entries()) {
     if (paths !== null || isApplied !== isUndo) continue;
     const name = below(change.repository, '.git');
-    const step = await prepareGitChange(store.git, change, direction, report.tell);
+    const step = await prepareGitChange(store.git, change, direction, report.notify);
     if (!step.ok) {
       report.conflicts.add(name);
-      return report.tell(step.error);
+      return report.notify(step.error);
     }
     steps.push({ at, name, step: step.value });
   }
@@ -137,7 +137,7 @@ async function takeSet(
   for (const { at, name, step } of steps) {
     const change = await step.carryOut();
     report[change === null ? 'conflicts' : 'returned'].add(name);
-    if (change === null) report.tell('git is at work here, so its part was left: try again when it is done');
+    if (change === null) report.notify('git is at work here, so its part was left: try again when it is done');
     else now = { ...now, git: now.git.with(at, { change, isApplied: !isUndo }) };
     store.shelf.put(now, id);
   }
@@ -149,8 +149,8 @@ async function statesOf({ store, isUndo }: Taking, files: readonly ShelfFile[], 
   const journals = paths
     .flatMap((path) => BESIDE_DATABASE.map((ending) => path + ending))
     .filter((path) => listed.has(path));
-  const found = await store.side.entriesAt(new Set([...paths, ...paths.flatMap(foldersAbove), ...journals]));
-  await hashUnread(store.side, found, found.keys());
+  const found = await store.endpoint.entriesAt(new Set([...paths, ...paths.flatMap(foldersAbove), ...journals]));
+  await hashUnread(store.endpoint, found, found.keys());
   const here = new Map([...listed, ...found]);
   const [agreed, there] = [new Map(here), new Map(here)];
   for (const path of journals) for (const half of [agreed, there]) half.delete(path);
@@ -172,7 +172,7 @@ async function statesOf({ store, isUndo }: Taking, files: readonly ShelfFile[], 
       else half.delete(path);
     }
   }
-  const changed = new Set([...paths, ...journals].filter((path) => !looksTheSame(here.get(path), there.get(path))));
+  const changed = new Set([...paths, ...journals].filter((path) => !seemsUnchanged(here.get(path), there.get(path))));
   const builds = new Set(files.flatMap(({ unit }) => (unit?.kind === 'build' ? [unit.name] : [])));
   const tops = new Map(files.map(({ path, before, after }) => [path, before?.top ?? after?.top]));
   const topOf = (path: string): string | null => (tops.has(path) ? tops.get(path) : here.get(path)?.top) ?? null;
@@ -192,15 +192,15 @@ async function takeFiles(taking: Taking, states: States, files: readonly ShelfFi
   // This says why a path stays as it is although nobody has changed it.
   const failed = new Map<string, string>();
   for (const { path, entry } of filesOf(plan, differing)) {
-    const name = store.side.newStagedName();
-    const isKept = await copyKept(store, path, entry.hash ?? '', store.side.staged(name));
-    if (isKept && (await store.side.hashOfStaged(name)) === entry.hash) staged.set(path, name);
+    const name = store.endpoint.newStagedName();
+    const isKept = await copyKept(store, path, entry.hash ?? '', store.endpoint.staged(name));
+    if (isKept && (await store.endpoint.hashOfStaged(name)) === entry.hash) staged.set(path, name);
     else failed.set(path, 'its copy on the shelf is damaged, or is the difference to a file that has changed');
   }
   const replaced = filesOf(here, differing);
   const unkept = await keepHere(store, replaced);
-  const open = await store.side.writing([...new Set([...replaced.map(({ path }) => path), ...units.keys()])]);
-  report.tellOf(open, (names) => `a program here is writing to ${names}: try again once it is closed`);
+  const open = await store.endpoint.writing([...new Set([...replaced.map(({ path }) => path), ...units.keys()])]);
+  report.notifyOfPaths(open, (names) => `a program here is writing to ${names}: try again once it is closed`);
   const busy = stuckWhileOpen(states, reconciled, units, { here: open, there: [] }, () => false);
   const left = postponedPaths(states, reconciled, units, [...stuck, ...failed.keys(), ...unkept, ...busy]);
   for (const path of left) plan.delete(path);
@@ -224,13 +224,18 @@ async function takeFiles(taking: Taking, states: States, files: readonly ShelfFi
   for (const file of files) if (!states.changed.has(file.path)) turned.set(file.path, { ...file, isApplied: !isUndo });
   const untaken = [...left, ...unplaced.keys()].filter((path) => byPath.has(path));
   store.shelf.turn(id, [...turned.values()]);
-  tellOfLeft(taking, states, untaken, failed);
+  reportLeft(taking, states, untaken, failed);
 }
 
 /** Writes a content from the shelf to a new file. It may be kept as its difference to the file at `path`. */
-async function copyKept({ contents, side }: ProjectStore, path: string, hash: string, to: string): Promise<boolean> {
+async function copyKept(
+  { contents, endpoint }: ProjectStore,
+  path: string,
+  hash: string,
+  to: string,
+): Promise<boolean> {
   if (contents.copyTo(hash, to)) return true;
-  return side.withFiles(async (open) => {
+  return endpoint.withFiles(async (open) => {
     const base = ifThere(() => open(path), UNSEEN);
     return base !== null && contents.copyFromDifference(hash, base.fd, to).finally(() => closeSync(base.fd));
   });
@@ -264,7 +269,7 @@ async function reconcileAndMerge(
 
 /** A file of the set after it was taken: its halves are what really was here, and what really is. */
 function turn({ isUndo }: Taking, path: string, file: ShelfFile | undefined, was: At, is: At): ShelfFile {
-  if (file !== undefined && looksTheSame(was, is)) return { ...file, isApplied: !isUndo };
+  if (file !== undefined && seemsUnchanged(was, is)) return { ...file, isApplied: !isUndo };
   const top = file?.before?.top ?? file?.after?.top;
   const [before, after] = (isUndo ? [is, was] : [was, is]).map((entry) => entry && { ...entry, top });
   return { path, before, after, isApplied: !isUndo, unit: file?.unit };
@@ -278,7 +283,7 @@ function dated(states: States, plan: ReadonlyMap<string, At>, files: ReadonlyMap
   const result = new Map(plan);
   const gone = pathsWhere(plan, (entry, path) => entry === undefined && topOf(path) === null);
   const beside = new SourceTimes({ ...states, agreed: here, there: here }, result).beside(gone);
-  for (const path of [...pathsWhere(plan, (entry, one) => !looksTheSame(entry, here.get(one))), ...beside]) {
+  for (const path of [...pathsWhere(plan, (entry, one) => !seemsUnchanged(entry, here.get(one))), ...beside]) {
     const entry = fileOf((plan.has(path) ? plan : here).get(path));
     const isBuilt = files.get(path)?.unit?.kind === 'build';
     if (entry !== undefined && (isBuilt || topOf(path) === null))
@@ -287,7 +292,7 @@ function dated(states: States, plan: ReadonlyMap<string, At>, files: ReadonlyMap
   return result;
 }
 
-function tellOfLeft(
+function reportLeft(
   { report, job, paths, isUndo }: Taking,
   states: States,
   left: readonly string[],
@@ -298,9 +303,9 @@ function tellOfLeft(
   for (const path of files) if (!isUndo || paths !== null || states.topOf(path) === null) report.conflicts.add(path);
   for (const why of new Set(failed.values())) {
     const affected = pathsWhere(failed, (reason) => reason === why);
-    report.tellOf(affected, (names) => `${names} stayed as it is, since ${why}`);
+    report.notifyOfPaths(affected, (names) => `${names} stayed as it is, since ${why}`);
   }
   const edited = files.filter((path) => !failed.has(path));
   const shows = `${quoted(`diff ${job}`)} shows the job's change`;
-  report.tellOf(edited, (names) => `${names} changed here since, and stayed as it is: ${shows}`);
+  report.notifyOfPaths(edited, (names) => `${names} changed here since, and stayed as it is: ${shows}`);
 }

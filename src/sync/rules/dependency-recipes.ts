@@ -231,8 +231,8 @@ export const RECIPES: readonly DependencyRecipe[] = [
 
 const INPUTS = new Set(RECIPES.flatMap(({ inputs }) => inputs));
 const INPUT_PATTERNS = [...INPUTS].filter((input) => input instanceof RegExp);
-const TOLD_BY_NAME = RECIPES.filter(({ onlyBesideLock }) => !onlyBesideLock);
-const FOLDER_NAMES = new Set(TOLD_BY_NAME.flatMap(({ makes }) => makes.map(nameOf)));
+const KNOWN_BY_NAME = RECIPES.filter(({ onlyBesideLock }) => !onlyBesideLock);
+const FOLDER_NAMES = new Set(KNOWN_BY_NAME.flatMap(({ makes }) => makes.map(nameOf)));
 
 /** Whether a file that is sent decides how dependencies are made. */
 export function isDependencyFile(path: string): boolean {
@@ -243,7 +243,7 @@ export function isDependencyFile(path: string): boolean {
 /** Whether an ignored folder holds dependencies or is a build folder, by its name alone (see also `tellingLocks`). */
 export function isDependencyFolder(path: string): boolean {
   // A quick test first, because this is asked for very many paths.
-  return FOLDER_NAMES.has(nameOf(path)) && TOLD_BY_NAME.some((recipe) => madePart(recipe, path) !== undefined);
+  return FOLDER_NAMES.has(nameOf(path)) && KNOWN_BY_NAME.some((recipe) => madePart(recipe, path) !== undefined);
 }
 
 /** Whether a folder is the product of the project's own build, as Cargo's `target` is. No lockfile makes it again. */

@@ -223,7 +223,7 @@ interface Reconciling extends GitStates {
   replay(agreed: string | null, here: string, there: string): Promise<string | null>;
   /** Merges the entries of a path in the index. Returns null if they conflict. */
   merge(agreed: string | null, here: string, there: string): Promise<string | null>;
-  tell(notice: string): void;
+  notify(notice: string): void;
 }
 
 /** Decides what changes here, so that both sides can have the same state. */
@@ -259,7 +259,7 @@ async function decide(given: Reconciling, key: string, theirs: string | null, as
     return mine;
   }
   if (key === 'HEAD' && given.taken.has(branchOf(given.there) ?? '')) {
-    given.tell(`${shortName(theirs ?? '')} is checked out in another work tree, so HEAD here stays as it is`);
+    given.notify(`${shortName(theirs ?? '')} is checked out in another work tree, so HEAD here stays as it is`);
     return mine;
   }
   if (mine === old) return theirs;
@@ -307,6 +307,6 @@ function keepApart(given: Reconciling, decided: Map<string, string | null>, asid
     let name = first;
     for (let number = 2; !isFree(name); number++) name = `${first}.${number}`;
     if (here.get(name) !== value) decided.set(name, value);
-    given.tell(`the commits of ${nodeName} are in ${shortName(name)}, since ${shortName(ref)} here can't take them`);
+    given.notify(`the commits of ${nodeName} are in ${shortName(name)}, since ${shortName(ref)} here can't take them`);
   }
 }

@@ -57,9 +57,9 @@ export function passageOf(
 ): Passage {
   const all = folders.filter((folder) => !isBuildFolder(folder));
   if (receiver === null) return { names: [], staying: folders, reasons: [] };
-  const judged = installed.map((one) => ({ folder: one.folder, why: whyNotAt(receiver, one) }));
-  const working = new Set(judged.flatMap(({ folder, why }) => (why === null ? folder : [])));
-  const reasons = judged.flatMap(({ folder, why }) => (why === null ? [] : `${shownPath(folder)} ${why}`));
+  const checked = installed.map((one) => ({ folder: one.folder, why: whyNotAt(receiver, one) }));
+  const working = new Set(checked.flatMap(({ folder, why }) => (why === null ? folder : [])));
+  const reasons = checked.flatMap(({ folder, why }) => (why === null ? [] : `${shownPath(folder)} ${why}`));
   const locks = new Set(lockfiles);
   const remade = new Set(all.filter((folder) => !working.has(folder)).map((folder) => installOf(folder, locks)));
   const staying = all.filter((folder) => remade.has(installOf(folder, locks)));

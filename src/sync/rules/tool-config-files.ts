@@ -32,7 +32,7 @@ export function fromDotName(path: string): string | null {
 }
 
 /** Judges a source by its path. With `content`, it has to be read: see `readsLikeSettings`. */
-export function judgeSteering(path: string): 'steers' | 'content' | 'plain' {
+export function classifyToolConfig(path: string): 'steers' | 'content' | 'plain' {
   const rest = fromDotName(path);
   if (rest === null || IN_DATA_FOLDER.test(rest)) return 'plain';
   if (STEERING_ENDING.test(rest)) return 'steers';

@@ -1,7 +1,7 @@
 import { lstatSync, rmSync, type Stats, writeFileSync } from 'node:fs';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
-import { listNames, lookAt, nativePath, temporaryName } from '../files/byte-files.ts';
+import { listNames, lstatOrNull, nativePath, temporaryName } from '../files/byte-files.ts';
 
 /** The bits of a double after its first one. */
 const MANTISSA_BITS = 52;
@@ -39,7 +39,7 @@ let procStat: Stats | null = null;
 /** Tells a folder from another that takes its place. The device's number is left out: it may change at a restart. */
 export function identityOf(stat: Stats): string {
   // Where Linux refuses statx(2), Node.js gives the time of the last change for that of birth, even for /proc.
-  const proc = system.hasProc ? (procStat ??= lookAt('/proc')) : null;
+  const proc = system.hasProc ? (procStat ??= lstatOrNull('/proc')) : null;
   const hasBirth = stat.birthtimeMs > 0 && (proc === null || proc.birthtimeMs !== proc.ctimeMs);
   return hasBirth ? `${stat.ino}:${stat.birthtimeMs}` : `${stat.ino}`;
 }
@@ -54,7 +54,7 @@ export function foldsNamesIn(folder: string): boolean {
   const file = nativePath(`${folder}/${probe}`);
   // A process that was killed has left it.
   if (names.includes(probe)) ifThere(() => rmSync(file), [...UNREADABLE, 'EROFS']);
-  const has = (name: string): boolean => lookAt(`${folder}/${name}`) !== null;
+  const has = (name: string): boolean => lstatOrNull(`${folder}/${name}`) !== null;
   for (const name of names) {
     const other = otherSpelling(name);
     if (other === name) continue;

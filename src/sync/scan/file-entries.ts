@@ -7,7 +7,7 @@ import { mayBeSince } from '../../platform/disk-clock.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
 import { inodeOf, isSameStamp, type Stamp, timeUsOf } from './disk-facts.ts';
 import { HashCache, type Remembered } from './hash-cache.ts';
-import { isAlike, Ledger } from './snapshot-map.ts';
+import { isAlike, SnapshotMap } from './snapshot-map.ts';
 
 const MODE_MASK = 0o777;
 /** The files of packages that may be machine code are these, and those that are executable. */
@@ -26,7 +26,7 @@ type Marks = Pick<FileEntry, 'twin' | 'top' | 'isBuilt' | 'isRewritten'>;
 
 /** Makes the entries of files from what a walk saw and what is remembered of their contents. */
 export class FileEntries {
-  readonly entries = new Ledger<Entry>();
+  readonly entries = new SnapshotMap<Entry>();
   /** A file has got a second name, which the system does not report for its first one. */
   hasNewLink = false;
   readonly #root: string;
@@ -41,7 +41,7 @@ export class FileEntries {
   #noted: string[] = [];
   /** Hashes of files that were read in the tick of their last change. They hold only until the next look. */
   readonly #doubted = new Map<string, string>();
-  #lookMs = Date.now();
+  #scanMs = Date.now();
   /** Files that were written in one tick share their time, so its microseconds are found out once. */
   #lastTime = { mtimeMs: 0, timeUs: 0 };
 
@@ -53,11 +53,11 @@ export class FileEntries {
   }
 
   /** Begins a look, and gives noted files their hashes. @returns the noted paths that the last look saw otherwise */
-  begin(lookMs: number): string[] {
+  begin(scanMs: number): string[] {
     const noted = this.#noted;
     this.#noted = [];
     this.#doubted.clear();
-    this.#lookMs = lookMs;
+    this.#scanMs = scanMs;
     this.#lastTime = { mtimeMs: 0, timeUs: 0 };
     this.hasNewLink = false;
     return noted.filter((path) => {
@@ -101,14 +101,14 @@ export class FileEntries {
   }
 
   /** Ends a look: marks hard links, and one built file of each top. */
-  async finish(turn: TimeSlice): Promise<void> {
+  async finish(slice: TimeSlice): Promise<void> {
     const firsts = new Map<string, string>();
     for (const [{ path }, inode] of this.#linked) if (path <= (firsts.get(inode) ?? path)) firsts.set(inode, path);
     for (const [seen, inode] of this.#linked) {
       const first = firsts.get(inode);
       this.#mark(seen, 'twin', first === seen.path ? undefined : first);
     }
-    for (const top of this.#changedTops) await this.#findBuilt(top, turn);
+    for (const top of this.#changedTops) await this.#findBuilt(top, slice);
     this.#changedTops.clear();
     if (this.#noted.length === 0) this.#memory.forgetOthers(this.#all);
     for (const path of this.#rewritten) if (!this.#all.has(path)) this.#rewritten.delete(path);
@@ -118,7 +118,7 @@ export class FileEntries {
     const { mtimeMs, ctimeMs } = stat;
     // The file was read at some moment since the last look began. If its time is older, any write gives it a new one;
     // only on a disk that stores whole seconds is there time to write and to set that old time again.
-    const isDoubted = mayBeSince(ctimeMs, this.#lookMs) && (mayBeSince(mtimeMs, this.#lookMs) || ctimeMs % 1000 === 0);
+    const isDoubted = mayBeSince(ctimeMs, this.#scanMs) && (mayBeSince(mtimeMs, this.#scanMs) || ctimeMs % 1000 === 0);
     if (isDoubted) this.#doubted.set(path, hash);
     this.#trace(path, stat, this.#memory.get(path));
     this.#memory.set(path, stat, timeUs, isDoubted ? null : hash, this.#remembered(path, stat)?.isCode ?? null);
@@ -175,7 +175,7 @@ export class FileEntries {
     this.set(seen, entryOf(file.size, file.mode, file.timeUs, file.hash, { ...file, [name]: value }));
   }
 
-  async #findBuilt(top: string, turn: TimeSlice): Promise<void> {
+  async #findBuilt(top: string, slice: TimeSlice): Promise<void> {
     const group = this.#tops.get(top);
     if (group === undefined) return;
     const { files, built } = group;
@@ -187,7 +187,7 @@ export class FileEntries {
       for (const file of files) {
         if (group.built !== undefined) break;
         if (this.#remembered(file.path, file)?.isCode === false) continue;
-        if (turn.isOver()) await turn.pass();
+        if (slice.isOver()) await slice.pass();
         if (this.#isCode(file)) group.built = file;
       }
     }
@@ -201,7 +201,7 @@ export class FileEntries {
     if (known !== null && known.isCode !== null) return known.isCode;
     const isCode = isBoundContent(headOf(`${this.#root}/${path}`));
     const { timeUs, hash } = known ?? entry;
-    if (!mayBeSince(seen.ctimeMs, this.#lookMs)) this.#memory.set(path, seen, timeUs, hash, isCode);
+    if (!mayBeSince(seen.ctimeMs, this.#scanMs)) this.#memory.set(path, seen, timeUs, hash, isCode);
     return isCode;
   }
 }

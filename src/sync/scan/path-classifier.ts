@@ -15,7 +15,7 @@ import { isCacheName, isSelfChecking } from '../rules/tool-caches.ts';
 import type { OutReason } from '../../protocol/sync/file-entry.ts';
 import { below, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
-import { lookAt, resolveLinks } from '../files/byte-files.ts';
+import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 import { OutputGlobs } from '../patterns/output-globs.ts';
 import { isAlike } from './snapshot-map.ts';
@@ -61,7 +61,7 @@ export interface OwnRules {
   readonly fault: OutReason | null;
 }
 
-type JudgedRules = Omit<TreeRules, 'repositories' | 'tracked'>;
+type ClassifierRules = Omit<TreeRules, 'repositories' | 'tracked'>;
 
 /** What is asked of a look at a tree, beside the rules. */
 export interface Asked {
@@ -108,7 +108,7 @@ export class PathClassifier {
     isInDependency: false,
     isInstalled: false,
   };
-  readonly rules: JudgedRules;
+  readonly rules: ClassifierRules;
   readonly #root: string;
   readonly #exclude: Patterns | null;
   readonly #typedExclude: Patterns | null;
@@ -121,7 +121,7 @@ export class PathClassifier {
   readonly #installed: readonly string[] | null;
 
   /** @param asked is absent for the user's own folder */
-  constructor(root: string, rules: JudgedRules, asked?: Asked) {
+  constructor(root: string, rules: ClassifierRules, asked?: Asked) {
     this.rules = rules;
     this.#root = root;
     this.#exclude = patternsOf(rules.exclude);
@@ -224,8 +224,8 @@ export class PathClassifier {
     // The ignore files of packages are none of the project's.
     const ruled = first.isInstalled ? scope : withRules(scope, path, own, part === 'plain', before);
     const shown = part === undefined && first.ignored === null ? this.#shownBy(ruled, path, own) : null;
-    const judged = shown === null ? first : this.folder(scope, path, shown);
-    const verdict = own.fault === null ? judged : { ...judged, out: own.fault };
+    const classified = shown === null ? first : this.folder(scope, path, shown);
+    const verdict = own.fault === null ? classified : { ...classified, out: own.fault };
     const inner: Scope = {
       ...ruled,
       meshworkignore: verdict.overrules ? null : ruled.meshworkignore,
@@ -263,7 +263,7 @@ export class PathClassifier {
     for (const name of names) {
       const child = below(path, name);
       if (isTracked(inner, child, false) || ignoredTop(inner, child, true) === null) return null;
-      if (ignoredTop(inner, child, false) === null && lookAt(`${this.#root}/${child}`)?.isDirectory() !== true)
+      if (ignoredTop(inner, child, false) === null && lstatOrNull(`${this.#root}/${child}`)?.isDirectory() !== true)
         return null;
     }
     return tracksBelow(inner, path) ? null : 'ignored';
@@ -314,11 +314,11 @@ export class PathClassifier {
   /** Whether a link leads to the dependencies of another work tree. They are made anew on another node. */
   #leadsToDependencies(link: string): boolean {
     const end = isDependencyFolder(link) ? resolveLinks(`${this.#root}/${link}`) : null;
-    return end !== null && !end.startsWith(`${this.#root}/`) && lookAt(end)?.isDirectory() === true;
+    return end !== null && !end.startsWith(`${this.#root}/`) && lstatOrNull(end)?.isDirectory() === true;
   }
 
   #hasLockBeside(folder: string): boolean {
-    return tellingLocks(folder).some((lock) => lookAt(`${this.#root}/${below(folderOf(folder), lock)}`) !== null);
+    return tellingLocks(folder).some((lock) => lstatOrNull(`${this.#root}/${below(folderOf(folder), lock)}`) !== null);
   }
 }
 

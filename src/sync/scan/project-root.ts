@@ -5,7 +5,7 @@ import { bytesOfText, isUtf8, textOfBytes } from '../../util/byte-text.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import { isAtOrBelow } from '../../util/path-below.ts';
 import type { Project, ScanRefusal } from '../thread/executor-interface.ts';
-import { lookAt, lookThroughLinks, readByteText, resolveLinks } from '../files/byte-files.ts';
+import { lstatOrNull, statOrNull, readByteText, resolveLinks } from '../files/byte-files.ts';
 
 const KEY_CHARS = 32;
 const FIRST_PERSON_UID = 1000;
@@ -41,7 +41,7 @@ export function findProject(
     const root = real === null ? null : projectRootAbove(real, homes);
     return ok(root === null ? null : projectAt(root, homes));
   }
-  if (real === null || lookAt(bytesOfText(real))?.isDirectory() !== true)
+  if (real === null || lstatOrNull(bytesOfText(real))?.isDirectory() !== true)
     return refuse(`--sync ${named} is not a directory here`);
   const reason = whyForbidden(real, homes);
   if (reason !== null) return refuse(`--sync ${named} can't be a project: it is ${reason}`);
@@ -77,7 +77,8 @@ function projectRootAbove(start: string, homes: ReadonlySet<string>): string | n
   const folders = upwards(start, homes);
   const isInGit = folders.some(isGitTop);
   const marks = isInGit ? ['.meshwork.toml'] : ['.meshwork.toml', '.meshworkignore'];
-  const isMarked = (folder: string): boolean => marks.some((name) => lookAt(bytesOfText(join(folder, name))) !== null);
+  const isMarked = (folder: string): boolean =>
+    marks.some((name) => lstatOrNull(bytesOfText(join(folder, name))) !== null);
   return folders.find((folder) => isGitTop(folder) || isMarked(folder)) ?? null;
 }
 
@@ -96,7 +97,7 @@ const insideGitFolder = (path: string): boolean => path.split('/').includes('.gi
 /** `.git` is a folder with a HEAD, or, in linked work trees and submodules, a file that names such a folder. */
 function isGitTop(folder: string): boolean {
   const dotGit = bytesOfText(join(folder, '.git'));
-  if (lookThroughLinks(dotGit)?.isDirectory() === true) return lookAt(`${dotGit}/HEAD`) !== null;
+  if (statOrNull(dotGit)?.isDirectory() === true) return lstatOrNull(`${dotGit}/HEAD`) !== null;
   return readByteText(dotGit)?.startsWith('gitdir:') === true;
 }
 

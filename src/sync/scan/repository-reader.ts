@@ -6,7 +6,7 @@ import { err, ok, type Result } from '../../util/result.ts';
 import { type GitSetting, parseGitConfigList } from '../../protocol/sync/git-config.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { below, shownPath } from '../../protocol/sync/tree-path.ts';
-import { lookThroughLinks, readByteText, readIgnoreFile, resolveLinks } from '../files/byte-files.ts';
+import { statOrNull, readByteText, readIgnoreFile, resolveLinks } from '../files/byte-files.ts';
 import { mayBeSince } from '../../platform/disk-clock.ts';
 import { createGit, type Git } from '../git/run-git.ts';
 import { filterNotice, filtersInUse } from '../git/filters.ts';
@@ -34,7 +34,7 @@ class Sources {
 
   /** Notes a file's stamp and returns its path. A change around the beginning of the reading might not show in it. */
   add(file: string): string {
-    const stat = lookThroughLinks(file);
+    const stat = statOrNull(file);
     this.#stamps.set(file, stat);
     if (stat !== null && mayBeSince(stat.ctimeMs, this.#beganMs) && stat.ctimeMs < Date.now() + RETRY_MS)
       this.#untilMs = 0;
@@ -48,7 +48,7 @@ class Sources {
 
   areSame(): boolean {
     for (const [file, stamp] of this.#stamps) {
-      const stat = lookThroughLinks(file);
+      const stat = statOrNull(file);
       if (stat === null ? stamp !== null : !isSameStamp(stamp, stat)) return false;
     }
     return Date.now() < this.#untilMs;

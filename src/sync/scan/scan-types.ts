@@ -46,7 +46,7 @@ export interface ScanHere extends Scan {
 /** Looks at one folder again and again, and remembers the hashes of its files, also when the daemon is restarted. */
 export interface Scanner<Rules, Seen extends Scan> {
   /** One look at a time; others wait. @returns `no_project` if the root is missing or can't be read */
-  look(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>>;
+  scan(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>>;
   /** The entry of the last look or note if the file has not changed since, judged by `stat`; else null. */
   known(path: string, stat: Stats): Entry | null;
   /**

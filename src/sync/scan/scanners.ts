@@ -8,7 +8,7 @@ import type { ScanRefusal, ScanRequest } from '../thread/executor-interface.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { folderOf } from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
-import { lookAt } from '../files/byte-files.ts';
+import { lstatOrNull } from '../files/byte-files.ts';
 import { gitPlacesOf } from '../git/git-folders.ts';
 import { foldsNamesIn, identityOf } from './disk-facts.ts';
 import { FolderWatch } from './folder-watch.ts';
@@ -17,8 +17,8 @@ import { type Asked, PathClassifier, type Verdict } from './path-classifier.ts';
 import type { Scan, ScanDepth, Scanner, ScanHere } from './scan-types.ts';
 import { RepositoryReader } from './repository-reader.ts';
 import { NO_GIT, PathSet, type Repository, type Scope } from './path-set.ts';
-import { carriedIn, factsOfEntries, refusalOfSize, toldOf } from './summaries.ts';
-import { type Endpoint, type Walked, Walker } from './walker.ts';
+import { carriedIn, factsOfEntries, refusalOfSize, summaryOf } from './summaries.ts';
+import { type ScanRules, type Walked, Walker } from './walker.ts';
 
 export { timeUsOf } from './disk-facts.ts';
 
@@ -54,8 +54,8 @@ function lastOf<A extends readonly unknown[], R>(make: (...args: A) => R, isSame
 
 /** Makes a side's own kind of look. @param verdictOf judges any path, whether it exists or not */
 type Complete<Seen> = (
-  look: Scan,
-  judge: PathClassifier,
+  scan: Scan,
+  classifier: PathClassifier,
   walked: Walked,
   verdictOf: VerdictOf,
   scopeIn: (folder: string) => Scope,
@@ -64,13 +64,15 @@ type VerdictOf = (path: string, isFolder: boolean) => Verdict & { readonly isEnt
 
 class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
   readonly #root: string;
-  readonly #sideOf: (rules: Rules) => Endpoint;
+  readonly #scanRulesOf: (rules: Rules) => ScanRules;
   readonly #complete: Complete<Seen>;
   readonly #walker: Walker;
   readonly #foldsNames = lastOf((_identity: string) => foldsNamesIn(this.#root));
   readonly #refusalOfSize = lastOf(refusalOfSize);
   readonly #carriedIn = lastOf(carriedIn);
-  readonly #scopeFinder = lastOf((judge: PathClassifier, scopes: Walked['scopes']) => judge.scopeFinder(scopes));
+  readonly #scopeFinder = lastOf((classifier: PathClassifier, scopes: Walked['scopes']) =>
+    classifier.scopeFinder(scopes),
+  );
   #topOf: (path: string) => string | null = () => null;
   #queue: Promise<unknown> = Promise.resolve();
   #watch: FolderWatch | null = null;
@@ -78,16 +80,16 @@ class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
   #trustedUntilMs = 0;
   #installedTrustedUntilMs = 0;
 
-  constructor({ root, memory }: ScannerOptions, sideOf: (rules: Rules) => Endpoint, complete: Complete<Seen>) {
+  constructor({ root, memory }: ScannerOptions, scanRulesOf: (rules: Rules) => ScanRules, complete: Complete<Seen>) {
     this.#root = bytesOfText(root);
     // As long as the rules are equal, the side and its scopes stay the same objects, so nothing is judged again.
-    this.#sideOf = lastOf(sideOf, isDeepStrictEqual);
+    this.#scanRulesOf = lastOf(scanRulesOf, isDeepStrictEqual);
     this.#complete = complete;
     this.#walker = new Walker(this.#root, memory);
   }
 
-  look(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>> {
-    const answer = this.#queue.then(() => this.#lookNow(rules, depth));
+  scan(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>> {
+    const answer = this.#queue.then(() => this.#scanNow(rules, depth));
     // A failure is told to the caller of that look.
     this.#queue = Promise.allSettled([answer]);
     return answer;
@@ -114,15 +116,15 @@ class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
     this.#watch = null;
   }
 
-  async #lookNow(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>> {
-    const side = this.#sideOf(rules);
+  async #scanNow(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>> {
+    const scanRules = this.#scanRulesOf(rules);
     // The reports of Linux are complete at once. Those of macOS come late.
     const hasReports = system.watchesTrees ? depth === 'hinted' : depth !== 'thorough';
     if (depth !== 'thorough') this.#watch ??= new FolderWatch(this.#root);
     const watch = this.#watch;
     const taken = (await watch?.take()) ?? new Set<string>();
     const beganMs = performance.now();
-    const root = lookAt(this.#root);
+    const root = lstatOrNull(this.#root);
     if (root?.isDirectory() !== true) {
       this.rest();
       return err(gone(this.#root));
@@ -134,24 +136,26 @@ class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
     const hasInstalled = watch !== null && !reported.has('') && (!system.watchesTrees || depth !== 'thorough');
     const trustsInstalled = hasInstalled && beganMs < this.#installedTrustedUntilMs;
     const trusted = !trustsInstalled ? 'nowhere' : trusts ? 'everywhere' : 'in dependencies';
-    const walked = await this.#walker.walk(side, root, watch, reported, trusted);
+    const walked = await this.#walker.walk(scanRules, root, watch, reported, trusted);
     if ('code' in walked) return err(walked);
     const endMs = performance.now();
     if (!trusts) this.#trustedUntilMs = endMs + Math.max(TRUSTED_MS_MIN, TRUSTED_FOR_DURATIONS * (endMs - beganMs));
     if (!trustsInstalled) this.#installedTrustedUntilMs = endMs + INSTALLED_TRUSTED_MS;
     // A root that was moved away during the walk would look as if its files were deleted.
-    if (lookAt(this.#root)?.ino !== root.ino) return err(gone(this.#root));
+    if (lstatOrNull(this.#root)?.ino !== root.ino) return err(gone(this.#root));
     const { entries, out, scopes } = walked;
-    const refusal = this.#refusalOfSize(entries, side.filesMax, side.bytesMax);
+    const refusal = this.#refusalOfSize(entries, scanRules.filesMax, scanRules.bytesMax);
     if (refusal !== null) return err(refusal);
-    const { judge } = side;
-    const scopeIn = this.#scopeFinder(judge, scopes);
+    const { classifier } = scanRules;
+    const scopeIn = this.#scopeFinder(classifier, scopes);
     const verdictOf: VerdictOf = (path, isFolder) =>
-      isFolder ? judge.folder(scopeIn(folderOf(path)), path) : judge.file(scopeIn(folderOf(path)), path, false);
+      isFolder
+        ? classifier.folder(scopeIn(folderOf(path)), path)
+        : classifier.file(scopeIn(folderOf(path)), path, false);
     this.#topOf = (path) => verdictOf(path, false).top;
-    const repositories = this.#carriedIn(judge, scopes);
-    const look = { identity, entries, out, repositories, foldsNames: this.#foldsNames(identity) };
-    return this.#complete(look, judge, walked, verdictOf, scopeIn);
+    const repositories = this.#carriedIn(classifier, scopes);
+    const scan = { identity, entries, out, repositories, foldsNames: this.#foldsNames(identity) };
+    return this.#complete(scan, classifier, walked, verdictOf, scopeIn);
   }
 }
 
@@ -167,12 +171,12 @@ export function scannerHere(
   const root = bytesOfText(options.root);
   const readers = new Map<string, RepositoryReader>();
   const steadyRules = lastOf((rules: TreeRules) => rules, isDeepStrictEqual);
-  const [ofEntries, told] = [lastOf(factsOfEntries), lastOf(toldOf)];
-  const sideOf = (request: ScanRequest): Endpoint => sideHere(root, request, readers, options.env);
-  return new FolderScanner(options, sideOf, (look, judge, { scopes, remarks }, verdictOf, scopeIn) => {
+  const [ofEntries, summary] = [lastOf(factsOfEntries), lastOf(summaryOf)];
+  const scanRulesOf = (request: ScanRequest): ScanRules => scanRulesHere(root, request, readers, options.env);
+  return new FolderScanner(options, scanRulesOf, (scan, classifier, { scopes, remarks }, verdictOf, scopeIn) => {
     for (const folder of readers.keys()) if (!scopes.has(folder)) readers.delete(folder);
-    const missing = judge.rules.parts.find(
-      ({ folder }) => folder !== '' && look.entries.get(folder)?.kind !== 'folder',
+    const missing = classifier.rules.parts.find(
+      ({ folder }) => folder !== '' && scan.entries.get(folder)?.kind !== 'folder',
     );
     if (missing !== undefined) return err(gone(`${root}/${missing.folder}`));
     const unclear = [...scopes.values()].find((scope) => scope.unclear !== null)?.unclear;
@@ -180,14 +184,14 @@ export function scannerHere(
       const message = `${unclear}, so it is not clear what stays here; nothing was sent. Save that file as UTF-8.`;
       return err({ code: 'unreadable_file', message });
     }
-    const { facts, treeRules, secrets } = told(judge, scopes, remarks);
+    const { facts, treeRules, secrets } = summary(classifier, scopes, remarks);
     return ok({
-      ...look,
-      facts: { ...facts, ...ofEntries(look.entries, root, scopes) },
+      ...scan,
+      facts: { ...facts, ...ofEntries(scan.entries, root, scopes) },
       treeRules: steadyRules(treeRules),
       secrets,
       topOf: (path, isFolder) => {
-        const entry = look.entries.get(path);
+        const entry = scan.entries.get(path);
         const isListed = entry !== undefined && (entry.kind === 'folder') === isFolder;
         return isListed ? (entry.top ?? null) : verdictOf(path, isFolder).top;
       },
@@ -195,22 +199,22 @@ export function scannerHere(
         const verdict = verdictOf(path, isFolder);
         return verdict.out !== null && verdict.isEntered !== true;
       },
-      isInstalled: (top) => !look.out.has(top) && scopeIn(top).isInstalled,
+      isInstalled: (top) => !scan.out.has(top) && scopeIn(top).isInstalled,
     });
   });
 }
 
-function sideHere(
+function scanRulesHere(
   root: string,
   request: ScanRequest,
   readers: Map<string, RepositoryReader>,
   env: Readonly<Record<string, string>>,
-): Endpoint {
+): ScanRules {
   const { project, ship, typedExclude = [], filesMax, bytesMax, isForOtherPlatform = false } = request;
   const asIs = ship.ignored.map(bytesOfText);
   const decided = new DecidedSecrets(request.secrets);
   const parts = project.parts ?? [{ folder: '', kind: project.kind }];
-  const judge = new PathClassifier(root, {
+  const classifier = new PathClassifier(root, {
     parts: parts.map(({ folder, kind }) => ({ folder: bytesOfText(folder), kind })),
     git: ship.git,
     include: ship.include.map(bytesOfText),
@@ -222,36 +226,43 @@ function sideHere(
     ...(isForOtherPlatform ? { ofThisPlatform: asIs } : {}),
   });
   const repositoryAt = (folder: string, hasDotGit: boolean): Promise<Repository | null> | null => {
-    const isPart = judge.kindOfPart(folder) === 'git';
+    const isPart = classifier.kindOfPart(folder) === 'git';
     if (!hasDotGit && !isPart) return null;
     const reader = readers.get(folder) ?? new RepositoryReader(root, folder, env);
     readers.set(folder, reader);
     return reader.read(isPart);
   };
   const isOtherWorkTree = (folder: string): boolean => {
-    const places = judge.kindOfPart(folder) === undefined ? gitPlacesOf(`${root}/${folder}`) : null;
+    const places = classifier.kindOfPart(folder) === undefined ? gitPlacesOf(`${root}/${folder}`) : null;
     if (places === null || places.own === places.shared) return false;
-    return judge.rules.parts.some((part) => readers.get(part.folder)?.sharedGit === places.shared);
+    return classifier.rules.parts.some((part) => readers.get(part.folder)?.sharedGit === places.shared);
   };
-  return { judge, gate: new SecretFilter(root, request, decided), repositoryAt, isOtherWorkTree, filesMax, bytesMax };
+  return {
+    classifier,
+    gate: new SecretFilter(root, request, decided),
+    repositoryAt,
+    isOtherWorkTree,
+    filesMax,
+    bytesMax,
+  };
 }
 
 /** Looks at a tree on an executor. */
 export function scannerThere(options: ScannerOptions): Scanner<RulesThere, Scan> {
-  return new FolderScanner(options, (rules: RulesThere) => sideThere(bytesOfText(options.root), rules), ok<Scan>);
+  return new FolderScanner(options, (rules: RulesThere) => scanRulesThere(bytesOfText(options.root), rules), ok<Scan>);
 }
 
-function sideThere(root: string, { rules, filesMax, ...asked }: RulesThere): Endpoint {
+function scanRulesThere(root: string, { rules, filesMax, ...asked }: RulesThere): ScanRules {
   const foldsNames = rules.repositories.some(({ foldsCase }) => foldsCase);
   const tracked = new PathSet(rules.tracked, foldsNames);
-  const told = new Map(rules.repositories.map((repository) => [repository.folder, repository]));
+  const summary = new Map(rules.repositories.map((repository) => [repository.folder, repository]));
   const known = new Map<string, Repository>();
   const repositoryAt = (folder: string, hasDotGit: boolean): Repository | null => {
     const isCarried = hasDotGit && gitPlacesOf(`${root}/${folder}`) !== null;
-    if (!isCarried && !told.has(folder)) return null;
+    if (!isCarried && !summary.has(folder)) return null;
     if (known.get(folder)?.isCarried !== isCarried)
-      known.set(folder, { ...NO_GIT, folder, ...told.get(folder), tracked, isCarried });
+      known.set(folder, { ...NO_GIT, folder, ...summary.get(folder), tracked, isCarried });
     return known.get(folder) ?? null;
   };
-  return { judge: new PathClassifier(root, rules, asked), gate: null, repositoryAt, filesMax, bytesMax: Infinity };
+  return { classifier: new PathClassifier(root, rules, asked), gate: null, repositoryAt, filesMax, bytesMax: Infinity };
 }

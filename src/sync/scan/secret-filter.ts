@@ -2,12 +2,12 @@ import { posix } from 'node:path';
 import { bytesOfText } from '../../util/byte-text.ts';
 import { isDependencyFolder, tellingLocks } from '../rules/dependency-recipes.ts';
 import { meansTheSame } from '../rules/own-path.ts';
-import { type DecidedSecrets, holdsSecret, judgeSecret, mayHoldLogin } from '../../commands/rules/secret-files.ts';
+import { type DecidedSecrets, holdsSecret, classifySecret, mayHoldLogin } from '../../commands/rules/secret-files.ts';
 import { editableFolderOf } from '../rules/sent-dependencies.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
 import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { folderOf, isPortableLink, shownPath } from '../../protocol/sync/tree-path.ts';
-import { lookThroughLinks, readByteText } from '../files/byte-files.ts';
+import { statOrNull, readByteText } from '../files/byte-files.ts';
 import type { Patterns } from '../patterns/ignore-matcher.ts';
 import { patternsOf, type Verdict } from './path-classifier.ts';
 import { isTracked, type Scope } from './path-set.ts';
@@ -75,7 +75,7 @@ export class SecretFilter {
 
   #checkSecret(scope: Scope, path: string, verdict: Verdict): Outcome {
     if (verdict.out !== null) {
-      const isSecret = verdict.out === 'ignore_file' && !scope.isAboveParts && judgeSecret(path, true) === 'secret';
+      const isSecret = verdict.out === 'ignore_file' && !scope.isAboveParts && classifySecret(path, true) === 'secret';
       return isSecret ? { out: 'secret', top: null } : verdict;
     }
     const own = this.#decided.ofName(path);
@@ -105,9 +105,9 @@ export class SecretFilter {
   }
 
   #isSecret(path: string, isIgnored: boolean): boolean {
-    const verdict = judgeSecret(path, isIgnored);
+    const verdict = classifySecret(path, isIgnored);
     if (verdict !== 'content') return verdict === 'secret';
-    const stat = lookThroughLinks(`${this.#root}/${path}`);
+    const stat = statOrNull(`${this.#root}/${path}`);
     if (stat?.isFile() !== true) return false;
     return stat.size > SECRET_BYTES_MAX || holdsSecret(path, readByteText(`${this.#root}/${path}`) ?? '');
   }

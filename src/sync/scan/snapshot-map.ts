@@ -7,7 +7,7 @@ export function isAlike<V>(one: V, other: V): boolean {
 }
 
 /** Makes snapshots of a map by paths. A snapshot, and each value in it, is used again unless something differs. */
-export class Ledger<V> {
+export class SnapshotMap<V> {
   #last: ReadonlyMap<string, V> = new Map();
   #changed = new Map<string, V>();
   readonly #deleted = new Set<string>();

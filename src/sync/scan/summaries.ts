@@ -30,10 +30,10 @@ const repositoriesIn = (scopes: Scopes): Repository[] =>
     .toSorted((one, other) => (one.folder < other.folder ? -1 : 1));
 
 /** The folders whose `.git` travels, for `Scan.repositories`. */
-export function carriedIn(judge: PathClassifier, scopes: Scopes): string[] {
-  return (judge.rules.git ? repositoriesIn(scopes) : []).flatMap(({ folder, isCarried }) => {
+export function carriedIn(classifier: PathClassifier, scopes: Scopes): string[] {
+  return (classifier.rules.git ? repositoriesIn(scopes) : []).flatMap(({ folder, isCarried }) => {
     const scope = scopes.get(folder);
-    return isCarried && scope?.out === null && !judge.leavesOutGit(scope, below(folder, '.git')) ? [folder] : [];
+    return isCarried && scope?.out === null && !classifier.leavesOutGit(scope, below(folder, '.git')) ? [folder] : [];
   });
 }
 
@@ -67,17 +67,21 @@ export function factsOfEntries(entries: Entries, root: string, scopes: Scopes): 
 }
 
 /** The tracked paths that the other side must be told about, and the notices about git that hold for every job. */
-function trackedIn(judge: PathClassifier, repositories: readonly Repository[], scopeIn: (folder: string) => Scope) {
+function trackedIn(
+  classifier: PathClassifier,
+  repositories: readonly Repository[],
+  scopeIn: (folder: string) => Scope,
+) {
   const tracked: string[] = [];
   let leftOut = 0;
   for (const named of repositories.flatMap((repository) => repository.tracked.paths)) {
     const isSubmodule = named.endsWith('/');
     const path = isSubmodule ? named.slice(0, -1) : named;
     const scope = scopeIn(folderOf(path));
-    if (!isSubmodule && judge.leavesOutTracked(scope, path)) leftOut += 1;
+    if (!isSubmodule && classifier.leavesOutTracked(scope, path)) leftOut += 1;
     else if (needsIndex(scope, path, isSubmodule)) tracked.push(named);
   }
-  const standing = judge.rules.git ? repositories.flatMap((repository) => repository.standing) : [];
+  const standing = classifier.rules.git ? repositories.flatMap((repository) => repository.standing) : [];
   const files = leftOut === 1 ? '1 tracked file' : `${leftOut} tracked files`;
   if (leftOut > 0) standing.push(`git there misses ${files} that .meshworkignore or --exclude leaves out`);
   return { tracked, standing: [...new Set(standing)].slice(0, NOTICES_MAX) };
@@ -89,16 +93,16 @@ function fitting<T>(items: readonly T[], charsMax: number, textOf: (item: T) => 
   return items.filter((item) => (chars += charsOf([textOf(item)])) <= charsMax);
 }
 
-interface Told {
+interface Summary {
   readonly facts: Omit<ProjectFacts, keyof EntryFacts>;
   readonly treeRules: TreeRules;
   readonly secrets: ReadonlySet<string>;
 }
 
 /** What the user and the other side are told. It does not depend on the entries, so few looks have to make it anew. */
-export function toldOf(judge: PathClassifier, scopes: Scopes, remarks: Walked['remarks']): Told {
+export function summaryOf(classifier: PathClassifier, scopes: Scopes, remarks: Walked['remarks']): Summary {
   const found = repositoriesIn(scopes);
-  const { tracked, standing } = trackedIn(judge, found, judge.scopeFinder(scopes));
+  const { tracked, standing } = trackedIn(classifier, found, classifier.scopeFinder(scopes));
   const sorted = [...remarks].toSorted(([one], [other]) => (one < other ? -1 : 1));
   const pathsOf = (...kinds: readonly Remark[]): string[] =>
     sorted.filter(([, remark]) => kinds.includes(remark)).map(([path]) => path);
@@ -107,10 +111,10 @@ export function toldOf(judge: PathClassifier, scopes: Scopes, remarks: Walked['r
   const noticed = sorted.flatMap(([path, remark]) => (typeof remark === 'string' ? [] : [{ path, ...remark }]));
   const outward = noticed.filter(({ isOutward }) => isOutward).map(({ path }) => shownPath(path));
   const secrets = new Set(pathsOf('sent'));
-  const sent = [...new Set([...judge.rules.sent, ...secrets])];
+  const sent = [...new Set([...classifier.rules.sent, ...secrets])];
   const repositories = found.map(({ folder, excludes, foldsCase }) => ({ folder, excludes, foldsCase }));
   const treeRules: TreeRules = {
-    ...judge.rules,
+    ...classifier.rules,
     repositories: fitting(repositories, RULES_CHARS_MAX, ({ excludes }) => excludes).slice(0, RULED_REPOSITORIES_MAX),
     tracked: fitting(tracked, RULED_PATHS_CHARS_MAX, String),
     sent: fitting(sent, RULED_PATHS_CHARS_MAX, String),

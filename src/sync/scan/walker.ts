@@ -1,7 +1,7 @@
 import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
 import { systemCodeOf } from '../../util/errors.ts';
 import { isDependencyFolder, RECIPES } from '../rules/dependency-recipes.ts';
-import { judgeSecret } from '../../commands/rules/secret-files.ts';
+import { classifySecret } from '../../commands/rules/secret-files.ts';
 import { workspaceTrail } from '../../platform/thread-position.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
 import { type Entries, type Entry, FOLDER_MODE_BITS, type OutReason } from '../../protocol/sync/file-entry.ts';
@@ -24,7 +24,7 @@ import {
   type OwnRules,
   type Verdict,
 } from './path-classifier.ts';
-import { isAlike, Ledger } from './snapshot-map.ts';
+import { isAlike, SnapshotMap } from './snapshot-map.ts';
 import { type Repository, type Scope, tracksBelow } from './path-set.ts';
 
 /** An ignored folder with more files is out as a whole. */
@@ -37,15 +37,17 @@ const BEYOND_LIMIT = 4;
 /** Writes through mmap(2) are not reported, so a file is asked about for this long after each change. */
 const RESTLESS_MS = 5000;
 /** Asking whether the turn is over costs as much as an `lstat`, so it is done once for this many names. */
-const NAMES_PER_TURN_CHECK = 64;
+const NAMES_PER_SLICE_CHECK = 64;
 const GONE: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP']);
 /** Whether a folder of such a name holds dependencies depends on the files beside it. */
-const TOLD_BY_LOCK = new Set(RECIPES.flatMap(({ onlyBesideLock, makes }) => (onlyBesideLock ? makes.map(nameOf) : [])));
+const KNOWN_BY_LOCK_FILE = new Set(
+  RECIPES.flatMap(({ onlyBesideLock, makes }) => (onlyBesideLock ? makes.map(nameOf) : [])),
+);
 const NO_NAMES: readonly string[] = [];
 
 /** What differs between the user's folder and a tree on an executor. */
-export interface Endpoint {
-  readonly judge: PathClassifier;
+export interface ScanRules {
+  readonly classifier: PathClassifier;
   /** Only the user's folder has a gate. It refuses sources that can't be read, while a tree makes them readable. */
   readonly gate: SecretFilter | null;
   readonly filesMax: number;
@@ -102,12 +104,12 @@ interface Way {
 /** Where nothing has changed but what the system reported. */
 export type Trusted = 'everywhere' | 'in dependencies' | 'nowhere';
 
-interface Walk extends Endpoint {
+interface Walk extends ScanRules {
   readonly trusted: Trusted;
   readonly watch: FolderWatch | null;
   readonly reported: ReadonlySet<string>;
-  readonly lookMs: number;
-  readonly turn: TimeSlice;
+  readonly scanMs: number;
+  readonly slice: TimeSlice;
   /** The disk is asked about these paths in any case. The folders above them are among them. */
   readonly suspects: ReadonlySet<string>;
   names: number;
@@ -120,9 +122,9 @@ export class Walker {
   readonly files: FileEntries;
   readonly #root: string;
   readonly #items = new Map<string, Item>();
-  readonly #out = new Ledger<OutReason>();
-  readonly #remarks = new Ledger<Remark>();
-  readonly #scopes = new Ledger<Scope>();
+  readonly #out = new SnapshotMap<OutReason>();
+  readonly #remarks = new SnapshotMap<Remark>();
+  readonly #scopes = new SnapshotMap<Scope>();
   /** Paths that may change without a report, and until when. */
   readonly #restless = new Map<string, number>();
   /** The folders here that a round has locked. A folder that the user has locked is never entered. */
@@ -148,31 +150,31 @@ export class Walker {
    * @param reported the paths at or below which the system saw changes
    */
   async walk(
-    side: Endpoint,
+    scanRules: ScanRules,
     root: Stats,
     watch: FolderWatch | null,
     reported: ReadonlySet<string>,
     trusted: Trusted,
   ): Promise<Walked | ScanRefusal> {
-    const lookMs = Date.now();
+    const scanMs = Date.now();
     const top = this.#itemAt('');
     if (this.#isBroken) this.#clear(top, watch);
     this.#isBroken = true;
     // What no look has seen yet is asked about anyway, once the walk comes to its folder.
-    const noted = this.files.begin(lookMs).map((path) => (this.#items.has(path) ? path : folderOf(path)));
+    const noted = this.files.begin(scanMs).map((path) => (this.#items.has(path) ? path : folderOf(path)));
     const suspects = new Set<string>();
     for (const paths of [noted, reported, this.#restless.keys()])
       for (const path of paths) for (let at = path; !suspects.has(at); at = folderOf(at)) suspects.add(at);
-    for (const [path, untilMs] of this.#restless) if (untilMs < lookMs) this.#restless.delete(path);
+    for (const [path, untilMs] of this.#restless) if (untilMs < scanMs) this.#restless.delete(path);
     const trusts = trusted === 'everywhere';
     const found = { names: 0, sources: 0, refusal: null };
-    const walk: Walk = { ...side, trusted, watch, reported, lookMs, turn: new TimeSlice(), suspects, ...found };
+    const walk: Walk = { ...scanRules, trusted, watch, reported, scanMs, slice: new TimeSlice(), suspects, ...found };
     const way: Way = { trusts, isReported: false, tally: null };
-    await this.#seeFolder(walk, top, root, side.judge.outermost, way);
+    await this.#seeFolder(walk, top, root, scanRules.classifier.outermost, way);
     if (trusts && this.files.hasNewLink && !isOver(walk))
-      await this.#seeFolder(walk, top, root, side.judge.outermost, { ...way, trusts: false });
+      await this.#seeFolder(walk, top, root, scanRules.classifier.outermost, { ...way, trusts: false });
     if (walk.refusal !== null) return walk.refusal;
-    await this.files.finish(walk.turn);
+    await this.files.finish(walk.slice);
     this.#isBroken = isOver(walk);
     return {
       entries: this.files.entries.snapshot(),
@@ -206,27 +208,27 @@ export class Walker {
 
   async #seeOpenFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, way: Way): Promise<void> {
     const { path } = item;
-    const { judge } = walk;
-    const first = judge.folder(scope, path);
+    const { classifier } = walk;
+    const first = classifier.folder(scope, path);
     if (item.folder === null || !first.isEntered) this.#clear(item, walk.watch);
     item.scope = scope;
-    if (TOLD_BY_LOCK.has(nameOf(path))) this.#restless.set(path, 0);
+    if (KNOWN_BY_LOCK_FILE.has(nameOf(path))) this.#restless.set(path, 0);
     if (!first.isEntered) return this.#settle(item, first, first.isDependency);
     if (this.#refuseName(item)) return;
     item.folder ??= { names: NO_NAMES, matched: NO_NAMES, children: [], ignoredFiles: 0, inner: null, fault: null };
     const { folder } = item;
     const isReported = way.isReported || walk.reported.has(path);
     // On other disks, neither reports nor the time of a folder show that its names have changed.
-    const timesTell = this.#touch(item, (native) => isOnOwnDisk(native, stat));
-    if (!timesTell) walk.watch?.end();
+    const areTimesReliable = this.#touch(item, (native) => isOnOwnDisk(native, stat));
+    if (!areTimesReliable) walk.watch?.end();
     const isWatchNew = this.#touch(item, () => walk.watch?.add(path, isReported)) === true;
-    if (isWatchNew || !timesTell || !isSameStamp(item, stat)) {
+    if (isWatchNew || !areTimesReliable || !isSameStamp(item, stat)) {
       // The names are read without their types, since some file systems have none in their listings.
       const names = orCode(() => this.#touch(item, (native) => readdirSync(native, 'latin1')));
       if (typeof names === 'string') return this.#fail(walk, item, scope, way, names, first);
       folder.names = names.filter((name) => !isTemporary(name));
       setStamp(item, stat);
-      if (!isSettled(stat, walk.lookMs)) item.ctimeMs = NaN;
+      if (!isSettled(stat, walk.scanMs)) item.ctimeMs = NaN;
     }
     if (folder.names.includes('.git') && walk.isOtherWorkTree?.(path) === true) {
       this.#clear(item, walk.watch);
@@ -236,11 +238,11 @@ export class Walker {
     const own = await this.#ownRules(walk, path, folder.names, scope, first);
     const around = { scope, ino: stat.ino, names: own.names.length, rules: own.meshworkignore };
     const known = folder.fault;
-    if (known !== null && !(walk.lookMs < known.untilMs && isAlike(known.around, around) && known.holds()))
+    if (known !== null && !(walk.scanMs < known.untilMs && isAlike(known.around, around) && known.holds()))
       folder.fault = null;
     // The second turn is for an ignored folder that the first one found to be out as a whole.
     for (let fault = folder.fault?.reason ?? null; ; fault = folder.fault.reason) {
-      const { verdict, inner } = judge.enter(scope, path, first, { ...own, fault }, folder.inner);
+      const { verdict, inner } = classifier.enter(scope, path, first, { ...own, fault }, folder.inner);
       folder.inner = inner;
       this.#scopes.set(path, inner === scope ? null : inner);
       const beginsTrust = inner.isInstalled && !scope.isInstalled && walk.trusted !== 'nowhere';
@@ -250,8 +252,8 @@ export class Walker {
       await this.#seeChildren(walk, folder, inner, { trusts, isReported, tally: tally ?? way.tally });
       if (fault !== null) this.#restless.set(path, 0);
       if (tally === null || tally.fault === null) return this.#closeFolder(item, folder, verdict, stat);
-      const waitMs = Math.max(RETRY_MS_MIN, RETRY_DURATIONS * (Date.now() - walk.lookMs));
-      folder.fault = { ...tally.fault, around, untilMs: walk.lookMs + waitMs };
+      const waitMs = Math.max(RETRY_MS_MIN, RETRY_DURATIONS * (Date.now() - walk.scanMs));
+      folder.fault = { ...tally.fault, around, untilMs: walk.scanMs + waitMs };
     }
   }
 
@@ -262,7 +264,7 @@ export class Walker {
     scope: Scope,
     verdict: Verdict,
   ): Promise<OwnRules> {
-    const isRuled = !scope.isAboveParts || walk.judge.kindOfPart(path) !== undefined;
+    const isRuled = !scope.isAboveParts || walk.classifier.kindOfPart(path) !== undefined;
     const isOpen = isRuled && verdict.ignored === null;
     const repository = isOpen ? await walk.repositoryAt(path, names.includes('.git')) : null;
     // Nothing in `.git` is watched.
@@ -288,7 +290,7 @@ export class Walker {
     for (const item of folder.children) {
       const filesBefore = tally?.files ?? 0;
       if (!way.trusts || item.scope !== scope || walk.suspects.has(item.path)) {
-        if (++walk.names % NAMES_PER_TURN_CHECK === 0 && walk.turn.isOver()) await walk.turn.pass();
+        if (++walk.names % NAMES_PER_SLICE_CHECK === 0 && walk.slice.isOver()) await walk.slice.pass();
         const stat = this.#seeUnlessFolder(walk, item, scope, way);
         if (stat !== null) await this.#seeFolder(walk, item, stat, scope, way);
       }
@@ -323,7 +325,7 @@ export class Walker {
     const isFile = stat.isFile();
     const target = !isFile && stat.isSymbolicLink() ? readlinkSync(this.#nativeOf(item), 'latin1') : null;
     const isSpecial = target === null ? !isFile : target.length > TREE_PATH_BYTES_MAX;
-    const verdict = walk.judge.file(scope, path, target !== null);
+    const verdict = walk.classifier.file(scope, path, target !== null);
     const outcome = isSpecial
       ? special(path, scope, verdict)
       : (walk.gate?.check(scope, path, verdict, target) ?? verdict);
@@ -335,11 +337,11 @@ export class Walker {
       this.files.set(item, { kind: 'link', target, ...(top !== null && { top }) });
     setStamp(item, stat);
     // What a link leads to may decide about it, and a change in the same tick would leave the stamp as it is.
-    const isOpen = (target !== null && dependsOnTarget(path)) || mayBeSince(stat.ctimeMs, walk.lookMs);
+    const isOpen = (target !== null && dependsOnTarget(path)) || mayBeSince(stat.ctimeMs, walk.scanMs);
     item.scope = isOpen ? null : scope;
     const untilMs =
       stat.nlink > 1 && !scope.isInstalled ? Infinity : Math.min(stat.mtimeMs, stat.ctimeMs) + RESTLESS_MS;
-    if (isOpen || untilMs > walk.lookMs) this.#restless.set(path, untilMs);
+    if (isOpen || untilMs > walk.scanMs) this.#restless.set(path, untilMs);
     else this.#restless.delete(path);
   }
 
@@ -387,7 +389,7 @@ export class Walker {
     const { path } = item;
     const native = this.#nativeOf(item);
     const isListing = ofFolder !== null;
-    const verdict = ofFolder ?? walk.judge.file(scope, path, false);
+    const verdict = ofFolder ?? walk.classifier.file(scope, path, false);
     this.#clear(item, walk.watch);
     this.#restless.set(path, 0);
     const notice = `${shownPath(path)} can't be read: what it holds is left out`;
@@ -449,7 +451,7 @@ const ignoredFilesOf = ({ folder, entry }: Item): number => folder?.ignoredFiles
 
 const isOver = (walk: Walk): boolean => walk.refusal !== null || walk.sources > walk.filesMax * BEYOND_LIMIT;
 
-const dependsOnTarget = (link: string): boolean => isDependencyFolder(link) || judgeSecret(link, true) === 'content';
+const dependsOnTarget = (link: string): boolean => isDependencyFolder(link) || classifySecret(link, true) === 'content';
 
 /** Leaves out a FIFO, a socket or a device. */
 function special(path: string, scope: Scope, verdict: Verdict): Outcome {

@@ -35,7 +35,7 @@ type Place = readonly [pack: number, offset: number, size: number];
  * Contents of a project's files by their hash: agreed texts, which merges need, and all that the shelf names. Small
  * ones are appended to packs, since a first sync brings thousands; large ones are files of their own.
  */
-export class Contents {
+export class ContentStore {
   readonly #folder: string;
   readonly #index: StoredMap<Place>;
   readonly #packBytes = new Map<number, number>();

@@ -17,9 +17,9 @@ const NOT_IN_BASE = -1;
 export async function writeDifference(whole: string, base: readonly Chunk[], to: string): Promise<boolean> {
   const offsets = new Map<string, number>();
   base.reduce((at, { hash, size }) => (offsets.set(hash, at), at + size), 0);
-  const [from, cutter, turn] = [openSync(whole, 'r'), new ContentChunks(), new TimeSlice()];
+  const [from, cutter, slice] = [openSync(whole, 'r'), new ContentChunks(), new TimeSlice()];
   try {
-    await turn.runInTurns(hashing(from, cutter.add));
+    await slice.runInSlices(hashing(from, cutter.add));
     const chunks = cutter.finish();
     const ownBytes = chunks.reduce((sum, { hash, size }) => sum + (offsets.has(hash) ? 0 : size), 0);
     if (ownBytes * 2 > fstatSync(from).size) return false;
@@ -31,7 +31,7 @@ export async function writeDifference(whole: string, base: readonly Chunk[], to:
         header.writeDoubleLE(offsets.get(hash) ?? NOT_IN_BASE, header.writeUInt32LE(size));
         writeWhole(fd, offsets.has(hash) ? header : Buffer.concat([header, readAt(from, at, size)]));
         at += size;
-        if (turn.isOver()) await turn.pass();
+        if (slice.isOver()) await slice.pass();
       }
       fsyncSync(fd);
     } finally {
@@ -45,7 +45,7 @@ export async function writeDifference(whole: string, base: readonly Chunk[], to:
 
 /** Puts the file together again. The caller checks its hash, since the base may have changed. */
 export async function applyDifference(difference: string, baseFd: number, to: string): Promise<void> {
-  const [from, buffer, turn] = [openSync(difference, 'r'), Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX), new TimeSlice()];
+  const [from, buffer, slice] = [openSync(difference, 'r'), Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX), new TimeSlice()];
   try {
     const fd = openSync(to, 'w', 0o600);
     try {
@@ -58,7 +58,7 @@ export async function applyDifference(difference: string, baseFd: number, to: st
         writeWithHoles(fd, bytes, written);
         written += size;
         if (offset === NOT_IN_BASE) read += size;
-        if (turn.isOver()) await turn.pass();
+        if (slice.isOver()) await slice.pass();
       }
     } finally {
       closeSync(fd);

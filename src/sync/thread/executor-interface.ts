@@ -86,7 +86,7 @@ export interface ScanRefusal {
   readonly message: string;
 }
 
-export interface WorkspaceRefusal {
+export interface TreeRefusal {
   /** See `ws.failed`. */
   readonly differs?: true;
   readonly code: WsFailure;
@@ -103,7 +103,7 @@ export interface OpenRequest extends AttemptKey {
   readonly isPrivate: boolean;
 }
 
-export interface OpenedWorkspace {
+export interface OpenedTree {
   /** Names the workspace in the calls below until `close`, even after a restart of the daemon. */
   readonly id: string;
   /** The tree's path, and its name among those of the project. */
@@ -117,7 +117,7 @@ export interface SiblingTree {
   readonly isInUse: boolean;
 }
 
-export interface KeptWorkspace {
+export interface KeptTree {
   readonly name: string;
   readonly origin: NodeId;
   readonly root: string;
@@ -149,7 +149,7 @@ export type OldTalk = (
     | { readonly t: 'want'; readonly want: Uint8Array; readonly objects: number; readonly bytes: number }
     | { readonly t: 'received'; readonly objects: number; readonly bytes: number }
     | { readonly t: 'placed'; readonly files: number },
-) => Promise<Result<Uint8Array | null, WorkspaceRefusal>>;
+) => Promise<Result<Uint8Array | null, TreeRefusal>>;
 
 export interface InstallRequest {
   /** The folder of a project, or of a tree. */
@@ -186,13 +186,13 @@ export interface ReadInstall {
 }
 
 /** Trees of other nodes' projects, below `MESHWORK_HOME/workspaces/for/<origin>/<project>/<slot>/<label>`. */
-export interface WorkspaceFiles {
+export interface ExecutorFiles {
   /** Takes the project's tree, which it may share with other commands, or a private copy. */
-  open(request: OpenRequest): Promise<Result<OpenedWorkspace, WorkspaceRefusal>>;
+  open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>>;
   /** Answers a call of `tree-calls.ts` about one of that origin's trees. The caller gives its buffer away. */
   serve(origin: NodeId, call: Uint8Array): Promise<Uint8Array>;
   /** Gives the tree the files of an old origin's manifest. */
-  fillOld(id: string, open: WsOpen, talk: OldTalk): Promise<Result<null, WorkspaceRefusal>>;
+  fillOld(id: string, open: WsOpen, talk: OldTalk): Promise<Result<null, TreeRefusal>>;
   /** Writes the change pack of an old origin's job. @param isCut it did not end by itself */
   collectOld(id: string, job: OldJob, isCut: boolean): Promise<ChangePack>;
   /** Call this when an old origin has let go of a change pack. */
@@ -211,10 +211,10 @@ export interface WorkspaceFiles {
   /** Frees the workspace, whose files stay. @param isUnused its command has never started */
   close(id: string, isUnused?: boolean): Promise<void>;
   /** Finds the workspace of an attempt again after a restart of the daemon; null if there is none. */
-  reopen(key: AttemptKey): Promise<(OpenedWorkspace & { readonly note: string | null }) | null>;
+  reopen(key: AttemptKey): Promise<(OpenedTree & { readonly note: string | null }) | null>;
   /** Frees workspaces that an earlier daemon left open. Those of `attempts` go on. */
   releaseAllBut(attempts: readonly AttemptKey[]): Promise<void>;
-  list(): Promise<{ readonly workspaces: readonly KeptWorkspace[] }>;
+  list(): Promise<{ readonly workspaces: readonly KeptTree[] }>;
   /**
    * Removes these trees, and returns their names. Null means all unused ones without changes that their origin lacks.
    * @param of limits it to the trees of this origin. Then null also means those with such changes.

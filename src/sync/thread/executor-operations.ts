@@ -5,13 +5,13 @@ import { type AttemptKey, attemptName, type NodeId } from '../../util/ids.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import { KeyedQueue } from '../../util/keyed-queue.ts';
 import type {
-  KeptWorkspace,
+  KeptTree,
   OldJob,
   OldTalk,
-  OpenedWorkspace,
+  OpenedTree,
   OpenRequest,
-  WorkspaceFiles,
-  WorkspaceRefusal,
+  ExecutorFiles,
+  TreeRefusal,
 } from './executor-interface.ts';
 import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../protocol/sync/tree-calls.ts';
 import { SHARED_TREE, type WsOpen } from '../../protocol/sync/tree-session.ts';
@@ -24,7 +24,7 @@ import { digestsOf } from '../trees/digests.ts';
 import { TreeQuota } from '../trees/tree-quota.ts';
 import { type Served, TreeServer } from '../trees/tree-server.ts';
 import type { Tree } from '../trees/tree.ts';
-import { Trees, TREES_PER_PROJECT_MAX } from '../trees/tree-registry.ts';
+import { TreeRegistry, TREES_PER_PROJECT_MAX } from '../trees/tree-registry.ts';
 
 export const KEY_CHARS_SHOWN = 8;
 /** So many trees keep their lists in memory and their folders watched although no command uses them. */
@@ -32,25 +32,25 @@ const IDLE_SERVED_MAX = 8;
 const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as const;
 
 /** Keeps the trees of other nodes' projects, see `WorkspaceFiles`. */
-export class ExecutorOperations implements WorkspaceFiles {
+export class ExecutorOperations implements ExecutorFiles {
   readonly #settings: ThreadSettings;
-  readonly #trees: Trees;
+  readonly #trees: TreeRegistry;
   readonly #room: TreeQuota;
   readonly #old: OldTrees;
   /** The one that was used last is at the end. */
   readonly #served = new Map<Tree, TreeServer>();
   /** Work on one tree goes in the order in which it came. */
-  readonly #turns = new KeyedQueue();
+  readonly #queue = new KeyedQueue();
 
   constructor(settings: ThreadSettings) {
     this.#settings = settings;
-    this.#trees = new Trees(settings.folder, settings.user);
+    this.#trees = new TreeRegistry(settings.folder, settings.user);
     this.#trees.onRemove = (tree) => this.#rest(tree);
     this.#room = new TreeQuota(this.#trees, settings.quotaBytes);
-    this.#old = new OldTrees({ ...settings, trees: this.#trees, room: this.#room, turns: this.#turns });
+    this.#old = new OldTrees({ ...settings, trees: this.#trees, room: this.#room, queue: this.#queue });
   }
 
-  async open(request: OpenRequest): Promise<Result<OpenedWorkspace, WorkspaceRefusal>> {
+  async open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
     if (!(await this.#room.makeRoomFor(request.origin, request.project))) {
       return err({ code: 'busy', message: 'there are too many of your projects there, and all are in use' });
     }
@@ -82,7 +82,7 @@ export class ExecutorOperations implements WorkspaceFiles {
       if (data === undefined)
         return err({ code: 'refused', message: `a call is not understood there: ${error.issues[0]?.message ?? ''}` });
       const id = `${origin}/${data.project}/${data.tree}`;
-      return this.#turns.take(id, async () => {
+      return this.#queue.take(id, async () => {
         const tree = this.#trees.find(id);
         if (tree === null) return err({ code: 'gone', message: 'the tree of the project there is gone' });
         return this.#servedOf(tree).serve(data.call, decoded.body);
@@ -96,11 +96,11 @@ export class ExecutorOperations implements WorkspaceFiles {
     return encodeCallFrame({ value: { fault }, body: NO_BYTES, isFar });
   }
 
-  async fillOld(id: string, open: WsOpen, talk: OldTalk): ReturnType<WorkspaceFiles['fillOld']> {
+  async fillOld(id: string, open: WsOpen, talk: OldTalk): ReturnType<ExecutorFiles['fillOld']> {
     return this.#old.fill(this.#treeOf(id), open, talk);
   }
 
-  async collectOld(id: string, job: OldJob, isCut: boolean): ReturnType<WorkspaceFiles['collectOld']> {
+  async collectOld(id: string, job: OldJob, isCut: boolean): ReturnType<ExecutorFiles['collectOld']> {
     return this.#old.collect(this.#treeOf(id), attemptOf(id), job, isCut);
   }
 
@@ -110,7 +110,7 @@ export class ExecutorOperations implements WorkspaceFiles {
 
   async begin(id: string, note: string, returns: boolean): Promise<void> {
     // This waits for its turn, since files that are being placed count on no command running.
-    await this.#turns.take(this.#treeOf(id).id, async () => {
+    await this.#queue.take(this.#treeOf(id).id, async () => {
       this.#old.noteJob(this.#treeOf(id));
       this.#treeOf(id).begin(attemptOf(id), note, returns);
     });
@@ -130,7 +130,7 @@ export class ExecutorOperations implements WorkspaceFiles {
     this.#treeOf(id).writeNote(name, text);
   }
 
-  async siblings(id: string, note: string): ReturnType<WorkspaceFiles['siblings']> {
+  async siblings(id: string, note: string): ReturnType<ExecutorFiles['siblings']> {
     const others = this.#trees.siblings(this.#treeOf(id));
     return others.map((other) => ({ tree: other.root, note: other.readNote(note), isInUse: other.leases.size > 0 }));
   }
@@ -145,7 +145,7 @@ export class ExecutorOperations implements WorkspaceFiles {
     if (isUnused) await this.#old.giveUp(tree, attemptOf(id));
   }
 
-  async reopen(key: AttemptKey): ReturnType<WorkspaceFiles['reopen']> {
+  async reopen(key: AttemptKey): ReturnType<ExecutorFiles['reopen']> {
     const attempt = attemptName(key);
     const tree = this.#trees.all().find(({ leases }) => leases.has(attempt));
     if (tree?.leases.get(attempt)?.note === null) this.#old.adopt(tree, attempt);
@@ -159,8 +159,8 @@ export class ExecutorOperations implements WorkspaceFiles {
     }
   }
 
-  async list(): ReturnType<WorkspaceFiles['list']> {
-    const workspaces: KeptWorkspace[] = [];
+  async list(): ReturnType<ExecutorFiles['list']> {
+    const workspaces: KeptTree[] = [];
     for (const { origin, name, root, trees } of this.#projects()) {
       let bytes = 0;
       for (const tree of trees) bytes += await this.#room.bytesOf(tree);
@@ -171,7 +171,7 @@ export class ExecutorOperations implements WorkspaceFiles {
     return { workspaces };
   }
 
-  async remove(names: readonly string[] | null, of?: NodeId): ReturnType<WorkspaceFiles['remove']> {
+  async remove(names: readonly string[] | null, of?: NodeId): ReturnType<ExecutorFiles['remove']> {
     const removed: string[] = [];
     let bytes = 0;
     const isMeant = names !== null || of !== undefined;
@@ -227,13 +227,13 @@ export class ExecutorOperations implements WorkspaceFiles {
   }
 
   #rest(tree: Tree): void {
-    this.#served.get(tree)?.looker.rest();
+    this.#served.get(tree)?.scanner.rest();
     this.#served.delete(tree);
   }
 }
 
 /** The id of a workspace is that of its tree, and the name of the attempt. */
-const opened = ({ id, root, name }: Tree, attempt: string): OpenedWorkspace => ({
+const opened = ({ id, root, name }: Tree, attempt: string): OpenedTree => ({
   id: `${id}/${attempt}`,
   tree: root,
   name,

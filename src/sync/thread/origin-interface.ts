@@ -201,7 +201,7 @@ export interface RoundOutcome {
   /** Globs of the ended jobs' outputs that match no file. */
   readonly unmatched: readonly string[];
   /** Changes of jobs are left there for a later round. */
-  readonly owes: boolean;
+  readonly hasPending: boolean;
   /** Those of the jobs that the round took for running. */
   readonly running: readonly JobId[];
   readonly sent: { readonly files: number; readonly bytes: number };

@@ -8,7 +8,7 @@ import { ifThere } from '../../platform/if-there.ts';
 import type { Ask, ProjectFiles, RoundRequest, ShelvedJob, SurveyRequest, TakeRequest } from './origin-interface.ts';
 import type { Project, ScanRefusal, ScanRequest } from './executor-interface.ts';
 import { KEY_CHARS_SHOWN } from './executor-operations.ts';
-import { lookAt, resolveLinks } from '../files/byte-files.ts';
+import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { identityOf } from '../scan/disk-facts.ts';
 import { findProject, homeFolders } from '../scan/project-root.ts';
 import { mirrorsIn } from '../../compat/executors/thread/mirror.ts';
@@ -36,7 +36,7 @@ export class OriginOperations implements ProjectFiles {
   readonly #folder: string;
   /** The stores are listed by their project's key, and the one that was used last is at the end. */
   readonly #stores = new Map<string, { readonly store: ProjectStore; users: number }>();
-  readonly #turns = new KeyedQueue();
+  readonly #queue = new KeyedQueue();
 
   constructor(settings: ThreadSettings) {
     this.#settings = settings;
@@ -54,7 +54,7 @@ export class OriginOperations implements ProjectFiles {
   }
 
   round(request: RoundRequest, ask: Ask): ReturnType<ProjectFiles['round']> {
-    return this.inTurn(request.scan.project, async (store) => {
+    return this.enqueue(request.scan.project, async (store) => {
       if (request.starting.length > 0) store.touch();
       if (request.isRetry === true) store.git.lastMs.clear();
       const outcome = await runRound(store, { ...request, scan: this.#withSent(request.scan) }, ask);
@@ -63,7 +63,7 @@ export class OriginOperations implements ProjectFiles {
   }
 
   take(request: TakeRequest): ReturnType<ProjectFiles['take']> {
-    return this.inTurn(request.scan.project, async (store) => {
+    return this.enqueue(request.scan.project, async (store) => {
       const taken = await take(store, request);
       if (!taken.ok || request.shelf === undefined) return taken;
       return ok(await keepWithinLimit(store, request.shelf, taken.value));
@@ -77,7 +77,7 @@ export class OriginOperations implements ProjectFiles {
   async followRenamed(cwd: string): Promise<readonly Project[]> {
     const rootsOf = (path: string): string[] => (path === dirname(path) ? [] : [path, ...rootsOf(dirname(path))]);
     const identityAt = (root: string): string | null => {
-      const stat = lookAt(bytesOfText(root));
+      const stat = lstatOrNull(bytesOfText(root));
       return stat === null ? null : identityOf(stat);
     };
     const around = rootsOf(textOfBytes(resolveLinks(bytesOfText(cwd)) ?? '/'));
@@ -89,7 +89,7 @@ export class OriginOperations implements ProjectFiles {
       return root === undefined || identityAt(project.root) === identity ? [] : [{ ...project, root }];
     });
     // Opening a store by another root writes that down.
-    for (const project of renamed) await this.inTurn(project, () => undefined);
+    for (const project of renamed) await this.enqueue(project, () => undefined);
     return renamed;
   }
 
@@ -127,7 +127,7 @@ export class OriginOperations implements ProjectFiles {
     let bytes = 0;
     for (const project of this.#projects().filter((one) => names?.includes(nameOf(one)) !== false)) {
       const bytesBefore = await this.#bytesOf(project);
-      await this.inTurn(project, async (store) => {
+      await this.enqueue(project, async (store) => {
         const { shelf, contents } = store;
         if (existsSync(project.root)) await settleHere(store);
         const going = shelf.all.filter(([, set]) => set.isGone !== true && (names !== null || !isWaiting(set)));
@@ -160,7 +160,7 @@ export class OriginOperations implements ProjectFiles {
   }
 
   forgetProject(project: Project): Promise<void> {
-    return this.#turns.take(project.key, async () => {
+    return this.#queue.take(project.key, async () => {
       this.#drop(project.key);
       for (const folder of this.#foldersOf(project)) rmSync(folder, { recursive: true, force: true });
     });
@@ -169,7 +169,7 @@ export class OriginOperations implements ProjectFiles {
   async sweepProjects(shelfDays: number, stateDays: number, conflicts: string): Promise<readonly string[]> {
     const lines: string[] = [];
     for (const project of this.#projects()) {
-      await this.inTurn(project, (store) => {
+      await this.enqueue(project, (store) => {
         const nowMs = Date.now();
         const old = store.shelf.letGoBefore(nowMs - shelfDays * DAY_MS, nowMs);
         for (const set of old) removeCopies(store.shelf, set, conflicts);
@@ -186,13 +186,13 @@ export class OriginOperations implements ProjectFiles {
   }
 
   /** Runs work that changes a project's folder or what is stored about it, when all earlier such work has ended. */
-  inTurn<T>(project: Project, work: (store: ProjectStore) => Promise<T> | T): Promise<T> {
-    return this.#turns.take(project.key, () => this.#using(project, work));
+  enqueue<T>(project: Project, work: (store: ProjectStore) => Promise<T> | T): Promise<T> {
+    return this.#queue.take(project.key, () => this.#using(project, work));
   }
 
   /** Work that changes nothing need not wait, unless the store has to be opened anew for it. */
   #reading<T>(project: Project, work: (store: ProjectStore) => Promise<T>): Promise<T> {
-    return this.#hasOtherRoot(project) ? this.inTurn(project, work) : this.#using(project, work);
+    return this.#hasOtherRoot(project) ? this.enqueue(project, work) : this.#using(project, work);
   }
 
   #hasOtherRoot({ key, root }: Project): boolean {
@@ -220,7 +220,7 @@ export class OriginOperations implements ProjectFiles {
   }
 
   #drop(key: string): void {
-    this.#stores.get(key)?.store.looker.rest();
+    this.#stores.get(key)?.store.scanner.rest();
     this.#stores.delete(key);
   }
 

@@ -11,7 +11,7 @@ import {
   type StreamMux,
 } from '../../protocol/stream-mux.ts';
 import { CALL_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
-import type { WorkspaceMessage, WorkspaceMessageOf } from '../../protocol/sync/tree-session.ts';
+import type { TreeMessage, TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/core-loop.ts';
 
 /**
@@ -20,13 +20,13 @@ import { nowMs } from '../../platform/core-loop.ts';
  * calls are open, the executor sends empty frames with the number 0, so that slow work is not taken for silence.
  */
 
-export interface WorkspaceLink {
+export interface TreeLink {
   readonly mux: StreamMux;
   readonly protocol: number;
   readonly isHere: boolean;
   readonly ownPaths: boolean;
   /** Returns false, without writing anything, if the link is gone or too slow. */
-  send(message: WorkspaceMessage): boolean;
+  send(message: TreeMessage): boolean;
 }
 
 const HEAD_BYTES = 8;
@@ -93,7 +93,7 @@ export class TreeChannel {
   #isClosed = false;
   #watch: NodeJS.Timeout | null = null;
 
-  constructor(link: WorkspaceLink) {
+  constructor(link: TreeLink) {
     const { mux } = link;
     const reader = new FrameReader();
     // A stream of a closed link is aborted while it is opened.
@@ -161,7 +161,7 @@ export class TreeChannel {
 /** The executor's end. @returns what closes it */
 export function serveChannel(
   mux: StreamMux,
-  { up, down }: WorkspaceMessageOf<'ws.channel'>,
+  { up, down }: TreeMessageOf<'ws.channel'>,
   serve: (call: Uint8Array) => Promise<Uint8Array>,
   log: Logger,
 ): () => void {

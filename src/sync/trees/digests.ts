@@ -3,7 +3,7 @@ import { installPartOf } from '../rules/package-json.ts';
 import { ifThere, whenThere } from '../../platform/if-there.ts';
 import { WHOLE_FILE_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
-import { hashFileInTurns, hashOf, readRegular, withReadable } from '../files/file-content.ts';
+import { hashFileInSlices, hashOf, readRegular, withReadable } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 
@@ -12,17 +12,17 @@ const FOLDER_DIGEST = 'folder';
 /** Hashes what of each path decides an install: a file's content, or a link's target. Null stands for an unreadable one. */
 export async function digestsOf(tree: string, paths: readonly string[]): Promise<(string | null)[]> {
   const folders = new TreeFolders(tree, null);
-  const turn = new TimeSlice();
+  const slice = new TimeSlice();
   try {
     const digests: (string | null)[] = [];
-    for (const path of paths) digests.push(await digestOf(folders, path, turn));
+    for (const path of paths) digests.push(await digestOf(folders, path, slice));
     return digests;
   } finally {
     folders.close();
   }
 }
 
-async function digestOf(folders: TreeFolders, path: string, turn: TimeSlice): Promise<string | null> {
+async function digestOf(folders: TreeFolders, path: string, slice: TimeSlice): Promise<string | null> {
   if (path === '') return FOLDER_DIGEST;
   const where = folders.find(path);
   const stat = where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
@@ -30,7 +30,7 @@ async function digestOf(folders: TreeFolders, path: string, turn: TimeSlice): Pr
   if (stat.isDirectory()) return FOLDER_DIGEST;
   if (stat.isSymbolicLink()) return hashOf(readlinkSync(where, 'buffer'));
   if (nameOf(path) !== 'package.json' || stat.size > WHOLE_FILE_BYTES_MAX)
-    return whenThere(hashFileInTurns(where, stat.mode, turn), ['EACCES']);
+    return whenThere(hashFileInSlices(where, stat.mode, slice), ['EACCES']);
   const text = ifThere(
     () => withReadable(where, stat.mode, () => readRegular(where, WHOLE_FILE_BYTES_MAX)),
     ['EACCES'],

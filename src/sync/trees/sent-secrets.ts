@@ -1,11 +1,11 @@
 import { realpathSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import { textOfBytes } from '../../util/byte-text.ts';
-import { judgeSecret } from '../../commands/rules/secret-files.ts';
+import { classifySecret } from '../../commands/rules/secret-files.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
 import type { Tree } from './tree.ts';
-import { Trees } from './tree-registry.ts';
+import { TreeRegistry } from './tree-registry.ts';
 
 /** If a command from another node itself runs `meshwork run`, secrets that were sent with it may travel on. */
 
@@ -14,7 +14,7 @@ const SECRETS_MAX = 1024;
 
 /** Remembers those of the paths, which an origin has sent into a tree, that look like secrets. */
 export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
-  const secrets = paths.filter((path) => judgeSecret(path, true) !== 'plain');
+  const secrets = paths.filter((path) => classifySecret(path, true) !== 'plain');
   if (secrets.length > 0)
     tree.writeNote(NOTE, [...new Set([...notedIn(tree), ...secrets])].slice(-SECRETS_MAX).join('\0'));
 }
@@ -23,7 +23,7 @@ export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
 export function sentSecrets(workspaces: string, root: string): ScanRequest['secrets'] {
   const trees = ifThere(() => realpathSync(join(workspaces, 'for')));
   const [origin, project, name, folder, ...above] = trees === null ? [] : relative(trees, root).split(sep);
-  const tree = folder === undefined ? null : new Trees(workspaces, null).find([origin, project, name].join('/'));
+  const tree = folder === undefined ? null : new TreeRegistry(workspaces, null).find([origin, project, name].join('/'));
   const prefix = above.map((part) => `${part}/`).join('');
   const inside = (tree === null ? [] : notedIn(tree)).map(textOfBytes).filter((path) => path.startsWith(prefix));
   return Object.fromEntries(inside.map((path) => [path.slice(prefix.length), 'send']));

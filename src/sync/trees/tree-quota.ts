@@ -10,7 +10,7 @@ import { at, TreeFolders } from '../files/tree-folders.ts';
 import { isDiskFull } from '../files/file-content.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import type { Tree } from './tree.ts';
-import type { Trees } from './tree-registry.ts';
+import type { TreeRegistry } from './tree-registry.ts';
 
 /** Files of other nodes leave this much of the disk free, or a sixteenth of a small one. */
 const FREE_BYTES_MIN = 64 * MIB;
@@ -23,12 +23,12 @@ const UNCOUNTED_BYTES_MAX = 64 * MIB;
 
 /** Keeps the trees of other nodes within their limits. */
 export class TreeQuota {
-  readonly #trees: Trees;
+  readonly #trees: TreeRegistry;
   readonly #quotaBytes: number;
   /** How much more each origin may write before its trees are counted again. */
   readonly #granted = new Map<NodeId, number>();
 
-  constructor(trees: Trees, quotaBytes: number) {
+  constructor(trees: TreeRegistry, quotaBytes: number) {
     this.#trees = trees;
     this.#quotaBytes = quotaBytes;
   }
@@ -117,12 +117,12 @@ export async function folderBytes(root: string): Promise<number> {
   // The tree is gone, or a job has replaced it by a link.
   if (lstatSync(root, { throwIfNoEntry: false })?.isDirectory() !== true) return 0;
   const folders = new TreeFolders(root, null);
-  const turn = new TimeSlice();
+  const slice = new TimeSlice();
   let bytes = 0;
   try {
     const waiting = [''];
     for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
-      if (turn.isOver()) await turn.pass();
+      if (slice.isOver()) await slice.pass();
       const prefix = folders.enter(folder) ?? '';
       const names = prefix === '' ? null : ifThere(() => readdirSync(at(prefix, ''), 'latin1'), UNSEEN);
       for (const name of names ?? []) {

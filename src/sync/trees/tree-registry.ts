@@ -26,7 +26,7 @@ const projectRecordSchema = z.object({ label: z.string().min(1), root: z.string(
 type ProjectRecord = z.infer<typeof projectRecordSchema>;
 
 /** Finds, makes and removes the trees in `MESHWORK_HOME/workspaces/for`. */
-export class Trees {
+export class TreeRegistry {
   readonly owner: TreeOwner;
   /** Called when a tree is about to be removed. */
   onRemove: (tree: Tree) => void = () => undefined;
@@ -173,7 +173,7 @@ export class Trees {
     const trash = join(folder, 'trash');
     moveToTrash(folder, names);
     await this.#emptying.take(folder, async () => {
-      if (namesIn(trash).length > 0) await new Remover(trash, 'kept').emptyInTurns(new TimeSlice());
+      if (namesIn(trash).length > 0) await new Remover(trash, 'kept').emptyInSlices(new TimeSlice());
       if (treeNamesIn(folder).length > 0 || namesIn(trash).length > 0) return;
       rmSync(folder, { recursive: true, force: true });
       if (this.projects(origin).length === 0) rmSync(join(this.#top, origin), { recursive: true, force: true });

@@ -8,7 +8,7 @@ import { KIB } from '../../util/units.ts';
 import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import { type TreeAnswer, type TreeCall, type TreeCallOf, type TreeFault } from '../../protocol/sync/tree-calls.ts';
-import { lookAt } from '../files/byte-files.ts';
+import { lstatOrNull } from '../files/byte-files.ts';
 import { unlockForGood } from '../files/folder-modes.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import type { Scan, Scanner } from '../scan/scan-types.ts';
@@ -23,7 +23,7 @@ import type { TreeQuota } from './tree-quota.ts';
 import { countRound } from './round-count.ts';
 import { noteSentSecrets } from './sent-secrets.ts';
 import type { Tree } from './tree.ts';
-import type { Trees } from './tree-registry.ts';
+import type { TreeRegistry } from './tree-registry.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;
@@ -44,33 +44,33 @@ export interface EarlierUse {
 
 export interface Surroundings {
   readonly earlier: EarlierUse;
-  readonly trees: Trees;
+  readonly trees: TreeRegistry;
   readonly room: TreeQuota;
   readonly env: Readonly<Record<string, string>>;
 }
 
 /** Answers the calls of a tree's origin. It decides nothing: the origin runs the round. */
 export class TreeServer {
-  readonly looker: Scanner<RulesThere, Scan>;
-  readonly side: FolderEndpoint;
+  readonly scanner: Scanner<RulesThere, Scan>;
+  readonly endpoint: FolderEndpoint;
   readonly #tree: Tree;
   readonly #around: Surroundings;
   readonly #git: GitEndpoint;
   /** The list that the origin got last. */
-  #told: TreeList | null = null;
+  #sentList: TreeList | null = null;
   #repositories: readonly string[] = [];
 
   constructor(tree: Tree, around: Surroundings) {
     const { root, meta } = tree;
     this.#tree = tree;
     this.#around = around;
-    this.looker = scannerThere({ root, memory: join(meta, 'look') });
+    this.scanner = scannerThere({ root, memory: join(meta, 'look') });
     const isQuiet = (): boolean => tree.running.length === 0;
-    this.side = new FolderEndpoint({
+    this.endpoint = new FolderEndpoint({
       side: 'there',
       root,
       own: meta,
-      memory: this.looker,
+      memory: this.scanner,
       owner: around.trees.owner,
       isQuiet,
     });
@@ -79,37 +79,37 @@ export class TreeServer {
 
   /** Calls of one tree must not overlap. */
   async serve(call: TreeCall, body: Uint8Array): Promise<Result<Served, TreeFault>> {
-    const { side } = this;
+    const { endpoint } = this;
     const plain = (value: unknown): Result<Served, TreeFault> => ok({ value, body: NO_BYTES });
     const bytes = bytesWrittenBy(call, body);
     const fault = bytes === 0 ? null : await this.#around.room.reserve(this.#tree, bytes);
     if (fault !== null) return err(fault);
     switch (call.op) {
       case 'look':
-        return this.#look(call);
+        return this.#scan(call);
       case 'hash':
-        return plain(await side.hash(call.files));
+        return plain(await endpoint.hash(call.files));
       case 'writing':
-        return plain(await side.writing(call.paths));
+        return plain(await endpoint.writing(call.paths));
       case 'read': {
-        const pieces = await side.read(call.pieces);
+        const pieces = await endpoint.read(call.pieces);
         return ok({
           value: pieces.map((piece) => piece !== null),
           body: Buffer.concat(pieces.filter((piece) => piece !== null)),
         });
       }
       case 'chunks':
-        return plain(await side.chunks(call.path));
+        return plain(await endpoint.chunks(call.path));
       case 'stage':
-        if (call.offset > (await side.stagedBytes(call.name)))
+        if (call.offset > (await endpoint.stagedBytes(call.name)))
           return err({ code: 'refused', message: 'a piece lies beyond its file' });
-        return plain(await side.stage(call.name, call.offset, call.parts, body));
+        return plain(await endpoint.stage(call.name, call.offset, call.parts, body));
       case 'staged':
-        return plain(await side.stagedBytes(call.name));
+        return plain(await endpoint.stagedBytes(call.name));
       case 'written':
-        return plain(await side.written(call.paths, call.sinceMs));
+        return plain(await endpoint.written(call.paths, call.sinceMs));
       case 'clear':
-        await side.clear(call.paths);
+        await endpoint.clear(call.paths);
         return plain(null);
       case 'place': {
         const secrets = call.placings.filter(({ entry }) => entry?.kind === 'file' && entry.mode === SECRET_MODE);
@@ -117,14 +117,14 @@ export class TreeServer {
           this.#tree,
           secrets.map(({ path }) => path),
         );
-        const placed = await side.place(call.placings, body, call.areClocksApart, call.id);
-        this.#told?.notePlaced(call.placings, placed);
+        const placed = await endpoint.place(call.placings, body, call.areClocksApart, call.id);
+        this.#sentList?.notePlaced(call.placings, placed);
         return plain(placed);
       }
       case 'rename':
-        return plain(renameAll(this.#tree.root, this.#around.trees.owner, 'ours', this.looker, call.renames));
+        return plain(renameAll(this.#tree.root, this.#around.trees.owner, 'ours', this.scanner, call.renames));
       case 'uv':
-        await writeUvRecords(bytesOfText(this.#tree.root), side, call.records);
+        await writeUvRecords(bytesOfText(this.#tree.root), endpoint, call.records);
         return plain(null);
       case 'finish':
         await this.#finish(call);
@@ -136,12 +136,12 @@ export class TreeServer {
     }
   }
 
-  async #look(call: TreeCallOf<'look'>): Promise<Result<Served, TreeFault>> {
+  async #scan(call: TreeCallOf<'look'>): Promise<Result<Served, TreeFault>> {
     const tree = this.#tree;
     const nowMs = Date.now();
     const { running, isUnsettled } = tree;
     this.#around.trees.makeRoot(tree);
-    await this.side.finish();
+    await this.endpoint.finish();
     const known = [...new Set([...call.repositories, ...this.#repositories])];
     // After `chmod -R a-w .`, git would fail in this tree for ever.
     for (const top of known.flatMap((folder) => this.#git.repositories.topOf(folder) ?? []))
@@ -149,23 +149,23 @@ export class TreeServer {
     if (isUnsettled && running.length === 0) this.#git.removeDeadLocks(known);
     const before = this.#git.marks(known);
     const { rules, outputs, prepared, installed, depth } = call;
-    const looked = await this.looker.look(
+    const scanned = await this.scanner.scan(
       { rules, outputs, prepared, installed, filesMax: MANIFEST_ENTRIES_MAX },
       depth,
     );
-    if (!looked.ok) return err({ code: 'io', message: looked.error.message });
-    const look = looked.value;
-    const { identity, entries, out, repositories, foldsNames } = look;
+    if (!scanned.ok) return err({ code: 'io', message: scanned.error.message });
+    const scan = scanned.value;
+    const { identity, entries, out, repositories, foldsNames } = scan;
     const marks = this.#git.marks([...new Set([...call.repositories, ...repositories])]);
-    const told = this.#told?.version === call.version ? this.#told : null;
+    const sentList = this.#sentList?.version === call.version ? this.#sentList : null;
     const version = randomUUID();
-    [this.#told, this.#repositories] = [new TreeList(version, entries, out), repositories];
+    [this.#sentList, this.#repositories] = [new TreeList(version, entries, out), repositories];
     const value: TreeAnswer<'look'> = {
       identity,
       version,
-      isWhole: told === null,
-      entries: told === null ? [...entries] : told.differenceTo(entries),
-      out: told?.out === out ? null : [...out],
+      isWhole: sentList === null,
+      entries: sentList === null ? [...entries] : sentList.differenceTo(entries),
+      out: sentList?.out === out ? null : [...out],
       repositories,
       foldsNames,
       marks,
@@ -175,7 +175,7 @@ export class TreeServer {
       isUnsettled,
       newer: identity === call.identity ? [] : await this.#changedSinceRest(entries),
       count: call.counts && countRound(tree.meta, call.counts),
-      receipts: this.side.receipts.keep(call.open ?? []),
+      receipts: this.endpoint.receipts.keep(call.open ?? []),
     };
     return ok({ value, body: NO_BYTES });
   }
@@ -188,7 +188,7 @@ export class TreeServer {
     const root = bytesOfText(this.#tree.root);
     if (restedMs === Number.POSITIVE_INFINITY) return [];
     const isNewer = ([path, entry]: readonly [string, Entry]): boolean => {
-      const changedMs = lookAt(`${root}/${path}`)?.ctimeMs ?? 0;
+      const changedMs = lstatOrNull(`${root}/${path}`)?.ctimeMs ?? 0;
       // Within one tick of the disk's clock, only a file that a round has placed or read is known to be older.
       return changedMs > restedMs || (changedMs === restedMs && entry.kind === 'file' && entry.hash === null);
     };
@@ -197,9 +197,9 @@ export class TreeServer {
 
   async #finish({ isSettled, repositories, holdsOnlyCopies }: TreeCallOf<'finish'>): Promise<void> {
     const tree = this.#tree;
-    await this.side.finish(true);
+    await this.endpoint.finish(true);
     await this.#git.refresh(repositories);
-    this.looker.flush();
+    this.scanner.flush();
     if (isSettled && tree.running.length === 0) {
       tree.update({ holdsOnlyCopies });
       tree.save();

@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { WorkspaceThread } from '../../../src/sync/thread/workspace-thread.ts';
+import { SyncThread } from '../../../src/sync/thread/sync-thread.ts';
 import { makeJobId, type NodeId } from '../../../src/util/ids.ts';
 import { silentLogger } from '../../../src/util/log.ts';
 import type { RoundRequest } from '../../../src/sync/thread/origin-interface.ts';
@@ -27,10 +27,10 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(BUNDLED, { recursive: true, force: true }));
 
-function started(): WorkspaceThread {
+function started(): SyncThread {
   const [folder, env] = [temporaryFolder(), { PATH: process.env['PATH'] ?? '' }];
   const log = silentLogger;
-  return new WorkspaceThread({
+  return new SyncThread({
     workerUrl: pathToFileURL(BUNDLE),
     folder,
     home: '/nowhere',

@@ -10,7 +10,7 @@ import { memberMessageSchema } from '../../../src/protocol/membership.ts';
 import { pairHeadSchema, pairReplySchema, pairRequestSchema } from '../../../src/protocol/pairing.ts';
 import { fromRunnerSchema, toRunnerSchema } from '../../../src/protocol/runner.ts';
 import { trustMessageSchema } from '../../../src/protocol/trust.ts';
-import { workspaceMessageSchema } from '../../../src/protocol/sync/tree-session.ts';
+import { treeMessageSchema } from '../../../src/protocol/sync/tree-session.ts';
 
 /** What nodes of the first release say and understand, and what fronts, daemon and runner of that release do. */
 const FIRST_RELEASE = {
@@ -93,7 +93,7 @@ const FAMILIES: Record<keyof typeof FIRST_RELEASE, readonly z.ZodType[]> = {
   query: [queryMessageSchema],
   runner: [toRunnerSchema, fromRunnerSchema],
   api: [apiHelloSchema, apiRequestSchema],
-  ws: [workspaceMessageSchema],
+  ws: [treeMessageSchema],
 };
 
 /**

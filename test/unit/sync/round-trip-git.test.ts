@@ -325,7 +325,7 @@ describe('a commit there while git is locked here', () => {
       sh(root, 'rm -f .git/index.lock');
       return serve(call);
     };
-    expect(await end()).toMatchObject({ notices: [], owes: false });
+    expect(await end()).toMatchObject({ notices: [], hasPending: false });
     expect(ask(root, 'git log --format=%s')).toBe('there\nfirst\n');
   });
 });

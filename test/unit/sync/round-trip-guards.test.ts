@@ -210,7 +210,7 @@ describe('a node that answers wrongly', () => {
     const { tree, end } = await mesh.begin(root);
     sh(tree, 'echo new > f1');
     lie(mesh, 'read', (_, body) => body.fill(0x78));
-    expect(await end()).toMatchObject({ owes: true, changes: { returned: [] } });
+    expect(await end()).toMatchObject({ hasPending: true, changes: { returned: [] } });
     expect(sh(root, 'cat f1').stdout).toBe('1\n');
   });
 

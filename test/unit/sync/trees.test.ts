@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
 import { ExecutorOperations } from '../../../src/sync/thread/executor-operations.ts';
 import type { JobId, NodeId } from '../../../src/util/ids.ts';
-import type { OpenedWorkspace } from '../../../src/sync/thread/executor-interface.ts';
+import type { OpenedTree } from '../../../src/sync/thread/executor-interface.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
@@ -23,7 +23,7 @@ beforeEach(() => {
   restart();
 });
 
-async function open(isPrivate: boolean): Promise<OpenedWorkspace> {
+async function open(isPrivate: boolean): Promise<OpenedTree> {
   const job = String(++jobs).padStart(26, '0') as JobId;
   const opened = await executor.open({ origin, project, label: 'app', root: '/app', job, attempt: 1, isPrivate });
   if (!opened.ok) throw new Error(opened.error.message);

@@ -46,14 +46,14 @@ export class ChangePackFile {
   /** @param bytesMax for all files together: one object may be the content of many @throws MalformedPack */
   static async check(fd: number, sha256: string, bytesMax: number): Promise<ChangePackFile> {
     const turn = new TimeSlice();
-    if ((await turn.runInTurns(hashing(fd))).hash !== sha256)
+    if ((await turn.runInSlices(hashing(fd))).hash !== sha256)
       throw new MalformedPack('it has another hash than was announced');
     const listBytes = valueOf(decodeChangeHead(readAt(fd, 0, CHANGE_HEAD_BYTES)));
     const pack = new ChangePackFile(fd, valueOf(decodeChangeList(readAt(fd, CHANGE_HEAD_BYTES, listBytes))));
     const files = pack.list.changed.filter((entry) => entry.kind === 'file');
     if (files.reduce((sum, { size }) => sum + size, 0) > bytesMax)
       throw new MeshError('io', `its files have more than ${formatSize(bytesMax)} (workspaces.quota_bytes)`);
-    await turn.runInTurns(pack.#checking(CHANGE_HEAD_BYTES + listBytes, files));
+    await turn.runInSlices(pack.#checking(CHANGE_HEAD_BYTES + listBytes, files));
     return pack;
   }
 

@@ -7,11 +7,11 @@ import { sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
 import type { MirrorKey } from '../../../sync/thread/origin-interface.ts';
 import type { Manifest } from '../../../protocol/sync/manifest.ts';
 import { FAULT_CHARS_MAX, type TreeCall, type TreeFault } from '../../../protocol/sync/tree-calls.ts';
-import { lookAt, readBytes } from '../../../sync/files/byte-files.ts';
+import { lstatOrNull, readBytes } from '../../../sync/files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../../../sync/git/index-file.ts';
 import { splitAtGit } from '../../../sync/git/git-folders.ts';
 import { identityOf } from '../../../sync/scan/disk-facts.ts';
-import { wordsOfFailure } from '../../../sync/repository/failure.ts';
+import { describeFailure } from '../../../sync/repository/failure.ts';
 import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
 import { GitLink } from '../../../sync/repository/link-lost.ts';
 import { NodeRepository } from '../../../sync/repository/node-repository.ts';
@@ -19,7 +19,7 @@ import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../../../sync/endpoi
 import { TreeQuota } from '../../../sync/trees/tree-quota.ts';
 import { TreeServer } from '../../../sync/trees/tree-server.ts';
 import { PRIVATE_FOLDER_MODE, Tree } from '../../../sync/trees/tree.ts';
-import { Trees } from '../../../sync/trees/tree-registry.ts';
+import { TreeRegistry } from '../../../sync/trees/tree-registry.ts';
 
 /** A node can spoil `.git`. Git must not take the project's own files for a bare repository then, and read their `config`. */
 const GIT_SETTINGS = '[safe]\n\tbareRepository = explicit\n';
@@ -46,7 +46,7 @@ export class Mirror {
     const folder = join(mirrorsIn(settings.folder), `${project}.${node}.${name}`);
     const record = { folder: 'project', usedMs: 0, bytes: 0, measuredMs: 0 };
     const tree = new Tree(folder, { origin: node, project, name }, record);
-    const trees = new Trees(folder, null);
+    const trees = new TreeRegistry(folder, null);
     mkdirSync(tree.meta, { recursive: true, mode: PRIVATE_FOLDER_MODE });
     utimesSync(folder, new Date(), new Date());
     trees.makeRoot(tree);
@@ -61,14 +61,14 @@ export class Mirror {
   }
 
   get identity(): string | null {
-    const stat = lookAt(this.top);
+    const stat = lstatOrNull(this.top);
     return stat === null ? null : identityOf(stat);
   }
 
   /** Tells whether it has all files with git's objects that a job was sent. */
   hasObjectsOf({ entries }: Manifest): boolean {
     const isObjects = (path: string): boolean => splitAtGit(path)?.inside.startsWith('objects/') === true;
-    return entries.every(({ kind, path }) => kind !== 'file' || !isObjects(path) || lookAt(`${this.top}/${path}`));
+    return entries.every(({ kind, path }) => kind !== 'file' || !isObjects(path) || lstatOrNull(`${this.top}/${path}`));
   }
 
   /** Takes all objects of these repositories. If git fails, the next round says so. */
@@ -77,7 +77,7 @@ export class Mirror {
     for (const folder of folders) {
       const from = repositories.find(folder);
       if (from !== null)
-        await new NodeRepository(link, folder, repositories).sendAllObjects(from).catch(wordsOfFailure);
+        await new NodeRepository(link, folder, repositories).sendAllObjects(from).catch(describeFailure);
     }
   }
 
@@ -104,9 +104,9 @@ export class Mirror {
   }
 
   async close(): Promise<void> {
-    this.served.looker.rest();
-    await this.served.side.finish();
-    this.served.looker.flush();
+    this.served.scanner.rest();
+    await this.served.endpoint.finish();
+    this.served.scanner.flush();
   }
 }
 

@@ -35,7 +35,7 @@ import {
   RULE_FILES_MAX,
   RULES_CHARS_MAX,
 } from '../../../protocol/sync/tree-session.ts';
-import { listFolder, lookAt, pathOf, readIgnoreFile } from '../../../sync/files/byte-files.ts';
+import { listFolder, lstatOrNull, pathOf, readIgnoreFile } from '../../../sync/files/byte-files.ts';
 import { chunksOf, ContentChunks } from '../../../sync/files/chunker.ts';
 import { hashing, openRegular } from '../../../sync/files/file-content.ts';
 import { StoredMap } from '../../../sync/files/stored-map.ts';
@@ -62,11 +62,11 @@ type Content = Pick<FileEntry, 'hash' | 'size' | 'chunks'>;
 
 export async function offerOf(parts: MirrorParts, protocol: number): Promise<Offer> {
   const { request, store, mirror, manifests } = parts;
-  const here = await store.looker.look(request.scan, 'watched');
+  const here = await store.scanner.scan(request.scan, 'watched');
   if (!here.ok) throw new MeshError('io', here.error.message);
   const { treeRules: rules } = here.value;
   const asked = { rules, outputs: [], prepared: request.prepared, filesMax: MANIFEST_ENTRIES_MAX };
-  const there = await mirror.served.looker.look(asked, 'thorough');
+  const there = await mirror.served.scanner.scan(asked, 'thorough');
   if (!there.ok) throw new MeshError('io', there.error.message);
   const apart = apartOf(request, store.pair(request.node, request.tree).agreed.all, here.value, there.value);
   const left = new Set([...apart, ...here.value.out.keys()]);
@@ -114,9 +114,9 @@ function apartOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: Sc
 }
 
 /** What is missing beyond the limits only lets more come back, which the round then leaves in the mirror. */
-function ignoreRulesOf(rules: TreeRules, look: Scan, { top }: Mirror): IgnoreRules {
+function ignoreRulesOf(rules: TreeRules, scan: Scan, { top }: Mirror): IgnoreRules {
   const own = (folder: string, text: string): IgnoreRules[number] => ({ folder, text, source: 'project' });
-  const paths = [...look.entries.keys()];
+  const paths = [...scan.entries.keys()];
   const all: IgnoreRules = [
     ...rules.parts.flatMap(({ folder, kind }) =>
       kind === 'plain' ? [own(folder, PLAIN_IGNORED + PLAIN_EXCLUDES)] : [],
@@ -154,7 +154,7 @@ class Lister {
 
   async addFile(path: TreePath, mode: number, mtimeMs: number, hash: string | null): Promise<void> {
     const where = `${this.#parts.mirror.top}/${path}`;
-    const stat = lookAt(where);
+    const stat = lstatOrNull(where);
     if (stat === null) throw new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);
     const file = { kind: 'file', path, mode, mtimeMs } as const;
     if (this.#turn.isOver()) await this.#turn.pass();
@@ -177,7 +177,7 @@ class Lister {
       if (kind === 'folder' && isEmptyFolder) this.entries.push({ kind, path });
       if (kind === 'folder') await this.addGit(path);
       if (kind !== 'file' || wrongWithPath(path) !== null) continue;
-      const mtimeMs = Math.floor(lookAt(`${mirror.top}/${path}`)?.mtimeMs ?? 0);
+      const mtimeMs = Math.floor(lstatOrNull(`${mirror.top}/${path}`)?.mtimeMs ?? 0);
       const state = isGitState(path) ? mirror.gitState(path) : null;
       if (state === null) await this.addFile(path, GIT_FILE_MODE, mtimeMs, null);
       else {
@@ -200,7 +200,7 @@ class Lister {
     if (open === null) throw new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);
     try {
       const chunks = open.stat.size > WHOLE_FILE_BYTES_MAX ? new ContentChunks() : null;
-      return { ...(await this.#turn.runInTurns(hashing(open.fd, chunks?.add))), chunks: chunks?.finish() ?? null };
+      return { ...(await this.#turn.runInSlices(hashing(open.fd, chunks?.add))), chunks: chunks?.finish() ?? null };
     } finally {
       closeSync(open.fd);
     }

@@ -29,7 +29,7 @@ import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { splitAtGit } from '../../../sync/git/git-folders.ts';
 import { OutputGlobs } from '../../../sync/patterns/output-globs.ts';
 import { AgreedStates } from '../../../sync/repository/agreed-states.ts';
-import { wordsOfFailure } from '../../../sync/repository/failure.ts';
+import { describeFailure } from '../../../sync/repository/failure.ts';
 import type { Pair } from '../../../sync/round/project-store.ts';
 import { namesOfPaths } from '../../../sync/round/report.ts';
 import type { ChangePackFile } from './change-pack-file.ts';
@@ -254,7 +254,7 @@ export class Unpacking {
 
   /** Null if git can't read the repository. The round then says so, and takes nothing of it. */
   async #gitStateOf(repository: string): Promise<GitState | null> {
-    const read = await this.#parts.mirror.git.repositories.find(repository)?.read().catch(wordsOfFailure);
+    const read = await this.#parts.mirror.git.repositories.find(repository)?.read().catch(describeFailure);
     return typeof read === 'object' ? read.state : null;
   }
 

@@ -35,7 +35,7 @@ export async function receivedManifest(
   const isPart = base !== null && isDifference(came);
   const manifest = isPart
     ? applyDifference(base, base.hash, came)
-    : await new TimeSlice().runInTurns(decodeManifestInSteps(came));
+    : await new TimeSlice().runInSlices(decodeManifestInSteps(came));
   if (!manifest.ok) return manifest;
   const bytes = isPart ? encodeManifest(manifest.value) : came;
   if (bytes.length > MANIFEST_BYTES_MAX) return err(`a manifest of more than ${MANIFEST_BYTES_MAX} bytes`);

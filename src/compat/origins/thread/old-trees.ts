@@ -9,12 +9,12 @@ import {
   CHANGE_PACKS_FOLDER,
   type OldJob,
   type OldTalk,
-  type WorkspaceRefusal,
+  type TreeRefusal,
 } from '../../../sync/thread/executor-interface.ts';
 import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../../protocol/sync/changes.ts';
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { SHARED_TREE, type WsOpen } from '../../../protocol/sync/tree-session.ts';
-import { lookAt } from '../../../sync/files/byte-files.ts';
+import { lstatOrNull } from '../../../sync/files/byte-files.ts';
 import { isDiskFull } from '../../../sync/files/file-content.ts';
 import type { EarlierUse, Surroundings } from '../../../sync/trees/tree-server.ts';
 import type { Tree } from '../../../sync/trees/tree.ts';
@@ -28,7 +28,7 @@ export interface OldTreesOptions extends Pick<Surroundings, 'trees' | 'room' | '
   /** MESHWORK_HOME/workspaces. */
   readonly folder: string;
   /** The turns of all work on trees, by their ids. */
-  readonly turns: KeyedQueue;
+  readonly queue: KeyedQueue;
 }
 
 /** The work on trees for origins that speak version 1 or 2 of the protocol, and on trees that such executors left. */
@@ -41,7 +41,7 @@ export class OldTrees implements EarlierUse {
     this.#options = options;
   }
 
-  async fill(tree: Tree, open: WsOpen, talk: OldTalk): Promise<Result<null, WorkspaceRefusal>> {
+  async fill(tree: Tree, open: WsOpen, talk: OldTalk): Promise<Result<null, TreeRefusal>> {
     const inTurn = <T>(work: (ledger: Ledger) => Promise<T> | T): Promise<T> => this.#inTurn(tree, work);
     try {
       return await this.#fills.take(tree.id, () => fillTree({ ...this.#options, open, talk, inTurn }));
@@ -79,14 +79,14 @@ export class OldTrees implements EarlierUse {
   /** Lets a tree be removed again if the origin has fetched the last pack that it was waiting for. */
   async settleIfFetched(tree: Tree): Promise<void> {
     if (!tree.isUnsettled) return;
-    await this.#options.turns.take(tree.id, async () => {
+    await this.#options.queue.take(tree.id, async () => {
       if ((readFacts(tree)?.awaited.length ?? 0) > 0) this.#settle(tree, null);
     });
   }
 
   /** Called if the command that a tree was filled for never starts. */
   async giveUp(tree: Tree, attempt: string): Promise<void> {
-    await this.#options.turns.take(tree.id, async () => {
+    await this.#options.queue.take(tree.id, async () => {
       const facts = readFacts(tree);
       if (facts?.soleUser !== attempt) return;
       writeFacts(tree, { ...facts, isBusy: false });
@@ -114,7 +114,7 @@ export class OldTrees implements EarlierUse {
       const newer: string[] = [];
       for (const [path, { kind }] of entries) {
         const row = rows.get(path);
-        const stat = kind === 'folder' || row === undefined ? undefined : (lookAt(`${root}/${path}`) ?? undefined);
+        const stat = kind === 'folder' || row === undefined ? undefined : (lstatOrNull(`${root}/${path}`) ?? undefined);
         const isOld = kind === 'folder' ? known.has(path) : (await reader.contentAt(path, stat, row)) === row?.content;
         if (!isOld) newer.push(path);
       }
@@ -142,7 +142,7 @@ export class OldTrees implements EarlierUse {
   }
 
   #inTurn<T>(tree: Tree, work: (ledger: Ledger) => Promise<T> | T): Promise<T> {
-    return this.#options.turns.take(tree.id, async () => work(this.#ledgerOf(tree)));
+    return this.#options.queue.take(tree.id, async () => work(this.#ledgerOf(tree)));
   }
 
   #ledgerOf(tree: Tree): Ledger {

@@ -7,7 +7,7 @@ import type { OldJob } from '../../../sync/thread/executor-interface.ts';
 import { FOLDER_MODE_BITS } from '../../../protocol/sync/file-entry.ts';
 import { TREE_PATH_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
 import { below, folderOf } from '../../../protocol/sync/tree-path.ts';
-import { hashFileInTurns, hashOf, readRegular, withReadable } from '../../../sync/files/file-content.ts';
+import { hashFileInSlices, hashOf, readRegular, withReadable } from '../../../sync/files/file-content.ts';
 import { isLocked, OWNER_ALL } from '../../../sync/files/folder-modes.ts';
 import { at, entriesIn, TreeFolders } from '../../../sync/files/tree-folders.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
@@ -74,7 +74,7 @@ export class TreeReader {
     const index = this.indexAt(path, stat);
     if (index !== null) return hashOf(index);
     const mayBeKnown = stat.size === size || (row !== undefined && stat.size === (row.stamp?.[0] ?? stat.size));
-    return stat.isFile() && mayBeKnown ? ((await hashFileInTurns(where, stat.mode, this.turn)) ?? OTHER) : OTHER;
+    return stat.isFile() && mayBeKnown ? ((await hashFileInSlices(where, stat.mode, this.turn)) ?? OTHER) : OTHER;
   }
 
   /** An index of git as it travels, without inode numbers and times. Null for other files. */

@@ -1,12 +1,12 @@
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { meansTheSame } from '../own-path.ts';
-import { fromDotName, judgeSteering } from '../tool-config-files.ts';
+import { fromDotName, classifyToolConfig } from '../tool-config-files.ts';
 import {
   type At,
   foldersAbove,
   isFileOrLink,
-  looksTheSame,
+  seemsUnchanged,
   modeOf,
   movedTo,
   pathsWhere,
@@ -51,7 +51,7 @@ export interface WaitRules {
   /** It is not known what both sides last had in common at this path, so nobody can tell which of them changed it. */
   readonly isInDoubt?: (path: string) => boolean;
   /** What an earlier round had to leave there although it was to come home. */
-  readonly owed: ReadonlySet<string>;
+  readonly pending: ReadonlySet<string>;
   /** The two sides are on different branches. */
   readonly isSplit: boolean;
   readonly units: Units;
@@ -89,18 +89,19 @@ export function changedThere({ agreed, here, there, changed }: States): string[]
     // A folder that both sides have made gets the mode that it has here.
     if (entry?.kind === 'folder' && here.get(path)?.kind === 'folder' && modeOf(agreed.get(path)) === undefined)
       return false;
-    return !looksTheSame(entry, agreed.get(path)) && !looksTheSame(entry, here.get(path));
+    return !seemsUnchanged(entry, agreed.get(path)) && !seemsUnchanged(entry, here.get(path));
   });
 }
 
 export function waitingChanges(states: States, rules: WaitRules): Waiting {
-  const { verdict, owed, isSplit } = rules;
+  const { verdict, pending, isSplit } = rules;
   const theirs = changedThere(states);
   const waits = new Map<string, WaitReason>();
   for (const path of theirs) {
     const isSource = states.topOf(path) === null;
     if (rules.isInDoubt?.(path) === true) waits.set(path, verdict === 'restored' ? verdict : 'in doubt');
-    else if (verdict !== null && !isWithin(path, owed) && (verdict === 'no job' || isSource)) waits.set(path, verdict);
+    else if (verdict !== null && !isWithin(path, pending) && (verdict === 'no job' || isSource))
+      waits.set(path, verdict);
     else if (isSplit && isSource) waits.set(path, 'another branch');
   }
   for (const path of rules.lostByLfs ?? []) {
@@ -158,7 +159,7 @@ function countedDeletions(
   }
   return theirs.filter((path) => {
     const old = agreed.get(path);
-    if (there.has(path) || !isFileOrLink(old) || !looksTheSame(here.get(path), old) || waits.has(path)) return false;
+    if (there.has(path) || !isFileOrLink(old) || !seemsUnchanged(here.get(path), old) || waits.has(path)) return false;
     if (committed?.has(path)) return false;
     // A job may have written the rule by which a source is ignored now.
     if ((topOf(path) !== null && old?.top !== undefined) || isWithin(path, removed) || isOfJobs(path)) return false;
@@ -181,7 +182,9 @@ function thoseThatRunThings(states: States, coming: readonly string[], rules: Wa
     if (fromDotName(path) === null || states.topOf(path) !== null) return false;
     const entry = there.get(path) ?? here.get(path);
     if (entry?.kind !== 'file') return entry?.kind === 'link';
-    return (entry.mode & 0o111) !== 0 || judgeSteering(path) === 'steers' || rules.readLikeSettings?.has(path) === true;
+    return (
+      (entry.mode & 0o111) !== 0 || classifyToolConfig(path) === 'steers' || rules.readLikeSettings?.has(path) === true
+    );
   };
   return coming.filter((path) => {
     const entry = there.get(path);
@@ -202,7 +205,7 @@ export function targetsOfProtectedLinks(here: Entries, root: string): Set<string
     entry?.kind === 'link' &&
     (isProtected(path) ||
       isProtected(`${path}/settings.json`) ||
-      (entry.top === undefined && judgeSteering(path) === 'steers'));
+      (entry.top === undefined && classifyToolConfig(path) === 'steers'));
   const targets = pathsWhere(here, isProtectedLink).flatMap((link) => {
     const { passed, end } = follow(link, root, (path) => here.get(path));
     return [...passed.slice(1), end];

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { holdsSecret, judgeSecret } from '../../../../src/commands/rules/secret-files.ts';
+import { holdsSecret, classifySecret } from '../../../../src/commands/rules/secret-files.ts';
 
 test.each([
   '.env',
@@ -28,7 +28,7 @@ test.each([
   'home/.aws/credentials',
   'terraform.tfvars',
 ])('%s is a secret', (path) => {
-  expect(judgeSecret(path, false)).toBe('secret');
+  expect(classifySecret(path, false)).toBe('secret');
 });
 
 test.each([
@@ -52,7 +52,7 @@ test.each([
   'package.json',
   'id_card.png',
 ])('%s is none', (path) => {
-  expect(judgeSecret(path, false)).toBe('plain');
+  expect(classifySecret(path, false)).toBe('plain');
 });
 
 test.each([
@@ -64,19 +64,19 @@ test.each([
   ['registry=https://r.example/\nsave-exact=true', false],
   ['always-auth=true', false],
 ])('settings of a package manager: %j', (text, isSecret) => {
-  expect(judgeSecret('.npmrc', false)).toBe('content');
+  expect(classifySecret('.npmrc', false)).toBe('content');
   expect(holdsSecret('.npmrc', text)).toBe(isSecret);
 });
 
 test('of certificates and keys in .pem the content tells, and fixtures are made up unless somebody ignores them', () => {
-  expect(judgeSecret('certs/server.pem', false)).toBe('content');
+  expect(classifySecret('certs/server.pem', false)).toBe('content');
   expect(holdsSecret('a.pem', '-----BEGIN CERTIFICATE-----\nMII')).toBe(false);
   // What does not say what it is may be a key.
   expect(holdsSecret('certs/Server.PEM', 'MIIEvQIBADANBg')).toBe(true);
   expect(holdsSecret('a.pem', '\n')).toBe(false);
   expect(holdsSecret('a.pem', '-----BEGIN RSA PRIVATE KEY-----\nMII')).toBe(true);
   expect(holdsSecret('a.pem', '-----BEGIN PRIVATE KEY-----\nMII')).toBe(true);
-  expect(judgeSecret('test/fixtures/server.key', false)).toBe('plain');
-  expect(judgeSecret('test/fixtures/server.key', true)).toBe('secret');
-  expect(judgeSecret('tests/.env', false)).toBe('secret');
+  expect(classifySecret('test/fixtures/server.key', false)).toBe('plain');
+  expect(classifySecret('test/fixtures/server.key', true)).toBe('secret');
+  expect(classifySecret('tests/.env', false)).toBe('secret');
 });

@@ -28,7 +28,7 @@ class Rig {
   readonly root = realpathSync(folder());
   readonly project: Project = { root: this.root, key: '1'.repeat(32), kind: 'git' };
   readonly home = folder();
-  readonly book = new ProjectRegistry(join(this.home, 'projects.json'), silentLogger);
+  readonly registry = new ProjectRegistry(join(this.home, 'projects.json'), silentLogger);
   readonly secrets = new SecretDecisions(join(this.home, 'secrets.json'));
   readonly scans: ScanRequest[] = [];
   readonly service: ProjectService;
@@ -49,7 +49,7 @@ class Rig {
           return this.scan;
         },
       },
-      book: this.book,
+      registry: this.registry,
       secrets: this.secrets,
       config: {
         sync: { ignored_bytes_max: 1e9, ignored_files_max: 1e5 },
@@ -124,13 +124,13 @@ test('automatic routing stays with ignored files that are too large to be sent u
   expect(terms?.staysHere).toMatchObject({ code: 'products', text: expect.stringMatching(/^data \(3\.0 GiB\) is /) });
   expect(terms?.lackedBy(COLD)).toBe(terms?.staysHere?.text);
   // Newer ones are elsewhere, so these keep nothing here.
-  rig.book.setProductsAt(rig.project, { node: WARM, what: 'data', paths: ['data'] });
+  rig.registry.setProductsAt(rig.project, { node: WARM, what: 'data', paths: ['data'] });
   expect((await rig.terms())?.staysHere).toBeNull();
 });
 
 test('a large build folder counts only for nodes to which it passes, and a resting tree says why', async () => {
   const rig = new Rig();
-  rig.book.sentTo(rig.project, WARM);
+  rig.registry.sentTo(rig.project, WARM);
   const alike = { bytes: 5000, missed: [{ path: 'target', files: 2, bytes: 3 * 2 ** 30 }] };
   rig.scan = ok({
     ...SURVEY,
@@ -148,20 +148,20 @@ test('a large build folder counts only for nodes to which it passes, and a resti
 test('bytes are those that a node lacks; where products are is told', async () => {
   const rig = new Rig();
   rig.scan = ok({ ...SURVEY, warm: [lacking(7)] });
-  rig.book.sentTo(rig.project, WARM);
-  rig.book.setProductsAt(rig.project, { node: WARM, what: 'dist', paths: ['dist'] });
+  rig.registry.sentTo(rig.project, WARM);
+  rig.registry.setProductsAt(rig.project, { node: WARM, what: 'dist', paths: ['dist'] });
   const terms = await rig.terms();
   expect([terms?.bytesTo(WARM), terms?.bytesTo(COLD)]).toEqual([7, 3000]);
   expect(terms?.productsAt).toEqual({ node: WARM, what: 'dist', paths: ['dist'] });
   const again = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
-  expect(again.warm(rig.project)).toEqual(rig.book.warm(rig.project));
+  expect(again.warm(rig.project)).toEqual(rig.registry.warm(rig.project));
   // What ended here did not make them here.
   await rig.service.forget(JOB, true);
-  expect(rig.book.productsAt(rig.project)).not.toBeNull();
+  expect(rig.registry.productsAt(rig.project)).not.toBeNull();
   await rig.terms();
   mkdirSync(join(rig.root, 'dist'));
   await rig.service.forget(JOB, true);
-  expect(rig.book.productsAt(rig.project)).toBeNull();
+  expect(rig.registry.productsAt(rig.project)).toBeNull();
 });
 
 test('a command that stays here is told that what it names was made elsewhere', () => {
@@ -179,7 +179,7 @@ test('a command that stays here is told that what it names was made elsewhere', 
     });
   const [local, bash] = [{ kind: 'local' }, { kind: 'bash' }] as const;
   expect(told('cat dist/x', local)).toBeNull();
-  rig.book.setProductsAt(rig.project, { node: WARM, what: 'dist on b', paths: ['dist'] });
+  rig.registry.setProductsAt(rig.project, { node: WARM, what: 'dist on b', paths: ['dist'] });
   expect(told('cd . && ./dist/x', local)).toMatch(/^stays here.*newest products \(dist on b\) are not/);
   expect(told('ls dist', bash, 'light')).toContain('dist on b');
   expect(told('npm publish', bash, 'bound', ['npm'])).toContain('dist on b');
@@ -343,8 +343,8 @@ test('a glob of outputs that is too long below the directory is refused: no node
 
 test('names of products that are too long to be kept cost nothing else that is known', () => {
   const rig = new Rig();
-  rig.book.sentTo(rig.project, WARM);
-  rig.book.setProductsAt(rig.project, { node: WARM, what: 'dist', paths: ['x'.repeat(8000), 'dist'] });
+  rig.registry.sentTo(rig.project, WARM);
+  rig.registry.setProductsAt(rig.project, { node: WARM, what: 'dist', paths: ['x'.repeat(8000), 'dist'] });
   const again = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
   expect(again.warm(rig.project)).toHaveLength(1);
   expect(again.productsAt(rig.project)?.paths).toEqual(['dist']);

@@ -10,19 +10,19 @@ import type { SyncInput } from '../../../../src/sync/rules/sync-events.ts';
 import { ProjectRegistry } from '../../../../src/sync/origin/project-registry.ts';
 import { JobEnds, type Returned } from '../../../../src/sync/origin/job-ends.ts';
 import { JobStarts } from '../../../../src/sync/origin/job-starts.ts';
-import { Rounds } from '../../../../src/sync/origin/round-queue.ts';
+import { RoundQueue } from '../../../../src/sync/origin/round-queue.ts';
 import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
 import { ProjectService } from '../../../../src/sync/origin/project-service.ts';
 import { LiveRounds } from '../../../../src/sync/origin/live-rounds.ts';
 import { TreeJobs } from '../../../../src/sync/origin/tree-jobs.ts';
-import type { WorkspaceLink } from '../../../../src/sync/thread/tree-channel.ts';
+import type { TreeLink } from '../../../../src/sync/thread/tree-channel.ts';
 import { userFiles } from '../../../../src/platform/user-files.ts';
 import { pause } from '../../../../src/platform/pause.ts';
 import type { Ask, RoundOutcome, RoundRequest } from '../../../../src/sync/thread/origin-interface.ts';
 import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
 import type { SyncSpec } from '../../../../src/protocol/job-spec.ts';
 import type { Outcome } from '../../../../src/protocol/jobs.ts';
-import { SHARED_TREE, type WorkspaceMessage } from '../../../../src/protocol/sync/tree-session.ts';
+import { SHARED_TREE, type TreeMessage } from '../../../../src/protocol/sync/tree-session.ts';
 import { lineSpec, SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { idOf } from '../../jobs/rules/scheduling/nodes.ts';
@@ -75,7 +75,7 @@ export class RoundsRig {
   readonly ends: JobEnds;
   readonly ticker: LiveRounds;
   readonly requests: RoundRequest[] = [];
-  readonly sent: WorkspaceMessage[] = [];
+  readonly sent: TreeMessage[] = [];
   readonly posted: SyncInput[] = [];
   readonly notices = new Map<JobId, readonly string[]>();
   /** The jobs that have not finished. */
@@ -90,20 +90,27 @@ export class RoundsRig {
   /** The most rounds that have run at the same time. */
   mostAtOnce = 0;
   readonly #service: ProjectService;
-  readonly #links = new Map<NodeId, { readonly name: string; readonly link: WorkspaceLink }>();
+  readonly #links = new Map<NodeId, { readonly name: string; readonly link: TreeLink }>();
   readonly #onPosted = new Map<JobId, (input: SyncInput) => void>();
   #running = 0;
 
   constructor(home: string) {
     this.home = home;
     for (const name of ['beta', 'gamma']) this.#links.set(idOf(name), { name, link: this.#linkTo(idOf(name)) });
-    const link = (node: NodeId): WorkspaceLink | null => {
+    const link = (node: NodeId): TreeLink | null => {
       const known = this.#links.get(node);
       return known === undefined || this.away.has(known.name) ? null : known.link;
     };
     const jobs = new TreeJobs(join(home, 'jobs'), log);
-    const book = new ProjectRegistry(join(home, 'projects.json'), log);
-    const shared = { jobs, book, log, link, config: CONFIG, secrets: new SecretDecisions(join(home, 'secrets.json')) };
+    const registry = new ProjectRegistry(join(home, 'projects.json'), log);
+    const shared = {
+      jobs,
+      registry,
+      log,
+      link,
+      config: CONFIG,
+      secrets: new SecretDecisions(join(home, 'secrets.json')),
+    };
     const projects = new ProjectService({
       ...shared,
       files: {
@@ -116,7 +123,7 @@ export class RoundsRig {
       isAlike: () => true,
       receiverOf: () => null,
     });
-    const rounds = new Rounds({
+    const rounds = new RoundQueue({
       ...shared,
       files: { round: (request, ask) => this.#round(request, ask) },
       conflicts: join(home, 'conflicts'),
@@ -198,8 +205,8 @@ export class RoundsRig {
     this.ends.finished(job);
   }
 
-  #linkTo(node: NodeId): WorkspaceLink {
-    const answer = (message: WorkspaceMessage): void => {
+  #linkTo(node: NodeId): TreeLink {
+    const answer = (message: TreeMessage): void => {
       if (message.t !== 'ws.tree' && message.t !== 'ws.filled') return;
       const { job, attempt } = message;
       this.starts.receive(
@@ -209,7 +216,7 @@ export class RoundsRig {
           : { t: 'ws.ready', job, attempt, cwd: '/there', notices: [], prepare_ms: 0 },
       );
     };
-    const send = (message: WorkspaceMessage): boolean => {
+    const send = (message: TreeMessage): boolean => {
       queueMicrotask(() => answer(message));
       return this.sent.push(message) > 0;
     };
@@ -227,7 +234,7 @@ export class RoundsRig {
       atMs,
       changes: NO_CHANGES,
       missing: null,
-      owes: false,
+      hasPending: false,
       sent: { files: 0, bytes: 0 },
       notices: [],
       startNotices: [],

@@ -102,7 +102,7 @@ export class TwoFolders {
       nodeName: 'n1',
       mode,
       bytesMax,
-      tell: (notice) => this.told.push(notice),
+      notify: (notice) => this.told.push(notice),
       shelve: (change, waits) => this.shelf.push({ change: throughJson(change), waits }),
     });
     await deciding?.(round);

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { judgeSteering, readsLikeSettings } from '../../../../src/sync/rules/tool-config-files.ts';
+import { classifyToolConfig, readsLikeSettings } from '../../../../src/sync/rules/tool-config-files.ts';
 
 const each = (verdict: string, paths: string) => paths.split(/\s+/).map((path) => [path, verdict] as const);
 
@@ -18,7 +18,7 @@ it.each([
     .data/out.json .cache/a/b.json .results/junit.xml .tmp/report.txt`,
   ),
 ])('judges %s as %s', (path, verdict) => {
-  expect(judgeSteering(path)).toBe(verdict);
+  expect(classifyToolConfig(path)).toBe(verdict);
 });
 
 it.each([

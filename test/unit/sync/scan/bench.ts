@@ -24,7 +24,7 @@ export class Bench {
   readonly home: string;
   readonly root: string;
   readonly env: Record<string, string>;
-  readonly looker: Scanner<ScanRequest, ScanHere>;
+  readonly scanner: Scanner<ScanRequest, ScanHere>;
 
   /** @param tracked null for a project without git */
   constructor(base: string, files: Readonly<Record<string, string>>, tracked: readonly string[] | null = null) {
@@ -35,7 +35,7 @@ export class Bench {
     this.write(files);
     if (tracked !== null) this.git('init', '-q', '-b', 'main');
     if (tracked !== null && tracked.length > 0) this.git('add', '-f', ...tracked);
-    this.looker = this.newLooker();
+    this.scanner = this.newScanner();
   }
 
   git(...args: string[]): string {
@@ -50,7 +50,7 @@ export class Bench {
     return join(this.root, path);
   }
 
-  newLooker(root = this.root, env = this.env): Scanner<ScanRequest, ScanHere> {
+  newScanner(root = this.root, env = this.env): Scanner<ScanRequest, ScanHere> {
     return scannerHere({ root, memory: join(this.home, 'memory'), env });
   }
 
@@ -61,13 +61,13 @@ export class Bench {
     return { project, secrets: {}, filesMax: 10_000, bytesMax: 1e9, ...asked, ship };
   }
 
-  async look(asked: Asked = {}, depth: ScanDepth = 'thorough'): Promise<ScanHere> {
-    return valueOf(await this.looker.look(this.request(asked), depth));
+  async scan(asked: Asked = {}, depth: ScanDepth = 'thorough'): Promise<ScanHere> {
+    return valueOf(await this.scanner.scan(this.request(asked), depth));
   }
 
   /** The first look of a new looker, at the project or a folder of it. */
   async fresh(asked: Asked = {}, root = this.root, env = this.env): Promise<ScanHere> {
-    return valueOf(await this.newLooker(root, env).look(this.request(asked, root), 'thorough'));
+    return valueOf(await this.newScanner(root, env).scan(this.request(asked, root), 'thorough'));
   }
 
   /** Looks at the same folder as an executor would. */
@@ -80,20 +80,20 @@ export class Bench {
       filesMax: 10_000,
       ...more,
     };
-    return valueOf(await scannerThere({ root, memory: join(this.home, 'there') }).look(rules, 'thorough'));
+    return valueOf(await scannerThere({ root, memory: join(this.home, 'there') }).scan(rules, 'thorough'));
   }
 }
 
 const notFolders = ({ entries }: Scan) => [...entries].filter(([, entry]) => entry.kind !== 'folder');
 
-export const sourcesOf = (look: Scan): string[] =>
-  notFolders(look)
+export const sourcesOf = (scan: Scan): string[] =>
+  notFolders(scan)
     .flatMap(([path, { top }]) => (top === undefined ? [path] : []))
     .toSorted();
 
 /** The ignored files and links with their tops. */
-export const topsOf = (look: Scan): Record<string, string> =>
-  Object.fromEntries(notFolders(look).flatMap(([path, { top }]) => (top === undefined ? [] : [[path, top]])));
+export const topsOf = (scan: Scan): Record<string, string> =>
+  Object.fromEntries(notFolders(scan).flatMap(([path, { top }]) => (top === undefined ? [] : [[path, top]])));
 
 export const outOf = ({ out }: Scan): Record<string, string> => Object.fromEntries(out);
 

@@ -2,15 +2,15 @@ import { mkdirSync, rmdirSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { hashOf } from '../../../../src/sync/files/file-content.ts';
-import { Contents } from '../../../../src/sync/shelf/content-store.ts';
+import { ContentStore } from '../../../../src/sync/shelf/content-store.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
 const [needed, spare] = [Buffer.from('needed'), Buffer.alloc(100)];
 
-function withBoth(): { folder: string; contents: Contents } {
+function withBoth(): { folder: string; contents: ContentStore } {
   const folder = temporaryFolder();
-  const contents = new Contents(folder);
+  const contents = new ContentStore(folder);
   for (const bytes of [needed, spare]) contents.keep(hashOf(bytes), bytes);
   contents.flush();
   return { folder, contents };
@@ -23,14 +23,14 @@ it('loses nothing if a pack cannot be written anew', () => {
   expect(compact).toThrow('EISDIR');
   rmdirSync(join(folder, 'pack-1'));
   compact();
-  expect([needed, spare].map((bytes) => new Contents(folder).read(hashOf(bytes)))).toEqual([needed, null]);
+  expect([needed, spare].map((bytes) => new ContentStore(folder).read(hashOf(bytes)))).toEqual([needed, null]);
 });
 
 it('keeps an only copy again if a power cut has shortened its pack', () => {
   const { folder } = withBoth();
   truncateSync(join(folder, 'pack-0'), 2);
-  const contents = new Contents(folder);
+  const contents = new ContentStore(folder);
   contents.keepSurely(hashOf(needed), needed);
   contents.flush(true);
-  expect(new Contents(folder).read(hashOf(needed))).toEqual(needed);
+  expect(new ContentStore(folder).read(hashOf(needed))).toEqual(needed);
 });

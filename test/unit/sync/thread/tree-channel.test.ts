@@ -3,14 +3,14 @@ import { hashOf } from '../../../../src/sync/files/file-content.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { MIB } from '../../../../src/util/units.ts';
 import { serveChannel, TreeChannel } from '../../../../src/sync/thread/tree-channel.ts';
-import type { WorkspaceMessageOf } from '../../../../src/protocol/sync/tree-session.ts';
+import type { TreeMessageOf } from '../../../../src/protocol/sync/tree-session.ts';
 import { JoinedMuxes, numbered } from '../../protocol/joined-muxes.ts';
 
 const PATIENCE_MS = 60_000;
 
 function opened() {
   const wire = new JoinedMuxes();
-  let asked!: WorkspaceMessageOf<'ws.channel'>;
+  let asked!: TreeMessageOf<'ws.channel'>;
   const channel = new TreeChannel({
     mux: wire.first,
     protocol: 3,

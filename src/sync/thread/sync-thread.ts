@@ -10,7 +10,7 @@ import { ifThere } from '../../platform/if-there.ts';
 import { workspaceTrail } from '../../platform/thread-position.ts';
 import { holdingThread } from '../../platform/user-files.ts';
 import type { MirrorFiles, ProjectFiles } from './origin-interface.ts';
-import type { WorkspaceFiles } from './executor-interface.ts';
+import type { ExecutorFiles } from './executor-interface.ts';
 import { GIT_LEFTOVERS_FOLDER } from '../../protocol/sync/git-calls.ts';
 import { ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-messages.ts';
 
@@ -26,7 +26,7 @@ const YOUNG_HEAP_MB_MAX = 12;
 /** A disk that does not answer must not keep the daemon from starting. */
 const LOCKS_WAIT_MS_MAX = 5000;
 
-export interface WorkspaceThreadOptions extends ThreadSettings {
+export interface SyncThreadOptions extends ThreadSettings {
   readonly workerUrl: URL;
   readonly log: Logger;
   readonly idleMs?: number;
@@ -42,20 +42,20 @@ interface Running {
  * Passes every call on to a worker thread. The first call starts it, and a minute without calls ends
  * it. If it crashes, open calls reject with MeshError `internal`, and the next call starts a new one.
  */
-export class WorkspaceThread {
+export class SyncThread {
   /** Each method runs the thread's operation of the same name. */
-  readonly files = new Proxy({} as MirrorFiles & ProjectFiles & WorkspaceFiles, {
+  readonly files = new Proxy({} as MirrorFiles & ProjectFiles & ExecutorFiles, {
     get:
       (_, op: string) =>
       (...args: unknown[]) =>
         this.#call(op, args),
   });
-  readonly #options: WorkspaceThreadOptions;
+  readonly #options: SyncThreadOptions;
   #running: Running | null = null;
   #idleTimer: NodeJS.Timeout | undefined;
   #isStopped = false;
 
-  constructor(options: WorkspaceThreadOptions) {
+  constructor(options: SyncThreadOptions) {
     this.#options = options;
   }
 

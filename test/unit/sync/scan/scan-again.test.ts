@@ -108,7 +108,7 @@ test('watched and remembering looks find what a first look finds', async () => {
   const rounds = fc.array(fc.array(step, { minLength: 1, maxLength: 4 }), { minLength: 6, maxLength: 12 });
   const property = fc.asyncProperty(fc.boolean(), fc.boolean(), files, rounds, async (isGit, isCalm, first, later) => {
     const made = new Bench(temporary(), { '.gitignore': '*.o\nout/\n' }, isGit ? [] : null);
-    const remembering = made.newLooker();
+    const remembering = made.newScanner();
     const there = scannerThere({ root: made.root, memory: join(made.home, 'there') });
     vi.useRealTimers();
     if (isCalm) vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
@@ -119,8 +119,8 @@ test('watched and remembering looks find what a first look finds', async () => {
         if (isCalm) await tick();
         const fresh = await made.fresh(asked);
         expectComplete(made.root, fresh);
-        expect(comparable(await made.look(asked, 'watched'))).toEqual(comparable(fresh));
-        expect(comparable(valueOf(await remembering.look(made.request(asked), 'thorough')))).toEqual(comparable(fresh));
+        expect(comparable(await made.scan(asked, 'watched'))).toEqual(comparable(fresh));
+        expect(comparable(valueOf(await remembering.scan(made.request(asked), 'thorough')))).toEqual(comparable(fresh));
         const rules = {
           rules: fresh.treeRules,
           outputs: ['**/x.c'],
@@ -130,12 +130,12 @@ test('watched and remembering looks find what a first look finds', async () => {
         };
         const freshThere = await made.asThere(fresh, rules);
         expectComplete(made.root, freshThere);
-        expect(comparable(valueOf(await there.look(rules, 'watched')))).toEqual(comparable(freshThere));
+        expect(comparable(valueOf(await there.scan(rules, 'watched')))).toEqual(comparable(freshThere));
         const sources = sourcesOf(fresh).filter((at) => !isWithin(at, new Set(rules.prepared)));
         expect(sourcesOf(freshThere)).toEqual(expect.arrayContaining(sources));
       }
     } finally {
-      for (const looker of [made.looker, there]) looker.rest();
+      for (const scanner of [made.scanner, there]) scanner.rest();
     }
   });
   await fc.assert(property, { numRuns: sized(100, 10) });
@@ -146,12 +146,12 @@ test('a watched look misses nothing after more changes than the system can repor
   const other = new Bench(temporary(), { 'in/a': '' });
   vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 3_600_000 });
   await tick();
-  for (const one of [made, other]) await one.look({}, 'watched');
+  for (const one of [made, other]) await one.scan({}, 'watched');
   for (let count = 0; count < 20_000; count++)
     utimesSync(made.at(count % 2 === 0 ? 'noise/a' : 'noise/b'), count, count);
   writeFileSync(other.at('in/b'), '');
-  expect(sourcesOf(await other.look({}, 'watched'))).toEqual(['in/a', 'in/b']);
-  for (const { looker } of [made, other]) looker.rest();
+  expect(sourcesOf(await other.scan({}, 'watched'))).toEqual(['in/a', 'in/b']);
+  for (const { scanner } of [made, other]) scanner.rest();
 });
 
 test.runIf(!system.watchesTrees)(
@@ -160,13 +160,13 @@ test.runIf(!system.watchesTrees)(
     const made = new Bench(temporary(), { 'node_modules/a/b/linked.js': '', 'node_modules/a/b/patched.js': '' });
     linkSync(made.at('node_modules/a/b/linked.js'), join(made.home, 'store'));
     vi.useFakeTimers({ toFake: ['Date', 'performance'], now: Date.now() + 3_600_000 });
-    await made.look({}, 'watched');
+    await made.scan({}, 'watched');
     for (const file of [join(made.home, 'store'), made.at('node_modules/a/b/patched.js')]) appendFileSync(file, 'x');
     const sizes = async (): Promise<number[]> =>
-      [...(await made.look()).entries.values()].flatMap((entry) => (entry.kind === 'file' ? entry.size : []));
+      [...(await made.scan()).entries.values()].flatMap((entry) => (entry.kind === 'file' ? entry.size : []));
     expect(await sizes()).toEqual([0, 1]);
     vi.advanceTimersByTime(11 * 60_000);
     expect(await sizes()).toEqual([1, 1]);
-    made.looker.rest();
+    made.scanner.rest();
   },
 );

@@ -32,41 +32,41 @@ test('sources, ignored files with their tops, and what is out', async () => {
   mkdirSync(made.at('empty'));
   symlinkSync('a.c', made.at('link'));
   execFileSync('mkfifo', [made.at('pipe')]);
-  const look = await made.look();
-  expect(sourcesOf(look)).toEqual(['.gitignore', 'a.c', 'link', 'new/c.c', 'src/b.c']);
-  expect(topsOf(look)).toEqual({
+  const scan = await made.scan();
+  expect(sourcesOf(scan)).toEqual(['.gitignore', 'a.c', 'link', 'new/c.c', 'src/b.c']);
+  expect(topsOf(scan)).toEqual({
     'node_modules/x/i.js': 'node_modules',
     'src/b.o': 'src/b.o',
     'out/deep/x': 'out',
     'out/node_modules/z': 'out',
   });
-  expect(outOf(look)).toEqual({
+  expect(outOf(scan)).toEqual({
     'out/.turbo': 'cache',
     '.DS_Store': 'cache',
     'src/._b.c': 'cache',
     pipe: 'special',
   });
-  expect(look.entries.get('empty')).toEqual({ kind: 'folder', mode: expect.any(Number) });
-  expect(look.entries.get('out/deep')).toEqual({ kind: 'folder', mode: expect.any(Number), top: 'out' });
-  expect(look).toMatchObject({
+  expect(scan.entries.get('empty')).toEqual({ kind: 'folder', mode: expect.any(Number) });
+  expect(scan.entries.get('out/deep')).toEqual({ kind: 'folder', mode: expect.any(Number), top: 'out' });
+  expect(scan).toMatchObject({
     repositories: [''],
     facts: { notices: [], dependencies: [{ folder: 'node_modules' }] },
   });
-  expect([look.topOf('out/new/x', false), look.topOf('gone/x.o', false), look.topOf('gone/x.c', false)]).toEqual([
+  expect([scan.topOf('out/new/x', false), scan.topOf('gone/x.o', false), scan.topOf('gone/x.c', false)]).toEqual([
     'out',
     'gone/x.o',
     null,
   ]);
-  expect(['node_modules/.turbo/b', 'out/x.pyc', 'out/x', 'id_rsa'].map((path) => look.leavesOut(path, false))).toEqual([
+  expect(['node_modules/.turbo/b', 'out/x.pyc', 'out/x', 'id_rsa'].map((path) => scan.leavesOut(path, false))).toEqual([
     true,
     true,
     false,
     false,
   ]);
-  const there = await made.asThere(look);
-  expect([there.entries, there.out, there.repositories]).toEqual([look.entries, look.out, ['']]);
-  expect((await made.look({ ship: { git: false } })).repositories).toEqual([]);
-  expect((await made.look({ ship: { exclude: ['.git'] } })).repositories).toEqual([]);
+  const there = await made.asThere(scan);
+  expect([there.entries, there.out, there.repositories]).toEqual([scan.entries, scan.out, ['']]);
+  expect((await made.scan({ ship: { git: false } })).repositories).toEqual([]);
+  expect((await made.scan({ ship: { exclude: ['.git'] } })).repositories).toEqual([]);
 });
 
 test('tracked files are sources on both sides whatever ignores them, also those that are missing here', async () => {
@@ -81,18 +81,18 @@ test('tracked files are sources on both sides whatever ignores them, also those 
   const made = committed(tracked);
   made.write({ 'out/in/made': '', 'node_modules/x/i.js': '', 'node_modules/y/i.js': '' });
   rmSync(made.at('gone.o'));
-  const look = await made.look();
-  expect(sourcesOf(look)).toEqual([...SOURCES, ...Object.keys(tracked).slice(0, -1)].toSorted());
-  expect(topsOf(look)).toEqual({
+  const scan = await made.scan();
+  expect(sourcesOf(scan)).toEqual([...SOURCES, ...Object.keys(tracked).slice(0, -1)].toSorted());
+  expect(topsOf(scan)).toEqual({
     'out/in/made': 'out',
     'node_modules/x/i.js': 'node_modules',
     'node_modules/y/i.js': 'node_modules',
   });
-  expect(look.entries.get('out')).toEqual({ kind: 'folder', mode: expect.any(Number) });
-  expect(outOf(look)).toEqual({});
-  expect(look.treeRules.tracked).toEqual(Object.keys(tracked).toSorted());
-  const there = await made.asThere(look);
-  expect([there.entries, there.out]).toEqual([look.entries, look.out]);
+  expect(scan.entries.get('out')).toEqual({ kind: 'folder', mode: expect.any(Number) });
+  expect(outOf(scan)).toEqual({});
+  expect(scan.treeRules.tracked).toEqual(Object.keys(tracked).toSorted());
+  const there = await made.asThere(scan);
+  expect([there.entries, there.out]).toEqual([scan.entries, scan.out]);
 });
 
 test('packages keep their keys, unless the user skips them, and a login in one stays here', async () => {
@@ -100,7 +100,7 @@ test('packages keep their keys, unless the user skips them, and a login in one s
   const [login, plain] = ['//example.test/:_authToken=abc', 'fund=false'];
   made.write({ 'node_modules/x/.npmrc': login, 'node_modules/x/.netrc': '', 'node_modules/x/a.key': '' });
   made.write({ 'node_modules/y/.npmrc': plain, 'node_modules/y/a.key': '', 'node_modules/y/i.js': '' });
-  expect(outOf(await made.look({ secrets: { 'node_modules/y/': 'skip' } }))).toEqual({
+  expect(outOf(await made.scan({ secrets: { 'node_modules/y/': 'skip' } }))).toEqual({
     'node_modules/x/.npmrc': 'secret',
     'node_modules/x/.netrc': 'secret',
     'node_modules/y/a.key': 'secret',
@@ -111,17 +111,17 @@ test('a folder that ignores itself is a top, or dependencies, or a cache', async
   const made = new Bench(temporary(), { '.gitignore': 'vendor/*\n', 'vendor/a/x.key': '' }, []);
   for (const folder of ['.venv', '.ruff_cache', 'build'])
     made.write({ [`${folder}/.gitignore`]: '*\n', [`${folder}/in/x`]: '' });
-  const look = await made.look();
-  expect(topsOf(look)).toEqual({
+  const scan = await made.scan();
+  expect(topsOf(scan)).toEqual({
     '.venv/.gitignore': '.venv',
     '.venv/in/x': '.venv',
     'vendor/a/x.key': 'vendor',
     'build/.gitignore': 'build',
     'build/in/x': 'build',
   });
-  expect(outOf(look)).toEqual({ '.ruff_cache': 'cache' });
-  expect(look.facts).toMatchObject({ undecided: [], dependencies: [{ folder: '.venv' }, { folder: 'vendor' }] });
-  expect(look.topOf('build/new', false)).toBe('build');
+  expect(outOf(scan)).toEqual({ '.ruff_cache': 'cache' });
+  expect(scan.facts).toMatchObject({ undecided: [], dependencies: [{ folder: '.venv' }, { folder: 'vendor' }] });
+  expect(scan.topOf('build/new', false)).toBe('build');
 });
 
 test('a tracked file behind a link is gone, and one that became a folder is that folder', async () => {
@@ -130,7 +130,7 @@ test('a tracked file behind a link is gone, and one that became a folder is that
   symlinkSync('moved', made.at('src'));
   rmSync(made.at('a.c'));
   made.write({ 'a.c/inner': '' });
-  expect(sourcesOf(await made.look())).toEqual(['.gitignore', 'a.c/inner', 'moved/b.c', 'src']);
+  expect(sourcesOf(await made.scan())).toEqual(['.gitignore', 'a.c/inner', 'moved/b.c', 'src']);
 });
 
 test('submodules and other repositories within have their own rules, also in a tree without their .git', async () => {
@@ -147,26 +147,26 @@ test('submodules and other repositories within have their own rules, also in a t
   made.write({ 'own/x.o': '', 'own/y.tmp': '', 'out/lib/new.o': '', 'out/clone/z': '' });
   for (const path of ['own', 'out/clone']) made.git('init', '-q', path);
   made.write({ 'own/.git/info/exclude': '*.tmp\n' });
-  const look = await made.look();
-  expect(look.repositories).toEqual(['', 'out/lib', 'own']);
-  expect(sourcesOf(look)).toEqual([...SOURCES, '.gitmodules', 'out/lib/lib.o', 'out/lib/new.o', 'own/x.o'].toSorted());
-  expect(topsOf(look)).toEqual({ 'own/y.tmp': 'own/y.tmp', 'out/clone/z': 'out' });
-  expect(look.entries.get('absent')).toEqual({ kind: 'folder', mode: expect.any(Number) });
+  const scan = await made.scan();
+  expect(scan.repositories).toEqual(['', 'out/lib', 'own']);
+  expect(sourcesOf(scan)).toEqual([...SOURCES, '.gitmodules', 'out/lib/lib.o', 'out/lib/new.o', 'own/x.o'].toSorted());
+  expect(topsOf(scan)).toEqual({ 'own/y.tmp': 'own/y.tmp', 'out/clone/z': 'out' });
+  expect(scan.entries.get('absent')).toEqual({ kind: 'folder', mode: expect.any(Number) });
   for (const path of ['.git', 'own/.git', 'out/lib/.git']) rmSync(made.at(path), { recursive: true });
-  const there = await made.asThere(look);
-  expect([there.entries, there.repositories]).toEqual([look.entries, []]);
+  const there = await made.asThere(scan);
+  expect([there.entries, there.repositories]).toEqual([scan.entries, []]);
 });
 
 test('indexes of every form, and that of a linked work tree', async () => {
   const made = committed({ 'kept.o': '' });
   for (const args of [['--index-version', '4'], ['--split-index']]) {
     made.git('update-index', ...args);
-    expect(sourcesOf(await made.look())).toContain('kept.o');
+    expect(sourcesOf(await made.scan())).toContain('kept.o');
   }
   made.git('worktree', 'add', '-q', '../linked');
   expect(sourcesOf(await made.fresh({}, join(made.home, 'linked')))).toContain('kept.o');
   made.write({ '.git/index': 'damaged' });
-  expect(await made.look()).toMatchObject({
+  expect(await made.scan()).toMatchObject({
     repositories: [],
     facts: { notices: ['the repository: its index is damaged; .git stays here'] },
   });
@@ -176,9 +176,9 @@ test("the user's own excludes and core.ignoreCase hold on both sides, and their 
   const made = committed();
   made.write({ 'a.swp': '', 'b.bak': '', 'c.mine': '', 'D.O': '' });
   const ignored = async (): Promise<string[]> => {
-    const look = await made.look({}, 'watched');
-    expect(topsOf(await made.asThere(look))).toEqual(topsOf(look));
-    return Object.keys(topsOf(look)).toSorted();
+    const scan = await made.scan({}, 'watched');
+    expect(topsOf(await made.asThere(scan))).toEqual(topsOf(scan));
+    return Object.keys(topsOf(scan)).toSorted();
   };
   expect(await ignored()).toEqual([]);
   writeTree(made.home, { '.config/git/ignore': '*.swp\n', mine: '*.mine\n' });
@@ -190,7 +190,7 @@ test("the user's own excludes and core.ignoreCase hold on both sides, and their 
   writeTree(made.home, { included: '[core]\nexcludesFile = ~/mine\nignoreCase = true\n' });
   made.git('add', '-f', 'b.bak');
   expect(await ignored()).toEqual(['D.O', 'c.mine']);
-  made.looker.rest();
+  made.scanner.rest();
 });
 
 test('git is not started again while its settings stay the same', async () => {
@@ -198,12 +198,12 @@ test('git is not started again while its settings stay the same', async () => {
   const real = execFileSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).trim();
   writeTree(made.home, { 'bin/git': `#!/bin/sh\necho >> ${made.home}/starts\nexec ${real} "$@"\n` });
   chmodSync(join(made.home, 'bin/git'), 0o755);
-  const looker = made.newLooker(made.root, { ...made.env, PATH: join(made.home, 'bin') });
+  const scanner = made.newScanner(made.root, { ...made.env, PATH: join(made.home, 'bin') });
   await diskClockMovedOn(made.home);
-  const first = valueOf(await looker.look(made.request(), 'thorough'));
+  const first = valueOf(await scanner.scan(made.request(), 'thorough'));
   made.write({ 'new.c': '' });
   made.git('add', 'new.c');
-  expect(valueOf(await looker.look(made.request(), 'thorough')).treeRules).toBe(first.treeRules);
+  expect(valueOf(await scanner.scan(made.request(), 'thorough')).treeRules).toBe(first.treeRules);
   expect(readFileSync(join(made.home, 'starts'), 'utf8')).toBe('\n');
 });
 
@@ -211,7 +211,7 @@ test('without git the files are the same, with a notice', async () => {
   const made = committed({ 'kept.o': '' });
   made.write({ 'a.o': '', 'node_modules/x': '' });
   const without = await made.fresh({}, made.root, { PATH: '/nonexistent', HOME: made.home });
-  expect(without.entries).toEqual((await made.look()).entries);
+  expect(without.entries).toEqual((await made.scan()).entries);
   expect(without.facts.notices).toEqual(['the repository: git is not on PATH; its files were listed without git']);
 });
 
@@ -219,7 +219,7 @@ test.each(['.gitignore', 'src/.gitignore'])('a FIFO as %s is named, and not wait
   const made = committed();
   rmSync(made.at(name), { force: true });
   execFileSync('mkfifo', [made.at(name)]);
-  expect((await made.look()).facts.notices).toEqual([
+  expect((await made.scan()).facts.notices).toEqual([
     expect.stringContaining(`the repository: ${name} is no regular file`),
   ]);
 });
@@ -227,8 +227,8 @@ test.each(['.gitignore', 'src/.gitignore'])('a FIFO as %s is named, and not wait
 test('filters and tracked files that are left out give standing notices', async () => {
   const made = committed({ 'docs/.gitattributes': '*.bin filter=swap\n' });
   made.git('config', 'filter.swap.clean', 'tr a b');
-  expect((await made.look()).facts.standing).toEqual([expect.stringContaining('by a filter (swap)')]);
-  const { facts } = await made.look({ ship: { git: false, exclude: ['src', 'a.c'] } });
+  expect((await made.scan()).facts.standing).toEqual([expect.stringContaining('by a filter (swap)')]);
+  const { facts } = await made.scan({ ship: { git: false, exclude: ['src', 'a.c'] } });
   expect(facts.standing).toEqual(['git there misses 2 tracked files that .meshworkignore or --exclude leaves out']);
 });
 
@@ -236,10 +236,10 @@ test('a folder of a work tree follows the rules from above', async () => {
   const made = committed({ 'apps/web/kept.o': '', 'apps/.gitignore': '/*/cache\n' });
   made.write({ '.git/info/exclude': '/apps/*/mine\n', 'out/a.o': '', 'out/.gitignore': '*.tmp\n', 'out/x.tmp': '' });
   for (const path of ['a.o', 'cache/x', 'in/cache', 'mine']) made.write({ [`apps/web/${path}`]: '' });
-  const look = await made.fresh({}, made.at('apps/web'));
-  expect([sourcesOf(look), look.repositories]).toEqual([['in/cache', 'kept.o'], []]);
-  expect(look.facts.standing).toEqual([expect.stringContaining(`is a folder of the repository ${made.root}, so`)]);
-  expect((await made.asThere(look, {}, made.at('apps/web'))).entries).toEqual(look.entries);
+  const scan = await made.fresh({}, made.at('apps/web'));
+  expect([sourcesOf(scan), scan.repositories]).toEqual([['in/cache', 'kept.o'], []]);
+  expect(scan.facts.standing).toEqual([expect.stringContaining(`is a folder of the repository ${made.root}, so`)]);
+  expect((await made.asThere(scan, {}, made.at('apps/web'))).entries).toEqual(scan.entries);
   const ignored = await made.fresh({}, made.at('out'));
   expect(sourcesOf(ignored)).toEqual(['.gitignore', 'a.o']);
   expect(ignored.facts.notices).toEqual([expect.stringContaining('ignored by the repository around it')]);
@@ -248,9 +248,9 @@ test('a folder of a work tree follows the rules from above', async () => {
 test('a folder whose repository is about another one goes without .git', async () => {
   const made = committed();
   made.git('config', 'core.worktree', '../..');
-  const look = await made.look();
-  expect([sourcesOf(look), look.repositories]).toEqual([SOURCES, []]);
-  expect(look.facts.notices.join()).toMatch(/another folder \(core\.worktree\).*\.git stays here/);
+  const scan = await made.scan();
+  expect([sourcesOf(scan), scan.repositories]).toEqual([SOURCES, []]);
+  expect(scan.facts.notices.join()).toMatch(/another folder \(core\.worktree\).*\.git stays here/);
 });
 
 test('of joined folders only the parts are looked at, and a missing part is no deletion', async () => {
@@ -259,8 +259,8 @@ test('of joined folders only the parts are looked at, and a missing part is no d
   made.git('init', '-q', 'a/app');
   const project = valueOf(findProject(made.at('a/app'), made.at('dep'), new Set(['/', made.home])));
   if (project === null) throw new Error('no project');
-  const look = await made.look({ project });
-  expect([...look.entries.keys()].toSorted()).toEqual([
+  const scan = await made.scan({ project });
+  expect([...scan.entries.keys()].toSorted()).toEqual([
     'a',
     'a/app',
     'a/app/.gitignore',
@@ -270,11 +270,11 @@ test('of joined folders only the parts are looked at, and a missing part is no d
     'dep/node_modules/z',
     'dep/y.o',
   ]);
-  expect([...look.out.keys()].toSorted()).toEqual(['.meshworkignore', 'a/other', 'third']);
-  expect([look.repositories, look.leavesOut('third/new', false)]).toEqual([['a/app'], true]);
-  expect((await made.asThere(look)).entries).toEqual(look.entries);
+  expect([...scan.out.keys()].toSorted()).toEqual(['.meshworkignore', 'a/other', 'third']);
+  expect([scan.repositories, scan.leavesOut('third/new', false)]).toEqual([['a/app'], true]);
+  expect((await made.asThere(scan)).entries).toEqual(scan.entries);
   rmSync(made.at('dep'), { recursive: true });
-  expect(await made.looker.look(made.request({ project }), 'thorough')).toMatchObject({
+  expect(await made.scanner.scan(made.request({ project }), 'thorough')).toMatchObject({
     error: { code: 'no_project' },
   });
 });
@@ -308,9 +308,9 @@ test('random work trees: the sources are exactly what git lists, on both sides',
     const tracked = kept.filter(([, isTracked]) => isTracked).map(([at]) => at);
     const made = new Bench(temporary(), { ...Object.fromEntries(kept.map(([at]) => [at, ''])), ...texts }, tracked);
     const listed = made.git('ls-files', '-co', '--exclude-standard', '-z').split('\0').filter(Boolean);
-    const look = await made.look();
-    expect(sourcesOf(look)).toEqual(listed.toSorted());
-    expect((await made.asThere(look)).entries).toEqual(look.entries);
+    const scan = await made.scan();
+    expect(sourcesOf(scan)).toEqual(listed.toSorted());
+    expect((await made.asThere(scan)).entries).toEqual(scan.entries);
   });
   await fc.assert(property, { numRuns: sized(300, 15) });
 });

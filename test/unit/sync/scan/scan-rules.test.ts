@@ -13,16 +13,16 @@ const dependenciesOf = ({ facts }: ScanHere): string[] => facts.dependencies.map
 
 /** Looks here, and checks that an executor would class every entry alike. */
 async function scanBoth(made: Bench, asked: Asked = {}): Promise<ScanHere> {
-  const look = await made.look(asked);
-  const there = await made.asThere(look);
-  const isKeptHere = (path: string): boolean => look.out.get(path) === 'secret' || look.out.get(path) === 'outward';
-  expect(sourcesOf(there).filter((path) => !isKeptHere(path))).toEqual(sourcesOf(look));
+  const scan = await made.scan(asked);
+  const there = await made.asThere(scan);
+  const isKeptHere = (path: string): boolean => scan.out.get(path) === 'secret' || scan.out.get(path) === 'outward';
+  expect(sourcesOf(there).filter((path) => !isKeptHere(path))).toEqual(sourcesOf(scan));
   expect(
     Object.entries(topsOf(there))
       .filter(([path]) => !isKeptHere(path))
       .toSorted(),
-  ).toEqual(Object.entries(topsOf(look)).toSorted());
-  return look;
+  ).toEqual(Object.entries(topsOf(scan)).toSorted());
+  return scan;
 }
 
 test('without git, dependencies count as ignored, caches are out and products are sources', async () => {
@@ -34,18 +34,18 @@ test('without git, dependencies count as ignored, caches are out and products ar
   });
   made.write({ 'env3/pyvenv.cfg': '', 'tag/CACHEDIR.TAG': '', 'rust/Cargo.toml': '', 'rust/target/x': '' });
   made.write({ 'target/kept': '', 'package-lock.json': '{}', '.gitignore': 'dist\n', '.hg/x': '' });
-  const look = await scanBoth(made);
-  expect(sourcesOf(look)).toEqual(['.gitignore', 'dist/b.js', 'package-lock.json', 'rust/Cargo.toml', 'target/kept']);
-  expect(outOf(look)).toEqual({
+  const scan = await scanBoth(made);
+  expect(sourcesOf(scan)).toEqual(['.gitignore', 'dist/b.js', 'package-lock.json', 'rust/Cargo.toml', 'target/kept']);
+  expect(outOf(scan)).toEqual({
     'rust/target': 'dependency',
     env3: 'dependency',
     'sub/__pycache__': 'cache',
     tag: 'cache',
     '.hg': 'ignore_file',
   });
-  expect(topsOf(look)).toMatchObject({ 'sub/node_modules/y': 'sub/node_modules' });
-  expect(dependenciesOf(look)).toEqual(['node_modules', 'rust/target', 'sub/node_modules']);
-  expect(look.facts.lockfiles).toEqual(['package-lock.json', 'rust/Cargo.toml']);
+  expect(topsOf(scan)).toMatchObject({ 'sub/node_modules/y': 'sub/node_modules' });
+  expect(dependenciesOf(scan)).toEqual(['node_modules', 'rust/target', 'sub/node_modules']);
+  expect(scan.facts.lockfiles).toEqual(['package-lock.json', 'rust/Cargo.toml']);
   made.write({ '.meshworkignore': '!node_modules/\n' });
   expect(sourcesOf(await scanBoth(made))).toContain('node_modules/x');
 });
@@ -60,9 +60,9 @@ describe.each([true, false])('with git: %s', (isGit) => {
       only: '',
     };
     const inner = { 'sub/.meshworkignore': 'only\n!*.big\n', 'sub/only': '', 'sub/z.big': '' };
-    const look = await scanBoth(project({ ...files, ...inner }, isGit ? ['x.big', 'data/y'] : null));
-    expect(sourcesOf(look)).toEqual(['.meshworkignore', 'keep.big', 'only', 'sub/.meshworkignore', 'sub/z.big']);
-    expect(outOf(look)).toEqual({ 'x.big': 'ignore_file', data: 'ignore_file', 'sub/only': 'ignore_file' });
+    const scan = await scanBoth(project({ ...files, ...inner }, isGit ? ['x.big', 'data/y'] : null));
+    expect(sourcesOf(scan)).toEqual(['.meshworkignore', 'keep.big', 'only', 'sub/.meshworkignore', 'sub/z.big']);
+    expect(outOf(scan)).toEqual({ 'x.big': 'ignore_file', data: 'ignore_file', 'sub/only': 'ignore_file' });
   });
 
   test('exclude wins over include, which wins over ignore files', async () => {
@@ -79,8 +79,8 @@ describe.each([true, false])('with git: %s', (isGit) => {
       exclude: ['b.c', 'other.h'],
       ignored: ['cache/c1'],
     };
-    const look = await scanBoth(made, { ship, typedExclude: ['b.c'] });
-    expect(sourcesOf(look)).toEqual([
+    const scan = await scanBoth(made, { ship, typedExclude: ['b.c'] });
+    expect(sourcesOf(scan)).toEqual([
       '.gitignore',
       '.meshworkignore',
       'build/gen.h',
@@ -88,7 +88,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
       'keep.log',
       'notes/n',
     ]);
-    expect(outOf(look)).toEqual({
+    expect(outOf(scan)).toEqual({
       'b.c': 'option',
       '.env': 'secret',
       'build/deep': 'ignore_file',
@@ -96,7 +96,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
       'o.log': 'ignore_file',
       'cache/c2': 'ignore_file',
     });
-    expect(look.facts.withheld).toEqual([]);
+    expect(scan.facts.withheld).toEqual([]);
   });
 
   test('untracked secrets are withheld until the user decides', async () => {
@@ -128,7 +128,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
     expect(second.facts).toMatchObject({ undecided: ['.npmrc', 'id_rsa'], tracked: isGit ? ['tracked.env'] : [] });
     expect(second.facts.withheld).toContain('certs/a.key');
     made.write({ '.npmrc': 'save-exact=true\n', 'sub/.npmrc': '//r/:_authToken=abc\n' });
-    expect((await made.look()).facts.undecided.filter((path) => path.endsWith('.npmrc'))).toEqual(['sub/.npmrc']);
+    expect((await made.scan()).facts.undecided.filter((path) => path.endsWith('.npmrc'))).toEqual(['sub/.npmrc']);
   });
 
   test('a decision about a folder holds for the secrets in it', async () => {
@@ -142,7 +142,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
     });
     expect([...sent.secrets]).toEqual(['conf/deep/db.env', 'conf/local/own.env', ...(isGit ? [] : ['conf/t.env'])]);
     expect(sent.facts).toMatchObject({ withheld: ['conf/local/kept.env', 'other/x.env'], undecided: ['other/x.env'] });
-    expect((await made.look({ secrets: { 'conf/': 'skip' } })).facts.tracked).toEqual(isGit ? ['conf/t.env'] : []);
+    expect((await made.scan({ secrets: { 'conf/': 'skip' } })).facts.tracked).toEqual(isGit ? ['conf/t.env'] : []);
   });
 
   test('only a typed option that names a secret exactly is consent', async () => {
@@ -169,8 +169,8 @@ describe.each([true, false])('with git: %s', (isGit) => {
     symlinkSync('rules', made.at('.meshworkignore'));
     execFileSync('mkfifo', [made.at('sub/.meshworkignore'), made.at('sub/.git')]);
     truncateSync(made.at('large/.git'), 2 ** 40);
-    const look = await scanBoth(made);
-    expect([sourcesOf(look), look.repositories]).toEqual([
+    const scan = await scanBoth(made);
+    expect([sourcesOf(scan), scan.repositories]).toEqual([
       ['.meshworkignore', 'a.c', 'rules', 'sub/b.c'],
       isGit ? [''] : [],
     ]);
@@ -178,8 +178,8 @@ describe.each([true, false])('with git: %s', (isGit) => {
 
   test("the files of Yarn's Plug'n'Play are dependencies, unless they are sent as they are", async () => {
     const made = project({ 'yarn.lock': '', '.pnp.cjs': '', '.gitignore': '.pnp.*\n' }, isGit ? [] : null);
-    const look = await scanBoth(made);
-    expect([dependenciesOf(look), outOf(look)]).toEqual([['.pnp.cjs'], { '.pnp.cjs': 'dependency' }]);
+    const scan = await scanBoth(made);
+    expect([dependenciesOf(scan), outOf(scan)]).toEqual([['.pnp.cjs'], { '.pnp.cjs': 'dependency' }]);
     const sent = await scanBoth(made, { ship: { ignored: ['.pnp.*'] } });
     expect([dependenciesOf(sent), outOf(sent)]).toEqual([[], {}]);
   });
@@ -195,7 +195,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
       'made/x',
     ])
       made.write({ [path]: '' });
-    const there = await made.asThere(await made.look(), { outputs: ['**/*.xml'], prepared: ['made'], installed: [] });
+    const there = await made.asThere(await made.scan(), { outputs: ['**/*.xml'], prepared: ['made'], installed: [] });
     expect(topsOf(there)).toEqual({
       'node_modules/a/r.xml': 'node_modules',
       '.turbo/r.xml': '.turbo',
@@ -227,11 +227,11 @@ test('an ignored folder that the user decided to send travels like sources, but 
   const made = project({ '.gitignore': 'certs/\nnode_modules/\n', '.meshworkignore': '*.bak\n' }, []);
   for (const path of ['a.crt', 'a.key', 'old.bak', 'in/no.txt', 'node_modules/x', '../node_modules/y'])
     made.write({ [`certs/${path}`]: '' });
-  const look = await scanBoth(made, {
+  const scan = await scanBoth(made, {
     secrets: { 'certs/': 'send', 'certs/in/no.txt': 'skip', 'node_modules/': 'send' },
   });
-  expect(sourcesOf(look)).toEqual(['.gitignore', '.meshworkignore', 'certs/a.crt', 'certs/a.key']);
-  expect([[...look.secrets], dependenciesOf(look)]).toEqual([['certs/a.key'], ['node_modules']]);
+  expect(sourcesOf(scan)).toEqual(['.gitignore', '.meshworkignore', 'certs/a.crt', 'certs/a.key']);
+  expect([[...scan.secrets], dependenciesOf(scan)]).toEqual([['certs/a.key'], ['node_modules']]);
 });
 
 test('what is included from within dependencies has to name them', async () => {
@@ -250,9 +250,9 @@ test("`deps` holds dependencies beside Mix's lockfile alone, Cargo's `target` is
     [],
   );
   symlinkSync(made.home, made.at('node_modules'));
-  const look = await scanBoth(made);
-  expect(dependenciesOf(look)).toEqual(['ex/deps', 'node_modules', 'target']);
-  expect([topsOf(look), look.facts.outward]).toEqual([
+  const scan = await scanBoth(made);
+  expect(dependenciesOf(scan)).toEqual(['ex/deps', 'node_modules', 'target']);
+  expect([topsOf(scan), scan.facts.outward]).toEqual([
     { 'c/deps/a.c': 'c/deps', 'ex/deps/a': 'ex/deps', 'target/x': 'target' },
     [],
   ]);
@@ -262,11 +262,11 @@ test('links that lead out are out here and listed there; those into the project 
   const made = project({ a: '' });
   const links = { up: '../x', home: '/home/ann/x', own: made.at('a'), sh: '/bin/sh' };
   for (const [path, target] of Object.entries(links)) symlinkSync(target, made.at(path));
-  const look = await made.look();
-  expect(outOf(look)).toEqual({ up: 'outward', home: 'outward' });
-  expect(look.facts).toMatchObject({ outward: ['home', 'up'], buildTree: 'own' });
-  expect(look.facts.notices).toContain('The link up is not sent: it leads out of the project, to ../x.');
-  expect((await made.asThere(look)).entries.get('up')).toEqual({ kind: 'link', target: '../x' });
+  const scan = await made.scan();
+  expect(outOf(scan)).toEqual({ up: 'outward', home: 'outward' });
+  expect(scan.facts).toMatchObject({ outward: ['home', 'up'], buildTree: 'own' });
+  expect(scan.facts.notices).toContain('The link up is not sent: it leads out of the project, to ../x.');
+  expect((await made.asThere(scan)).entries.get('up')).toEqual({ kind: 'link', target: '../x' });
 });
 
 test('names of any bytes are listed, but none that a disk could take for .git', async () => {
@@ -274,23 +274,23 @@ test('names of any bytes are listed, but none that a disk could take for .git', 
   const folder = Buffer.concat([Buffer.from(`${made.root}/`), Buffer.from([0xc0])]);
   if (process.platform === 'linux') mkdirSync(folder);
   if (process.platform === 'linux') writeFileSync(Buffer.concat([folder, Buffer.from([0x2f, 0xff])]), '');
-  const look = await scanBoth(made);
-  expect([sourcesOf(look), outOf(look)]).toEqual([
+  const scan = await scanBoth(made);
+  expect([sourcesOf(scan), outOf(scan)]).toEqual([
     process.platform === 'linux' ? ['\xc0/\xff'] : [],
     { 'git~1': 'special' },
   ]);
-  expect(look.facts.notices).toEqual([expect.stringContaining('left out: git~1 has')]);
+  expect(scan.facts.notices).toEqual([expect.stringContaining('left out: git~1 has')]);
 });
 
 test('the limits count sources only, and a refusal names the largest folders', async () => {
   const made = project({ '.gitignore': 'out/\n' }, []);
   for (let at = 0; at < 30; at++) made.write({ [`data/raw/${at}`]: 'x', [`out/${at}`]: 'x'.repeat(100) });
-  const refusalOf = (asked: Asked) => made.looker.look(made.request(asked), 'thorough');
+  const refusalOf = (asked: Asked) => made.scanner.scan(made.request(asked), 'thorough');
   const tooLarge = (message: RegExp) => ({ error: { code: 'too_large', message: expect.stringMatching(message) } });
   expect(await refusalOf({ filesMax: 20 })).toMatchObject(tooLarge(/31 files, more than the 20 of.*data\/raw \(30\)/));
   expect(await refusalOf({ filesMax: 2 })).toMatchObject(tooLarge(/more than the 2 of/));
   expect(await refusalOf({ bytesMax: 34 })).toMatchObject(tooLarge(/project_bytes_max/));
-  expect((await made.look({ filesMax: 31, bytesMax: 35 })).entries).toEqual((await made.fresh()).entries);
+  expect((await made.scan({ filesMax: 31, bytesMax: 35 })).entries).toEqual((await made.fresh()).entries);
 });
 
 test('patterns that a regular expression would try for years', async () => {
@@ -314,7 +314,7 @@ test.each(UNCLEAR_FORMS)('a .meshworkignore in %s is refused by its name and lin
   const made = project({ 'sub/a': '' });
   writeFileSync(made.at('sub/.meshworkignore'), saved(`a\n${RULES}`));
   const message = expect.stringMatching(/^sub\/\.meshworkignore, line [13], is not saved as UTF-8.*nothing was sent/);
-  expect(await made.looker.look(made.request(), 'thorough')).toMatchObject({
+  expect(await made.scanner.scan(made.request(), 'thorough')).toMatchObject({
     error: { code: 'unreadable_file', message },
   });
 });

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { CALLS_OPEN_MAX, WorkspaceThread } from '../../../../src/sync/thread/workspace-thread.ts';
+import { CALLS_OPEN_MAX, SyncThread } from '../../../../src/sync/thread/sync-thread.ts';
 import { detachable } from '../../../../src/sync/thread/thread-messages.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import type { NodeId } from '../../../../src/util/ids.ts';
@@ -17,9 +17,9 @@ const threadOf = (code: string): URL =>
       });`)}`,
   );
 
-const started: WorkspaceThread[] = [];
-function threadWith(code: string, idleMs?: number): WorkspaceThread {
-  const thread = new WorkspaceThread({
+const started: SyncThread[] = [];
+function threadWith(code: string, idleMs?: number): SyncThread {
+  const thread = new SyncThread({
     workerUrl: threadOf(code),
     folder: '/nowhere',
     home: '/nowhere',

@@ -37,12 +37,12 @@ const pathsWith = ({ entries }: Scan, field: string): string[] =>
 
 test('what is unchanged stays the same object, and earlier looks stay as they were', async () => {
   const made = new Bench(temporary(), { a: '1', 'in/b': '2', 'node_modules/x': '' });
-  const first = await made.look();
-  const second = await made.look();
+  const first = await made.scan();
+  const second = await made.scan();
   for (const field of ['entries', 'out', 'treeRules'] as const) expect(second[field]).toBe(first[field]);
   made.write({ a: '22' });
   chmodSync(made.at('a'), 0o4750);
-  const third = await made.look();
+  const third = await made.scan();
   expect([first.entries.get('a'), third.entries.get('a')]).toMatchObject([
     { size: 1 },
     { size: 2, mode: 0o750, hash: null },
@@ -54,26 +54,26 @@ test('what is unchanged stays the same object, and earlier looks stay as they we
 test('a note holds at once, in later looks and after a restart, until the file changes', async () => {
   const made = new Bench(temporary(), { '.gitignore': 'out/\n' }, []);
   symlinkSync('a', made.at('link'));
-  const first = await made.look();
+  const first = await made.scan();
   for (const path of ['link', '.gitignore'])
-    expect(made.looker.known(path, lstatSync(made.at(path)))).toBe(first.entries.get(path));
+    expect(made.scanner.known(path, lstatSync(made.at(path)))).toBe(first.entries.get(path));
   made.write({ 'out/a': '1' });
   utimesSync(made.at('out/a'), 1e6, 1e6);
   const stat = lstatSync(made.at('out/a'));
-  expect(made.looker.known('out/a', stat)).toBeNull();
-  made.looker.note('out/a', NOTED, stat);
+  expect(made.scanner.known('out/a', stat)).toBeNull();
+  made.scanner.note('out/a', NOTED, stat);
   const entry = { kind: 'file', size: 1, mode: stat.mode & 0o777, top: 'out', ...NOTED };
-  expect(made.looker.known('out/a', stat)).toEqual(entry);
+  expect(made.scanner.known('out/a', stat)).toEqual(entry);
   // Its time lies in the past, so it is not read again although it changed a moment ago.
   setClock(made, 'out/a', 3000);
-  expect((await made.look()).entries.get('out/a')).toEqual(entry);
-  made.looker.flush();
+  expect((await made.scan()).entries.get('out/a')).toEqual(entry);
+  made.scanner.flush();
   expect((await made.fresh()).entries.get('out/a')).toEqual(entry);
   made.write({ 'out/other': '2' });
   utimesSync(made.at('out/other'), 1e6, 1e6);
   renameSync(made.at('out/other'), made.at('out/a'));
-  expect(made.looker.known('out/a', lstatSync(made.at('out/a')))).toBeNull();
-  expect((await made.look()).entries.get('out/a')).toMatchObject({ hash: null, timeUs: 1e12 });
+  expect(made.scanner.known('out/a', lstatSync(made.at('out/a')))).toBeNull();
+  expect((await made.scan()).entries.get('out/a')).toMatchObject({ hash: null, timeUs: 1e12 });
 });
 
 test.each(['thorough', 'watched'] as const)(
@@ -83,16 +83,16 @@ test.each(['thorough', 'watched'] as const)(
     const stat = lstatSync(made.at('a'));
     const entryAfter = async (laterMs: number) => {
       setClock(made, 'a', laterMs);
-      return (await made.look({}, depth)).entries.get('a');
+      return (await made.scan({}, depth)).entries.get('a');
     };
     await entryAfter(1);
-    made.looker.note('a', NOTED, stat);
+    made.scanner.note('a', NOTED, stat);
     expect(await entryAfter(2)).toMatchObject({ ...NOTED, hash: null });
-    made.looker.note('a', NOTED, stat);
+    made.scanner.note('a', NOTED, stat);
     expect(await entryAfter(3000)).toMatchObject({ ...NOTED, hash: null });
-    made.looker.note('a', NOTED, stat);
+    made.scanner.note('a', NOTED, stat);
     expect(await entryAfter(3001)).toMatchObject(NOTED);
-    made.looker.rest();
+    made.scanner.rest();
   },
 );
 
@@ -110,27 +110,27 @@ test('hard links name the first path as their twin, also in a watched look', asy
   const made = new Bench(temporary(), { 'in/b': '1', other: '' });
   utimesSync(made.at('in/b'), 1e6, 1e6);
   setClock(made, 'in/b', 3000);
-  await made.look({}, 'watched');
+  await made.scan({}, 'watched');
   for (const path of ['a', 'c']) linkSync(made.at('in/b'), made.at(path));
   linkSync(made.at('other'), join(made.home, 'outside'));
   made.write({ a: '22' });
-  const look = await made.look({}, 'watched');
-  expect([pathsWith(look, 'twin'), look.entries.get('in/b')]).toMatchObject([['c', 'in/b'], { twin: 'a', size: 2 }]);
+  const scan = await made.scan({}, 'watched');
+  expect([pathsWith(scan, 'twin'), scan.entries.get('in/b')]).toMatchObject([['c', 'in/b'], { twin: 'a', size: 2 }]);
   rmSync(made.at('a'));
-  const later = await made.look({}, 'watched');
+  const later = await made.scan({}, 'watched');
   expect([pathsWith(later, 'twin'), later.entries.get('in/b')]).toMatchObject([['in/b'], { twin: 'c' }]);
-  made.looker.rest();
+  made.scanner.rest();
 });
 
 test('one file of each top shows that it is built, and another one when that goes', async () => {
   const made = new Bench(temporary(), { '.gitignore': '/[a-c]/\n*.o\n', source: ELF, 'x.o': ELF, 'y.o': 'text' }, []);
   made.write({ 'a/1': ELF, 'a/2.txt': ELF, 'b/in/CMakeCache.txt': '', 'c/x.wasm': '\0asm', 'c/x.tsbuildinfo': '{}' });
-  const look = await made.look();
-  const [one = '', ...others] = pathsWith(look, 'isBuilt');
-  expect([others, look.facts.buildTree]).toEqual([['b/in/CMakeCache.txt', 'x.o'], 'b/in/CMakeCache.txt']);
+  const scan = await made.scan();
+  const [one = '', ...others] = pathsWith(scan, 'isBuilt');
+  expect([others, scan.facts.buildTree]).toEqual([['b/in/CMakeCache.txt', 'x.o'], 'b/in/CMakeCache.txt']);
   rmSync(made.at(one));
   made.write({ 'x.o': 'no code any more' });
-  expect(pathsWith(await made.look(), 'isBuilt')).toEqual([one === 'a/1' ? 'a/2.txt' : 'a/1', 'b/in/CMakeCache.txt']);
+  expect(pathsWith(await made.scan(), 'isBuilt')).toEqual([one === 'a/1' ? 'a/2.txt' : 'a/1', 'b/in/CMakeCache.txt']);
 });
 
 test('machine code is known by its first bytes', () => {
@@ -153,17 +153,17 @@ test('machine code is known by its first bytes', () => {
 test('a root that is missing is refused, and another one has another identity', async () => {
   const made = new Bench(temporary(), { a: '' });
   const request = made.request();
-  const first = await made.look({}, 'watched');
+  const first = await made.scan({}, 'watched');
   made.write({ b: '' });
   expect((await made.fresh()).identity).toBe(first.identity);
   renameSync(made.root, `${made.root}-old`);
   made.write({ c: '' });
-  const second = await made.look({}, 'watched');
+  const second = await made.scan({}, 'watched');
   expect([second.identity === first.identity, sourcesOf(second)]).toEqual([false, ['c']]);
   made.write({ d: '' });
-  expect(sourcesOf(await made.look({}, 'watched'))).toEqual(['c', 'd']);
+  expect(sourcesOf(await made.scan({}, 'watched'))).toEqual(['c', 'd']);
   rmSync(made.root, { recursive: true });
-  expect(await made.looker.look(request, 'watched')).toMatchObject({ error: { code: 'no_project' } });
+  expect(await made.scanner.scan(request, 'watched')).toMatchObject({ error: { code: 'no_project' } });
 });
 
 test('whether a disk folds names is found in an empty folder too, and nothing is left there', () => {
@@ -192,39 +192,39 @@ test('what cannot be read is out or refused here, and read all the same there', 
   made.write({ 'out/x': '', 'out/in/y': '', 'data/z': '' });
   mkdirSync(made.at('out/empty'));
   await withoutPrivileges(made, async () => {
-    const whole = await made.look({}, 'watched');
+    const whole = await made.scan({}, 'watched');
     const usual = lstatSync(made.at('src')).mode;
     for (const path of ['out/in', 'data']) chmodSync(made.at(path), 0);
-    const look = await made.look({}, 'watched');
-    expect([sourcesOf(look), topsOf(look)]).toEqual([['.gitignore', 'out/kept', 'src/a'], {}]);
-    expect(outOf(look)).toEqual({
+    const scan = await made.scan({}, 'watched');
+    expect([sourcesOf(scan), topsOf(scan)]).toEqual([['.gitignore', 'out/kept', 'src/a'], {}]);
+    expect(outOf(scan)).toEqual({
       data: 'unreadable',
       'out/in': 'unreadable',
       'out/x': 'unreadable',
       'out/empty': 'unreadable',
     });
-    expect(look.facts.notices).toContain("data can't be read: what it holds is left out");
-    expect(topsOf(await made.look({ ship: { exclude: ['out/in'] } }))).toEqual({ 'out/x': 'out' });
-    await made.look({}, 'watched');
-    const there = (await made.asThere(look)).entries;
+    expect(scan.facts.notices).toContain("data can't be read: what it holds is left out");
+    expect(topsOf(await made.scan({ ship: { exclude: ['out/in'] } }))).toEqual({ 'out/x': 'out' });
+    await made.scan({}, 'watched');
+    const there = (await made.asThere(scan)).entries;
     expect([new Set(there.keys()), there.get('data')]).toEqual([
       new Set(whole.entries.keys()),
       { kind: 'folder', mode: 0 },
     ]);
     for (const path of ['out/in', 'data']) chmodSync(made.at(path), usual);
-    expect((await made.look({}, 'watched')).entries).toEqual(whole.entries);
+    expect((await made.scan({}, 'watched')).entries).toEqual(whole.entries);
     for (const [mode, path] of [
       [0, 'src'],
       [0o600, 'src/a'],
     ] as const) {
       chmodSync(made.at('src'), mode);
       const message = expect.stringContaining(`${path} cannot be read here (EACCES); nothing was sent.`);
-      expect(await made.looker.look(made.request(), 'watched')).toMatchObject({
+      expect(await made.scanner.scan(made.request(), 'watched')).toMatchObject({
         error: { code: 'unreadable_file', message },
       });
     }
     chmodSync(made.at('src'), usual);
-    expect(valueOf(await made.looker.look(made.request(), 'watched')).entries).toEqual(whole.entries);
-    made.looker.rest();
+    expect(valueOf(await made.scanner.scan(made.request(), 'watched')).entries).toEqual(whole.entries);
+    made.scanner.rest();
   });
 });
