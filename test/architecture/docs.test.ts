@@ -4,9 +4,11 @@ import { expect, it } from 'vitest';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 const ARCHITECTURE_COLUMNS_MAX = 140;
+const ARCHITECTURE_LINES_MAX = 200;
 const PAGES = [
   'README.md',
   'ARCHITECTURE.md',
+  'CONTRIBUTING.md',
   ...readdirSync(join(ROOT, 'docs')).flatMap((name) => (name.endsWith('.md') ? `docs/${name}` : [])),
 ];
 const textOf = (page: string): string => readFileSync(join(ROOT, page), 'utf8');
@@ -31,7 +33,8 @@ it.each(PAGES)('%s names only files and headings that exist', (page) => {
   expect([...missing, ...links.map(([link]) => link)]).toEqual([]);
 });
 
-it(`keeps the lines of ARCHITECTURE.md within ${ARCHITECTURE_COLUMNS_MAX} characters`, () => {
+it(`keeps ARCHITECTURE.md within ${ARCHITECTURE_LINES_MAX} lines of ${ARCHITECTURE_COLUMNS_MAX} characters`, () => {
   const lines = textOf('ARCHITECTURE.md').split('\n');
+  expect(lines.length).toBeLessThanOrEqual(ARCHITECTURE_LINES_MAX);
   expect(lines.filter((line) => line.length > ARCHITECTURE_COLUMNS_MAX)).toEqual([]);
 });

@@ -218,8 +218,8 @@ describe('the package', () => {
     expect(all.filter(([, version]) => !/^\d+\.\d+\.\d+(-beta\.\d+)?$/.test(version))).toEqual([]);
   });
 
-  it('justifies every dependency by a line in ARCHITECTURE.md', () => {
-    const text = readFileSync(join(ROOT, '../ARCHITECTURE.md'), 'utf8');
+  it('justifies every dependency by a line in CONTRIBUTING.md', () => {
+    const text = readFileSync(join(ROOT, '../CONTRIBUTING.md'), 'utf8');
     const names = Object.keys({ ...manifest['dependencies'], ...manifest['devDependencies'] });
     expect(names.filter((name) => !text.includes(`\`${name}\``))).toEqual([]);
   });
