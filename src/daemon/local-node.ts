@@ -52,6 +52,7 @@ import { homeNotice } from '../settings/home-permissions.ts';
 import { isUsualHome } from '../settings/home-paths.ts';
 import { VERSION } from '../util/version.ts';
 import { PortService } from '../ports/port-service.ts';
+import type { CompatFiles } from '../compat/thread-interface.ts';
 
 const TOOL_RULES: ToolRules = { compatible, pinSatisfied, isCatalogued: (tool) => KNOWN_TOOLS.has(tool) };
 const DAY_MS = 86_400_000;
@@ -85,7 +86,7 @@ export class LocalNode {
     receive: (from, message) => this.#receive(from, message),
   });
   readonly #control: MeshControl;
-  readonly #thread: SyncThread;
+  readonly #thread: SyncThread<CompatFiles>;
   readonly #views: PathViews;
   readonly #projects: LocalProjects;
   readonly #environments: EnvironmentPassing;

@@ -6,7 +6,7 @@ import type { JobId, NodeId } from '../util/ids.ts';
 import type { LeaseInput, LeaseKey } from '../sync/rules/sync-events.ts';
 import type { Receiver } from '../sync/rules/sent-dependencies.ts';
 import { whenAnswering } from '../platform/user-files.ts';
-import type { MirrorFiles, ProjectFiles, ShelfTerms } from '../sync/thread/origin-interface.ts';
+import type { ProjectFiles, ShelfTerms } from '../sync/thread/origin-interface.ts';
 import type { ExecutorFiles } from '../sync/thread/executor-interface.ts';
 import { type Facts, haveOnePlatform } from '../protocol/facts.ts';
 import type { TreeMessage, TreeMessageOf } from '../protocol/sync/tree-session.ts';
@@ -30,6 +30,7 @@ import type { ProjectPlace } from '../sync/executor/project-path.ts';
 import { TreeSessions } from '../sync/executor/tree-sessions.ts';
 import type { TreeLink } from '../sync/thread/tree-channel.ts';
 import { DependencyInstaller, type DependencyInstallerOptions } from '../sync/executor/dependency-installer.ts';
+import type { CompatFiles } from '../compat/thread-interface.ts';
 
 const DAY_MS = 86_400_000;
 const SWEEP_MS = 3_600_000;
@@ -41,7 +42,7 @@ export interface LocalProjectsOptions
   readonly factsOf: (node: NodeId) => Facts | null;
   readonly home: Home;
   readonly config: Config;
-  readonly files: MirrorFiles & ProjectFiles & ExecutorFiles;
+  readonly files: CompatFiles & ProjectFiles & ExecutorFiles;
   readonly self: () => { readonly id: NodeId; readonly name: string };
   readonly isAlone: () => boolean;
   readonly link: (node: NodeId) => TreeLink | null;

@@ -4,11 +4,11 @@ import { assert } from '../util/assert.ts';
 import { nameOwnHome } from '../util/meshwork-command.ts';
 import { fullDiskFault } from '../platform/file-fault.ts';
 import { workspaceTrail } from '../platform/thread-position.ts';
-import { ExecutorOperations } from '../sync/thread/executor-operations.ts';
 import { MirrorOperations } from '../compat/executors/thread/mirror-operations.ts';
 import { OriginOperations } from '../sync/thread/origin-operations.ts';
 import { keepNotesOfLeftovers, removeLeftovers } from '../sync/repository/stale-locks.ts';
 import { codeOf, ThreadCalls, type ThreadMessage, type ThreadSettings } from '../sync/thread/thread-messages.ts';
+import { AllExecutorOperations } from '../compat/origins/thread/old-trees.ts';
 
 /** Entry point of the thread that works on projects' files: a bundle of its own, started by `workspace-thread.ts`. */
 
@@ -22,13 +22,13 @@ removeLeftovers();
 process.on('exit', removeLeftovers);
 const origin = new OriginOperations(settings);
 const mirrors = new MirrorOperations(settings, (project, work) => origin.enqueue(project, work));
-let executor: ExecutorOperations | undefined;
+let executor: AllExecutorOperations | undefined;
 
 async function run(op: string, args: readonly unknown[]): Promise<unknown> {
   try {
     const target =
       [origin, mirrors, { started: () => null }].find((one) => op in one) ??
-      (executor ??= new ExecutorOperations(settings));
+      (executor ??= new AllExecutorOperations(settings));
     const operation: unknown = Reflect.get(target, op);
     assert(typeof operation === 'function', `the workspace thread has an operation "${op}"`);
     return await Reflect.apply(operation, target, args);

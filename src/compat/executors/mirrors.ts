@@ -2,12 +2,7 @@ import { bytesOfText } from '../../util/byte-text.ts';
 import type { JobId, NodeId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
 import { KeyedQueue } from '../../util/keyed-queue.ts';
-import {
-  type MirrorFiles,
-  type RoundRequest,
-  SPARE_MIRROR,
-  type TreeTerms,
-} from '../../sync/thread/origin-interface.ts';
+import { type RoundRequest, type TreeTerms } from '../../sync/thread/origin-interface.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { ProjectRegistry } from '../../sync/origin/project-registry.ts';
 import { decisionsOf, isOldExecutor } from '../../sync/origin/project-parts.ts';
@@ -16,6 +11,7 @@ import type { TreeJobs } from '../../sync/origin/tree-jobs.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 import type { ShippedJobs } from './shipped-jobs.ts';
+import { type MirrorFiles, SPARE_MIRROR } from '../thread-interface.ts';
 
 export interface MirrorsOptions {
   readonly files: MirrorFiles;

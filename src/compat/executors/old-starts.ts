@@ -1,7 +1,7 @@
 import { MeshError } from '../../util/errors.ts';
 import { attemptName, type NodeId } from '../../util/ids.ts';
 import { SYNC_SIGN_MS } from '../../protocol/timings.ts';
-import type { Offer, RoundOutcome, RoundProgress, RoundRequest } from '../../sync/thread/origin-interface.ts';
+import type { RoundOutcome, RoundProgress, RoundRequest } from '../../sync/thread/origin-interface.ts';
 import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
 import { encodeFrameHeader } from '../packs/workspace-frame.ts';
 import type { TreeMessage, TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
@@ -9,6 +9,7 @@ import { consentedPaths } from '../../sync/origin/consented-paths.ts';
 import type { OldStart, OldStarter } from '../../sync/origin/job-starts.ts';
 import { goneBackText, isOldExecutor } from '../../sync/origin/project-parts.ts';
 import type { Mirrors } from './mirrors.ts';
+import type { Offer } from '../thread-interface.ts';
 
 /** How long a transfer may stand still. Other jobs of the project on that node wait for it. */
 const STILL_MS_MAX = 10 * 60_000;
@@ -64,7 +65,7 @@ export class OldStarts implements OldStarter {
   }
 
   #remember({ wish, terms, spec, scanned, withheld }: OldStart, outcome: RoundOutcome, { manifest }: Offer): void {
-    const { project, folder, outputs, settings } = looked;
+    const { project, folder, outputs, settings } = scanned;
     const { job, attempt, returns } = wish;
     const record = {
       job,

@@ -3,12 +3,12 @@ import { messageOf } from '../../util/errors.ts';
 import type { NodeId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
 import { err, ok } from '../../util/result.ts';
-import { CHANGE_PACKS_FOLDER, type OldTalk, type ExecutorFiles } from '../../sync/thread/executor-interface.ts';
 import type { TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import type { Filler, Progress } from '../../sync/executor/tree-session.ts';
 import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 import { ChangePacks } from './change-packs.ts';
 import { FrameInbox, ManifestBudget } from './frame-inbox.ts';
+import { CHANGE_PACKS_FOLDER, type OldOriginFiles, type OldTalk } from '../thread-interface.ts';
 
 /** An origin gives a session up whose progress stays the same for long, so one that waits for another counts. */
 const WAITING_SIGN_MS = 5000;
@@ -16,7 +16,7 @@ const WAITING_SIGN_MS = 5000;
 export interface OldOriginsOptions {
   /** MESHWORK_HOME/workspaces. */
   readonly folder: string;
-  readonly files: Pick<ExecutorFiles, 'fillOld' | 'settleOld'>;
+  readonly files: OldOriginFiles;
   readonly link: (node: NodeId) => TreeLink | null;
   readonly log: Logger;
 }

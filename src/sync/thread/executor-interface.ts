@@ -1,14 +1,7 @@
 import type { AttemptKey, NodeId } from '../../util/ids.ts';
 import type { Result } from '../../util/result.ts';
 import type { ChangePack } from '../../protocol/sync/changes.ts';
-import type { ManifestHash } from '../../protocol/sync/manifest.ts';
-import type {
-  IgnoreRules,
-  InstalledPackage,
-  PrepareStep,
-  WsFailure,
-  WsOpen,
-} from '../../protocol/sync/tree-session.ts';
+import type { IgnoreRules, InstalledPackage, PrepareStep, WsFailure } from '../../protocol/sync/tree-session.ts';
 
 /**
  * File operations on project trees, in a thread of their own, because they would block the daemon. Every method may
@@ -127,9 +120,6 @@ export interface KeptTree {
   readonly usedMs: number;
 }
 
-/** Below `MESHWORK_HOME/workspaces`: `<origin>/<attempt>.pack` holds what a job of an old origin changed. */
-export const CHANGE_PACKS_FOLDER = 'changes-for';
-
 /** What the end of a job needs to know, if its origin spoke version 1 or 2 of the protocol at its start. */
 export interface OldJob {
   readonly returns: boolean;
@@ -141,15 +131,6 @@ export interface OldJob {
   readonly rules: IgnoreRules;
   readonly isGit: boolean;
 }
-
-/** Tells an old origin how far its session is. @returns the manifest or pack that it sends next; null if none follows */
-export type OldTalk = (
-  said:
-    | { readonly t: 'base'; readonly base: ManifestHash | null }
-    | { readonly t: 'want'; readonly want: Uint8Array; readonly objects: number; readonly bytes: number }
-    | { readonly t: 'received'; readonly objects: number; readonly bytes: number }
-    | { readonly t: 'placed'; readonly files: number },
-) => Promise<Result<Uint8Array | null, TreeRefusal>>;
 
 export interface InstallRequest {
   /** The folder of a project, or of a tree. */
@@ -191,12 +172,8 @@ export interface ExecutorFiles {
   open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>>;
   /** Answers a call of `tree-calls.ts` about one of that origin's trees. The caller gives its buffer away. */
   serve(origin: NodeId, call: Uint8Array): Promise<Uint8Array>;
-  /** Gives the tree the files of an old origin's manifest. */
-  fillOld(id: string, open: WsOpen, talk: OldTalk): Promise<Result<null, TreeRefusal>>;
   /** Writes the change pack of an old origin's job. @param isCut it did not end by itself */
   collectOld(id: string, job: OldJob, isCut: boolean): Promise<ChangePack>;
-  /** Call this when an old origin has let go of a change pack. */
-  settleOld(origin: NodeId): Promise<void>;
   /** Notes that the command may run from now on. @param note for `reopen` @param returns its changes are to go home */
   begin(id: string, note: string, returns: boolean): Promise<void>;
   /** Hashes what of files decides how dependencies are made; null for missing ones. Paths are relative to the root. */

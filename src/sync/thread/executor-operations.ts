@@ -1,28 +1,17 @@
-import { rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import { type AttemptKey, attemptName, type NodeId } from '../../util/ids.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import { KeyedQueue } from '../../util/keyed-queue.ts';
-import type {
-  KeptTree,
-  OldJob,
-  OldTalk,
-  OpenedTree,
-  OpenRequest,
-  ExecutorFiles,
-  TreeRefusal,
-} from './executor-interface.ts';
+import type { KeptTree, OpenedTree, OpenRequest, ExecutorFiles, TreeRefusal } from './executor-interface.ts';
 import { addressedCallSchema, FAULT_CHARS_MAX, type TreeFault } from '../../protocol/sync/tree-calls.ts';
-import { SHARED_TREE, type WsOpen } from '../../protocol/sync/tree-session.ts';
+import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { isDiskFull } from '../files/file-content.ts';
-import { OldTrees } from '../../compat/origins/thread/old-trees.ts';
 import { readInstall } from '../packages/read-install.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-frame.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { digestsOf } from '../trees/digests.ts';
 import { TreeQuota } from '../trees/tree-quota.ts';
-import { type Served, TreeServer } from '../trees/tree-server.ts';
+import { type EarlierUse, type Served, TreeServer } from '../trees/tree-server.ts';
 import type { Tree } from '../trees/tree.ts';
 import { TreeRegistry, TREES_PER_PROJECT_MAX } from '../trees/tree-registry.ts';
 
@@ -32,38 +21,37 @@ const IDLE_SERVED_MAX = 8;
 const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as const;
 
 /** Keeps the trees of other nodes' projects, see `WorkspaceFiles`. */
-export class ExecutorOperations implements ExecutorFiles {
-  readonly #settings: ThreadSettings;
-  readonly #trees: TreeRegistry;
-  readonly #room: TreeQuota;
-  readonly #old: OldTrees;
+export class ExecutorOperations implements Omit<ExecutorFiles, 'collectOld'> {
+  protected readonly settings: ThreadSettings;
+  protected readonly trees: TreeRegistry;
+  protected readonly room: TreeQuota;
+  protected readonly earlier: EarlierUse = { newerIn: () => Promise.resolve(null), forget: () => undefined };
   /** The one that was used last is at the end. */
   readonly #served = new Map<Tree, TreeServer>();
   /** Work on one tree goes in the order in which it came. */
-  readonly #queue = new KeyedQueue();
+  protected readonly queue = new KeyedQueue();
 
   constructor(settings: ThreadSettings) {
-    this.#settings = settings;
-    this.#trees = new TreeRegistry(settings.folder, settings.user);
-    this.#trees.onRemove = (tree) => this.#rest(tree);
-    this.#room = new TreeQuota(this.#trees, settings.quotaBytes);
-    this.#old = new OldTrees({ ...settings, trees: this.#trees, room: this.#room, queue: this.#queue });
+    this.settings = settings;
+    this.trees = new TreeRegistry(settings.folder, settings.user);
+    this.trees.onRemove = (tree) => this.#rest(tree);
+    this.room = new TreeQuota(this.trees, settings.quotaBytes);
   }
 
   async open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
-    if (!(await this.#room.makeRoomFor(request.origin, request.project))) {
+    if (!(await this.room.makeRoomFor(request.origin, request.project))) {
       return err({ code: 'busy', message: 'there are too many of your projects there, and all are in use' });
     }
     let tree: Tree | null;
     try {
-      tree = this.#trees.lease(request);
+      tree = this.trees.lease(request);
     } catch (error) {
       if (isDiskFull(error)) return err(DISK_FULL);
       throw error;
     }
     if (tree === null)
       return err({ code: 'busy', message: `there are ${TREES_PER_PROJECT_MAX} copies of this project there` });
-    const blocked = this.#trees.blockedAt(tree);
+    const blocked = this.trees.blockedAt(tree);
     if (blocked === null) return ok(opened(tree, attemptName(request)));
     tree.release(attemptName(request));
     const remedy = 'it needs chmod o+x, or another MESHWORK_HOME';
@@ -82,8 +70,8 @@ export class ExecutorOperations implements ExecutorFiles {
       if (data === undefined)
         return err({ code: 'refused', message: `a call is not understood there: ${error.issues[0]?.message ?? ''}` });
       const id = `${origin}/${data.project}/${data.tree}`;
-      return this.#queue.take(id, async () => {
-        const tree = this.#trees.find(id);
+      return this.queue.take(id, async () => {
+        const tree = this.trees.find(id);
         if (tree === null) return err({ code: 'gone', message: 'the tree of the project there is gone' });
         return this.#servedOf(tree).serve(data.call, decoded.body);
       });
@@ -96,65 +84,48 @@ export class ExecutorOperations implements ExecutorFiles {
     return encodeCallFrame({ value: { fault }, body: NO_BYTES, isFar });
   }
 
-  async fillOld(id: string, open: WsOpen, talk: OldTalk): ReturnType<ExecutorFiles['fillOld']> {
-    return this.#old.fill(this.#treeOf(id), open, talk);
-  }
-
-  async collectOld(id: string, job: OldJob, isCut: boolean): ReturnType<ExecutorFiles['collectOld']> {
-    return this.#old.collect(this.#treeOf(id), attemptOf(id), job, isCut);
-  }
-
-  async settleOld(origin: NodeId): Promise<void> {
-    for (const tree of this.#trees.all([origin])) await this.#old.settleIfFetched(tree);
-  }
-
   async begin(id: string, note: string, returns: boolean): Promise<void> {
     // This waits for its turn, since files that are being placed count on no command running.
-    await this.#queue.take(this.#treeOf(id).id, async () => {
-      this.#old.noteJob(this.#treeOf(id));
-      this.#treeOf(id).begin(attemptOf(id), note, returns);
-    });
+    await this.queue.take(this.treeOf(id).id, async () => this.treeOf(id).begin(attemptOf(id), note, returns));
   }
 
   async digest(id: string, paths: readonly string[]): Promise<readonly (string | null)[]> {
-    return digestsOf(this.#treeOf(id).root, paths);
+    return digestsOf(this.treeOf(id).root, paths);
   }
 
   readonly readInstall = readInstall;
 
   async readNote(id: string, name: string): Promise<string | null> {
-    return this.#treeOf(id).readNote(name);
+    return this.treeOf(id).readNote(name);
   }
 
   async writeNote(id: string, name: string, text: string): Promise<void> {
-    this.#treeOf(id).writeNote(name, text);
+    this.treeOf(id).writeNote(name, text);
   }
 
   async siblings(id: string, note: string): ReturnType<ExecutorFiles['siblings']> {
-    const others = this.#trees.siblings(this.#treeOf(id));
+    const others = this.trees.siblings(this.treeOf(id));
     return others.map((other) => ({ tree: other.root, note: other.readNote(note), isInUse: other.leases.size > 0 }));
   }
 
   async close(id: string, isUnused = false): Promise<void> {
-    const tree = this.#trees.find(id);
+    const tree = this.trees.find(id);
     if (tree === null) return;
     tree.release(attemptOf(id));
     tree.update({ usedMs: Date.now() });
     // No round will come for a private tree whose command has never started.
     if (isUnused && tree.name !== SHARED_TREE) tree.settle();
-    if (isUnused) await this.#old.giveUp(tree, attemptOf(id));
   }
 
   async reopen(key: AttemptKey): ReturnType<ExecutorFiles['reopen']> {
     const attempt = attemptName(key);
-    const tree = this.#trees.all().find(({ leases }) => leases.has(attempt));
-    if (tree?.leases.get(attempt)?.note === null) this.#old.adopt(tree, attempt);
+    const tree = this.trees.all().find(({ leases }) => leases.has(attempt));
     return tree === undefined ? null : { ...opened(tree, attempt), note: tree.leases.get(attempt)?.note ?? null };
   }
 
   async releaseAllBut(attempts: readonly AttemptKey[]): Promise<void> {
     const kept = new Set(attempts.map(attemptName));
-    for (const tree of this.#trees.all()) {
+    for (const tree of this.trees.all()) {
       for (const attempt of tree.leases.keys()) if (!kept.has(attempt)) tree.release(attempt);
     }
   }
@@ -163,7 +134,7 @@ export class ExecutorOperations implements ExecutorFiles {
     const workspaces: KeptTree[] = [];
     for (const { origin, name, root, trees } of this.#projects()) {
       let bytes = 0;
-      for (const tree of trees) bytes += await this.#room.bytesOf(tree);
+      for (const tree of trees) bytes += await this.room.bytesOf(tree);
       const inUse = trees.reduce((sum, { leases }) => sum + leases.size, 0);
       const usedMs = Math.max(...trees.map(({ record }) => record.usedMs));
       workspaces.push({ name, origin, root, slots: trees.length, inUse, bytes, usedMs });
@@ -178,30 +149,27 @@ export class ExecutorOperations implements ExecutorFiles {
     for (const { origin, name, trees } of this.#projects()) {
       if ((of !== undefined && of !== origin) || names?.includes(name) === false) continue;
       if (trees.some((tree) => tree.leases.size > 0 || (!isMeant && !tree.isSpare))) continue;
-      for (const tree of trees) bytes += await this.#room.remove(tree);
+      for (const tree of trees) bytes += await this.room.remove(tree);
       removed.push(name);
     }
     return { removed, bytes };
   }
 
   async removeGone(origin: NodeId, projects: readonly string[], isForGood = false): Promise<void> {
-    const trees = projects.flatMap((project) => this.#trees.of(origin, project));
-    for (const tree of trees) if (tree.isSpare || isForGood) await this.#room.remove(tree);
+    const trees = projects.flatMap((project) => this.trees.of(origin, project));
+    for (const tree of trees) if (tree.isSpare || isForGood) await this.room.remove(tree);
   }
 
   async sweep(keepDays: number): Promise<void> {
-    for (const tree of this.#trees.all()) await this.#old.settleIfFetched(tree);
-    await this.#room.sweep(keepDays);
-    // Earlier releases kept a second copy of all contents there.
-    rmSync(join(this.#settings.folder, 'store'), { recursive: true, force: true });
+    await this.room.sweep(keepDays);
   }
 
   /** The projects that have trees, each with the name that people see: its own, and a part of its key. */
   #projects() {
-    return this.#trees.origins().flatMap((origin) =>
-      this.#trees.projects(origin).flatMap((project) => {
-        const { label = 'project', root = '' } = this.#trees.recordOf(origin, project) ?? {};
-        const trees = this.#trees.of(origin, project);
+    return this.trees.origins().flatMap((origin) =>
+      this.trees.projects(origin).flatMap((project) => {
+        const { label = 'project', root = '' } = this.trees.recordOf(origin, project) ?? {};
+        const trees = this.trees.of(origin, project);
         return trees.length === 0
           ? []
           : [{ origin, name: `${label}-${project.slice(0, KEY_CHARS_SHOWN)}`, root, trees }];
@@ -210,14 +178,14 @@ export class ExecutorOperations implements ExecutorFiles {
   }
 
   /** @throws MeshError `io` if the tree is gone */
-  #treeOf(id: string): Tree {
-    const tree = this.#trees.find(id);
+  protected treeOf(id: string): Tree {
+    const tree = this.trees.find(id);
     if (tree === null) throw new MeshError('io', 'the workspace is not there any more; run the command again');
     return tree;
   }
 
   #servedOf(tree: Tree): TreeServer {
-    const around = { trees: this.#trees, room: this.#room, env: this.#settings.env, earlier: this.#old };
+    const around = { trees: this.trees, room: this.room, env: this.settings.env, earlier: this.earlier };
     const served = this.#served.get(tree) ?? new TreeServer(tree, around);
     this.#served.delete(tree);
     this.#served.set(tree, served);
@@ -238,4 +206,4 @@ const opened = ({ id, root, name }: Tree, attempt: string): OpenedTree => ({
   tree: root,
   name,
 });
-const attemptOf = (id: string): string => id.slice(id.lastIndexOf('/') + 1);
+export const attemptOf = (id: string): string => id.slice(id.lastIndexOf('/') + 1);

@@ -5,8 +5,7 @@ import type { JobInTree } from '../rules/round/held-changes.ts';
 import type { Installed } from '../rules/sent-dependencies.ts';
 import type { ApiResults, DiffReport, OwnProjectReport } from '../../protocol/control-socket.ts';
 import type { Changes, LeftThere } from '../../protocol/sync/changes.ts';
-import type { ManifestHash } from '../../protocol/sync/manifest.ts';
-import type { WsFailure, WsOpen } from '../../protocol/sync/tree-session.ts';
+import type { WsFailure } from '../../protocol/sync/tree-session.ts';
 import type { Project, ProjectFacts, ScanRefusal, ScanRequest } from './executor-interface.ts';
 
 /** The work on this node's own projects, in the workspace thread. Methods reject as those of `WorkspaceFiles` do. */
@@ -229,54 +228,4 @@ export interface Taken {
   /** `conflicts` is what stays on the shelf, since it was changed here meanwhile. */
   readonly changes: Changes;
   readonly notices: readonly string[];
-}
-
-/**
- * The work for executors that speak version 1 or 2 of the protocol and know no rounds. A mirror, which is a tree on this
- * machine, takes their part in rounds. Calls about one mirror must not overlap.
- */
-export interface MirrorFiles {
-  /** Runs a round with the mirror, and describes it as a manifest unless that round failed. */
-  fillMirror(
-    request: RoundRequest,
-    protocol: number,
-    onProgress: (progress: RoundProgress) => Promise<void>,
-  ): Promise<{ readonly outcome: RoundOutcome; readonly offer: Offer | null }>;
-  /** Passes on the objects that `want` names, as packs. */
-  sendMirror(
-    mirror: MirrorKey,
-    manifest: ManifestHash,
-    want: Uint8Array,
-    onPack: (pack: Uint8Array) => Promise<void>,
-  ): Promise<void>;
-  /** Unpacks a job's changes into the mirror, and runs a round with it. A malformed pack is deleted. */
-  bringPack(request: RoundRequest, pack: FetchedPack): Promise<RoundOutcome>;
-  /** Deletes mirrors unused since `mirrorsMs`, and spare ones and kept manifests that were last used before `sentMs`. */
-  sweepMirrors(before: { readonly mirrorsMs: number; readonly sentMs: number }): Promise<void>;
-}
-
-/** Names the mirror for a node that may have a real tree by now, whose agreed state must stay as it is. */
-export const SPARE_MIRROR = 'spare';
-
-export type MirrorKey = Pick<RoundRequest, 'scan' | 'node' | 'tree' | 'isFar'>;
-
-/** What `ws.open` says about a mirror's files. */
-export interface Offer extends Pick<WsOpen, 'manifest' | 'files' | 'bytes' | 'rules'> {
-  /** The manifest, compressed. */
-  readonly encoded: Uint8Array;
-  /** Ignored paths that do not travel, so that the executor keeps its own. */
-  readonly apart: readonly string[];
-}
-
-export interface FetchedPack {
-  readonly path: string;
-  readonly sha256: string;
-  /** The manifests that the changes may be relative to. The first one that is kept here counts. */
-  readonly bases: readonly ManifestHash[];
-  /** The job shared its tree, in which ignored files and times count. */
-  readonly isShared: boolean;
-  /** No pack of a job that ended later in that tree has come yet. */
-  readonly isInOrder: boolean;
-  /** An earlier release has applied the ignored files already. */
-  readonly skipsIgnored: boolean;
 }

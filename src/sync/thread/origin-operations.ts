@@ -11,7 +11,6 @@ import { KEY_CHARS_SHOWN } from './executor-operations.ts';
 import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { identityOf } from '../scan/disk-facts.ts';
 import { findProject, homeFolders } from '../scan/project-root.ts';
-import { mirrorsIn } from '../../compat/executors/thread/mirror.ts';
 import { diffOf } from '../round/diff.ts';
 import { settleHere } from '../round/intentions.ts';
 import { identitiesIn, PROJECT_FILE, ProjectStore, SHELF_FILE } from '../round/project-store.ts';
@@ -29,6 +28,9 @@ import { sentSecrets } from '../trees/sent-secrets.ts';
 const DAY_MS = 86_400_000;
 /** Projects that stay in memory and are watched although nothing is being done with them. */
 const IDLE_STORES_MAX = 8;
+
+/** Mirrors stand in for executors of protocols 1 and 2. They count as part of their project's store. */
+export const mirrorsIn = (workspaces: string): string => join(workspaces, 'mirrors');
 
 /** The work on projects of this node, see `ProjectFiles`. */
 export class OriginOperations implements ProjectFiles {

@@ -9,7 +9,7 @@ import { pause, within } from '../../platform/pause.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { workspaceTrail } from '../../platform/thread-position.ts';
 import { holdingThread } from '../../platform/user-files.ts';
-import type { MirrorFiles, ProjectFiles } from './origin-interface.ts';
+import type { ProjectFiles } from './origin-interface.ts';
 import type { ExecutorFiles } from './executor-interface.ts';
 import { GIT_LEFTOVERS_FOLDER } from '../../protocol/sync/git-calls.ts';
 import { ThreadCalls, type ThreadMessage, type ThreadSettings } from './thread-messages.ts';
@@ -42,9 +42,9 @@ interface Running {
  * Passes every call on to a worker thread. The first call starts it, and a minute without calls ends
  * it. If it crashes, open calls reject with MeshError `internal`, and the next call starts a new one.
  */
-export class SyncThread {
+export class SyncThread<MoreFiles = object> {
   /** Each method runs the thread's operation of the same name. */
-  readonly files = new Proxy({} as MirrorFiles & ProjectFiles & ExecutorFiles, {
+  readonly files = new Proxy({} as MoreFiles & ProjectFiles & ExecutorFiles, {
     get:
       (_, op: string) =>
       (...args: unknown[]) =>

@@ -11,7 +11,7 @@ const LEASE = 'lease-';
 /** Also matches a temporary file that a crash has left. */
 const LEASE_FILE = /^lease-([^.]+\.\d+)(?:\.tmp)?$/;
 
-/** Further fields are those of earlier releases, which `old-origins/earlier-records.ts` reads. */
+/** Further fields are those of earlier releases, which `compat/origins/thread/earlier-records.ts` reads. */
 const recordSchema = z.looseObject({
   /** The name of the tree's folder. */
   folder: z.string().min(1),

@@ -3,13 +3,9 @@ import { join } from 'node:path';
 import { MeshError } from '../../../util/errors.ts';
 import {
   type Ask,
-  type FetchedPack,
-  type MirrorFiles,
-  type MirrorKey,
   type RoundOutcome,
   type RoundProgress,
   type RoundRequest,
-  SPARE_MIRROR,
 } from '../../../sync/thread/origin-interface.ts';
 import type { Project } from '../../../sync/thread/executor-interface.ts';
 import type { Manifest, ManifestHash } from '../../../protocol/sync/manifest.ts';
@@ -18,11 +14,13 @@ import { runRound } from '../../../sync/round/round.ts';
 import { keepWithinLimit } from '../../../sync/round/shelf-limit.ts';
 import { sentSecrets } from '../../../sync/trees/sent-secrets.ts';
 import { ChangePackFile, MalformedPack } from './change-pack-file.ts';
-import { Mirror, type MirrorSettings, mirrorsIn } from './mirror.ts';
+import { Mirror, type MirrorSettings } from './mirror.ts';
 import { packsOf } from './object-packs.ts';
 import { type MirrorParts, offerOf } from './offer.ts';
 import { removeOlder, SentStore } from './sent-store.ts';
 import { Unpacking } from './unpack.ts';
+import { type FetchedPack, type MirrorFiles, type MirrorKey, SPARE_MIRROR } from '../../thread-interface.ts';
+import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
 
 type InTurn = <T>(project: Project, work: (store: ProjectStore) => Promise<T>) => Promise<T>;
 

@@ -4,7 +4,6 @@ import { bytesOfText } from '../../../util/byte-text.ts';
 import { messageOf } from '../../../util/errors.ts';
 import { err } from '../../../util/result.ts';
 import { sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
-import type { MirrorKey } from '../../../sync/thread/origin-interface.ts';
 import type { Manifest } from '../../../protocol/sync/manifest.ts';
 import { FAULT_CHARS_MAX, type TreeCall, type TreeFault } from '../../../protocol/sync/tree-calls.ts';
 import { lstatOrNull, readBytes } from '../../../sync/files/byte-files.ts';
@@ -20,6 +19,8 @@ import { TreeQuota } from '../../../sync/trees/tree-quota.ts';
 import { TreeServer } from '../../../sync/trees/tree-server.ts';
 import { PRIVATE_FOLDER_MODE, Tree } from '../../../sync/trees/tree.ts';
 import { TreeRegistry } from '../../../sync/trees/tree-registry.ts';
+import type { MirrorKey } from '../../thread-interface.ts';
+import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
 
 /** A node can spoil `.git`. Git must not take the project's own files for a bare repository then, and read their `config`. */
 const GIT_SETTINGS = '[safe]\n\tbareRepository = explicit\n';
@@ -29,8 +30,6 @@ export interface MirrorSettings {
   readonly folder: string;
   readonly env: Readonly<Record<string, string>>;
 }
-
-export const mirrorsIn = (workspaces: string): string => join(workspaces, 'mirrors');
 
 /** A tree on this machine that stands for an old executor's in rounds. No command ever runs in it. */
 export class Mirror {

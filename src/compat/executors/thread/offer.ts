@@ -5,7 +5,7 @@ import { unifiedText } from '../../../util/byte-text.ts';
 import { MeshError } from '../../../util/errors.ts';
 import { excludesBeside, PLAIN_EXCLUDES, PLAIN_IGNORED } from '../../../sync/rules/dependency-recipes.ts';
 import { foldersAbove, isSame, seemsTheSame } from '../../../sync/rules/round/path-states.ts';
-import type { Offer, RoundRequest } from '../../../sync/thread/origin-interface.ts';
+import type { RoundRequest } from '../../../sync/thread/origin-interface.ts';
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { encodeManifest, sortEntries } from '../../packs/manifest-codec.ts';
 import {
@@ -45,6 +45,7 @@ import type { Scan, ScanHere } from '../../../sync/scan/scan-types.ts';
 import type { ProjectStore } from '../../../sync/round/project-store.ts';
 import { isGitState, type Mirror } from './mirror.ts';
 import type { SentStore } from './sent-store.ts';
+import type { Offer } from '../../thread-interface.ts';
 
 /** Describes a mirror as old executors expect a project: as a manifest that has `.git` as files, and ignore rules. */
 

@@ -6,7 +6,6 @@ import { deltaOf, type GitState, withDelta } from '../../../sync/rules/git-state
 import { TEXT_BYTES_MAX } from '../../../sync/rules/round/merge-kinds.ts';
 import { fileOf, foldersAbove } from '../../../sync/rules/round/path-states.ts';
 import { ifThere } from '../../../platform/if-there.ts';
-import type { FetchedPack } from '../../../sync/thread/origin-interface.ts';
 import type { Entry, FileEntry as AgreedFile } from '../../../protocol/sync/file-entry.ts';
 import { isSameContent } from '../../packs/manifest-difference.ts';
 import type { FileEntry, Manifest, ManifestEntry } from '../../../protocol/sync/manifest.ts';
@@ -35,6 +34,7 @@ import { namesOfPaths } from '../../../sync/round/report.ts';
 import type { ChangePackFile } from './change-pack-file.ts';
 import { isGitState, plainConfig } from './mirror.ts';
 import type { MirrorParts } from './offer.ts';
+import type { FetchedPack } from '../../thread-interface.ts';
 
 /** Names in capitals that are taken. Any other could be `config` or `commondir` on a disk that ignores case. */
 const IN_CAPITALS = /^(?:(?:[A-Z_]+_)?HEAD|MERGE_(?:MSG|MODE)|SQUASH_MSG)$/;

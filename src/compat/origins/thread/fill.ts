@@ -3,7 +3,7 @@ import { attemptName } from '../../../util/ids.ts';
 import { err, ok, type Result } from '../../../util/result.ts';
 import { KIB } from '../../../util/units.ts';
 import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
-import type { OldTalk, TreeRefusal } from '../../../sync/thread/executor-interface.ts';
+import type { TreeRefusal } from '../../../sync/thread/executor-interface.ts';
 import { encodeWant, objectsOf } from '../../packs/manifest-codec.ts';
 import type { FileEntry } from '../../../protocol/sync/manifest.ts';
 import { folderOf, shownPath } from '../../../protocol/sync/tree-path.ts';
@@ -16,6 +16,7 @@ import type { HashedManifest, Ledger } from './tree-state.ts';
 import { PlanPlacer } from './placing.ts';
 import { type Plan, type Planning, planOf } from './plan.ts';
 import { isGitFile, TreeReader } from './tree-reader.ts';
+import type { OldTalk } from '../../thread-interface.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;

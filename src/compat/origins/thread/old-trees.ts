@@ -1,57 +1,47 @@
-import { readdirSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { bytesOfText } from '../../../util/byte-text.ts';
 import { messageOf } from '../../../util/errors.ts';
 import { err, type Result } from '../../../util/result.ts';
 import { KeyedQueue } from '../../../util/keyed-queue.ts';
 import { ifThere } from '../../../platform/if-there.ts';
-import {
-  CHANGE_PACKS_FOLDER,
-  type OldJob,
-  type OldTalk,
-  type TreeRefusal,
-} from '../../../sync/thread/executor-interface.ts';
+import type { ExecutorFiles, OldJob, TreeRefusal } from '../../../sync/thread/executor-interface.ts';
 import { CHANGE_PROBLEM_CHARS_MAX, type ChangePack, NO_CHANGE_PACK } from '../../../protocol/sync/changes.ts';
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { SHARED_TREE, type WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { lstatOrNull } from '../../../sync/files/byte-files.ts';
 import { isDiskFull } from '../../../sync/files/file-content.ts';
-import type { EarlierUse, Surroundings } from '../../../sync/trees/tree-server.ts';
+import type { EarlierUse } from '../../../sync/trees/tree-server.ts';
 import type { Tree } from '../../../sync/trees/tree.ts';
 import { collectTree } from './collect.ts';
 import { earlierNoteOf, hasEarlierRecords, removeEarlierRecords, takeOverEarlierRecords } from './earlier-records.ts';
 import { fillTree } from './fill.ts';
 import { GONE, Ledger, packFileOf, readFacts, removeLedger, writeFacts } from './tree-state.ts';
 import { foldersAbove, TreeReader } from './tree-reader.ts';
+import { CHANGE_PACKS_FOLDER, type OldOriginFiles, type OldTalk } from '../../thread-interface.ts';
+import { type AttemptKey, attemptName, type NodeId } from '../../../util/ids.ts';
+import { attemptOf, ExecutorOperations } from '../../../sync/thread/executor-operations.ts';
 
-export interface OldTreesOptions extends Pick<Surroundings, 'trees' | 'room' | 'env'> {
-  /** MESHWORK_HOME/workspaces. */
-  readonly folder: string;
-  /** The turns of all work on trees, by their ids. */
-  readonly queue: KeyedQueue;
-}
-
-/** The work on trees for origins that speak version 1 or 2 of the protocol, and on trees that such executors left. */
-export class OldTrees implements EarlierUse {
-  readonly #options: OldTreesOptions;
+/** Adds to an executor's operations those for old origins, and for trees that an earlier release has left here. */
+export class AllExecutorOperations extends ExecutorOperations implements OldOriginFiles, ExecutorFiles {
+  protected override readonly earlier: EarlierUse = { newerIn: (tree, all) => this.#newerIn(tree, all), forget };
   /** A session waits for those before it, which mostly bring the same files. */
   readonly #fills = new KeyedQueue();
 
-  constructor(options: OldTreesOptions) {
-    this.#options = options;
-  }
-
-  async fill(tree: Tree, open: WsOpen, talk: OldTalk): Promise<Result<null, TreeRefusal>> {
+  async fillOld(id: string, open: WsOpen, talk: OldTalk): Promise<Result<null, TreeRefusal>> {
+    const tree = this.treeOf(id);
+    const around = { trees: this.trees, room: this.room, env: this.settings.env };
     const inTurn = <T>(work: (ledger: Ledger) => Promise<T> | T): Promise<T> => this.#inTurn(tree, work);
     try {
-      return await this.#fills.take(tree.id, () => fillTree({ ...this.#options, open, talk, inTurn }));
+      return await this.#fills.take(tree.id, () => fillTree({ ...around, open, talk, inTurn }));
     } catch (error) {
       if (!isDiskFull(error)) throw error;
       return err({ code: 'no_space', message: 'the disk there is full; nothing has run' });
     }
   }
 
-  async collect(tree: Tree, attempt: string, job: OldJob, isCut: boolean): Promise<ChangePack> {
+  async collectOld(id: string, job: OldJob, isCut: boolean): Promise<ChangePack> {
+    const [tree, attempt] = [this.treeOf(id), attemptOf(id)];
     const pack = packFileOf(this.#packsOf(tree), attempt);
     try {
       return await this.#inTurn(tree, async (ledger) => {
@@ -68,39 +58,62 @@ export class OldTrees implements EarlierUse {
     }
   }
 
-  /** Gives an attempt that an earlier release has started the note that today's would have written. */
-  adopt(tree: Tree, attempt: string): void {
-    const note = earlierNoteOf(tree);
-    if (note === null) return;
-    this.#ledgerOf(tree).save({ isBusy: true });
-    tree.begin(attempt, JSON.stringify(note), note.old.returns && tree.name === SHARED_TREE);
+  async settleOld(origin: NodeId): Promise<void> {
+    await this.#settleFetched(this.trees.all([origin]));
   }
 
-  /** Lets a tree be removed again if the origin has fetched the last pack that it was waiting for. */
-  async settleIfFetched(tree: Tree): Promise<void> {
-    if (!tree.isUnsettled) return;
-    await this.#options.queue.take(tree.id, async () => {
-      if ((readFacts(tree)?.awaited.length ?? 0) > 0) this.#settle(tree, null);
-    });
-  }
-
-  /** Called if the command that a tree was filled for never starts. */
-  async giveUp(tree: Tree, attempt: string): Promise<void> {
-    await this.#options.queue.take(tree.id, async () => {
+  /** Marks the tree as busy first: if its origin runs rounds by now, no pack will hold the changes of this job. */
+  override async begin(id: string, note: string, returns: boolean): Promise<void> {
+    await this.queue.take(this.treeOf(id).id, async () => {
+      const tree = this.treeOf(id);
       const facts = readFacts(tree);
-      if (facts?.soleUser !== attempt) return;
-      writeFacts(tree, { ...facts, isBusy: false });
-      this.#settle(tree, attempt);
+      if (facts?.isBusy === false) writeFacts(tree, { ...facts, isBusy: true });
+      tree.begin(attemptOf(id), note, returns);
     });
   }
 
-  /** Called before any job begins. If its origin runs rounds by now, no pack will hold its changes. */
-  noteJob(tree: Tree): void {
-    const facts = readFacts(tree);
-    if (facts?.isBusy === false) writeFacts(tree, { ...facts, isBusy: true });
+  /** A tree is idle again if it was filled for one command alone, and that command never started. */
+  override async close(id: string, isUnused = false): Promise<void> {
+    const tree = this.trees.find(id);
+    await super.close(id, isUnused);
+    if (tree === null || !isUnused) return;
+    await this.queue.take(tree.id, async () => {
+      const facts = readFacts(tree);
+      if (facts?.soleUser !== attemptOf(id)) return;
+      writeFacts(tree, { ...facts, isBusy: false });
+      this.#settle(tree, attemptOf(id));
+    });
   }
 
-  async newerIn(tree: Tree, entries: Entries): Promise<string[] | null> {
+  /** An attempt that an earlier release started first gets the note that this release would have written. */
+  override async reopen(key: AttemptKey): ReturnType<ExecutorFiles['reopen']> {
+    const attempt = attemptName(key);
+    const tree = this.trees.all().find(({ leases }) => leases.get(attempt)?.note === null);
+    const note = tree === undefined ? null : earlierNoteOf(tree);
+    if (tree !== undefined && note !== null) {
+      this.#ledgerOf(tree).save({ isBusy: true });
+      tree.begin(attempt, JSON.stringify(note), note.old.returns && tree.name === SHARED_TREE);
+    }
+    return super.reopen(key);
+  }
+
+  override async sweep(keepDays: number): Promise<void> {
+    await this.#settleFetched(this.trees.all());
+    await super.sweep(keepDays);
+    // Earlier releases kept a second copy of all contents there.
+    rmSync(join(this.settings.folder, 'store'), { recursive: true, force: true });
+  }
+
+  /** Allows trees to be removed again whose origin has fetched the last pack that it was waiting for. */
+  async #settleFetched(trees: readonly Tree[]): Promise<void> {
+    for (const tree of trees.filter(({ isUnsettled }) => isUnsettled)) {
+      await this.queue.take(tree.id, async () => {
+        if ((readFacts(tree)?.awaited.length ?? 0) > 0) this.#settle(tree, null);
+      });
+    }
+  }
+
+  async #newerIn(tree: Tree, entries: Entries): Promise<string[] | null> {
     // An earlier executor has collected all that ended jobs changed, so only what a pack holds can be missing.
     const hasPacks = (): boolean => (ifThere(() => readdirSync(this.#packsOf(tree))) ?? []).length > 0;
     if (readFacts(tree) === null && !(hasEarlierRecords(tree) && (tree.isUnsettled || hasPacks()))) return null;
@@ -124,13 +137,6 @@ export class OldTrees implements EarlierUse {
     }
   }
 
-  forget(tree: Tree): void {
-    removeLedger(tree);
-    if (!hasEarlierRecords(tree)) return;
-    removeEarlierRecords(tree);
-    tree.update({ manifest: undefined, rules: undefined });
-  }
-
   /** @param ending an attempt that has ended */
   #settle(tree: Tree, ending: string | null): void {
     const facts = readFacts(tree);
@@ -142,7 +148,7 @@ export class OldTrees implements EarlierUse {
   }
 
   #inTurn<T>(tree: Tree, work: (ledger: Ledger) => Promise<T> | T): Promise<T> {
-    return this.#options.queue.take(tree.id, async () => work(this.#ledgerOf(tree)));
+    return this.queue.take(tree.id, async () => work(this.#ledgerOf(tree)));
   }
 
   #ledgerOf(tree: Tree): Ledger {
@@ -153,6 +159,13 @@ export class OldTrees implements EarlierUse {
   }
 
   #packsOf({ origin }: Tree): string {
-    return join(this.#options.folder, CHANGE_PACKS_FOLDER, origin);
+    return join(this.settings.folder, CHANGE_PACKS_FOLDER, origin);
   }
+}
+
+function forget(tree: Tree): void {
+  removeLedger(tree);
+  if (!hasEarlierRecords(tree)) return;
+  removeEarlierRecords(tree);
+  tree.update({ manifest: undefined, rules: undefined });
 }

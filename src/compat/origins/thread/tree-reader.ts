@@ -12,8 +12,9 @@ import { isLocked, OWNER_ALL } from '../../../sync/files/folder-modes.ts';
 import { at, entriesIn, TreeFolders } from '../../../sync/files/tree-folders.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../../../sync/git/index-file.ts';
-import { IgnoreMatcher, patternLines } from '../../../sync/patterns/ignore-matcher.ts';
+import { patternLines } from '../../../sync/patterns/ignore-matcher.ts';
 import { fitsStamp, FOLDER, GONE, type Row } from './tree-state.ts';
+import { IgnoreMatcher } from './ignore-matcher.ts';
 
 /** All .gitignore files are read into memory. Those beyond this size in all don't count. */
 const IGNORE_FILES_BYTES_MAX = 4 * MIB;

@@ -9,9 +9,9 @@ import {
   rootsOf,
   settingsOf,
 } from '../../../../src/sync/origin/project-parts.ts';
-import { IgnoreMatcher } from '../../../../src/sync/patterns/ignore-matcher.ts';
 import type { Project } from '../../../../src/sync/thread/executor-interface.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { IgnoreMatcher } from '../../../../src/compat/origins/thread/ignore-matcher.ts';
 
 const temporary = temporaryFolders();
 

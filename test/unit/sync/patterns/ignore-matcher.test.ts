@@ -3,10 +3,10 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { IgnoreMatcher } from '../../../../src/sync/patterns/ignore-matcher.ts';
 import { OutputGlobs } from '../../../../src/sync/patterns/output-globs.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { sized } from '../../../fixtures/soak.ts';
+import { IgnoreMatcher } from '../../../../src/compat/origins/thread/ignore-matcher.ts';
 
 const NAMES = [
   'a',

@@ -1,0 +1,78 @@
+import type { Result } from '../util/result.ts';
+import type { ManifestHash } from '../protocol/sync/manifest.ts';
+import type { WsOpen } from '../protocol/sync/tree-session.ts';
+import type { NodeId } from '../util/ids.ts';
+import type { TreeRefusal } from '../sync/thread/executor-interface.ts';
+import type { RoundOutcome, RoundProgress, RoundRequest } from '../sync/thread/origin-interface.ts';
+
+/** What the sync thread does for nodes of protocols 1 and 2, which the code calls old origins and old executors. */
+export type CompatFiles = MirrorFiles & OldOriginFiles;
+
+export interface OldOriginFiles {
+  /** Gives the tree the files of an old origin's manifest. */
+  fillOld(id: string, open: WsOpen, talk: OldTalk): Promise<Result<null, TreeRefusal>>;
+  /** Call this when an old origin has dropped a change pack. */
+  settleOld(origin: NodeId): Promise<void>;
+}
+
+/** Below `MESHWORK_HOME/workspaces`: `<origin>/<attempt>.pack` holds what a job of an old origin changed. */
+export const CHANGE_PACKS_FOLDER = 'changes-for';
+
+/** Tells an old origin how far its session is. @returns the manifest or pack that it sends next; null if none follows */
+export type OldTalk = (
+  said:
+    | { readonly t: 'base'; readonly base: ManifestHash | null }
+    | { readonly t: 'want'; readonly want: Uint8Array; readonly objects: number; readonly bytes: number }
+    | { readonly t: 'received'; readonly objects: number; readonly bytes: number }
+    | { readonly t: 'placed'; readonly files: number },
+) => Promise<Result<Uint8Array | null, TreeRefusal>>;
+
+/**
+ * The work for executors that speak version 1 or 2 of the protocol and know no rounds. A mirror, which is a tree on this
+ * machine, takes their part in rounds. Calls about one mirror must not overlap.
+ */
+export interface MirrorFiles {
+  /** Runs a round with the mirror, and describes it as a manifest unless that round failed. */
+  fillMirror(
+    request: RoundRequest,
+    protocol: number,
+    onProgress: (progress: RoundProgress) => Promise<void>,
+  ): Promise<{ readonly outcome: RoundOutcome; readonly offer: Offer | null }>;
+  /** Passes on the objects that `want` names, as packs. */
+  sendMirror(
+    mirror: MirrorKey,
+    manifest: ManifestHash,
+    want: Uint8Array,
+    onPack: (pack: Uint8Array) => Promise<void>,
+  ): Promise<void>;
+  /** Unpacks a job's changes into the mirror, and runs a round with it. A malformed pack is deleted. */
+  bringPack(request: RoundRequest, pack: FetchedPack): Promise<RoundOutcome>;
+  /** Deletes mirrors unused since `mirrorsMs`, and spare ones and kept manifests that were last used before `sentMs`. */
+  sweepMirrors(before: { readonly mirrorsMs: number; readonly sentMs: number }): Promise<void>;
+}
+
+/** Names the mirror for a node that may have a real tree by now, whose agreed state must stay as it is. */
+export const SPARE_MIRROR = 'spare';
+
+export type MirrorKey = Pick<RoundRequest, 'scan' | 'node' | 'tree' | 'isFar'>;
+
+/** What `ws.open` says about a mirror's files. */
+export interface Offer extends Pick<WsOpen, 'manifest' | 'files' | 'bytes' | 'rules'> {
+  /** The manifest, compressed. */
+  readonly encoded: Uint8Array;
+  /** Ignored paths that do not travel, so that the executor keeps its own. */
+  readonly apart: readonly string[];
+}
+
+export interface FetchedPack {
+  readonly path: string;
+  readonly sha256: string;
+  /** The manifests that the changes may be relative to. The first one that is kept here counts. */
+  readonly bases: readonly ManifestHash[];
+  /** The job shared its tree, in which ignored files and times count. */
+  readonly isShared: boolean;
+  /** No pack of a job that ended later in that tree has come yet. */
+  readonly isInOrder: boolean;
+  /** An earlier release has applied the ignored files already. */
+  readonly skipsIgnored: boolean;
+}
