@@ -22,7 +22,7 @@ function fitsIntoMessage(list: readonly string[]): boolean {
   return chars <= CHANGES_SHOWN_CHARS_MAX;
 }
 
-/** Ignored products left at the executor: the highest folder or file, and what is new or changed below it. */
+/** Ignored files that stayed on the executor: their topmost path, and the count and size of those that changed. */
 export const leftThereSchema = z.object({ path: shownPath, files: count, bytes: count });
 export type LeftThere = z.infer<typeof leftThereSchema>;
 
@@ -45,7 +45,7 @@ export const changePackSchema = z.object({
   problem: z.string().max(CHANGE_PROBLEM_CHARS_MAX).nullable(),
   /** The manifest that the changes are relative to: the one that was placed last, maybe for a later job. */
   base: manifestHashSchema.optional(),
-  /** The job was interrupted while others ran in its tree. They bring all that it changed but ignored files. */
+  /** The job was cut off while other jobs ran in its tree. Their packs bring its changes, except ignored files. */
   others_bring: z.literal(true).optional(),
 });
 export type ChangePack = z.infer<typeof changePackSchema>;
@@ -112,7 +112,7 @@ export function cappedChanges(all: Changes): Changes {
   return Object.values(more).some((rest) => rest > 0) ? { ...lists, more } : lists;
 }
 
-/** The changes of two rounds as one. Of a path that came and was deleted, or the other way round, the later counts. */
+/** Joins the changes of two rounds. If a path was both returned and deleted, the later round counts. */
 export function joinedChanges(earlier: Changes, later: Changes): Changes {
   if (isUnchanged(earlier)) return later;
   const moved = new Set([...later.returned, ...later.deleted]);

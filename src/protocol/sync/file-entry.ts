@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { wrongWithFilePath } from './tree-path.ts';
 
-/** What lies at a path of a project. Paths and targets of links are bytes, one character each (see TreePath). */
+/** A file as a scan lists it. Paths and targets of links are bytes, one character each (see TreePath). */
 
 export interface FileEntry {
   readonly kind: 'file';
@@ -13,7 +13,7 @@ export interface FileEntry {
   readonly timeUs: number;
   /** SHA-256 of the content in hexadecimal; null until a round has needed to read the file. */
   readonly hash: string | null;
-  /** For a hard link: the first path of the project, in the order of bytes, that names the same file. Absent there. */
+  /** For a hard link: the project's first path, in byte order, that names the same file. That first path has none. */
   readonly twin?: string | undefined;
   /** For an ignored path: the topmost ignored folder above it, or the path itself. Absent for sources. */
   readonly top?: string | undefined;
@@ -36,7 +36,7 @@ export interface FolderEntry {
   readonly kind: 'folder';
   /** The folder's FOLDER_MODE_BITS. They are absent in rounds with nodes of protocols 1 and 2, which know none. */
   readonly mode?: number | undefined;
-  /** The folder holds something, but nothing that is in the look, such as one secret or dependencies alone. */
+  /** The folder is not empty, but the scan lists nothing in it: it holds only a secret or dependencies, say. */
   readonly isHollow?: true | undefined;
   readonly top?: string | undefined;
 }
@@ -46,7 +46,7 @@ export type Entry = FileEntry | LinkEntry | FolderEntry;
 /** Entries by path. Every folder above an entry has an entry, except the root. */
 export type Entries = ReadonlyMap<string, Entry>;
 
-/** Why something that exists is not in a look. That is never a deletion. */
+/** Why a scan leaves out a path that exists ("out"). A round never takes such a path for deleted. */
 export const OUT_REASONS = [
   /** `.meshworkignore`, `[ship] exclude`, or the defaults of a project without git. */
   'ignore_file',

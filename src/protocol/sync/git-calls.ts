@@ -27,7 +27,7 @@ export const gitMarksSchema = z
   .refine((marks) => Object.keys(marks).length <= REPOSITORIES_MAX, `has more than ${REPOSITORIES_MAX} repositories`);
 export type GitMarks = z.infer<typeof gitMarksSchema>;
 
-/** Keys of a state with their new values, see core/workspace/git-state.ts. Null removes a key. */
+/** Changes to a GitState (sync/rules/git-state.ts): keys with their new values. Null removes a key. */
 export const gitDeltaSchema = z.array(z.tuple([z.string(), z.string().nullable()]).readonly()).readonly();
 export const objectIdsSchema = z.array(z.string().regex(/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/));
 export const packOrderSchema = z.object({ wanted: objectIdsSchema, known: objectIdsSchema });
@@ -38,7 +38,7 @@ const requestSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('put') }),
   /** Asks for a piece of the last answer's body. */
   z.object({ kind: z.literal('get'), from: count }),
-  /** `known` is the mark of a state that the origin has. */
+  /** `known` is the mark (a fingerprint) of a state that the origin has, so that a delta suffices as the answer. */
   z.object({ kind: z.literal('read'), repository, known: mark.nullable() }),
   /** The body is a delta with the settings. The answer says whether the folder exists. */
   z.object({ kind: z.literal('make'), repository, format }),
@@ -68,7 +68,7 @@ export type GitAnswer = z.infer<typeof gitAnswerSchema>;
 
 export const readAnswerSchema = z.object({
   mark,
-  /** Another one means that the repository was replaced. */
+  /** If this differs from the last answer's, the repository was replaced. */
   identity: mark,
   format,
   isLinked: z.boolean(),

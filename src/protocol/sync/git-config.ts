@@ -27,8 +27,8 @@ const LIST_KEY = /\.(?:fetch|suffix)$/;
 const FIRST = ['core', 'extensions'];
 
 /**
- * Tells the settings that describe a disk. `git init` finds them out on each side, and rounds leave them there. Those for
- * modes and links are not among them: files arrive as this disk shows them, and a commit there would record that.
+ * Whether a setting describes the disk. `git init` detects these on each machine, so rounds do not carry them. Those
+ * for modes and links do travel: files arrive as this disk shows them, and a commit there would record that.
  */
 export const describesDisk = (key: string): boolean =>
   /^core\.(?:ignorecase|precomposeunicode|trustctime|checkstat)$/.test(key);

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 
-/** Fixed limits. Settings can only lower them. */
+/** Fixed limits on a project's files. Settings can only lower them. */
 export const MANIFEST_ENTRIES_MAX = 1_000_000;
 export const TREE_PATH_BYTES_MAX = 4096;
 export const CHUNKS_PER_FILE_MAX = 262_144;
@@ -58,7 +58,7 @@ export interface FolderEntry {
 
 export type ManifestEntry = FileEntry | LinkEntry | FolderEntry;
 
-/** A project's files at one moment. Entries are sorted by path, bytewise, and each path occurs once. */
+/** Lists a project's files for nodes of protocols 1 and 2. Entries are sorted by path, bytewise, and are unique. */
 export interface Manifest {
   readonly entries: readonly ManifestEntry[];
 }

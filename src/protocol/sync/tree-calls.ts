@@ -10,7 +10,7 @@ import { projectKeySchema, treeNameSchema } from './tree-session.ts';
 
 /**
  * The calls by which an origin works on its tree at an executor during a round. A call and its answer are JSON with a
- * body of bytes beside it (`side/call-frame.ts`). The executor decides nothing, and the origin trusts no answer.
+ * body of bytes beside it (`sync/endpoint/call-frame.ts`). The executor decides nothing, and the origin trusts no answer.
  */
 
 /** Limit for a call or an answer. The largest is the first list of a tree, with about 200 bytes for each file. */
@@ -24,7 +24,7 @@ const REPOSITORIES_MAX = 4096;
 export const FAULT_CHARS_MAX = 2000;
 
 const count = z.int().nonnegative();
-/** Also one that can't travel, for its name or its length. */
+/** Any path, even one that can't travel because of its name or its length. */
 const anyPath = z.string().max(2 * TREE_PATH_BYTES_MAX);
 const some = <T extends z.ZodType>(item: T) => z.array(item).max(PATHS_PER_CALL_MAX).readonly();
 const many = <T extends z.ZodType>(item: T) => z.array(item).max(MANIFEST_ENTRIES_MAX).readonly();
@@ -32,20 +32,20 @@ const repositories = z
   .array(z.union([z.literal(''), filePathSchema]))
   .max(REPOSITORIES_MAX)
   .readonly();
-/** Names a file in the side's private folder, in which a content is put together before it is placed. */
+/** Names a staged file: a temporary file in the endpoint's private folder, in which content is assembled. */
 const stagedName = z.string().regex(/^[0-9a-z-]{1,64}$/);
 
 const pieceSchema = z.object({ path: filePathSchema, offset: count, size: count });
-/** Bytes of a file of the project. */
 export type Piece = z.infer<typeof pieceSchema>;
 
+/** A placing is the order to write or delete one path. */
 const placingSchema = z.object({
   path: filePathSchema,
   /** What the round saw at the path. If something else lies there by now, nothing is placed. */
   seen: entrySchema.optional(),
   /** Absent: the path is deleted. */
   entry: entrySchema.optional(),
-  /** The content: so many bytes of the body, or a staged file. Absent: the file has it already, or its twin has. */
+  /** How many bytes of the body hold the content, or a staged file's name. Absent if the file or its twin has it. */
   content: z.union([count, stagedName]).optional(),
   /** The staged file has parts that the sender has not seen, so its hash has to be checked. */
   isUnchecked: z.literal(true).optional(),
@@ -53,10 +53,10 @@ const placingSchema = z.object({
   appends: z.literal(true).optional(),
 });
 export type Placing = z.infer<typeof placingSchema>;
-/** True: done. False: the path was not as seen. A text: the system's code for why it can't be done. */
+/** How a placing ended: true if done, false if the path had changed since the scan, else the system's error code. */
 export type Placed = boolean | string;
 
-/** A receipt has one of these for each placing of a call, see `side/receipts.ts`. Any other character is a doubt, too. */
+/** A receipt has one character for each placing of a call (sync/endpoint/receipts.ts). Unknown ones mean `doubt`. */
 export const RECEIPT = { placed: 'y', unplaced: 'n', doubt: '?' } as const;
 
 /** The number of a round, and random digits that tell it from a round of that number after a restore. */
@@ -66,12 +66,12 @@ const countsSchema = z.object({ last: roundCountSchema.nullable(), next: roundCo
 export type Counts = z.infer<typeof countsSchema>;
 
 const toHashSchema = z.object({ path: filePathSchema, size: count, timeUs: count, prefixBytes: count });
-/** A file as a look saw it. Its first `prefixBytes` are hashed apart, which tells whether it only grew. */
+/** A file to hash, as scanned. Its first `prefixBytes` get a hash of their own, which shows whether it only grew. */
 export type ToHash = z.infer<typeof toHashSchema>;
 const hashedSchema = z.object({
   hash: contentHashSchema,
   prefixHash: contentHashSchema,
-  /** False if the file has changed since the look. The hash is then that of as many bytes as it had. */
+  /** False if the file has changed since the scan. The hash then covers only the size that was scanned. */
   isSteady: z.boolean(),
 });
 export type Hashed = z.infer<typeof hashedSchema>;
@@ -85,9 +85,10 @@ const uvRecordSchema = z.object({
   /** Only for pnpm's state, from protocol 4 on: the origin's root as JSON spells it, and when pnpm wrote the file. */
   ofPnpm: z.object({ root: anyPath, timeUs: count }).optional(),
 });
-/** See `side/uv-records.ts`. */
+/** See `sync/endpoint/install-records.ts`. */
 export type UvRecord = z.infer<typeof uvRecordSchema>;
 
+/** The calls by their names on the wire: `look` scans the tree, and `writing` asks which files are open for writing. */
 export const treeCallSchema = z.discriminatedUnion('op', [
   z.object({
     op: z.literal('look'),
@@ -96,12 +97,12 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     prepared: some(anyPath),
     /** The names of the folders of dependencies that travel. Absent: none do. */
     installed: some(anyPath).optional(),
-    /** Folders of which the origin wants git's marks, beside those that the look finds. */
+    /** Folders of which the origin wants git's marks, beside those that the scan finds. */
     repositories,
     depth: z.enum(['thorough', 'watched', 'hinted']),
-    /** The list that the origin has, so that a difference suffices. */
+    /** The version of the tree's list that the origin has, so that a difference suffices as the answer. */
     version: z.string().max(64).nullable(),
-    /** The tree with which the origin has an agreed state. */
+    /** The `Scan.identity` of the tree with which the origin has an agreed state. */
     identity: z.string().max(256).nullable(),
     /** Since version 4. `open` has the ids of the calls of `place` whose answers the origin lacks. */
     counts: countsSchema.optional(),
@@ -111,11 +112,11 @@ export const treeCallSchema = z.discriminatedUnion('op', [
   z.object({ op: z.literal('writing'), paths: many(filePathSchema) }),
   z.object({ op: z.literal('read'), pieces: some(pieceSchema) }),
   z.object({ op: z.literal('chunks'), path: filePathSchema }),
-  /** Adds to a staged file: so many bytes of the body, or pieces of files that the side has. */
+  /** Appends to a staged file. Each part is a number of bytes of the body, or a piece of a file in the tree. */
   z.object({ op: z.literal('stage'), name: stagedName, offset: count, parts: some(z.union([count, pieceSchema])) }),
-  /** How many bytes a staged file has, which a round that was cut off may have begun. */
+  /** Asks for the size of a staged file, so that a transfer that was cut off can resume. */
   z.object({ op: z.literal('staged'), name: stagedName }),
-  /** Counts the files at and below each of these paths, which no look lists, that were written since then. */
+  /** Counts the files written since `sinceMs` at and below each of these paths, which scans leave out. */
   z.object({ op: z.literal('written'), paths: some(filePathSchema), sinceMs: count }),
   /** Removes these paths with all that is in them. */
   z.object({ op: z.literal('clear'), paths: many(filePathSchema) }),
@@ -125,15 +126,15 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     areClocksApart: z.boolean(),
     id: stagedName.optional(),
   }),
-  /** Since version 4. Gives files or folders names at which nothing lies. */
+  /** Since version 4. Renames files or folders. Nothing may exist at the new paths. */
   z.object({ op: z.literal('rename'), renames: some(z.object({ from: filePathSchema, to: filePathSchema })) }),
   z.object({ op: z.literal('uv'), records: some(uvRecordSchema) }),
-  /** Ends a round. `isSettled`: all that the jobs which have ended changed in the tree is at the origin. */
+  /** Ends a round. `isSettled` says that the origin has every change that the ended jobs made in the tree. */
   z.object({
     op: z.literal('finish'),
     isSettled: z.boolean(),
     repositories,
-    /** With `isSettled`: products stay in the tree, for their size or by a rule, so no limit may remove it. */
+    /** With `isSettled`: the tree has the only copy of some products, so it must not be removed for age or quota. */
     holdsOnlyCopies: z.boolean().optional(),
   }),
   z.object({ op: z.literal('git'), args: z.unknown() }),
@@ -155,14 +156,14 @@ export const TREE_ANSWERS = {
     repositories,
     foldsNames: z.boolean(),
     marks: gitMarksSchema,
-    /** False if git's state changed during the look. */
+    /** False if git's state changed during the scan. */
     isSteady: z.boolean(),
     nowMs: count,
     /** The jobs that use the tree. */
     running: some(jobIdSchema),
     /** A job has run in the tree, and no round has brought all of its changes home since. */
     isUnsettled: z.boolean(),
-    /** The paths changed since the origin last had all of the tree. It is empty if the two have an agreed state. */
+    /** The paths changed since the tree was last settled. Empty if the origin has an agreed state with the tree. */
     newer: many(filePathSchema),
     /** Since version 4: the tree's count of rounds, and a receipt for each call that is `open`. */
     count: roundCountSchema.nullable().optional(),

@@ -3,7 +3,7 @@ import { escapeControls } from '../../util/escape.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import { TREE_PATH_BYTES_MAX, type ManifestEntry, type TreePath } from './manifest.ts';
 
-/** Decides which paths a manifest or a change pack may hold. Only this file makes a TreePath. */
+/** Validates the paths that other nodes send, and has the helpers for such paths. Only this file makes a TreePath. */
 
 const SLASH = 0x2f;
 const DOT = 0x2e;
@@ -68,7 +68,10 @@ export function wrongWithKind(path: string, kind: ManifestEntry['kind']): string
 
 const NONE_NAMED: ReadonlySet<string> = new Set();
 
-/** Whether a job's changes there wait for `meshwork apply`. Files such as AGENTS.md don't if the command names them. */
+/**
+ * Whether a job's change to this path waits for `meshwork apply`. AGENTS.md and the like don't if the command names
+ * them.
+ */
 export function isProtected(path: string, namedByCommand = NONE_NAMED): boolean {
   // A quick test first. Protected names have a dot, or look like `.git` to HFS+ or NTFS.
   if (!path.includes('.') && !/git~1/i.test(path)) return false;
@@ -90,7 +93,7 @@ export function foldedPath(path: string): string {
 export const isAbsoluteLink = (target: string): boolean =>
   target.startsWith('/') && target.length <= TREE_PATH_BYTES_MAX && !target.includes('\0') && !NOT_BYTES.test(target);
 
-/** Whether a link is relative and stays below the root, judged by its text alone. Nothing is written through links. */
+/** Whether a link's text is relative and stays below the root. That suffices, since nothing is written through links. */
 export function isPortableLink(path: TreePath, target: string): boolean {
   if (target === '' || target.startsWith('/') || target.includes('\0') || NOT_BYTES.test(target)) return false;
   if (target.length > TREE_PATH_BYTES_MAX) return false;

@@ -14,8 +14,8 @@ const paths = z.array(path).refine((all) => charsOf(all) <= RULED_PATHS_CHARS_MA
 const patterns = z.array(z.string()).refine((all) => charsOf(all) <= RULES_CHARS_MAX, { message: 'is too long' });
 
 /**
- * What an executor needs, besides the ignore files in its tree, to look at that tree by the rules of the project at its
- * origin. Paths and patterns are bytes.
+ * What an executor needs, besides the ignore files in its tree, to scan that tree by the same rules as the origin scans
+ * the project. Paths and patterns are bytes.
  */
 export const treeRulesSchema = z.object({
   /** The folders that belong to the project. Mostly that is '', the root. */
@@ -29,16 +29,16 @@ export const treeRulesSchema = z.object({
   ofThisPlatform: patterns.optional(),
   exclude: patterns,
   typedExclude: patterns,
-  /** Where the rules of git begin anew. `excludes` holds besides the .gitignore files; `foldsCase` is core.ignoreCase. */
+  /** Each repository starts git's rules afresh. `excludes` adds to its .gitignore files; `foldsCase` is core.ignoreCase. */
   repositories: z
     .array(z.object({ folder: path, excludes: z.string(), foldsCase: z.boolean() }))
     .max(RULED_REPOSITORIES_MAX)
     .refine((all) => charsOf(all.map(({ excludes }) => excludes)) <= RULES_CHARS_MAX, { message: 'is too long' }),
   /** Those tracked files that would not be sources otherwise. A submodule ends with a slash. */
   tracked: paths,
-  /** What the user decided to send. A folder ends with a slash. */
+  /** The secrets that the user decided to send. A folder ends with a slash. */
   sent: paths,
-  /** Only caches that check themselves are left out. Absent before protocol 4, which left out all that had such a name. */
+  /** Only self-checking caches are left out. Absent before protocol 4, which left out every cache. */
   sendsCaches: z.literal(true).optional(),
 });
 export type TreeRules = z.infer<typeof treeRulesSchema>;

@@ -72,15 +72,15 @@ const installedPackageSchema = z.object({
   name: treePath,
   /** `generated`: a folder or file that is no package. `link`: it stands for a folder, as after `npm link`. */
   kind: z.enum(['generated', 'link']).optional(),
-  /** Of a link: where it leads from the lockfile's folder, or '' if that is outside of the project. */
+  /** For a link: where it leads from the lockfile's folder, or '' if that is outside of the project. */
   version: z.string(),
-  /** Of its files, except machine code; '' if they are not looked at. */
+  /** The hash of the package's files, except machine code; '' if they are not compared. */
   hash: z.string(),
   /** It holds machine code. */
   is_native: z.boolean().optional(),
   /** Only some platforms have it. */
   is_optional: z.boolean().optional(),
-  /** What the settings of that side do with its install script, if it has one. */
+  /** What the package manager's settings on that machine do with the package's install script, if it has one. */
   script: z.enum(['runs', 'is skipped', 'unknown']).optional(),
   /** How many files it has, if it is generated or has an install script. */
   files: count.optional(),
@@ -103,7 +103,7 @@ const comparedStepSchema = prepareStepSchema.extend({
   here: z
     .object({
       packages: z.array(installedPackageSchema),
-      /** Changes with the packages, and with the project's patches. */
+      /** A fingerprint of the packages and of the project's patches. */
       print: z.string().max(64),
       /** If the executor gets something else, the session fails. Otherwise a notice says so. */
       must_match: z.boolean(),
@@ -192,7 +192,10 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     /** The names of the real files of those `programs` that the executor has, by their paths. */
     programs: z.record(z.string(), z.string()).optional(),
   }),
-  /** Origin → executor: a round has filled the tree. Its steps replace the wish's: only now is it known what was sent. */
+  /**
+   * Origin → executor: a round has filled the tree. These steps replace those of `ws.tree`, now that it is known what
+   * was sent.
+   */
   z.object({
     t: z.literal('ws.filled'),
     ...attemptShape,

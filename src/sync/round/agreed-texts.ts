@@ -16,12 +16,12 @@ import { createGit } from '../git/run-git.ts';
 import { isUnchanged, type Endpoint } from '../endpoint/folder-endpoint.ts';
 import type { ProjectStore } from './project-store.ts';
 
-/** Hashes, keeps and merges contents of the project's folder here. */
+/** Hashes, stores and merges the contents of files in the project's folder here. */
 
 /** So many bytes of small files wait in memory before they are written. */
 const UNWRITTEN_BYTES_MAX = 8 * TEXT_BYTES_MAX;
 
-/** Gives their hashes to those of the files that have none yet. */
+/** Fills in the hashes that the entries at these paths lack. */
 export async function hashUnread(
   endpoint: Endpoint,
   entries: Map<string, Entry>,
@@ -32,7 +32,7 @@ export async function hashUnread(
   for (const [at, { path, entry }] of files.entries()) entries.set(path, { ...entry, hash: hashed[at]?.hash ?? null });
 }
 
-/** Keeps the contents of files here that are about to be replaced. @returns the paths of those that have changed */
+/** Stores the contents of files here that are about to be replaced. @returns the paths that changed since the scan */
 export async function keepHere({ endpoint, contents }: ProjectStore, files: readonly FileAt[]): Promise<string[]> {
   const changed: string[] = [];
   let unwrittenBytes = 0;
@@ -99,7 +99,7 @@ async function mergeTexts(
     if (ends !== null) return ends;
   }
   const old = kind === 'ends' ? null : store.contents.read(base.hash ?? '');
-  // If the file grew there before an earlier merge could be placed, here has the agreed lines behind others.
+  // A merge may have added lines here while the file grew again there. The agreed lines are then still here, in order.
   if (old === null && hasAppended(there) && hasLinesOf(here, there.subarray(0, base.size)))
     return mergeEnds(base.size, here, there);
   if (old === null || !isText(old)) return null;

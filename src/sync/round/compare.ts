@@ -21,7 +21,7 @@ import type { Pair, ProjectStore } from './project-store.ts';
 import type { Report } from './report.ts';
 import { type ScanThere, RoundError, type TreeClient } from './tree-client.ts';
 
-/** The first step of a round: it looks at both sides, and finds out what differs. */
+/** The first step of a round: it scans both endpoints, and finds the paths that differ. */
 
 /** How long a round waits for git to finish. A hook of git that calls meshwork holds the lock until its job ends. */
 const GIT_WAIT_MS_MAX = 1500;
@@ -30,7 +30,10 @@ const COUNT_DIGITS = 12;
 export const SECRET_MODE = 0o600;
 const NO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
 
-/** The last scope in which nothing differed, and what it came from. Most rounds find the same, and need no look at each path. */
+/**
+ * Caches each pair's last scope without differences, with its inputs, so that an idle round need not compare every
+ * path.
+ */
 const scopes = new WeakMap<Pair, { readonly inputs: readonly unknown[]; readonly scope: Scope }>();
 
 export interface RoundParts {
@@ -46,13 +49,13 @@ export interface Scans {
   readonly there: ScanThere;
   readonly marksHere: GitMarks;
   readonly scannedMs: number;
-  /** Another folder has taken the place of the one for which earlier jobs worked. */
+  /** The project's folder was replaced by another one since earlier jobs ran. */
   readonly isNewFolder: boolean;
   /** How far the clock there is ahead, if the two are too far apart to compare times; else 0. */
   readonly skewMs: number;
 }
 
-/** Looks at both sides at a moment when git is at work on neither. @throws RoundError `rests` if there is none */
+/** Scans both endpoints at a moment when git is busy on neither. @throws RoundError if no such moment comes */
 export async function scanBoth(parts: RoundParts): Promise<Scans> {
   const { request, store, pair } = parts;
   const { scan, nodeName, isTick, isThorough, jobs, prepared, installed, kind } = request;
@@ -111,15 +114,15 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
     );
     if (!isBusyThere && !hasMoved && !busy(marksHere, 'locked')) return scans;
     if (Date.now() < untilMs) continue;
-    // Files go on while git stays locked here, since a hook may be waiting for this very round.
+    // Files are exchanged even if git stays locked here, since a git hook may be waiting for this very round.
     if (!isBusyThere && !isTick) return scans;
     throw new RoundError('locked', `git is at work ${isBusyThere ? `on ${nodeName}` : 'here'} (index.lock)`);
   }
 }
 
 /**
- * Looks at the tree, counts the round on both sides, and settles what earlier ones left open there. The next count is
- * stored before the tree hears it. So after a cut the tree has the last count or the next; any other shows a restore.
+ * Scans the tree, advances the round counter on both nodes, and settles placings that earlier rounds left open. The
+ * next count is stored before it is sent. So the tree has the last count or the next, unless a backup was restored.
  */
 async function scanThere(
   parts: RoundParts,
@@ -134,18 +137,18 @@ async function scanThere(
   pair.flush();
   const seen = await tree.scan({ ...call, counts: { last, next }, open: [...pair.intentions.all.keys()] });
   const { count = null, entries, receipts } = seen;
-  // A tree that was copied back is another folder, and all its files look as if a job had just written them.
+  // A tree that was restored by copying is a new folder, and all its files look as if a job had just written them.
   const isCopy = entries.size > 0 && (pair.facts.identities?.there ?? seen.identity) !== seen.identity;
   const isOtherCount = count !== last && count !== next;
   const isRestored = pair.facts.isRestored === true || (count !== null && last !== null && (isOtherCount || isCopy));
   pair.update({ count, nextCount: undefined, isRestored });
   await settle(store, pair, { endpoint: tree, entries, receipts });
-  // A backup may hold the count that was left unconfirmed or taken over, and would then not notice this round.
+  // A backup may hold a count that was unconfirmed or adopted, and would hide a restore. So count once more.
   const isCounted = unconfirmed === undefined && (count === null || !isOtherCount);
   return isCounted || isAgain ? seen : scanThere(parts, call, true);
 }
 
-/** A mirror stands for a node that knows no modes of folders, so none are compared or placed. */
+/** A mirror stands in for a node of an old release, which knows no modes of folders. So these are not compared. */
 function asCompared<Scan extends { readonly entries: Entries }>({ isMirror }: RoundRequest, snapshot: Scan): Scan {
   if (isMirror !== true) return snapshot;
   const entries = new Map(snapshot.entries);
@@ -165,12 +168,12 @@ const rebaseText = (node: string): string =>
 export interface Compared extends Scope {
   /** There was no agreed state with this tree, so nothing merges. */
   readonly isStateless: boolean;
-  /** Files that could not be read as the look saw them. */
+  /** Files that could not be read as the scan saw them. */
   readonly unsteady: Set<string>;
   /** Files that begin with their agreed content, and have more. */
   readonly grewHere: ReadonlySet<string>;
   readonly grewThere: ReadonlySet<string>;
-  /** Whether it is unknown what both sides last had in common at a path, after a cut or a restore. */
+  /** Whether the agreed state of a path is unknown, after an interrupted round or a restored backup. */
   readonly isInDoubt: (path: string) => boolean;
 }
 
@@ -182,7 +185,7 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
   const [isRestored, doubted] = [pair.facts.isRestored === true, new Set(pair.doubted.all.keys())];
   const isInDoubt = (path: string): boolean => request.kind !== 'overwrite' && (isRestored || doubted.has(path));
   for (const path of doubted) {
-    // An empty file, as a node leaves it that dies before it has written one, is no version to keep.
+    // A node that dies while it writes a file may leave it empty. That is no version worth keeping.
     const entry = fileOf(scans.there.entries.get(path));
     if (entry?.size === 0) pair.agreed.set(path, { ...entry, hash: hashOf(NO_BYTES) });
   }
@@ -215,12 +218,12 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
   const unsteady = new Set(there.unsteady);
   const changed = new Set<string>();
   for (const path of scope.changed) {
-    // What counts as agreed only because it lies there unchanged has got its hash now.
+    // Without an agreed state, an unchanged file there was taken as agreed. Store the hash that it has now.
     if (isStateless && scope.there.get(path) === scope.agreed.get(path))
       pair.agreed.set(path, there.entries.get(path) ?? null);
     const old = scope.agreed.get(path);
     const isChangedThere = !isSame(there.entries.get(path), old);
-    // The version there is to wait also if it has the content of an outdated agreed state.
+    // A version there that is in doubt must be held back, even if it equals the outdated agreed one.
     if (isChangedThere && isInDoubt(path) && there.entries.has(path)) pair.agreed.set(path, null);
     // A file that is written here all the time goes there as it is when it is read.
     if (isChangedThere && here.unsteady.has(path)) unsteady.add(path);
@@ -237,8 +240,8 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
 }
 
 /**
- * Finds the sources that a preparation may have changed or deleted there. They wait while it runs, and never come home.
- * If changes of commands may lie in the tree, too, only those in the folders that it makes are taken for its own.
+ * Finds the sources that a preparation (an install) may have changed or deleted there. Such changes never come home. If
+ * commands may have changed the tree, too, only paths in the folders that the preparation makes are counted.
  */
 function changedByPreparation({ request, pair }: RoundParts, scans: Scans, scope: Scope): string[] {
   const preparing = request.jobs.filter(({ isPreparing }) => isPreparing).map(({ job }) => job);
@@ -264,14 +267,14 @@ const boundOf = (snapshot: ScanHere) => ({
   isInstalled: snapshot.isInstalled.bind(snapshot),
 });
 
-/** Without an agreed state, all in the tree counts as an older version from here, except what was changed since a round. */
+/** Starts an agreed state: the tree's files count as older versions from here, except those that jobs changed. */
 function beginAnew({ request, pair }: RoundParts, { here, there }: Scans): void {
   const [isKept, begun] = [request.kind !== 'overwrite', `${here.identity} ${there.identity}`];
   // What a first round had placed when it was cut off stays agreed.
   const placed = new Map(isKept && pair.facts.begun === begun ? pair.agreed.all : []);
   pair.clear();
   pair.update({ begun });
-  // Dependencies there may come from a recipe, of which no round knew.
+  // Dependencies there may come from a preparation, so they are no job's changes.
   const isInstalled = (path: string): boolean => here.isInstalled(there.entries.get(path)?.top ?? '');
   const newer = new Set(isKept ? there.newer.filter((path) => !isInstalled(path)) : []);
   const products = new Set(isKept ? request.newerThere : []);
@@ -282,7 +285,7 @@ function beginAnew({ request, pair }: RoundParts, { here, there }: Scans): void 
   pair.flush();
 }
 
-/** A secret that is sent can be read there by its owner alone. */
+/** Gives secrets the mode that they get there, where only their owner may read them. */
 function withPrivateSecrets({ entries, secrets }: ScanHere): Entries {
   if (secrets.size === 0) return entries;
   const sent = new Map(entries);
@@ -293,7 +296,7 @@ function withPrivateSecrets({ entries, secrets }: ScanHere): Entries {
   return sent;
 }
 
-/** A file that is new here is not read before it is sent, unless it is renamed or large, and the tree may have it. */
+/** Picks the files to hash here. A new one is skipped, unless it may be renamed, or is large and the tree may have it. */
 function toHashHere({ agreed, here, there, changed }: Scope): string[] {
   let sizes: ReadonlySet<number> | null = null;
   const gone = new Set([...changed].flatMap((path) => (here.has(path) ? [] : stampOf(agreed.get(path)))));
@@ -306,7 +309,7 @@ function toHashHere({ agreed, here, there, changed }: Scope): string[] {
   });
 }
 
-/** What a running job is writing is not read by a round that would not bring it. */
+/** Picks the files to hash there. An outward round skips those that it would not bring home anyway. */
 function toHashThere({ agreed, here, there, changed }: Scope, { kind, jobs }: RoundRequest): string[] {
   const mayBeOpen = kind === 'full' && jobs.some(({ stage }) => stage !== 'done' && stage !== 'cut');
   return [...changed].filter((path) => {
@@ -340,7 +343,7 @@ async function hashOn(endpoint: Endpoint, scope: Scope, seen: Entries, paths: re
     if (found !== null && (found.isSteady || isGrowing)) known.set(path, { ...entry, hash: found.hash });
     else unsteady.add(path);
   }
-  // A hard link to a file that stays on its side is a plain file for the other side.
+  // If a hard link's twin does not travel, the other endpoint gets the link as a plain file.
   for (const path of scope.changed) {
     const entry = fileOf(known.get(path) ?? seen.get(path));
     const twin = entry?.twin;

@@ -15,13 +15,13 @@ import type { Compared, RoundParts, Scans } from './compare.ts';
 import type { RoundJob } from '../thread/origin-interface.ts';
 import type { Fetcher } from './fetcher.ts';
 
-/** Finds the changes there that need the user's consent for what they say: looser rules, and settings of tools. */
+/** Reads changed files there whose content decides whether they are held back: ignore rules and settings of tools. */
 
 const SETTINGS_BYTES_MAX = 64 * KIB;
 const RULE_FILES: ReadonlySet<string> = new Set(['.gitignore', IGNORE_FILE, '.meshwork.toml']);
 const nameInAnyCase = (path: string): string => nameOf(path).toLowerCase();
 
-/** What is here and has not gone to the tree: what the look leaves out, caches aside, and unagreed ignored files. */
+/** The paths here that the tree never got: those that the scan leaves out, except caches, and unsent ignored files. */
 export function withheldIn(here: ScanHere, agreed: States['agreed']): Map<string, OutReason | 'unsent'> {
   const withheld = new Map<string, OutReason | 'unsent'>();
   for (const [path, { top }] of here.entries) if (top !== undefined && !agreed.has(path)) withheld.set(top, 'unsent');
@@ -45,7 +45,7 @@ export async function checkContents(
     (path) => classifyToolConfig(path) === 'content' && topOf(path) === null && isUpTo(SETTINGS_BYTES_MAX, path),
   );
   const wanted = filesOf(there, [...unclear, ...ruleFiles.filter((path) => isUpTo(RULES_CHARS_MAX, path))]);
-  // What could not be read is taken for the worst.
+  // A file that could not be fetched counts as dangerous.
   const unread = new Set(wanted.length === 0 ? [] : await fetcher.fetch(wanted));
   const textThere = (path: string): string => Buffer.from(fetcher.bytesOf(path) ?? []).toString('latin1');
   // Dependencies go with a folder that the command removes.
@@ -73,7 +73,7 @@ export async function checkContents(
     const folderStays = folder === '' || there.has(folder);
     return name === IGNORE_FILE && folderStays && !onlyIgnoresMore(before, after) ? 'may expose' : null;
   };
-  // Some names stand for dependencies only beside a lockfile.
+  // Some folders count as dependencies only beside a lockfile, so a new lockfile could expose what they hold.
   const locks = pathsWhere(scan.out, (why) => why === 'secret' || why === 'ignore_file')
     .flatMap(foldersAbove)
     .flatMap((above) => (topOf(above) === null ? [] : tellingLocks(above).map((name) => below(folderOf(above), name))))

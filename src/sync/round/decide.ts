@@ -41,7 +41,7 @@ import type { MadeThere, ProjectStore } from './project-store.ts';
 import { comesWithTwin } from './place-there.ts';
 import { mergeFile } from './agreed-texts.ts';
 
-/** The second step of a round: it asks the rules, and gets them what they need: merged texts, open files, contents. */
+/** The second step of a round: it makes the plan by the pure rules, and fetches and merges what they need. */
 
 export interface Situation extends Pick<WaitRules, 'verdict' | 'isSplit'> {
   readonly scans: Scans;
@@ -51,9 +51,9 @@ export interface Situation extends Pick<WaitRules, 'verdict' | 'isSplit'> {
 }
 
 export interface Decided extends Waiting {
-  /** The plan does not have the paths that are `left`. */
+  /** What each path is to hold on both endpoints after the round. The paths in `left` are not in it. */
   readonly plan: Map<string, At>;
-  /** A later round has to come to these paths. The files that are open for writing may be the reason. */
+  /** The paths that are postponed to a later round, for example because a file is `open` for writing. */
   readonly left: Set<string>;
   readonly open: Readonly<Record<SideName, readonly string[]>>;
   readonly losers: readonly Loser[];
@@ -107,7 +107,7 @@ async function waitingOf(parts: RoundParts, situation: Situation, units: Units, 
   const waiting = waitingChanges(states, rules);
   const held = [...waiting.waits].filter(([, why]) => needsWarning(why) || why === 'lfs');
   if (held.length === 0) return waiting;
-  // A commit that an earlier job has brought must not vouch for a file that runs things.
+  // A commit that an earlier job brought home does not count as the user's, or it could approve a dangerous file.
   const runsThings = held.some(([, why]) => why === 'runs things' || why === 'sends more');
   const sets = parts.store.shelf.all.filter(([, { atMs }]) => runsThings || atMs > startOf(jobs));
   const cameHome = sets.flatMap(([, set]) => set.git.flatMap(({ change, isApplied }) => (isApplied ? [change] : [])));
@@ -141,7 +141,7 @@ export async function waitRulesOf(
   // The system reports no write through `mmap`, so a round that relied on reports may have missed an older file.
   const wasOverlooked = (path: string): boolean =>
     (fileOf(states.there.get(path))?.timeUs ?? Infinity) <= fullSinceMs * 1000;
-  // Hooks count whether or not their repository travels, and protected links whether or not the look lists them.
+  // Hooks count even if their repository does not travel, and protected links even if the scan leaves them out.
   const repositories = ['', ...here.repositories, ...here.treeRules.repositories.map(({ folder }) => folder)];
   const unlisted = await store.endpoint.entriesAt([...here.out.keys()].filter((path) => isProtected(path)));
   const entries = unlisted.size === 0 ? here.entries : new Map([...here.entries, ...unlisted]);
@@ -163,13 +163,16 @@ export async function waitRulesOf(
 /** When the oldest of these jobs began, in milliseconds. Without jobs, that is infinitely late. */
 export const startOf = (jobs: readonly RoundJob[]): number => Math.min(...jobs.map(({ sinceMs }) => sinceMs));
 
-/** Says how a node made the file that is here now. Nothing is known of a person's file. */
+/** How the file that is here now came from a node; undefined if it was made or edited on this machine. */
 export function madeOf({ made }: ProjectStore, { here }: Compared, path: string): MadeThere | undefined {
   const known = made.get(path);
   return known?.hash === fileOf(here.get(path))?.hash ? known : undefined;
 }
 
-/** A person's edit never loses. Of two nodes the later one wins, but the second copy of a job beats the first. */
+/**
+ * Picks the winners of conflicts. A local edit never loses. Of two nodes the later wins, but a second copy beats the
+ * first.
+ */
 function winnerOf({ request, store }: RoundParts, states: Compared): (path: string) => SideName | null {
   return (path) => {
     const made = madeOf(store, states, path);
@@ -178,7 +181,7 @@ function winnerOf({ request, store }: RoundParts, states: Compared): (path: stri
   };
 }
 
-/** Reconciles, merges what would lose otherwise, and reconciles again. The merged texts are staged. */
+/** Makes the plan, merges the texts that conflict, and makes the plan again. The merged texts are staged. */
 async function reconcileAndMerge(
   parts: RoundParts,
   states: Compared,
@@ -209,7 +212,7 @@ async function reconcileAndMerge(
   return rules.merged.size === 0 ? unmerged : { ...unmerged, ...reconcile(states, rules) };
 }
 
-/** Asks each side which files are open for writing, of those that the round would replace there or bring from there. */
+/** Asks each endpoint which of the files that the plan touches are open for writing. */
 async function openFiles(
   { request, store, tree, pair }: RoundParts,
   { states, scans, jobs }: Situation,
@@ -243,7 +246,7 @@ function shelvedLosers({ plan, losers }: Reconciled, units: Units): Loser[] {
   );
 }
 
-/** These contents must be here before anything is placed: what comes home, and what goes on the shelf from there. */
+/** Lists the files to fetch before anything is placed: those that come home, and those that go on the shelf. */
 function wantedOf(
   { store }: RoundParts,
   { agreed, here, there, grewThere, topOf }: Compared,
@@ -253,7 +256,7 @@ function wantedOf(
   openThere: ReadonlySet<string>,
 ): Wanted[] {
   const wanted = new Map<string, Wanted>(filesOf(there, shelved).map((file) => [file.path, file]));
-  // Another name of a file may be one that must not change unasked.
+  // Appending would also change a hard link to the file, which may be a path that needs the user's consent.
   const hasOtherName = (path: string): boolean =>
     fileOf(here.get(path))?.twin !== undefined || [...here.values()].some((entry) => fileOf(entry)?.twin === path);
   for (const path of pathsWhere(plan, (planned, one) => planned?.kind === 'file' && there.has(one))) {

@@ -14,7 +14,7 @@ import { Report } from './report.ts';
 const PAGE_BYTES = 64 * KIB;
 const GIT_LINES_MAX = 100;
 
-/** Shows what a job did to the project, and what of it waits, from the file at `offset` on. */
+/** Builds the output of `meshwork diff` from a job's sets on the shelf, starting with the file at `offset`. */
 export async function diffOf(store: ProjectStore, job: string, offset: number): Promise<DiffReport> {
   const sets = store.shelf.of(job).map(([, set]) => set);
   const versionOf = (entry: At): Version | null => {
@@ -43,7 +43,7 @@ export async function diffOf(store: ProjectStore, job: string, offset: number): 
   return { job, notices: noticesOf(job, sets), git: git.slice(0, GIT_LINES_MAX), files, more };
 }
 
-/** Ignored files have no kept content, so a change that waits is compared with the file that is here now. */
+/** Reads the file here. A held change to an ignored file is compared with that, since its old content is not stored. */
 async function textHere({ endpoint }: ProjectStore, path: string): Promise<Uint8Array | null> {
   const size = fileOf((await endpoint.entriesAt([path])).get(path))?.size ?? 0;
   if (size === 0) return NO_BYTES;

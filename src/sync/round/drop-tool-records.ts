@@ -16,10 +16,10 @@ import type { ShelfWriter } from './shelf-writer.ts';
 import { spareByShelf } from './shelf-copies.ts';
 import { hashUnread } from './agreed-texts.ts';
 
-/** A tool writes its record after its products, or at most so long before. */
+/** A tool writes its record after its products, or at most this long before them. */
 const RECORD_EARLIER_US_MAX = 60_000_000;
 
-/** Drops the records of tools that the plan would make wrong. That comes first, so that no cut leaves one behind. */
+/** Deletes the records of build tools that the plan would outdate. It runs before placing, so a crash leaves none stale. */
 export async function dropRecords(parts: RoundParts, situation: Situation, decided: Decided, shelfWriter: ShelfWriter) {
   const { store, tree, report } = parts;
   const { states, scans } = situation;
@@ -31,7 +31,7 @@ export async function dropRecords(parts: RoundParts, situation: Situation, decid
   await clearOn(tree, [...(await notInUse(tree, theirs.files)), ...theirs.folders], () => 'remakeable');
   await clearOn(store.endpoint, await notInUse(store.endpoint, mine.files), () => 'remakeable');
 
-  // A tool's folder may hold other files, too. So only those as new as the replaced build are removed, and the shelf keeps them.
+  // A tool's folder may hold other files. So only those as new as the replaced build go, and the shelf keeps them.
   const built = mine.replaced.filter((path) => store.made.get(path)?.hash !== fileOf(states.here.get(path))?.hash);
   if (built.length === 0 || mine.folders.length === 0) return;
   const builtUs = built.reduce((oldest, path) => Math.min(oldest, timeOf(states.here.get(path))), Infinity);
@@ -57,7 +57,7 @@ async function notInUse(endpoint: Endpoint, files: readonly string[]): Promise<s
   return files.filter((path) => !used.has(recordOf(path)));
 }
 
-/** Lists folders that no look enters. No link is followed. */
+/** Lists folders that no scan enters. No link is followed. */
 async function entriesBelow({ store }: RoundParts, folders: readonly string[]): Promise<Map<string, Entry>> {
   const root = bytesOfText(store.project.root);
   const pathsIn = (folder: string): string[] =>

@@ -11,7 +11,7 @@ import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './pipeline.ts';
 import type { RoundParts } from './compare.ts';
 
 export interface Wanted extends FileAt {
-  /** The file here has this many of its first bytes, and gets the rest appended. */
+  /** The file here already has this many bytes. Only the rest is fetched, and appended. */
   readonly offset?: number;
 }
 
@@ -30,7 +30,7 @@ export class Fetcher {
   /** @returns the paths of the files that have changed there since they were hashed, or for which there is no room */
   async fetch(all: readonly Wanted[]): Promise<string[]> {
     const lacked = all.filter(({ path }) => !this.#staged.has(path));
-    // Products that are too large keep no source from coming.
+    // If not everything fits on the disk, at least the sources are fetched.
     const wanted =
       [lacked, lacked.filter(({ entry }) => entry.top === undefined)].find((some) => this.#takesRoom(some)) ?? [];
     const { tree, store } = this.#parts;
@@ -52,7 +52,7 @@ export class Fetcher {
     return lacked.filter(({ path }) => !this.#staged.has(path)).map(({ path }) => path);
   }
 
-  /** Stages a content for a path. A text of a source is kept, too: merges and `diff` need it. */
+  /** Stages the content for a path. The text of a source is also stored, since merges and `diff` need it. */
   put({ path, entry, offset }: Wanted, bytes: Uint8Array): void {
     const { endpoint, contents } = this.#parts.store;
     const content = endpoint.newStagedName();
@@ -75,7 +75,7 @@ export class Fetcher {
       : readFileSync(this.#parts.store.endpoint.staged(staged.content));
   }
 
-  /** Keeps a file that was fetched whole, for the shelf. */
+  /** Copies a file that was fetched whole into the content store, for the shelf. */
   keep({ path, entry: { hash, size } }: FileAt): void {
     const { endpoint, contents } = this.#parts.store;
     const staged = this.#staged.get(path);
@@ -84,7 +84,7 @@ export class Fetcher {
     else contents.keepSurely(hash, readFileSync(endpoint.staged(staged.content)));
   }
 
-  /** The end of a file has no hash of its own. So its node is asked whether the file still begins as it did. */
+  /** An appended part has no hash to check. So the node hashes the file again, and the part is dropped if that differs. */
   async #dropRewritten(wanted: readonly Wanted[]): Promise<void> {
     const ends = wanted.filter(({ path, offset }) => offset !== undefined && this.#staged.has(path));
     const asked = ends.map(({ path, entry }) => ({ path, size: entry.size, timeUs: entry.timeUs, prefixBytes: 0 }));
@@ -106,7 +106,7 @@ export class Fetcher {
     else rmSync(store.endpoint.staged(content));
   }
 
-  /** A node may announce files that would fill this disk. */
+  /** Reserves room for these files, or notes why there is none. A node could otherwise fill this disk. */
   #takesRoom(files: readonly Wanted[]): boolean {
     const { request, store, report } = this.#parts;
     const bytes = files.reduce((sum, one) => sum + sizeOf(one), 0);
@@ -129,7 +129,7 @@ export class Fetcher {
 
 const sizeOf = ({ entry, offset = 0 }: Wanted): number => entry.size - offset;
 
-/** The file among `entries` from which a large one can be put together: one with its content, or its earlier version. */
+/** Finds a file in `entries` whose chunks a large transfer can reuse: one with the same content, or the old version. */
 export function likeOf(path: string, { hash }: FileEntry, entries: Entries): { path: string; isSame: boolean } | null {
   for (const [other, entry] of hash === null ? [] : entries) {
     if (entry.kind === 'file' && entry.hash === hash) return { path: other, isSame: true };

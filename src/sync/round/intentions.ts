@@ -9,13 +9,13 @@ import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import type { Intent, Intention, Pair, ProjectStore } from './project-store.ts';
 
 /**
- * Keeps what is stored true to what was placed, wherever a round, `undo` or `apply` is cut off. Before each call that
- * places files, its intention is stored here: what will hold for each path once it is placed. The side that places
- * keeps a receipt (`side/receipts.ts`). The call's answer concludes the intention; if none comes, the receipt does,
- * before anything else is decided. The intentions of calls to a tree are in its `Pair`, the others in the store.
+ * A write-ahead log that keeps the agreed state and the shelf correct if a round, `undo` or `apply` is interrupted.
+ * Before each call that places files, its "intention" is stored: what will hold for each path once it is placed. The
+ * endpoint that places writes a receipt (`endpoint/receipts.ts`). The call's answer concludes the intention; without an
+ * answer, the next round reads the receipt. Intentions for a tree are in its `Pair`, the others in the store.
  */
 
-/** Whether a placing happened. It is null if nobody can tell. */
+/** Whether a placing happened; null if that is unknown. */
 type Outcome = boolean | null;
 
 /** The tree or the set for which a call is made, and what is to be stored of each path once it is placed. */
@@ -85,7 +85,7 @@ interface Found {
   readonly receipts?: readonly string[] | undefined;
 }
 
-/** Concludes the open intentions by what their side has told. */
+/** Concludes the open intentions by the endpoint's receipts, or else by its files. */
 export async function settle(store: ProjectStore, holder: ProjectStore | Pair, found: Found): Promise<void> {
   for (const [nth, [id, { intents, hasNoReceipt }]] of [...holder.intentions.all].entries()) {
     const receipt = hasNoReceipt ? undefined : found.receipts?.[nth];
@@ -99,7 +99,7 @@ export async function settle(store: ProjectStore, holder: ProjectStore | Pair, f
   }
 }
 
-/** Where no receipt tells, the file may: if it is untouched, or if it has all that was to be placed. */
+/** Without a receipt, infers from the file whether it was placed: no if it is untouched, yes if it has the new content. */
 async function shownByFile({ contents }: ProjectStore, { endpoint, entries }: Found, intent: Intent): Promise<Outcome> {
   const { path, seen, entry } = intent;
   const now = entries.get(path);

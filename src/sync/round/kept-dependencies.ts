@@ -10,7 +10,7 @@ import { readPnpmStates, readUvRecords } from '../endpoint/install-records.ts';
 import type { Pair } from './project-store.ts';
 import type { ScanThere, TreeClient } from './tree-client.ts';
 
-/** A look here lists the installed dependencies, whatever the node. This file fits that look to one tree. */
+/** A scan here lists all installed dependencies. This file removes those that a given tree does not get. */
 
 interface Parts {
   readonly request: RoundRequest;
@@ -20,7 +20,7 @@ interface Parts {
 
 type Lists = Pick<ScanHere, 'entries' | 'out'>;
 
-/** Rounds tell by the very same lists that nothing has changed. */
+/** Caches the filtered lists, since rounds recognise "nothing changed" by getting the same objects again. */
 const fitted = new WeakMap<Entries, { readonly of: ScanHere['out']; readonly key: string; readonly lists: Lists }>();
 
 const travels = ({ installed = [], prepared }: RoundRequest, folder: string): boolean =>
@@ -29,13 +29,13 @@ const travels = ({ installed = [], prepared }: RoundRequest, folder: string): bo
 const installedIn = (here: ScanHere): string[] =>
   here.facts.dependencies.map(({ folder }) => bytesOfText(folder)).filter((folder) => here.isInstalled(folder));
 
-/** Folders that the tree has from an install of its own. File by file, the two installs would only be mixed. */
+/** The folders of dependencies that the tree installed itself. Syncing them file by file would mix two installs. */
 function madeThere({ request, pair }: Parts, here: ScanHere, there: ScanThere): string[] {
   if (request.kind === 'overwrite' || pair.facts.identities?.there !== there.identity) return [];
   return installedIn(here).filter((top) => there.entries.get(top)?.top === top && !pair.agreed.all.has(top));
 }
 
-/** The look with those dependencies `out` that don't pass between here and this tree. */
+/** Returns the scan with those dependencies moved to `out` that do not travel between here and this tree. */
 export function withoutStaying(parts: Parts, here: ScanHere, there: ScanThere): ScanHere {
   const unlike = madeThere(parts, here, there);
   const stays = (top: string | null): boolean =>
@@ -63,7 +63,7 @@ function listsWithout({ entries, out }: Lists, folders: readonly string[]): List
 }
 
 /**
- * Before a job starts in an idle tree, removes there what a recipe made and is now sent, and the other way round.
+ * Before a job starts in an idle tree, removes dependencies there that were installed and are now sent, or the reverse.
  * @returns whether there was such a folder
  */
 export async function clearOtherInstalls(parts: Parts, here: ScanHere, there: ScanThere): Promise<boolean> {
@@ -79,7 +79,7 @@ export async function clearOtherInstalls(parts: Parts, here: ScanHere, there: Sc
   return true;
 }
 
-/** Lets uv and pnpm there take the packages that were sent for as new as they take them here. */
+/** Sends the records by which uv and pnpm there accept the sent packages as up to date, if they do so here. */
 export function sendUvRecords({ request, tree }: Parts, here: ScanHere): Promise<void> {
   const caches = pathsWhere(here.out, (why) => why === 'cache');
   const root = bytesOfText(request.scan.project.root);

@@ -56,7 +56,7 @@ export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelfW
   const plan = new Map<string, At>();
   for (const path of changed) {
     const entry = there.get(path);
-    // What was built for another place must not pass for up to date here.
+    // An old time keeps build tools here from taking a file built for another platform or path for up to date.
     const dated = entry?.kind === 'file' && isWithin(path, bound) ? { ...entry, timeUs: OLDEST_US } : entry;
     if (left.has(path)) waits.delete(path);
     else if (!waits.has(path)) plan.set(path, dated);
@@ -73,7 +73,7 @@ export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelfW
   return { unplaced, unmatched: globs.unmatchedBy(all), globs };
 }
 
-/** The states in which only the node has changed those outputs that differ, with their folders. All count as ignored. */
+/** Builds states in which the outputs that differ, and their folders, are ignored files that only the node changed. */
 async function statesOf(
   parts: RoundParts,
   { states, scans, jobs }: Situation,

@@ -11,11 +11,11 @@ import type { Compared, Scans, RoundParts } from './compare.ts';
 import { type Decided, type Situation, startOf } from './decide.ts';
 import { quoted, Report, wordFor } from './report.ts';
 
-/** Says what a round did not carry: to jobs that have ended, and to those that start. */
+/** Writes the notices about what a round did not carry, for jobs that have ended and for jobs that start. */
 
 const BUILDS_NAMED_MAX = 3;
 
-/** Tells ended jobs what of their changes is not here. @param isTaken says whether `--out` has fetched a file */
+/** Reports to ended jobs which of their changes are not here. @param isTaken says whether `--out` has fetched a file */
 export async function reportLeft(
   { request, report, pair, tree }: RoundParts,
   { states, scans, jobs }: Situation,
@@ -67,7 +67,7 @@ export async function reportLeft(
     );
 }
 
-/** Tells of dependencies that a command has made there, or that were removed only here. Commands there use them. */
+/** Reports dependencies that exist only there, since a command installed them there or they were removed here. */
 function reportInstalls(
   { request, report, pair }: Pick<RoundParts, 'request' | 'report' | 'pair'>,
   scans: Scans,
@@ -81,15 +81,15 @@ function reportInstalls(
   report.notifyOfPaths(news, (names) => `${names} ${only}: commands here need an install here`, BUILDS_NAMED_MAX);
 }
 
-/** What `.meshworkignore` names, and was made there by these jobs or by earlier ones. Routing follows it. */
+/** The paths that jobs made there and that `.meshworkignore` keeps from coming home. Routing sends later jobs to them. */
 export function unlistedProducts({ request, report }: RoundParts, scans: Scans): LeftThere[] {
   const earlier = request.newerThere.filter((path) => report.leftThere.every((left) => left.path !== path));
-  // Their size is not known any more. Several files stand for something that a command may need.
+  // Their size is no longer known. A count of 2 makes `bindsProject` treat each as a folder.
   const all = [...report.leftThere, ...earlier.map((path) => ({ path, files: 2, bytes: 0 }))];
   return all.filter(({ path }) => scans.there.out.get(path) === 'ignore_file');
 }
 
-/** Whether commands have made files in the tree that no round brings, other than builds. No limit may then remove it. */
+/** Whether the tree has the only copy of files that commands made, builds aside. Then no limit may remove the tree. */
 export function holdsOnlyCopies({ tree }: RoundRequest, states: Compared, { there }: Scans): boolean {
   const isMadeThere = (why: string, path: string): boolean =>
     (why === 'ignore_file' || why === 'too_many') &&
@@ -99,7 +99,7 @@ export function holdsOnlyCopies({ tree }: RoundRequest, states: Compared, { ther
   return tree === SHARED_TREE && large.length + pathsWhere(there.out, isMadeThere).length > 0;
 }
 
-/** Tells starting jobs what they do not get. */
+/** Writes the notices about what starting jobs do not get. */
 export function lackedAtStart(
   { nodeName: node, budget }: RoundRequest,
   { states, scans }: Situation,
@@ -122,7 +122,7 @@ export function lackedAtStart(
   return { startNotices: [...report.notices], boundHere: newer.map((top) => shownPath(top)) };
 }
 
-/** Tells a job that has ended, or `apply`, that its commits are still there. */
+/** Reports to a job that has ended, or to `apply`, that its commits are still on the node. */
 export function reportPendingGit({ request, report, pair }: RoundParts, { jobs, git }: Situation): void {
   const ended = jobs.find(({ stage }) => stage !== 'running');
   if (!pair.facts.owesGit || (ended === undefined && (request.isTick || request.starting.length > 0))) return;

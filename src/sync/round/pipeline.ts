@@ -5,7 +5,7 @@ import { PATHS_PER_CALL_MAX, type Piece, PIECE_BYTES } from '../../protocol/sync
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 
-/** Carries contents from one side to the other, in either direction. */
+/** Copies file contents from one endpoint to the other, in either direction, with several calls in flight. */
 
 /** A call carries about this much. A larger file is put together in a staged file before it is placed. */
 export const BATCH_BYTES = MIB;
@@ -14,7 +14,7 @@ const CALLS_AHEAD_MAX = 4;
 export const PIECES_AHEAD_MAX = 2;
 /** A broken link loses the pieces under way, so a piece above BATCH_BYTES is at most this share of the bytes so far. */
 const PIECE_SHARE = 1 / 8;
-/** So many bytes of its own files a side copies in one call. */
+/** The most bytes that an endpoint copies from its own files in one call. */
 const REUSED_BYTES_MAX = 64 * MIB;
 
 /** Keeps a few calls under way, and hands their answers on in their order. */
@@ -51,9 +51,9 @@ export interface LargeCopy extends Piece {
 }
 
 /**
- * Puts a large piece of a file together as a staged file on the other side. What that side has is not carried, also
- * from a round that was cut off.
- * @returns null if a file changed meanwhile; else the hash of the piece, if all of it was carried
+ * Copies a large piece of a file into a staged file at the receiver. Chunks that the receiver has are not sent, nor is
+ * what an interrupted round has staged. @returns null if a file changed meanwhile; else the piece's hash, if all of it
+ * was sent
  */
 export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: string | null } | null> {
   const { from, to, name, onBytes } = copy;
@@ -79,10 +79,9 @@ export async function copyLarge(copy: LargeCopy): Promise<{ readonly hash: strin
   return isWhole ? { hash: sum?.digest('hex') ?? null } : null;
 }
 
-/** A part of the file that comes from one place. */
+/** A stretch of the file that is either sent or copied from the receiver's own file. */
 interface Run {
   readonly piece: Piece;
-  /** The piece is of the receiver's own file. */
   readonly isReused: boolean;
 }
 
@@ -134,7 +133,6 @@ function piecesOf({ path, offset, size }: Piece, bytesMax: number): Piece[] {
   }));
 }
 
-/** Cuts a list into batches that fit into one call. */
 export function* batchesOf<T>(items: Iterable<T>, bytesOf: (item: T) => number): Generator<T[]> {
   let [batch, bytes]: [T[], number] = [[], 0];
   for (const item of items) {

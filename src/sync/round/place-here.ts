@@ -16,7 +16,7 @@ export interface Bringing {
   readonly purpose?: Purpose;
 }
 
-/** Makes the project's folder as the plan says. @returns what was not placed, as in `Sender.unplaced` */
+/** Writes the plan into the project's folder. @returns the paths that were not placed, as in `Sender.unplaced` */
 export async function bringHere(store: ProjectStore, report: Report, bringing: Bringing) {
   const { plan, here, contentOf, areClocksApart, whySpare, purpose = {} } = bringing;
   const differing = new Map([...plan].filter(([path, entry]) => !isSame(entry, here.get(path))));

@@ -17,7 +17,7 @@ import { type IntendedCall, intendedCall } from './intentions.ts';
 
 /** A file that is being written is read again this often, in the hope of a quiet moment. */
 const READS_MAX = 3;
-/** Holds the contents of one call, which copies them before anything else runs. */
+/** A buffer that all calls share. That is safe, since a call copies its body before any other code runs. */
 let body: Buffer | null = null;
 
 export interface SendOptions {
@@ -43,7 +43,7 @@ interface Step {
 type Carried = Step & { readonly entry: FileEntry; readonly offset: number };
 const isCarried = (step: Step): step is Carried => step.offset !== null;
 
-/** Whether a hard link needs no content of its own, since its twin will have it. */
+/** Whether a hard link needs no content of its own, since the file that it links to will have that content. */
 export function comesWithTwin(
   entry: FileEntry,
   plan: ReadonlyMap<string, At>,
@@ -54,7 +54,7 @@ export function comesWithTwin(
   return seemsTheSame(twin, entry) && fileOf(twin)?.hash === entry.hash;
 }
 
-/** Makes the tree as the plan says. Each file is opened, read and hashed once, and goes as it is at that moment. */
+/** Writes the plan into the tree. Each file is opened, read and hashed once, and is sent as it is at that moment. */
 export class Sender {
   /** What was not placed: `false` if it changed meanwhile, else the code of the system's error. */
   readonly unplaced = new Map<string, Exclude<Placed, true>>();
@@ -97,7 +97,7 @@ export class Sender {
         const call = placeOn(tree, { ...intended, placings, body: bytes, areClocksApart }, whySpare);
         // If this round ends before the answer, the next one asks for the receipt.
         void Promise.allSettled([call]);
-        // These are written while the node is at work, and so need no time after it.
+        // Writing these while the node is busy saves time at the end of the round.
         for (const stored of [store.contents, store.scanner]) stored.flush();
         await calls.add(call, (placed) => this.#agree(intended, placings, placed));
       }
@@ -134,7 +134,7 @@ export class Sender {
         const like = offset > 0 ? null : likeOf(path, now, there);
         let name = resumableName(path, offset, piece.size, ino, mtimeMs, ctimeMs);
         let copied = await copyLarge({ ...piece, name, like });
-        // Pieces from before and after a change here fit no hash that is known.
+        // If the file changed here during the copy, the mixed pieces match no known hash. So it is sent again, whole.
         if (copied === null ? like !== null : copied.hash === null && offset === 0 && !isUnchanged(file)) {
           name = store.endpoint.newStagedName();
           copied = await copyLarge({ ...piece, name, like: null });
@@ -174,7 +174,7 @@ export class Sender {
     return { placings, bytes: body.subarray(0, used) };
   }
 
-  /** A placing that needs no content. A hard link is as its twin was when that was read. */
+  /** Makes a placing that needs no content. A hard link takes the size, time and hash that its twin had when read. */
   #without({ path, entry, seen }: Step): Placing {
     const twin = this.#twins.get(fileOf(entry)?.twin ?? '') ?? null;
     if (entry?.kind !== 'file' || twin === null) return { path, seen, entry };
@@ -193,7 +193,7 @@ export class Sender {
         }
         if (file.stat.size > into.length) return null;
         const bytes = readAt(file.fd, 0, file.stat.size, into);
-        // A write to a file that was at rest gives it a new time, so the next look sees it without a second `fstat`.
+        // A write to a file that has been idle changes its time, so the next scan sees it without a second `fstat`.
         const isSteady = bytes.length === file.stat.size && (isSettled(file.stat, startedMs) || isUnchanged(file));
         if (!isSteady && reads < READS_MAX) continue;
         const now = { ...this.#entryNow(path, entry, file), size: bytes.length, hash: hashOf(bytes) };
@@ -219,7 +219,7 @@ export class Sender {
     return file;
   }
 
-  /** The planned entry, or that of the file as somebody has changed it since the look. */
+  /** The planned entry, updated if the file has changed since the scan. */
   #entryNow(path: string, entry: FileEntry, { stat, where }: OpenFile): FileEntry {
     if (stat.size === entry.size && Math.abs(stat.mtimeMs * 1000 - entry.timeUs - 0.5) < 1) return entry;
     const timeUs = fileOf(this.#parts.store.scanner.known(path, stat) ?? undefined)?.timeUs ?? timeUsOf(where, stat);
@@ -228,7 +228,6 @@ export class Sender {
       : { ...entry, size: stat.size, timeUs, hash: null };
   }
 
-  /** A path is agreed as soon as it is placed. */
   #agree(call: IntendedCall, placings: readonly Placing[], placed: readonly Placed[]): void {
     for (const [at, { path, content }] of placings.entries()) {
       const result = placed[at] ?? false;

@@ -17,12 +17,12 @@ import { Shelf, type ShelfFile } from '../shelf/shelf.ts';
 import { FolderEndpoint } from '../endpoint/folder-endpoint.ts';
 import type { TreeList } from '../endpoint/tree-list.ts';
 
-/** Agreed states of one project that stay in memory. */
+/** How many agreed states of one project stay in memory. */
 const PAIRS_IN_MEMORY_MAX = 16;
 export const PROJECT_FILE = 'project.json';
 export const SHELF_FILE = 'shelf';
 
-/** A file here as a round placed it. Any other content was made by a person or a command here. */
+/** Notes that a file here came from a node. A file with any other hash was made by a person or a command here. */
 export interface MadeThere {
   readonly hash: string;
   readonly atMs: number;
@@ -35,14 +35,17 @@ export interface Intent {
   readonly path: string;
   readonly seen: At;
   readonly entry: At;
-  /** What is agreed then, if that is not `entry`. */
+  /** The agreed entry after the placing, if that is not `entry`. */
   readonly agreed?: Entry | null | undefined;
   readonly made?: MadeThere | null | undefined;
-  /** For `undo` and `apply`: the file of the set from then on. */
+  /** For `undo` and `apply`: the record that replaces this path's one in the shelf's set. The name is stored. */
   readonly turns?: ShelfFile | undefined;
 }
 
-/** A call that places files, see `intentions.ts`. One that places here names the node and tree, or the set, that it serves. */
+/**
+ * A logged call that places files (`intentions.ts`). A call that places here names the tree or shelf set that it
+ * serves.
+ */
 export interface Intention {
   readonly intents: readonly Intent[];
   readonly pair?: readonly [node: string, tree: string];
@@ -63,7 +66,7 @@ export class ProjectStore {
   readonly shelf: Shelf;
   readonly made: StoredMap<MadeThere>;
   readonly intentions: StoredMap<Intention>;
-  /** The repositories of the last look; null before the first one. */
+  /** The repositories of the last scan; null before the first one. */
   repositories: readonly string[] | null = null;
   readonly #pairs = new RecentMap<string, Pair>(PAIRS_IN_MEMORY_MAX);
 
@@ -100,7 +103,7 @@ export class ProjectStore {
     return pair;
   }
 
-  /** Somebody has removed the folder, so that all in memory is outdated. */
+  /** Whether somebody has removed the store's folder. What is in memory is then outdated. */
   get isGone(): boolean {
     return !existsSync(join(this.folder, PROJECT_FILE));
   }
@@ -112,7 +115,7 @@ export class ProjectStore {
 
   /** Forgets agreed states that no round has used since that moment, and the contents that nothing names any more. */
   sweep(beforeMs: number): void {
-    // What a placing has replaced may be named by nothing but its intention.
+    // An open intention may be the only reference to the content that its placing replaced.
     if (this.intentions.all.size > 0) return;
     for (const [name, pair] of this.#storedPairs()) {
       if (pair.facts.atMs >= beforeMs) continue;
@@ -140,7 +143,7 @@ export class ProjectStore {
   }
 }
 
-/** The identities of the folders for which a store's agreed states hold. It reads no more of them. */
+/** The `Scan.identity` of each project folder for which a store has an agreed state. It loads no lists of files. */
 export function identitiesIn(folder: string): string[] {
   const names = ifThere(() => readdirSync(join(folder, 'agreed'))) ?? [];
   return names.flatMap(
@@ -151,33 +154,33 @@ export function identitiesIn(folder: string): string[] {
 export interface PairFacts {
   /** The folder and the tree for which the agreed state holds; see `Scan.identity`. */
   readonly identities: Readonly<Record<SideName, string>> | null;
-  /** The identities of both sides, while a first round between them has not come to its end. */
+  /** The identities of both endpoints, while their first round is unfinished. */
   readonly begun?: string | undefined;
-  /** The tree's count of rounds, and the next one while the tree has not confirmed that. Releases before 1.0 have none. */
+  /** The tree's round counter, and the next value until the tree confirms it. Releases before 1.0 have none. */
   readonly count?: string | null | undefined;
   readonly nextCount?: string | undefined;
-  /** The counts disagreed, and no full round has ended since. */
+  /** The round counters disagreed, so a backup was restored, and no full round has ended since. */
   readonly isRestored?: boolean | undefined;
-  /** The notice of that, until a command starts. Nobody may be waiting for the jobs that a backup knows. */
+  /** The unreported notice of that restore. The next command gets it, since nobody may wait for the backup's jobs. */
   readonly untold?: string | undefined;
   readonly atMs: number;
-  /** By each side's clock: when it was last looked at by a round that left nothing for later. */
+  /** When a round that postponed nothing last scanned each endpoint, by that endpoint's clock. */
   readonly sinceMs: Readonly<Record<SideName, number>>;
-  /** By the clock there: when the last full round looked at the tree. */
+  /** When the last full round scanned the tree, by the executor's clock. */
   readonly fullSinceMs: number;
-  /** The jobs of the last full round that had any. What it left there is theirs. */
+  /** The jobs of the last full round that had any. Changes that are still pending are attributed to them. */
   readonly lastJobs: readonly string[];
-  /** That round relied on reports of changes, so the tree may hold more of these jobs. */
+  /** That round trusted the file watcher, so the tree may hold changes of these jobs that it missed. */
   readonly mayHoldMore: boolean;
-  /** Git's changes there were to come home, and could not yet. */
+  /** Changes of git there are pending: they were to come home, and could not yet. */
   readonly owesGit: boolean;
-  /** Why the tree takes part in no round, for people; null if it does. */
+  /** Why rounds with this tree are paused, as a message; null if they are not. */
   readonly rests: string | null;
-  /** How many sources rounds have deleted here while jobs ran that still do. */
+  /** How many sources each round deleted here since the oldest running job began. It detects a mass deletion. */
   readonly deletions: readonly { readonly atMs: number; readonly count: number }[];
-  /** Renames that are about to be made on one side. After a cut, each is either made or not. */
+  /** Renames that are about to be made on one endpoint. After an interruption, `settleRenames` checks each. */
   readonly renaming?: { readonly on: SideName; readonly renames: readonly Rename[] } | undefined;
-  /** What preparations have installed in the tree. They can do so again, so it goes with its folder. */
+  /** The folders that preparations installed in the tree. They can be made again, so they go if their parent does. */
   readonly prepared?: readonly string[];
 }
 
@@ -198,17 +201,17 @@ export class Pair {
   readonly agreed: StoredMap<Entry>;
   readonly git: StoredMap<GitAgreed>;
   readonly intentions: StoredMap<Intention>;
-  /** Paths of which it is not known what both sides last had in common. A version there that differs waits. */
+  /** Paths whose agreed state is unknown. If the version there differs, it is held back. */
   readonly doubted: StoredMap<true>;
   /** Paths at and below which changes of jobs were to come home, and could not yet. */
   readonly pending: StoredMap<true>;
-  /** Sources that are still to be raised above all products. */
+  /** Sources whose times still have to be raised above those of all products (`rules/round/file-times.ts`). */
   readonly renewed: StoredMap<true>;
-  /** When sources arrived there while jobs ran. */
+  /** When each source was sent to the tree while jobs ran in it. */
   readonly arrived: StoredMap<number>;
   /** The tree as its node last listed it. */
   list: TreeList | null = null;
-  /** The dependencies that only the tree had when a job last ended. People are told of each once. */
+  /** The dependencies that only the tree had when a job last ended. Each is reported once. */
   onlyThere: readonly string[] = [];
   readonly #facts: StoredMap<PairFacts>;
 
@@ -217,7 +220,7 @@ export class Pair {
     this.git = new StoredMap(join(folder, 'git'));
     this.intentions = new StoredMap(join(folder, 'intentions'));
     this.doubted = new StoredMap(join(folder, 'doubted'));
-    // In these, earlier releases noted the paths that they were about to place.
+    // Earlier releases noted in these two files the paths that they were about to place.
     for (const earlier of ['sending', 'bringing'].map((name) => new StoredMap(join(folder, name)))) {
       for (const path of earlier.all.keys()) this.doubted.set(path, true);
       this.doubted.flush();
@@ -246,7 +249,6 @@ export class Pair {
     for (const map of [...this.#maps, this.#facts]) map.flush();
   }
 
-  /** Drops the agreed state. */
   clear(): void {
     const { atMs, lastJobs, count, nextCount, isRestored } = this.facts;
     this.#facts.set('', { ...NO_FACTS, atMs, lastJobs, count, nextCount, isRestored });

@@ -10,8 +10,8 @@ import { namesOfPaths, quoted } from './report.ts';
 import { RoundError } from './tree-client.ts';
 
 /**
- * A folder that a round removes may hold what no round has carried, so that the other side has no copy of it. That stays
- * and is named. Only what is known to be replaceable goes with the folder.
+ * A folder that a round removes may hold files that never travelled, so that the other endpoint has no copy. These
+ * stay, and a notice names them. Only what is known to be replaceable is deleted with the folder.
  */
 
 /** Tools make these caches again from the files beside them. Other caches, such as `.tox`, may hold results. */
@@ -20,7 +20,7 @@ const DERIVED = /(?:^|\/)(?:__pycache__|\.(?:mypy|ruff|pytest)_cache|\.eslintcac
 type Plan = ReadonlyMap<string, At>;
 type Lists = Pick<Scan, 'entries' | 'out'>;
 
-/** Finds what the plan leaves in the folders that it removes on one side. @param goes picks what goes all the same */
+/** Sorts what the plan leaves in the folders that it removes. @param goes picks the paths to delete all the same */
 function leftovers({ entries, out }: Lists, plan: Plan, goes: (path: string, why: string) => boolean) {
   const removed = new Set(
     pathsWhere(plan, (entry, path) => entry?.kind !== 'folder' && entries.get(path)?.kind === 'folder'),
@@ -35,7 +35,7 @@ function leftovers({ entries, out }: Lists, plan: Plan, goes: (path: string, why
   return { going, staying: [...staying, ...uncarried] };
 }
 
-/** Caches and dependencies go if an `rm -r` in the command names their folder, as they would have gone here. */
+/** Clears removed folders here. Caches and dependencies go only if an `rm -r` in the command names their folder. */
 export async function clearRemovedHere({ store, report, request }: RoundParts, { scans, jobs }: Situation, plan: Plan) {
   const cleared = new Set(jobs.flatMap((job) => job.cleared));
   const isOld = (path: string): boolean =>
@@ -51,7 +51,7 @@ export async function clearRemovedHere({ store, report, request }: RoundParts, {
 }
 
 /**
- * What a preparation has installed goes, and so does all in a private tree that is made like here.
+ * Clears removed folders there of what a preparation installed, or of everything if a private tree is overwritten.
  * @throws RoundError if a job would start with such a folder in the place of a file
  */
 export async function clearRemovedThere({ tree, pair, report, request }: RoundParts, { scans }: Situation, plan: Plan) {

@@ -36,9 +36,9 @@ import type { Report } from './report.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
 
 /**
- * Makes one side's renames on the other side, and gives the agreed state the new names. A folder moves before anything
- * is decided, with all that is in it, and the round looks again. A file moves in place of a planned deletion and copy.
- * A rename that is left out here still travels, as that deletion and copy.
+ * Repeats one endpoint's renames on the other, and renames the paths in the agreed state. A folder is renamed with its
+ * contents before the plan is made, and the round scans again. A file is renamed in place of a planned deletion and
+ * copy. A rename that this file skips still travels, as that deletion and copy.
  */
 
 /** The version of the protocol from which a node renames files in its trees. */
@@ -47,13 +47,13 @@ const RENAMES_PROTOCOL = 4;
 const canRenameThere = ({ request, tree }: RoundParts): boolean =>
   request.isMirror !== true && tree.speaks(RENAMES_PROTOCOL);
 
-/** Finds out which renames a round that was cut off has made. Call it before the looks are compared. */
+/** Finds out which renames an interrupted round has made. Call it before the scans are compared. */
 export function settleRenames(parts: RoundParts, scans: Scans): void {
   const { renaming } = parts.pair.facts;
   if (renaming === undefined) return;
   const { entries, out } = scans[renaming.on];
   const has = (path: string): boolean => entries.has(path) || out.has(path);
-  // If that is in doubt, the files at both names count as new, and so all of them stay.
+  // A rename that is unclear is not agreed. The files at both names then count as new, so none is deleted.
   agreeOn(
     parts,
     renaming.renames.filter(({ from, to }) => has(to) && !has(from)),
@@ -73,7 +73,7 @@ async function renameOn(parts: RoundParts, on: SideName, renames: readonly Renam
   return made;
 }
 
-/** It can be repeated after a crash, since the old names go last. */
+/** Renames the paths in the stored state. It can be repeated after a crash, since the old names are removed last. */
 function agreeOn({ store, pair }: RoundParts, renames: readonly Rename[]): void {
   const rekey = <V>(map: StoredMap<V>, valueOf = (moved: Moved<V>): V => moved.value): void => {
     const all = movedBy(renames, map.all);
@@ -87,7 +87,7 @@ function agreeOn({ store, pair }: RoundParts, renames: readonly Rename[]): void 
   pair.flush();
 }
 
-/** Makes the renames of files that a plan stands for. @returns the states afterwards, and the paths changed there */
+/** Turns planned deletions and copies into renames. @returns the states afterwards, and the paths changed there */
 export async function renameFiles(parts: RoundParts, { states, scans }: Situation, plan: ReadonlyMap<string, At>) {
   // A secret has other permissions on the two sides.
   const isOpen = ({ from, to }: Rename): boolean => !scans.here.secrets.has(from) && !scans.here.secrets.has(to);
@@ -107,7 +107,7 @@ export async function renameFiles(parts: RoundParts, { states, scans }: Situatio
   return { states: after, sent: there.flatMap(({ from, to }) => [from, to]) };
 }
 
-/** Makes the renames of folders, on one side at a time. @returns whether the looks are outdated by that */
+/** Repeats the renames of folders, on one endpoint at a time. @returns whether that has outdated the scans */
 export async function renameFolders(
   parts: RoundParts,
   situation: Situation,
@@ -128,7 +128,7 @@ export async function renameFolders(
 const leavesOut = (here: ScanHere, path: string): boolean =>
   here.out.has(path) || here.leavesOut(path, true) || here.leavesOut(path, false);
 
-/** Whether what the user keeps on one side would still be kept there by its new name. */
+/** Whether a path that the user keeps from travelling would still be kept back under its new name. */
 function staysOut(here: ScanHere, { secrets }: ScanRequest, { from, to, value: why }: Moved<OutReason>): boolean {
   if (why === 'ignore_file' || why === 'option') return leavesOut(here, to);
   if (why !== 'secret') return why !== 'work_tree';
@@ -137,7 +137,7 @@ function staysOut(here: ScanHere, { secrets }: ScanRequest, { from, to, value: w
   return verdict !== 'plain' && verdict === classifySecret(from, true) && !isSent;
 }
 
-/** Picks the renames by which nothing on that side gets out of the rule that keeps it there, or that ignores it. */
+/** Picks the renames that move no path out from under a rule that ignores it or keeps it from travelling. */
 function harmless(parts: RoundParts, { states, scans }: Situation, on: SideName, found: readonly Rename[]): Rename[] {
   if (found.length === 0) return [];
   const { here, there } = scans;
@@ -169,7 +169,7 @@ function harmless(parts: RoundParts, { states, scans }: Situation, on: SideName,
   }
   const unsent = on === 'here' ? [...withheldIn(here, states.agreed)].filter(([, why]) => why === 'unsent') : [];
   for (const moved of movedBy(found, unsent)) if (!staysIgnored(moved)) doubted.add(moved.by);
-  // Git's agreed state goes by the folder of each repository.
+  // Git's agreed state is stored by each repository's folder, so such a folder must not be renamed.
   const repositories = [...here.repositories, ...there.repositories].map((folder) => [folder, true] as const);
   for (const { by } of movedBy(found, repositories)) doubted.add(by);
   return found.filter((rename) => {
@@ -180,7 +180,7 @@ function harmless(parts: RoundParts, { states, scans }: Situation, on: SideName,
   });
 }
 
-/** Picks the renames of which nothing would be held back, not even what only this side has in the folder. */
+/** Picks the renames in which no path would be held back, counting files that the folder has only here. */
 async function unheld(parts: RoundParts, situation: Situation, found: readonly Rename[]): Promise<Rename[]> {
   if (found.length === 0) return [];
   const { states, scans } = situation;
@@ -196,12 +196,12 @@ async function unheld(parts: RoundParts, situation: Situation, found: readonly R
     ...heldOf(arriving, new Set(moved.map(({ to }) => to)), { verdict: null }),
   ];
   const touched = new Set(held.flatMap((path) => [path, ...foldersAbove(path)]));
-  // Sources that get a name with a dot are judged by their contents, too, so they have to come as copies.
+  // The contents of sources that get a name with a dot are checked, so they have to come as copies.
   const getsDotName = (to: string): boolean => fromDotName(to) !== null && states.topOf(to) === null;
   return found.filter(({ from, to }) => !touched.has(from) && !touched.has(to) && !getsDotName(to));
 }
 
-/** For `diff`, `undo` and the job's `changes`, a rename is the deletion of the agreed files and the making of new ones. */
+/** Renames folders here. The shelf and the job's `changes` record each as deleted files and new ones. */
 async function bringFolders(
   parts: RoundParts,
   situation: Situation,
@@ -214,7 +214,7 @@ async function bringFolders(
   const newAbove = (renames: readonly Rename[]): string[] =>
     renames.flatMap(({ to }) => foldersAbove(to)).filter((folder) => !here.has(folder));
   const plan = new Map<string, At>(newAbove(found).map((folder) => [folder, there.get(folder)]));
-  // Ignored files need no copy on the shelf where `moveRest` can tell by the sources how to take them back.
+  // Ignored files need no copy on the shelf if the folder has sources: from these, `moveRest` can infer the rename.
   const reported = new Set(
     moved.flatMap(({ value, by }) => (value.kind === 'file' && value.top === undefined ? by : [])),
   );
@@ -226,7 +226,7 @@ async function bringFolders(
   await shelve(parts, situation, { ...nothingElse, plan, left }, shelfWriter);
   const made = new Set(await renameOn(parts, 'here', found));
   shelfWriter.strike(new Set(moved.flatMap(({ from, to, by }) => (made.has(by) ? [] : [from, to]))));
-  // The modes that the new folders have there arrive as changes of these.
+  // Agree on the new parent folders as they are here, so that their modes there arrive as ordinary changes.
   for (const [folder, entry] of await store.endpoint.entriesAt(newAbove([...made]))) pair.agreed.set(folder, entry);
   const done = moved.filter(({ by }) => made.has(by)).sort((one, other) => (one.from < other.from ? -1 : 1));
   for (const { from, value } of done.toReversed()) report.placed(from, value, undefined);
@@ -234,7 +234,7 @@ async function bringFolders(
   return [...made];
 }
 
-/** A build that stays on its side may hold products of an earlier folder of the new name, which must not pass for new. */
+/** Has the renamed sources rebuilt if a build that does not travel holds products of an older folder of that name. */
 function renewBuilt({ pair }: RoundParts, states: Compared, on: SideName, made: readonly Rename[]): void {
   if (states.bound.size === 0 || made.length === 0) return;
   const built = [...states[on]].filter(([, { kind, top }]) => kind === 'folder' && states.bound.has(top ?? ''));
@@ -243,7 +243,7 @@ function renewBuilt({ pair }: RoundParts, states: Compared, on: SideName, made: 
   for (const { to, value } of movedBy(stale, states[on])) if (value.top === undefined) pair.renewed.set(to, true);
 }
 
-/** After `undo` or `apply` has moved the files of a folder, all else in it follows. @param here the look from before */
+/** After `undo` or `apply` moved a folder's recorded files, moves its other contents. @param here the scan from before */
 export async function moveRest(
   { store, scan, report, isUndo }: { store: ProjectStore; scan: ScanRequest; report: Report; isUndo: boolean },
   here: ScanHere,

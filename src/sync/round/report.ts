@@ -7,7 +7,7 @@ import { cappedChanges, type Changes, type LeftThere } from '../../protocol/sync
 import { folderOf } from '../../protocol/sync/tree-path.ts';
 
 const NOTICES_MAX = 16;
-/** If more paths change in a folder of dependencies, that folder stands for them, so that they crowd out no source. */
+/** If more paths change in a folder of dependencies, only the folder is listed, so that they crowd out no source. */
 const PATHS_PER_INSTALL_MAX = 20;
 
 /** Collects what a round, `apply` or `undo` did, for people and for the `changes` of jobs. Paths come as bytes. */
@@ -17,7 +17,7 @@ export class Report {
   readonly conflicts = new Set<string>();
   readonly held = new Set<string>();
   leftThere: readonly LeftThere[] = [];
-  /** This tells people why files there were not fetched. */
+  /** Why files there were not fetched, as a message. */
   noRoom: string | null = null;
   readonly notices = new Set<string>();
   /** See `RoundOutcome.advice`. */
@@ -33,7 +33,6 @@ export class Report {
     if (this.notices.size < NOTICES_MAX) this.notices.add(notice);
   };
 
-  /** Gives a notice that names these paths, if there are any. */
   notifyOfPaths(paths: readonly string[], notice: (names: string) => string, shownMax?: number): void {
     if (paths.length > 0) this.notify(notice(namesOfPaths(paths, shownMax)));
   }
@@ -78,9 +77,7 @@ export function namesOfPaths(paths: readonly string[], shownMax = 8): string {
   return namesOf(paths.slice(0, shownMax).map(textOfBytes), paths.length, shownMax);
 }
 
-/** A command of this program, as a notice quotes it. */
 export const quoted = (words: string): string => `\`${ownCommand(words)}\``;
 
-/** Picks the word for one thing or for several. */
 export const wordFor = ({ length }: readonly unknown[], one: string, several: string): string =>
   length === 1 ? one : several;

@@ -30,7 +30,7 @@ import { RoundError, TreeClient } from './tree-client.ts';
 
 /** If files change under a round that somebody waits for, it begins again, this often at most. */
 const PASSES_MAX = 3;
-/** After folders were renamed, a pass looks again, and may find renames within them. It does so this often at most. */
+/** After folders were renamed, a pass scans again, and may find renames within them. It does so this often at most. */
 const RENAMINGS_MAX = 3;
 
 type Result = {
@@ -38,8 +38,9 @@ type Result = {
 };
 
 /**
- * Runs one round: looks at both sides, decides, writes the shelf, brings git's objects and stashes, places files here
- * and then there, moves git, and stores what is agreed now. It may be cut off at any moment: the next one goes on.
+ * Runs one round: scans both endpoints, plans, writes the shelf, brings git's objects and stashes, places files here
+ * and then there, moves git's refs, and stores the agreed state. It may be cut off at any moment: the next round
+ * resumes.
  */
 export async function runRound(store: ProjectStore, request: RoundRequest, ask: Ask): Promise<RoundOutcome> {
   const pair = store.pair(request.node, request.tree);
@@ -84,7 +85,7 @@ class Round {
     this.#shelfWriter = new ShelfWriter(parts, atMs);
   }
 
-  /** @returns `raced` if somebody changed a file while the round was at it */
+  /** Runs all steps once. @returns `raced` if a file changed meanwhile, so that another pass is needed */
   async pass(renamingsLeft = RENAMINGS_MAX): Promise<'done' | 'raced'> {
     const parts = this.#parts;
     const { request, pair, report } = parts;
@@ -103,7 +104,7 @@ class Round {
     if (request.kind === 'overwrite' && request.budget === null && (await this.#clearIgnored(scans))) return 'raced';
     if (await clearOtherInstalls(parts, scans.here, scans.there)) return 'raced';
     const states = await compare(parts, scans);
-    // Jobs that this node does not know of may have run, too: those of an earlier release, or after a lost journal.
+    // Jobs that this node does not know may have run, too: those of an earlier release, or of a lost journal.
     const mayHaveRun = running.length > 0 || (states.isStateless && scans.there.isUnsettled);
     const ofJobs = jobs.length === 0 && mayHaveRun ? null : verdictOn(jobs);
     const ofState: Situation['verdict'] =
@@ -122,7 +123,7 @@ class Round {
     await dropRecords(parts, situation, decided, this.#shelfWriter);
     const isHeld = verdict === 'restored' || verdict === 'rebase' || (verdict !== null && !pair.facts.owesGit);
     await git.before({ isHeld, isSplit });
-    // The tree must keep the files of commits until these are in their branch here.
+    // The tree must keep the files of its commits until those commits are in their branch here.
     if (isSplit && verdict === null && git.hasCommitsThere) throw new RoundError('locked', git.whyUnsettled);
     const { unplaced, sent } = await this.#place(situation, decided);
     if (request.starting.length > 0) await sendUvRecords(parts, scans.here);
@@ -154,7 +155,7 @@ class Round {
     await store.endpoint.finish();
   }
 
-  /** For `--clean`. @returns whether the tree had ignored files */
+  /** Removes the tree's ignored files, for `--clean`. @returns whether it had any */
   async #clearIgnored({ there }: Scans): Promise<boolean> {
     const isTopmost = (path: string): boolean => there.entries.get(folderOf(path))?.top === undefined;
     const tops = [...there.entries].flatMap(([path, { top }]) => (top !== undefined && isTopmost(path) ? [path] : []));
@@ -179,7 +180,7 @@ class Round {
     });
   }
 
-  /** A new file here has no hash yet. If it gets another time, its hash must tell that it keeps its content. */
+  /** Hashes new files here whose time the plan raises. Without a hash, placing could not tell that the content stays. */
   async #hashRaised({ states }: Situation, { plan, left }: Decided): Promise<void> {
     const files = [...plan].flatMap(([path, entry]) => {
       const mine = fileOf(states.here.get(path));
@@ -201,7 +202,7 @@ class Round {
     Object.assign(states, { here });
   }
 
-  /** Places the plan on both sides. What can't be placed is left. @returns that, and the paths changed there */
+  /** Places the plan on both endpoints. @returns the paths that could not be placed, and those changed there */
   async #place(situation: Situation, decided: Decided) {
     const parts = this.#parts;
     const { request, pair } = parts;
@@ -292,7 +293,7 @@ class Round {
     this.result.hasPending = pending.length > 0 || owesGit;
   }
 
-  /** Brings the outputs of jobs that have ended, and says what of their changes is not here. */
+  /** Brings the `--out` files of jobs that have ended, and reports which of their changes are not here. */
   async #reportJobs(
     situation: Situation,
     decided: Decided,
@@ -321,7 +322,7 @@ class Round {
     this.result.overBudget = staying.map((left) => ({ ...left, path: textOfBytes(left.path) }));
   }
 
-  /** Has both sides tidy up. Git's index is refreshed only where no command of git is likely to meet its lock. */
+  /** Has both endpoints tidy up. Git's index is refreshed only where no git command is likely to run into its lock. */
   async #finish({ scans, states }: Situation, { plan }: Decided, sent: readonly string[]): Promise<void> {
     const { request, store, pair, tree } = this.#parts;
     const { running, hasPending } = this.result;
@@ -342,8 +343,8 @@ class Round {
 }
 
 /**
- * Commits that a rebase here keeps out wait together with their files: in the tree, so that they come by themselves
- * afterwards, or on the shelf if the tree is needed for another job. @throws RoundError `rests` if they stay in the tree
+ * Handles commits that can't come home during a rebase here. They wait with their files: in the tree, so that a later
+ * round brings them, or on the shelf if another job needs the tree. @throws RoundError `rests` if they stay in the tree
  */
 function waitForRebase({ starting, isMirror }: RoundRequest, jobs: Situation['jobs']): 'rebase' {
   const isIdle = jobs.every(({ stage }) => stage !== 'running');
@@ -356,7 +357,7 @@ function waitForRebase({ starting, isMirror }: RoundRequest, jobs: Situation['jo
   throw new RoundError('rests', `a rebase, a bisect or the like is under way here${then}`);
 }
 
-/** Agreed files that are out of the look now, and that a starting job must not find. A secret that a job made is its own. */
+/** Files sent earlier that are left out now, so a starting job must not find them. Secrets that a job made stay. */
 function withdrawnOf({ store }: RoundParts, { scans, states }: Situation, isQuiet: boolean): Map<string, Entry> {
   const { agreed, there } = states;
   const isFromHere = (path: string): boolean => (store.made.get(path)?.hash ?? '') !== fileOf(agreed.get(path))?.hash;

@@ -6,7 +6,10 @@ import type { RoundParts } from './compare.ts';
 import type { Decided } from './decide.ts';
 import type { ProjectStore } from './project-store.ts';
 
-/** Finds out why a content may go. It asks what is stored, so a rule that forgets to keep something destroys nothing. */
+/**
+ * Proves that a file may be replaced (`endpoint/only-copy.ts`). It checks what is stored, so a faulty rule loses
+ * nothing.
+ */
 
 const keyOf = (path: string, entry: Entry | undefined): string =>
   `${path}\0${entry?.kind === 'link' ? `-> ${entry.target}` : fileOf(entry)?.hash}`;
@@ -15,8 +18,8 @@ const isKept = ({ contents }: ProjectStore, seen: Entry | undefined): boolean =>
   seen?.kind === 'link' || (seen?.kind === 'file' && seen.hash !== null && contents.has(seen.hash));
 
 /**
- * A set of the shelf names the content at this path, and it is kept. The sets are read at the first question.
- * @param intended are files that the placing's intention puts into a set
+ * Allows replacing a file if a set on the shelf names its content at that path, and the content is stored. @param
+ * intended are files that the placing's intention will add to a set
  */
 export function spareByShelf(store: ProjectStore, intended: readonly ShelfFile[] = []): WhySpare {
   let named: ReadonlySet<string> | undefined;
@@ -31,7 +34,7 @@ export function spareByShelf(store: ProjectStore, intended: readonly ShelfFile[]
   };
 }
 
-/** For both sides of a round, once its sets are on the shelf. */
+/** Also allows replacing agreed and merged files. It serves both endpoints, once the round's sets are on the shelf. */
 export function spareInRound(
   { store, pair }: RoundParts,
   { merged, waits }: Pick<Decided, 'merged' | 'waits'>,
@@ -42,7 +45,7 @@ export function spareInRound(
     const isFromNode = seen.kind === 'file' && seen.hash === store.made.get(path)?.hash;
     if (isFromNode || hasSameContent(seen, pair.agreed.get(path))) return 'agreed';
     if (merged.has(path)) return 'merged';
-    // What the node has committed there is in no set: the shelf keeps its commits.
+    // What the node has committed is in no set, since the shelf keeps the commits themselves.
     return waits.get(path) === 'another branch' && isKept(store, seen) ? 'on the shelf' : byShelf(path, seen);
   };
 }

@@ -10,10 +10,10 @@ import { removeCopies, shownPaths } from './shelf-writer.ts';
 import { hashUnread } from './agreed-texts.ts';
 
 /**
- * Keeps the contents that are stored for a project within `workspaces.shelf_bytes_max`. What is worth most stays: the
- * newest round's sets, then the sets that wait, then texts for merges, then the records for `undo`, newer ones first.
- * A set that waits holds the only copy of something. It is named once the shelf is half full of such sets, and goes
- * only for a command that began after that.
+ * Keeps a project's stored contents within `workspaces.shelf_bytes_max`. The most valuable stay: the newest round's
+ * sets, then held sets, then texts for merges, then the records for `undo`, newer ones first. A held set has the only
+ * copy of its files. So a notice names it once held sets fill half of the shelf, and only a command that began after
+ * that notice can push it out.
  */
 
 /** A full store is brought down to this share of the limit, so that not every round has to rewrite its packs. */
@@ -23,7 +23,7 @@ const SHARE_BEFORE_NAMING = 1 / 2;
 
 type Terms = ShelfTerms & Partial<Pick<RoundRequest, 'jobs' | 'batch'>>;
 
-/** Follows each round, `undo` and `apply`. @returns their outcome, with notices of what went or may go */
+/** Runs after each round, `undo` and `apply`. @returns their outcome, with notices of what was or may be dropped */
 export async function keepWithinLimit<Outcome extends { readonly notices: readonly string[] }>(
   store: ProjectStore,
   terms: Terms,
@@ -39,7 +39,7 @@ export async function keepWithinLimit<Outcome extends { readonly notices: readon
 async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   const { shelf, contents } = store;
   const { shelfBytesMax: bytesMax, jobs = [] } = terms;
-  // What a placing has replaced may be named by nothing but its intention.
+  // An open intention may be the only reference to the content that its placing replaced.
   if (store.intentions.all.size > 0) return [];
   const hasNews = shelf.takeNews();
   const hasEnded = jobs.some(({ stage }) => stage !== 'running');
@@ -97,7 +97,6 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   return [...report.notices];
 }
 
-/** The contents that stay, and how much room they take. */
 class KeptContents {
   bytes = 0;
   readonly #hashes = new Set<string>();

@@ -17,12 +17,12 @@ import type { Shelf, ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import type { RoundParts } from './compare.ts';
 import { namesOfPaths, quoted, wordFor } from './report.ts';
 
-/** So many losers of a round are also written to `conflicts/JOB`, where people can open them. */
+/** At most this many losing versions of a round are also copied to `conflicts/JOB`, where people can open them. */
 const CONFLICT_COPIES_MAX = 1000;
 
-/** Puts the sets of one round on the shelf, one for each reason, and says so. */
+/** Puts the sets of one round on the shelf, one for each reason, and writes the notices about them. */
 export class ShelfWriter {
-  /** This says whose version lost at each path. Nobody needs to be told of a job's first copy. */
+  /** Whose version lost the conflict at each path. The loss of a job's first copy is not reported. */
   readonly losses = new Map<string, SideName | 'first copy'>();
   readonly #parts: RoundParts;
   readonly #atMs: number;
@@ -33,7 +33,7 @@ export class ShelfWriter {
     this.#atMs = atMs;
   }
 
-  /** Leaves out the changes that wait on the shelf already, because an earlier round could not take them out of the tree. */
+  /** Filters out changes that are on the shelf already, because an earlier round could not revert them in the tree. */
   unheld(why: WaitReason, files: readonly ShelfFile[]): ShelfFile[] {
     const jobs = this.#jobsOf(why).join();
     const sets = this.#parts.store.shelf.all.filter(([, set]) => why === 'no job' || set.jobs.join() === jobs);
@@ -61,13 +61,12 @@ export class ShelfWriter {
     this.#change(why, (set) => ({ ...set, git: [...set.git, { change, isApplied: why === 'came home' }] }));
   }
 
-  /** Takes files out of the record of what came home, since they could not be placed. */
   strike(paths: ReadonlySet<string>): void {
     if (paths.size === 0 || !this.#sets.has('came home')) return;
     this.#change('came home', (set) => ({ ...set, files: set.files.filter(({ path }) => !paths.has(path)) }));
   }
 
-  /** Tells of all that waits. */
+  /** Reports all conflicts and held changes. */
   close(): void {
     this.endRecord();
     for (const { set } of this.#sets.values()) {
@@ -76,7 +75,7 @@ export class ShelfWriter {
     }
   }
 
-  /** What no job made is named to the job that starts. What a later round brings belongs to the last jobs there. */
+  /** The jobs to which a set belongs. Manual edits go to the starting job, and late changes to the tree's last jobs. */
   #jobsOf(why: ShelfSet['why']): readonly string[] {
     const { request, pair } = this.#parts;
     const ended = request.jobs.toSorted((a, b) => Number(a.stage === 'running') - Number(b.stage === 'running'));
@@ -164,7 +163,10 @@ export class ShelfWriter {
   }
 }
 
-/** Copies of losers go with their job's last set of them. Those of earlier releases have no set, and stay as the only ones. */
+/**
+ * Removes a job's copies in `conflicts` with its last set of conflicts. Copies of earlier releases have no set, and
+ * stay.
+ */
 export function removeCopies(shelf: Shelf, { why, jobs: [job] }: ShelfSet, conflicts: string): void {
   if (why !== 'conflict' || job === undefined) return;
   if (shelf.of(job).every(([, set]) => set.why !== why || set.isGone))

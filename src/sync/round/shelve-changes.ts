@@ -35,7 +35,10 @@ import { keepHere } from './agreed-texts.ts';
 
 const LINK_MODE = 0o120_000;
 
-/** Puts on the shelf what waits, what lost, and what is about to be replaced here. What can't be kept is left alone. */
+/**
+ * Shelves held changes, losers of conflicts, and files about to be replaced here. A file that can't be stored is
+ * postponed.
+ */
 export async function shelve(
   parts: RoundParts,
   situation: Situation,
@@ -102,14 +105,14 @@ function isRecorded({ store, pair }: RoundParts, { states }: Situation, planned:
   const top = states.topOf(path);
   if (top === null || isNewFolderMode(mine, planned)) return true;
   if (!isFileOrLink(mine) || (isLog(path) && states.grewThere.has(path))) return false;
-  // One program makes a build folder of any folder, so small files that vanish from it may be somebody's work.
+  // One binary makes any folder count as a build folder, so small files that vanish from it may be somebody's work.
   const isBuilt = states.builds.has(top) && !isLog(path) && (planned !== undefined || sizeOf(mine) > TEXT_BYTES_MAX);
-  // What `--out` replaces has never been on the node, so no command there has meant to replace it.
+  // A file that differs from the agreed one, as one that `--out` replaces, was never on the node, so it is recorded.
   if ((isBuilt || recordOf(path) !== null) && hasSameContent(mine, pair.agreed.get(path))) return false;
   return mine?.kind === 'link' || store.made.get(path)?.hash !== fileOf(mine)?.hash;
 }
 
-/** The node's own commits are in their branch, so only what it changed beyond them waits. */
+/** Reads these paths from the node's commits. Those reach their branch, so only changes beyond them are held. */
 async function committedOf({ store }: RoundParts, git: GitRound, paths: readonly string[]): Promise<Map<string, At>> {
   const entries = new Map<string, At>();
   for (const [path, file] of paths.length === 0 ? [] : await git.committed(paths)) {
@@ -150,7 +153,7 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
     const agreed = (seemsUnchanged(seen, entry) ? pair.agreed.get(path) : theirs) ?? null;
     if (hasSameContent(seen, entry)) return { agreed };
     const hash = fileOf(entry)?.hash ?? null;
-    // A text that holds a person's edit, merged with another one, is still theirs.
+    // A text that was merged with a local edit still counts as made here.
     const wasNodes = store.made.get(path)?.hash === fileOf(seen)?.hash;
     const isNodes = hash !== null && (hasSameContent(entry, theirs) || wasNodes);
     return { agreed, made: isNodes ? { hash, atMs, ...(request.isSecondCopy ? { isSecondCopy: true } : {}) } : null };
@@ -166,7 +169,7 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
   return unplaced;
 }
 
-/** The folder of a repository that was deleted can go only after its `.git`. */
+/** Removes the folders of deleted repositories, which is possible only once their `.git` is gone. */
 export async function removeEmptied(
   { store }: RoundParts,
   repositories: readonly string[],

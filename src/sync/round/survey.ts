@@ -27,14 +27,14 @@ const NOTHING: Entries = new Map();
 const FILE_COST_BYTES = 4 * KIB;
 /** `bin/python` of a virtual environment leads to its interpreter by at most so many links within it. */
 const INTERPRETER_LINKS_MAX = 4;
-/** Files that tell programs where their servers are, and tests. Templates and lockfiles are read by no such program. */
+/** Settings and tests may name local servers, so placement reads them. Templates and lockfiles are skipped. */
 const SETTINGS =
   /(?:^|\/)\.env[^/]*$|\.(?:env|json|ya?ml|toml|ini|cfg|conf|properties)$|(?:config|settings|conftest)\.\w+$/;
 const TEST = /(?:^|\/)test_[^/]*$|[._](?:test|spec)\.\w+$/;
 const NO_SETTINGS = /\.(?:example|sample|template|md)\b|(?:^|\/)(?:package\.json$|\.git|\.vscode\/)|lock\.\w+$/;
-/** Each of these files is looked at before every job. */
+/** A limit, since each of these files is checked before every job. */
 const SETTINGS_MAX = 64;
-/** What is known of a look's files, which a batch asks for again and again. */
+/** Caches the summary of each scan, since a batch of jobs asks for it again and again. */
 const summaries = new WeakMap<Entries, Summary>();
 
 interface Summary {
@@ -43,14 +43,14 @@ interface Summary {
   readonly settings: readonly string[];
   readonly compiles: boolean;
   readonly installed: readonly Installed[];
-  /** What a node with this agreed state lacked when it was last asked for. */
+  /** Caches what a node lacks, by its agreed state. */
   readonly last: WeakMap<Entries, { readonly inputs: string; readonly lacks: Lacks }>;
 }
 
-/** Looks at a project, and works out what each node lacks of it. */
+/** Scans a project before a job is placed, and works out how much each node would have to be sent. */
 export async function survey(store: ProjectStore, request: SurveyRequest): Promise<Result<Survey, ScanRefusal>> {
   const { scan, isBusy, budget, warm } = request;
-  // The first look that may rely on reports is thorough all the same, and begins the watching.
+  // The first `watched` scan is thorough all the same, and starts the file watcher.
   const scanned = await store.scanner.scan(scan, isBusy || store.repositories === null ? 'watched' : 'thorough');
   if (!scanned.ok) return scanned;
   const snapshot = scanned.value;
@@ -103,7 +103,7 @@ function homeOf(root: string): string {
   return real !== null && isAtOrBelow(real, root) ? real : named;
 }
 
-/** A folder of which nothing else travels, such as `.claude/worktrees`, stands for the work trees in it. */
+/** Lists the linked work trees. A parent that holds nothing else, such as `.claude/worktrees`, is named instead. */
 function workTreesIn({ out, entries }: ScanHere): string[] {
   return pathsWhere(out, (why) => why === 'work_tree').map((path) => {
     const above = entries.get(folderOf(path));
@@ -150,7 +150,7 @@ function summaryOf(snapshot: ScanHere, root: string): Summary {
   return summary;
 }
 
-/** An environment that has a copy of its interpreter still needs that one's library, which `home` leads to. */
+/** Finds a virtual environment's interpreter. A copied one still needs the original's library, which `home` names. */
 function interpreterOf(root: string, folder: string, entries: Entries): Installed['interpreter'] {
   let path = `${root}/${folder}/bin/python`;
   for (let links = 0; links < INTERPRETER_LINKS_MAX && path.startsWith(`${root}/`); links++) {

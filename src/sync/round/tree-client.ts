@@ -21,7 +21,7 @@ import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-fra
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { TreeList } from '../endpoint/tree-list.ts';
 
-/** Ends a round before its end. */
+/** Aborts a round with a fault that is reported to its jobs. */
 export class RoundError extends Error {
   readonly fault: RoundFault;
 
@@ -36,7 +36,7 @@ export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
   readonly out: ReadonlyMap<string, OutReason>;
 }
 
-/** A tree on another node. Every answer is checked. All methods throw a RoundError if the call fails. */
+/** The endpoint for a tree on another node. Every answer is validated. All methods throw a RoundError on failure. */
 export class TreeClient implements Endpoint {
   /** Goes to the daemon with each call. */
   progress: RoundProgress | null = null;
@@ -127,7 +127,7 @@ export class TreeClient implements Endpoint {
       list?.notePlaced(placings, placed);
       return placed;
     } catch (error) {
-      // Nobody knows what the node has placed, so its next look has to tell all.
+      // It is unknown what the node has placed, so the next scan has to send the whole list.
       this.#known.list = null;
       throw error;
     }

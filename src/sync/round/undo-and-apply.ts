@@ -36,7 +36,7 @@ import { shownPaths } from './shelf-writer.ts';
 import { spareByShelf } from './shelf-copies.ts';
 import { hashUnread, keepHere, mergeFile } from './agreed-texts.ts';
 
-/** `apply` and `undo`: rounds whose agreed state is one half of a set on the shelf, and whose other side is the other. */
+/** Carries out `apply` and `undo` as a round: one version in a shelf's set is the agreed state, the other is "there". */
 
 interface Taking extends TakeRequest {
   readonly store: ProjectStore;
@@ -78,7 +78,7 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
   return ok({ changes: report.changes, notices: [...report.notices] });
 }
 
-/** The files of a set that are asked for. Losers come only if they are named, and a unit comes whole. */
+/** The files of a set to apply or undo. Losers of conflicts count only if they are named, and a unit counts whole. */
 function dueFiles({ paths, isUndo }: Taking, { why, files }: ShelfSet): ShelfFile[] {
   const due = files.filter(({ isApplied }) => isApplied === isUndo);
   if (paths === null) return why === 'conflict' && !isUndo ? [] : due;
@@ -112,7 +112,7 @@ function reportRest({ store, report, job, direction, paths, isUndo, followsRound
   else report.notify(`the changes of ${job} are here already`);
 }
 
-/** Takes these files of a set, and its changes of git unless paths were named. What conflicts stays as it is. */
+/** Applies or undoes these files of a set, and its git changes unless paths were named. Conflicting files stay. */
 async function takeSet(
   taking: Taking,
   id: string,
@@ -143,7 +143,7 @@ async function takeSet(
   }
 }
 
-/** The files here as they are on the disk, whether or not a look lists them, between the two halves of the set. */
+/** Builds the three states: `here` from the disk, even for paths that scans leave out, the others from the set. */
 async function statesOf({ store, isUndo }: Taking, files: readonly ShelfFile[], listed: Entries): Promise<States> {
   const paths = files.map(({ path }) => path);
   const journals = paths
@@ -179,7 +179,7 @@ async function statesOf({ store, isUndo }: Taking, files: readonly ShelfFile[], 
   return { agreed, here, there, changed, builds, topOf };
 }
 
-/** Places files of the set with this id, which then has them as they are in effect. */
+/** Places the files, and records in the set with this id which of them are now applied. */
 async function takeFiles(taking: Taking, states: States, files: readonly ShelfFile[], id: string): Promise<void> {
   const { store, report, isUndo } = taking;
   const { here } = states;
@@ -189,7 +189,7 @@ async function takeFiles(taking: Taking, states: States, files: readonly ShelfFi
   const { plan } = reconciled;
   const differing = pathsWhere(plan, (entry, path) => !stuck.has(path) && !hasSameContent(entry, here.get(path)));
   const staged = new Map<string, string>();
-  // This says why a path stays as it is although nobody has changed it.
+  // The reason for each path that stays as it is although nobody has changed it.
   const failed = new Map<string, string>();
   for (const { path, entry } of filesOf(plan, differing)) {
     const name = store.endpoint.newStagedName();
@@ -267,7 +267,7 @@ async function reconcileAndMerge(
   return { reconciled, stuck: new Set([...reconciled.losers.map(({ path }) => path), ...unwanted]) };
 }
 
-/** A file of the set after it was taken: its halves are what really was here, and what really is. */
+/** The set's record of a file after `apply` or `undo`, with the versions that really were here before and after. */
 function turn({ isUndo }: Taking, path: string, file: ShelfFile | undefined, was: At, is: At): ShelfFile {
   if (file !== undefined && seemsUnchanged(was, is)) return { ...file, isApplied: !isUndo };
   const top = file?.before?.top ?? file?.after?.top;
@@ -275,7 +275,7 @@ function turn({ isUndo }: Taking, path: string, file: ShelfFile | undefined, was
   return { path, before, after, isApplied: !isUndo, unit: file?.unit };
 }
 
-/** Sources become newer than all products, and a build folder older than all sources. */
+/** Sets the plan's times: sources become newer than all products, and a build folder older than all sources. */
 function dated(states: States, plan: ReadonlyMap<string, At>, files: ReadonlyMap<string, ShelfFile>): Map<string, At> {
   const { here, topOf } = states;
   const nowUs = Date.now() * 1000;
@@ -299,7 +299,7 @@ function reportLeft(
   failed: ReadonlyMap<string, string>,
 ): void {
   const files = left.filter((path) => isFileOrLink(states.here.get(path)) || isFileOrLink(states.there.get(path)));
-  // An ignored file that was made anew since does not keep `undo` from having succeeded.
+  // An ignored file that was made again since then does not make `undo` fail.
   for (const path of files) if (!isUndo || paths !== null || states.topOf(path) === null) report.conflicts.add(path);
   for (const why of new Set(failed.values())) {
     const affected = pathsWhere(failed, (reason) => reason === why);

@@ -20,7 +20,7 @@ export interface DependencyRecipe {
   readonly inputs: readonly (string | RegExp)[];
   /** The shell line that makes the folder, or null. `beside`: the files that are sent from the lockfile's folder. */
   readonly run: string | ((name: string, beside: readonly string[]) => string) | null;
-  /** What a copy of the folder at another path needs: nothing, a new install, or removal before that. */
+  /** What happens to a copy of the folder at another path: it works, needs a new install, or must be removed first. */
   readonly copy: 'works' | 'is made again' | 'is removed';
   /** Subcommands with which users install everything; '' is the tool without a subcommand. */
   readonly installs?: readonly string[];
@@ -34,7 +34,7 @@ export interface DependencyRecipe {
   readonly header?: string;
   /** A file that lists what was installed, if more than `inputs` decides that. A new list means a new install. */
   readonly list?: string;
-  /** The folder may also come from a build, so nobody misses it if there is no lockfile. */
+  /** The folder may also come from a build, so a command may run without it if there is no lockfile. */
   readonly isProduct?: true;
   /** Pattern of .gitignore(5) for projects without git. With a slash in front it holds only beside a lockfile. */
   readonly leftOut?: string;
@@ -252,7 +252,7 @@ export function isBuildFolder(path: string): boolean {
   return makers.length > 0 && makers.every(({ run, isProduct }) => run === null && isProduct);
 }
 
-/** Lockfiles that make an ignored folder of this name one of dependencies, if one of them lies beside it. */
+/** The lockfiles beside which an ignored folder of this name counts as dependencies. */
 export function tellingLocks(path: string): readonly string[] {
   return makersOf(path).flatMap(({ onlyBesideLock, locks }) => (onlyBesideLock ? locks : []));
 }
@@ -280,7 +280,7 @@ export function recipeOf({ tool, makes }: Pick<PrepareStep, 'tool' | 'makes'>): 
 const OTHERS_LEFT_OUT = ['.terraform/', '.svn/', '.hg/'];
 const LEFT_OUT = [...new Set(RECIPES.flatMap(({ leftOut }) => leftOut ?? []))];
 
-/** What counts as ignored in a project without git, and what is left out. `!NAME/` in a `.meshworkignore` takes it back. */
+/** What counts as ignored in a project without git. `!NAME/` in a `.meshworkignore` overrides it. */
 export const PLAIN_IGNORED = [
   ...LEFT_OUT.filter((pattern) => !pattern.startsWith('/')),
   ...OTHER_CACHE_PATTERNS,

@@ -51,7 +51,7 @@ export const isRef = (key: string): boolean => key.startsWith('refs/');
 export const isIndex = (key: string): boolean => key.startsWith(INDEX);
 export const isRefName = (name: string): boolean => name.length <= REF_BYTES_MAX && !WRONG_IN_REF.test(name);
 const isOfMerge = (key: string): boolean => key.startsWith(FILE) && MERGE_FILES.includes(key.slice(FILE.length));
-/** Git writes these on the side, and nobody would call that a change. */
+/** Whether git writes this key as a side effect, so that it does not count as a change. */
 export const isIncidental = (key: string): boolean =>
   key === 'file:ORIG_HEAD' || key === 'file:FETCH_HEAD' || key === SHALLOW;
 export const linesOf = (text: string | null | undefined): string[] =>
@@ -77,7 +77,7 @@ export function withDelta(state: GitState, delta: GitDelta): GitState {
   return changed;
 }
 
-/** Such keys go there when they change here. What a job makes of them stays in its tree. */
+/** Whether a key travels only outwards. What a job makes of such a key stays in its tree. */
 export const onlyGoesThere = (key: string): boolean =>
   isRef(key) ? !REF_THAT_COMES_HOME.test(key) : key === 'excludes' || SETTING_OF_HERE.test(key);
 
@@ -196,7 +196,7 @@ export interface GitStates {
 
 export const isOfHistory = (key: string): boolean => key === 'HEAD' || key === 'stash' || key.startsWith(BRANCHES);
 
-/** Tells whether the sides work on different branches, so that the node's files don't belong into the folder here. */
+/** Whether the endpoints work on different branches, so that the node's files don't belong in the folder here. */
 export function areSplit({ agreed, here, there }: GitStates, sourcesChangedThere: boolean): boolean {
   if (agreed.size === 0 || here.get('HEAD') === there.get('HEAD')) return false;
   const hasMoved = (state: GitState): boolean =>
@@ -245,7 +245,7 @@ export async function reconcileGit(given: Reconciling): Promise<GitDelta> {
   }
   keepApart(given, decided, aside);
   if (agreed.size > 0) return [...decided];
-  // Without an agreed state nobody knows who staged what: the index goes with the commit of HEAD.
+  // Without an agreed state it is unknown who staged what, so the index follows the endpoint whose HEAD wins.
   const commit = commitOf(withDelta(here, [...decided]));
   const followsThere = isEmpty(here) || (commit !== commitOf(here) && commit === commitOf(there));
   return [...decided, ...(followsThere ? deltaOf(here, there).filter(([key]) => isIndex(key)) : [])];
@@ -287,7 +287,7 @@ export function clashesWith(paths: readonly string[]): (path: string) => boolean
   return (path) => folders.has(path) || foldersAbove(path).some((folder) => files.has(folder));
 }
 
-/** Gives the node's name to its refs that can't have their own here. */
+/** Stores the node's refs that can't have their own names here as `NAME.NODE`. */
 function keepApart(given: Reconciling, decided: Map<string, string | null>, aside: Aside): void {
   const { here, there, nodeName } = given;
   if (aside.length === 0 && ![...decided.keys()].some(isRef)) return;

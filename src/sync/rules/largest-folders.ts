@@ -34,7 +34,6 @@ export function largestFolders(files: Iterable<Weighed>): Weighed[] {
   return shown.slice(0, SHOWN_MAX).map(({ path, weight }) => ({ path, weight }));
 }
 
-/** Counts the file in every folder above it. */
 function addFile(root: Folder, { path, weight }: Weighed): void {
   let folder = root;
   for (let slash = path.indexOf('/'); ; slash = path.indexOf('/', slash + 1)) {

@@ -2,11 +2,11 @@ import type { LeftThere } from '../../protocol/sync/changes.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { isCacheName } from './tool-caches.ts';
 
-/** Files that tools write for themselves, or that matter only for a moment. The next command needs none of them. */
+/** Temporary files, and files that tools write for themselves. The next command needs none of them. */
 const PASSING_FILE = /^\.|~$|\.(?:log|tmp|temp|bak|swp|pid|cache|tsbuildinfo)(?:\.\d+)?$/i;
 const PASSING_FOLDERS: ReadonlySet<string> = new Set(['log', 'logs', 'tmp', 'temp', '.nyc_output', '.idea', '.vscode']);
 
-/** Whether automatic routing keeps a project where these files were left. Not for logs, caches, temporary or hidden files. */
+/** Whether products that stayed on a node make automatic routing send the next jobs there. Logs and caches don't. */
 export function bindsProject({ path, files }: LeftThere): boolean {
   const name = nameOf(path);
   if (PASSING_FOLDERS.has(name.toLowerCase()) || isCacheName(name)) return false;

@@ -1,7 +1,7 @@
 import type { ShownFolder } from '../../processes/rules/shown-folder.ts';
-/** System folders. No other node's project is shown in them: commands take programs and settings from there. */
+/** The rules for showing a project at its origin's path on an executor. These system folders are never covered. */
 const SYSTEM = /^\/(?:bin|boot|dev|etc|lib(?:32|64|x32)?|proc|run|sbin|sys|usr)(?:\/|$)/;
-/** Folders in which people and services have their own. None of them is a project. */
+/** Folders that hold the folders of users and services. None of them is a project. */
 const SHARED = new Set(['/', '/home', '/media', '/mnt', '/opt', '/root', '/srv', '/tmp', '/var', '/Users', '/Volumes']);
 const SYSTEM_OF_VAR = /^\/var\/(?:(?:cache|lib|lock|log|mail|run|spool)(?:\/|$)|tmp\/?$)/;
 

@@ -4,7 +4,7 @@ import type { InstalledPackage, PrepareStep } from '../../protocol/sync/tree-ses
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 
 const SHOWN_MAX = 3;
-/** A node's notice of differences begins so, and its origin knows it by that. */
+/** An executor's notice of differences begins with this text, by which the origin recognises it. */
 export const DIFFERENCES_START = 'dependencies there, made by';
 
 type Packages = readonly InstalledPackage[];
@@ -16,21 +16,24 @@ export interface Difference {
   readonly there: InstalledPackage | undefined;
 }
 
-/** Install scripts write what suits their machine, so of their packages only the outline is compared. */
+/**
+ * Install scripts write what suits their machine, so their packages are compared only by count of files or machine
+ * code.
+ */
 function isAlike(here: InstalledPackage, there: InstalledPackage): boolean {
   if (here.script === undefined && here.kind !== 'generated') return here.hash === there.hash;
   if (here.is_native || there.is_native) return here.is_native === there.is_native;
   return here.kind === 'generated' ? here.hash === there.hash : here.files === there.files;
 }
 
-/** The rule by which even the smallest change counts. */
+/** The strict comparison, in which any change counts. */
 export const isUntouched = (here: InstalledPackage, there: InstalledPackage): boolean =>
   here.hash === there.hash && here.is_native === there.is_native;
 
 const keyOf = ({ name, version }: InstalledPackage): string => `${name}\0${version}`;
 const byKey = (packages: Packages): Map<string, InstalledPackage> => new Map(packages.map((one) => [keyOf(one), one]));
 
-/** How two installs differ, except in what belongs to one platform. What was generated or linked comes first. */
+/** Compares the installed packages here and there, platform-specific ones aside. Generated and linked ones come first. */
 export function differencesOf(here: Packages, there: Packages, areSame = isAlike): Difference[] {
   const [ours, theirs] = [byKey(here), byKey(there)];
   const onlyThere = new Map(there.filter((one) => !ours.has(keyOf(one))).map((one) => [one.name, one]));
@@ -82,8 +85,8 @@ export function amendingLine({ tool, makes }: PrepareStep, here: Packages, there
 }
 
 /**
- * The packages whose install script has run here and not there. No package manager records that. What a script has
- * left shows it. And if one has left something, so have the others run that the settings here allow.
+ * The packages whose install script has run here and not there. No package manager records that, so it is inferred from
+ * the files that a script left. If one script has run here, so have all others that the settings here allow.
  */
 function skippedScripts(here: Packages, there: Packages): string[] {
   const theirs = byKey(there);

@@ -6,7 +6,7 @@ import { isBuildFolder, makersOf, RECIPES } from './dependency-recipes.ts';
 
 /** Decides which dependencies go to a node as they are installed here. A recipe makes the others. Paths are bytes. */
 
-/** A folder of dependencies whose files a look lists. */
+/** A folder of dependencies whose files a scan lists. */
 export interface Installed {
   readonly folder: string;
   readonly hasMachineCode: boolean;

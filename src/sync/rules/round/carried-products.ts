@@ -16,7 +16,7 @@ import {
   type States,
 } from './path-states.ts';
 
-/** Decides which paths a round may exchange. What is out on one side is out on both, and its agreed state rests. */
+/** Decides which paths a round may exchange. A path that one endpoint leaves out is left out on both. */
 
 export interface Seen {
   readonly entries: Entries;
@@ -46,7 +46,7 @@ export interface ScopeRules {
   readonly budget: Budget | null;
 }
 
-/** Ignored files that travel together or not at all: a topmost ignored folder, or ('') all that lie among sources. */
+/** Ignored files that travel all or none: a topmost ignored folder, or (name '') the ignored files among the sources. */
 export interface Group {
   readonly name: string;
   readonly paths: string[];
@@ -54,13 +54,13 @@ export interface Group {
 }
 
 export interface Scope extends States {
-  /** Build folders that are bound to their place. */
+  /** Build folders that work only on the platform and at the path where they were made, and so do not travel. */
   readonly bound: ReadonlySet<string>;
-  /** The bound folder or file with which an entry stays on its side; undefined if there is none. */
+  /** The `bound` folder or file that keeps an entry from travelling; undefined if there is none. */
   readonly boundTopOf: (path: string, entry: Entry) => string | undefined;
-  /** Changes that stay on their side since they are over the budget. */
+  /** Changes that do not travel since they exceed the budget. */
   readonly overBudget: readonly Group[];
-  /** Paths that stay on their side since the other one would take them for another name. */
+  /** Paths that do not travel since the other disk ignores case or Unicode form, and has a name that would collide. */
   readonly folded: readonly string[];
   readonly records: HeldRecords;
 }
@@ -140,7 +140,7 @@ function productsIn(folders: ReadonlySet<string>, agreed: Entries, here: Entries
   };
 }
 
-/** The rules here decide what is ignored. A node's word counts only within what it has newly made itself. */
+/** Makes `topOf`. The rules here decide what is ignored; the node's scan counts only in folders that are new there. */
 function classifier(agreed: Entries, here: SeenHere, there: Entries): States['topOf'] {
   return (path) => {
     const mine = here.entries.get(path);
@@ -208,7 +208,7 @@ export function groupsOverBudget(groups: readonly Group[], budget: Budget | null
     });
 }
 
-/** The paths that the side which folds names lacks, and that would be one file there with another path. */
+/** The new paths that would collide with another path on the endpoint whose disk ignores case or Unicode form. */
 function foldedPaths(states: States, folding: SideName): string[] {
   const [narrow, wide] = folding === 'here' ? [states.here, states.there] : [states.there, states.here];
   const lacked = [...states.changed].filter((path) => wide.has(path) && !narrow.has(path) && !states.agreed.has(path));
@@ -221,7 +221,7 @@ function foldedPaths(states: States, folding: SideName): string[] {
   return lacked.filter((path) => (counts.get(foldedPath(path)) ?? 0) > 1);
 }
 
-/** A new folder that holds nothing but what stays on its side stays there, too. So a deleted one does not come back. */
+/** Drops new folders that hold only files that don't travel. Otherwise a folder that was deleted would come back. */
 function dropHollowFolders(
   states: States,
   changed: Set<string>,
@@ -243,7 +243,7 @@ function dropHollowFolders(
   for (const path of hollow) changed.delete(path);
 }
 
-/** When the newest product was made that stays on this side, in microseconds; 0 if there is none. */
+/** The time of the newest product on this side that does not travel, in microseconds; 0 if there is none. */
 export function newestStaying(scope: Scope, side: SideName, limitUs: number): number {
   const { bound, boundTopOf, overBudget } = scope;
   const entries = scope[side];

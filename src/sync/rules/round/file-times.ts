@@ -24,7 +24,7 @@ export const OLDEST_US = 1_000_000;
 export const AHEAD_US_MAX = 5_000_000;
 
 export interface TimeRules {
-  /** The newest product of each side that this round does not carry; 0 if there is none. */
+  /** The time of each side's newest product that this round does not carry; 0 if there is none. */
   readonly staying: Readonly<Record<SideName, number>>;
   /** This is AHEAD_US_MAX after now, by the clock that is ahead. */
   readonly limitUs: number;
@@ -36,10 +36,11 @@ export interface TimeRules {
   readonly withdrawn: ReadonlySet<string>;
   /** Sources that an earlier round was to raise above all products, and could not. */
   readonly renewed: readonly string[];
-  /** Sources that arrived there while a job ran that has ended now. It may have read them before. */
+  /** Sources that were sent while a job ran that has now ended. The job may have built from their old contents. */
   readonly arrived: readonly string[];
 }
 
+/** A file that one endpoint gets from the other in this round, and so has built without. */
 interface Late {
   readonly path: string;
   readonly side: SideName | 'both';
@@ -55,7 +56,7 @@ interface Late {
  */
 export function raiseSources(states: States, plan: Map<string, At>, rules: TimeRules): readonly string[] {
   const { agreed, here, there } = states;
-  // No file is late for a tree that has never had one.
+  // A tree that has never had files has built nothing.
   const late = agreed.size + there.size === 0 ? [] : lateFiles(states, plan, rules);
   const times = new SourceTimes(states, plan);
   const newestOf = (files: readonly Late[]): number =>
@@ -169,7 +170,7 @@ export class SourceTimes {
     for (const [path, entry] of moved) this.#plan.set(path, { ...entry, timeUs: raised.get(entry.timeUs) ?? topUs });
   }
 
-  /** Finds for each source that is gone the newest one with its folder and ending. If that is built again, all is linked again. */
+  /** For each deleted source, finds the newest source with its folder and ending. Raising that one forces a relink. */
   beside(gone: readonly string[]): string[] {
     const kinds = new Set(gone.map(kindOf).filter((kind) => kind !== null));
     const newest = new Map<string, readonly [string, number]>();

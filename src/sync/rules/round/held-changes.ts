@@ -14,9 +14,7 @@ import {
   type Units,
 } from './path-states.ts';
 
-/**
- * Decides which changes there do not come home by themselves. They wait on the shelf, and the tree is made like here.
- */
+/** Decides which changes there are held back. They wait on the shelf for `apply`, and are reverted in the tree. */
 
 export type WaitReason =
   | 'restored'
@@ -39,7 +37,7 @@ export interface JobInTree {
   readonly isLive: boolean;
 }
 
-/** Says why the changes in a tree wait as a whole, or gives null if they come home. */
+/** Why all changes in a tree are held back; null if they come home. */
 export function verdictOn(jobs: readonly JobInTree[]): 'no job' | 'cut off' | null {
   const [only, ...others] = jobs;
   if (only === undefined) return 'no job';
@@ -48,9 +46,9 @@ export function verdictOn(jobs: readonly JobInTree[]): 'no job' | 'cut off' | nu
 
 export interface WaitRules {
   readonly verdict: ReturnType<typeof verdictOn> | 'rebase' | 'restored';
-  /** It is not known what both sides last had in common at this path, so nobody can tell which of them changed it. */
+  /** Whether the agreed state of a path is unknown, so that it is unclear which endpoint changed it. */
   readonly isInDoubt?: (path: string) => boolean;
-  /** What an earlier round had to leave there although it was to come home. */
+  /** The paths that an earlier round was to bring home, and had to postpone. */
   readonly pending: ReadonlySet<string>;
   /** The two sides are on different branches. */
   readonly isSplit: boolean;
@@ -64,13 +62,13 @@ export interface WaitRules {
   readonly removed: ReadonlySet<string>;
   /** How many sources were deleted by earlier rounds since the oldest of the jobs began. */
   readonly deletedBefore: number;
-  /** Whether a file came from a node since then. */
+  /** Whether the file here came from a node since the oldest of the jobs began. */
   readonly isOfJobs: (path: string) => boolean;
-  /** Paths that are there as in a commit that was here before the jobs, as after a checkout. */
+  /** Paths whose version there equals that in a commit that was here before the jobs, as after a checkout. */
   readonly committed?: ReadonlySet<string>;
   /** Files of git-lfs that are gone there or have become pointers, as git leaves them when it lacks their content. */
   readonly lostByLfs?: ReadonlySet<string>;
-  /** Files of rules whose change there would let something go that stays here now, or that may be here later. */
+  /** Ignore and settings files whose change would let withheld files travel: existing ones, or possibly future ones. */
   readonly loosened?: ReadonlyMap<string, 'exposes' | 'may expose' | null>;
   /** Sources with a dot name that only their content shows to be settings or scripts. */
   readonly readLikeSettings?: ReadonlySet<string>;
@@ -82,7 +80,7 @@ export interface Waiting {
   readonly deleted: readonly string[];
 }
 
-/** The paths at which there has something that is neither agreed nor here. */
+/** The paths whose version there differs from both the agreed one and the one here. */
 export function changedThere({ agreed, here, there, changed }: States): string[] {
   return [...changed].filter((path) => {
     const entry = there.get(path);
@@ -121,7 +119,7 @@ export function waitingChanges(states: States, rules: WaitRules): Waiting {
     if (reason !== undefined) for (const path of members) if (states.changed.has(path)) waits.set(path, reason);
   }
   const coming = theirs.filter((path) => !waits.has(path));
-  // What runs things is named as such, also where it would wait anyway.
+  // A change that makes programs run things is reported as such, even if it is held for another reason, too.
   const running = thoseThatRunThings(states, coming, rules);
   const alsoRunning = waits.size === 0 ? [] : thoseThatRunThings(states, theirs, rules);
   for (const path of [...running, ...alsoRunning]) if (waits.get(path) !== 'no job') waits.set(path, 'runs things');
@@ -129,7 +127,7 @@ export function waitingChanges(states: States, rules: WaitRules): Waiting {
     const isLooser = effect === 'exposes' || (effect === 'may expose' && rules.committed?.has(path) !== true);
     if (isLooser && waits.get(path) !== 'no job' && waits.get(path) !== 'runs things') waits.set(path, 'sends more');
   }
-  // A move waits as a whole.
+  // If a move's new path is held back, so is the deletion of its old path.
   for (const [path, target] of movedTo(states, waits.keys()))
     waits.set(path, waits.get(path) ?? waits.get(target) ?? 'cut off');
   return { waits, deleted: isMass ? [] : deleted };
@@ -197,9 +195,7 @@ function thoseThatRunThings(states: States, coming: readonly string[], rules: Wa
   });
 }
 
-/**
- * What links such as `.envrc` or `.vscode` lead to, by other links too. A target that is protected has its own rule.
- */
+/** The targets of protected links such as `.envrc`, through other links too. Protected targets have their own rule. */
 export function targetsOfProtectedLinks(here: Entries, root: string): Set<string> {
   const isProtectedLink = (entry: At, path: string): boolean =>
     entry?.kind === 'link' &&
@@ -217,7 +213,7 @@ export function targetsOfProtectedLinks(here: Entries, root: string): Set<string
 const BARE_PARTS: ReadonlySet<string> = new Set(['head', 'objects', 'refs', 'commondir', 'config', 'hooks']);
 const partOf = (path: string): string => foldedPath(path.split('/')[0] ?? '');
 
-/** Folders that git would take for a repository, and so obey their settings, in which the changes touch such a part. */
+/** The folders in which the changes touch one of BARE_PARTS, and that git would take for a repository and obey. */
 function bareRepositories(coming: readonly string[], afterwards: (path: string) => At): Set<string> {
   const touched = new Map<string, Set<string>>();
   for (const path of coming) {
@@ -237,7 +233,7 @@ function bareRepositories(coming: readonly string[], afterwards: (path: string) 
   return bare;
 }
 
-/** The new links by which any link of the project would lead out of it. A link is judged by where it leads here. */
+/** The new links through which any link of the project would lead out of it, when followed on this machine. */
 function linksLeadingOut(
   { here, there }: States,
   coming: ReadonlySet<string>,

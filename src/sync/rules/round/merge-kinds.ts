@@ -43,7 +43,7 @@ export function hasLinesOf(text: Uint8Array, base: Uint8Array): boolean {
 /** Appends to the text from here what follows the first `baseLength` bytes there. It gives null within a line. */
 export function mergeEnds(baseLength: number, here: Uint8Array, there: Uint8Array): Uint8Array | null {
   if (baseLength > 0 && there[baseLength - 1] !== NEWLINE) return null;
-  // Two texts without a line's end are two values, and no lines of one list.
+  // Texts without a final newline are two values, not lines of one list.
   if (here.length > baseLength && here.at(-1) !== NEWLINE) return null;
   const merged = new Uint8Array(here.length + there.length - baseLength);
   merged.set(here);

@@ -1,6 +1,6 @@
 import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entry.ts';
 
-/** The three states that a round compares, and the words in which its rules speak of them. */
+/** The three states that a round compares (agreed, here and there), and the helpers that all its rules use. */
 
 /** What lies at a path. It is undefined if nothing does. */
 export type At = Entry | undefined;
@@ -67,9 +67,7 @@ export function foldersAbove(path: string): string[] {
   return folders;
 }
 
-/**
- * The deletions there that are the other half of a move to one of these paths, with the folders that went with them.
- */
+/** Finds the deletions there that belong to a move to one of these paths. @returns each with the move's target */
 export function movedTo({ agreed, there, changed }: States, paths: Iterable<string>): Map<string, string> {
   // A move keeps size and time, and both are known before a file is read.
   const markOf = (entry: At): string | null =>
@@ -99,7 +97,6 @@ export interface FileAt {
   readonly entry: FileEntry;
 }
 
-/** Those of the paths at which a side has a regular file. */
 export function filesOf(side: ReadonlyMap<string, At>, paths: Iterable<string>): FileAt[] {
   return [...paths].flatMap((path) => {
     const entry = fileOf(side.get(path));
@@ -155,7 +152,6 @@ export function unitsOf({ agreed, here, there, changed, builds, topOf }: States)
   return units;
 }
 
-/** These paths and all that share a unit with one of them. */
 export function withUnits(paths: Iterable<string>, units: Units): Set<string> {
   const all = new Set<string>();
   for (const path of paths) {

@@ -11,7 +11,7 @@ import {
   withUnits,
 } from './path-states.ts';
 
-/** Decides which paths of a plan a round leaves alone. Their agreed state stays, so a later round comes to them. */
+/** Decides which paths of a plan a round postpones. Their agreed state stays, so a later round handles them. */
 
 /** Says whether the file there is new, or begins with the agreed content. */
 type HasGrown = (path: string) => boolean;
@@ -61,8 +61,9 @@ export function stuckWhileOpen(
 }
 
 /**
- * In an outward round, what changed here alone goes there, products only while nothing is built there. Only grown logs
- * come home. @param isBuilding says that products which stay there were written since the last full round
+ * The paths that an outward round postpones. It sends what changed only here (products only while nothing is built
+ * there), and brings only grown logs. @param isBuilding says that products which stay there changed since the last full
+ * round
  */
 export function notOutward(
   states: States,
