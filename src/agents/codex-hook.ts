@@ -59,6 +59,6 @@ function hasFullAccess(recordFile: string): boolean | null {
   const end = bytes.indexOf('\n', at);
   const line = bytes.toString('utf8', bytes.lastIndexOf('\n', at) + 1, end === -1 ? bytes.length : end);
   const { payload } = JSON.parse(line) as { payload?: Record<string, { type?: string } | null> };
-  const told = Object.entries(NO_SANDBOX).filter(([field]) => (payload?.[field] ?? null) !== null);
-  return told.length === 0 ? null : told.every(([field, type]) => payload?.[field]?.type === type);
+  const reported = Object.entries(NO_SANDBOX).filter(([field]) => (payload?.[field] ?? null) !== null);
+  return reported.length === 0 ? null : reported.every(([field, type]) => payload?.[field]?.type === type);
 }

@@ -68,8 +68,8 @@ export function explainView(report: ExplainReport): string {
       candidate.slowness_source === 'history' && round(candidate.slowness) !== '1'
         ? `  (takes ${round(candidate.slowness)} × as long as here)`
         : '';
-    const { sync_bytes: bytes, memory_room_bytes: room } = candidate;
-    const memory = room === undefined ? '' : `  (waits for memory: ${formatSize(room)} are free)`;
+    const { sync_bytes: bytes, memory_room_bytes: usableBytes } = candidate;
+    const memory = usableBytes === undefined ? '' : `  (waits for memory: ${formatSize(usableBytes)} are free)`;
     const files = bytes === null ? '' : bytes === 0 ? '  (has the files)' : `  (${formatSize(bytes)} of files to send)`;
     lines.push(
       `  ${mark} ${escapeControls(candidate.name)}  score ${round(candidate.score_s)}${sum}${slow}${files}${memory}`,

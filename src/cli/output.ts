@@ -2,7 +2,7 @@ import { fstatSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { messageOf, systemCodeOf } from '../util/errors.ts';
 import { escapeControls } from '../util/escape.ts';
-import { HeadTail } from '../util/head-and-tail.ts';
+import { HeadAndTail } from '../util/head-and-tail.ts';
 import { MIB } from '../util/units.ts';
 import type { RunReport } from '../client/refusal.ts';
 
@@ -119,7 +119,7 @@ function writeAll(fd: number, bytes: Uint8Array): void {
 
 /** Collects one stream for `--json`, in bounded memory. */
 export class JsonOutput {
-  readonly #kept = new HeadTail(JSON_HEAD_BYTES_MAX, JSON_TAIL_BYTES_MAX);
+  readonly #kept = new HeadAndTail(JSON_HEAD_BYTES_MAX, JSON_TAIL_BYTES_MAX);
 
   push(bytes: Uint8Array): void {
     this.#kept.push(bytes);

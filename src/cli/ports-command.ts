@@ -55,8 +55,8 @@ function endsOf({ port, port_there: there, node, leads }: ListedPort): readonly 
 function portsView(ports: readonly ListedPort[]): string {
   const header = headerOf(['PORT', 'LEADS TO', 'JOB', 'COMMAND'], []);
   const starts = ports.map((one) => [...endsOf(one), one.job.slice(0, JOB_ID_CHARS)].map((text) => ({ text })));
-  const room = Math.max(COMMAND_CELLS_MIN, (terminalColumns() ?? Infinity) - widthOf(starts) - 2);
-  const commands = ports.map(({ command }) => ({ text: cutToWidth(escapeControls(command), room, 'start') }));
+  const widthLeft = Math.max(COMMAND_CELLS_MIN, (terminalColumns() ?? Infinity) - widthOf(starts) - 2);
+  const commands = ports.map(({ command }) => ({ text: cutToWidth(escapeControls(command), widthLeft, 'start') }));
   return textTable(
     [header, ...starts.map((cells, at) => [...cells, ...commands.slice(at, at + 1)])],
     painter(colourWanted()),

@@ -83,12 +83,12 @@ export async function runCli(argv: readonly string[], parts: CliParts): Promise<
 /** Adds the commands. For a QUICK `name` only its group is added, since adding all takes milliseconds. */
 async function addCommands(program: Command, wiring: Wiring, parts: CliParts, name: string): Promise<void> {
   if (QUICK.job.includes(name)) return addJobCommands(program, wiring);
-  if (QUICK.keptJob.includes(name)) return addKeptJobCommands(program, wiring);
+  if (QUICK.keptJob.includes(name)) return addJobRecordCommands(program, wiring);
   addStatusCommand(program, wiring);
   addShimsCommand(program, wiring);
   if (QUICK.other.includes(name)) return;
   addJobCommands(program, wiring);
-  addKeptJobCommands(program, wiring);
+  addJobRecordCommands(program, wiring);
   (await import('./other-commands.ts')).addOtherCommands(program, wiring, parts);
 }
 
@@ -135,7 +135,7 @@ function addStatusCommand(program: Command, { context, act }: Wiring): void {
 }
 
 /** Adds the commands for jobs that were submitted before, on any node of the mesh. */
-function addKeptJobCommands(program: Command, { context, act, open }: Wiring): void {
+function addJobRecordCommands(program: Command, { context, act, open }: Wiring): void {
   const jobId = 'its id, or the beginning of it';
   example(
     program

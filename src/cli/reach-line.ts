@@ -41,17 +41,17 @@ export class ReachLine {
     const sinceMs = performance.now();
     const atMs = sinceMs + (away?.in_ms ?? 0);
     if (known !== undefined && known.fate === away?.fate && Math.abs(known.atMs - atMs) < SAME_TIME_MS) return;
-    const wasTold = known?.timer === null;
+    const wasReported = known?.timer === null;
     clearTimeout(known?.timer ?? undefined);
     this.#losses.delete(node);
-    if (away === null) return wasTold ? this.#print(backText(node)) : undefined;
+    if (away === null) return wasReported ? this.#print(backText(node)) : undefined;
     const loss: Loss = { fate: away.fate, atMs, timer: null };
     const tell = (): void => {
       loss.timer = null;
       this.#print(awayText(awayAfter(away, performance.now() - sinceMs)));
     };
     this.#losses.set(node, loss);
-    if (wasTold || this.#quietMs === 0) tell();
+    if (wasReported || this.#quietMs === 0) tell();
     else loss.timer = setTimeout(tell, this.#quietMs).unref();
   }
 

@@ -1,6 +1,12 @@
 import { escapeControls } from '../util/escape.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
-import { type JobRecord, LOAD_FIELDS, type NodeReport, type StatusReport, TOLD_LOAD_NAMES } from '../client/types.ts';
+import {
+  type JobRecord,
+  LOAD_FIELDS,
+  type NodeReport,
+  type StatusReport,
+  REPORTED_LOAD_NAMES,
+} from '../client/types.ts';
 import { ageText, awayNotices, idCharsOf } from './jobs-view.ts';
 import {
   cutToWidth,
@@ -19,7 +25,7 @@ import {
 const LABELS_SHOWN_MAX = 4;
 const NEARBY_SHOWN_MAX = 20;
 
-const LOAD_COLUMNS = TOLD_LOAD_NAMES.flatMap((name) => {
+const LOAD_COLUMNS = REPORTED_LOAD_NAMES.flatMap((name) => {
   const field = LOAD_FIELDS[name];
   return 'column' in field ? [{ name, heading: field.column, isPercent: field.kind === 'percent' }] : [];
 });
@@ -105,9 +111,9 @@ function withShortNames(rows: Rows, columns: number | null): Rows {
   const excess = columns === null ? 0 : widthOf(rows) - columns;
   if (excess <= 0) return rows;
   const widest = Math.max(...rows.map(([name]) => displayWidth(name?.text ?? '')));
-  const room = Math.max(NAME_CHARS_MIN, widest - excess);
+  const widthLeft = Math.max(NAME_CHARS_MIN, widest - excess);
   return rows.map(([name = { text: '' }, ...rest]) => [
-    displayWidth(name.text) > room ? { ...name, text: `${cutToWidth(name.text, room - 1, 'start')}…` } : name,
+    displayWidth(name.text) > widthLeft ? { ...name, text: `${cutToWidth(name.text, widthLeft - 1, 'start')}…` } : name,
     ...rest,
   ]);
 }

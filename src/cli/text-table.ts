@@ -54,14 +54,14 @@ export function fitted(
 ): readonly Row[] {
   if (columns === null) return rows;
   const before = widthsOf(rows).slice(0, -1);
-  const room = Math.max(charsMin, columns - before.reduce((sum, width) => sum + width + GAP, 0));
+  const widthLeft = Math.max(charsMin, columns - before.reduce((sum, width) => sum + width + GAP, 0));
   const cut = (text: string): string => {
-    const left = cutToWidth(text, room - 1, kept);
+    const left = cutToWidth(text, widthLeft - 1, kept);
     return kept === 'start' ? `${left}…` : `…${left}`;
   };
   return rows.map((row) =>
     row.map((cell, column) =>
-      column === before.length && displayWidth(cell.text) > room ? { ...cell, text: cut(cell.text) } : cell,
+      column === before.length && displayWidth(cell.text) > widthLeft ? { ...cell, text: cut(cell.text) } : cell,
     ),
   );
 }

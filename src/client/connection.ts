@@ -42,7 +42,7 @@ export class ApiConnection {
   readonly #channel: FrameSocket;
   readonly #wire: Wire;
   #lastId = 0;
-  #isEnvironmentTold = false;
+  #isEnvironmentSent = false;
 
   /** @internal use openConnection */
   constructor(channel: FrameSocket, wire: Wire, daemon: { pid: number; version: string }) {
@@ -73,10 +73,10 @@ export class ApiConnection {
   /** Rejects with the daemon's refusal, or `lost`. Sends this process's environment before the first use of it. */
   request(method: ApiMethod, params: unknown, onEvent: (event: JobEvent | GroupEvent) => void): Promise<unknown> {
     if (!this.#wire.knowsRounds && needsRounds(method, params)) return Promise.reject(olderDaemonError(this.daemon));
-    if (!this.#isEnvironmentTold && NEEDS_ENVIRONMENT.has(method)) {
+    if (!this.#isEnvironmentSent && NEEDS_ENVIRONMENT.has(method)) {
       const variables = ownEnvironment();
       if (variables === null) return Promise.reject(environmentTooLarge());
-      this.#isEnvironmentTold = true;
+      this.#isEnvironmentSent = true;
       // A daemon of an earlier release refuses this, and uses the environment as it always did.
       mayFail(this.request('environment', { variables }, () => undefined));
     }

@@ -10,7 +10,7 @@ import { system } from '../platform/system/this-system.ts';
 import { connectDaemon, type ApiClient } from './api-client.ts';
 import type { ConfigFlags } from '../settings/load-config.ts';
 import { daemonArguments, MALLOC_ARENAS, mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
-import type { NodeService } from './system-service.ts';
+import type { SystemService } from './system-service.ts';
 import { keepName } from '../settings/host-name.ts';
 import { ensureHome, isUsualHome, removeHome, resolveHome, type Home } from '../settings/home-paths.ts';
 import { VERSION } from '../util/version.ts';
@@ -123,9 +123,9 @@ async function launch(
   );
 }
 
-export async function installedService(home: Home): Promise<NodeService | null> {
+export async function installedService(home: Home): Promise<SystemService | null> {
   // Imported only when needed, since most commands don't.
-  return existsSync(home.service) ? (await import('./system-service.ts')).NodeService.installed(home) : null;
+  return existsSync(home.service) ? (await import('./system-service.ts')).SystemService.installed(home) : null;
 }
 
 /** Starts the daemon by the installed service, which keeps new flags; detached if there is no usable service. */

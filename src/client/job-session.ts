@@ -43,7 +43,7 @@ export interface JobHandle {
   unusedInput(): readonly Uint8Array[] | null;
 }
 
-/** One submitted job as its front sees it: submits the job, moves its bytes, and finds it again after a restart. */
+/** One submitted job as its client sees it: submits the job, moves its bytes, and finds it again after a restart. */
 export class JobSession implements JobHandle {
   readonly result: Promise<RunObject>;
   readonly job: Promise<string>;

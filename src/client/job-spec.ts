@@ -22,7 +22,7 @@ type Asked = Pick<JobSpec, 'cwd' | 'env' | 'submitter'> &
 const REQUIRES_NOTHING: Requirements = { os: null, arch: null, capabilities: [], cpus: null, memory_bytes: null };
 const SENDS_PROJECT: SyncSpec = { root: null, include: [], exclude: [], outputs: [], returns: true, clean: false };
 
-/** Fills in the defaults of a job. A new option gets its default here, and is set by the front that offers it. */
+/** Fills in the defaults of a job. A new option gets its default here, and is set by the client that offers it. */
 export const jobTemplateOf = ({ requires, sync, ...asked }: Asked): JobTemplate => ({
   umask: process.umask(),
   ...(Object.keys(callersLimits()).length === 0 ? {} : { context: { limits: callersLimits() } }),
@@ -42,7 +42,7 @@ export const jobTemplateOf = ({ requires, sync, ...asked }: Asked): JobTemplate 
 });
 
 /**
- * The environment that a front sends with a job: the variables that every job inherits, and those that the user names.
+ * The environment that a client sends with a job: the variables that every job inherits, and those that the user names.
  * @param named values by name, or a list of NAME=VALUE, and of NAME for the value that the variable has here
  * @param option the option's name, with which a refusal begins
  */

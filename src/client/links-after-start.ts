@@ -6,7 +6,7 @@ import { mayBeBarred } from '../platform/local-network-advice.ts';
 import type { ApiClient } from './api-client.ts';
 
 const LINKS_MS_MAX = 8000;
-const LOOK_AGAIN_MS = 100;
+const RECHECK_MS = 100;
 
 /** Waits until a new daemon has dialled each peer, or is linked to it. @returns notices about those that it can't reach */
 export async function linkNotices(api: ApiClient): Promise<string[]> {
@@ -14,7 +14,7 @@ export async function linkNotices(api: ApiClient): Promise<string[]> {
     state !== 'left' && !reachable && (dials.length === 0 || dials.some(({ kind }) => kind === 'linked'));
   let report = await api.call('doctor', {});
   for (const untilMs = performance.now() + LINKS_MS_MAX; report.peers.some(isOpen) && performance.now() < untilMs;) {
-    await pause(LOOK_AGAIN_MS);
+    await pause(RECHECK_MS);
     report = await api.call('doctor', {});
   }
   const peers = report.peers.filter(({ state }) => state !== 'left');

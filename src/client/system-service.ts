@@ -19,7 +19,7 @@ import { type Home, isUsualHome } from '../settings/home-paths.ts';
 
 /** How long to wait until the manager sees that the daemon has ended. It would start no other before. */
 const SEEN_MS_MAX = 5000;
-const LOOK_AGAIN_MS = 50;
+const RECHECK_MS = 50;
 const HASH_CHARS = 12;
 /** More than any unit or property list with a long PATH. */
 const UNIT_BYTES_MAX = 16 * KIB;
@@ -74,7 +74,7 @@ function readRecord(home: Home): ServiceRecord | null {
 }
 
 /** The service that starts this node's daemon, installed or not. */
-export class NodeService {
+export class SystemService {
   readonly #home: Home;
   readonly #host: ServiceHost;
   readonly #scope: ServiceScope;
@@ -89,14 +89,14 @@ export class NodeService {
   }
 
   /** @param scope used if no service is installed yet */
-  static of(home: Home, scope: ServiceScope = 'user'): NodeService {
-    return new NodeService(home, scope, readRecord(home));
+  static of(home: Home, scope: ServiceScope = 'user'): SystemService {
+    return new SystemService(home, scope, readRecord(home));
   }
 
   /** Null if no service is installed. @throws MeshError `io` if its record is damaged */
-  static installed(home: Home): NodeService | null {
+  static installed(home: Home): SystemService | null {
     const record = readRecord(home);
-    return record === null ? null : new NodeService(home, record.scope, record);
+    return record === null ? null : new SystemService(home, record.scope, record);
   }
 
   get isInstalled(): boolean {
@@ -139,7 +139,7 @@ export class NodeService {
   }
 
   /** Tries whether the file can be written, before a daemon is ended for the service. @throws MeshError `io` */
-  requireRoom(): void {
+  requireDiskSpace(): void {
     try {
       mkdirSync(dirname(this.file), { recursive: true });
       writeTemporary(this.file, ' '.repeat(UNIT_BYTES_MAX));
@@ -192,7 +192,7 @@ export class NodeService {
     for (;;) {
       const { pid } = await this.#host.state();
       if (pid === null || system.process(pid) !== null || performance.now() > deadlineMs) break;
-      await pause(LOOK_AGAIN_MS);
+      await pause(RECHECK_MS);
     }
     await this.renew(start);
     await this.#host.start();

@@ -1,2 +1,2 @@
-/** Apart from the other types for fronts, since it brings the validation code along. */
+/** Apart from the other types for clients, since it brings the validation code along. */
 export { decodeToken } from '../protocol/pairing.ts';

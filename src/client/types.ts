@@ -1,4 +1,4 @@
-/** The types that fronts may use. This file keeps the control API's validation code out of them. */
+/** The types that clients may use. This file keeps the control API's validation code out of them. */
 export type { Changes, LeftThere } from '../protocol/sync/changes.ts';
 export type {
   ApiResults,
@@ -21,7 +21,7 @@ export type {
   StatusReport,
   WorkspacesReport,
 } from '../protocol/control-socket.ts';
-export { LOAD_FIELDS, TOLD_LOAD_NAMES } from '../protocol/load-fields.ts';
+export { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
 export type { Check } from '../protocol/doctor.ts';
 export type { LoadSample, LogRead, LogStream } from '../protocol/job-query.ts';
 export type { Away, JobRecord } from '../protocol/job-record.ts';

@@ -62,9 +62,9 @@ const servedText = ({ by, port }: NamedPort): string =>
 async function portsInFiles({ calls, sent }: Leaving): Promise<NamedPort[]> {
   if (sent === null) return [];
   const { root, settings } = sent;
-  const look = new SmallFileReader();
+  const reader = new SmallFileReader();
   const portsIn = async (paths: readonly string[]): Promise<NamedPort[]> => {
-    const texts = await Promise.all(paths.map((path) => look.text(path, FILE_BYTES_MAX)));
+    const texts = await Promise.all(paths.map((path) => reader.text(path, FILE_BYTES_MAX)));
     return paths.flatMap((path, at) => localPortsInFile(relative(root, path), texts[at] ?? ''));
   };
   const named = calls.flatMap(({ invocation: { argv }, folder }) =>

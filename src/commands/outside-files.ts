@@ -11,7 +11,7 @@ import { userFiles } from '../platform/user-files.ts';
 import { directoryFrom } from './tools/tool-calls.ts';
 
 /** How many paths of one command are checked on the disk. Further ones are judged by their names. */
-const LOOKS_MAX = 64;
+const CHECKS_MAX = 64;
 const FOUND_MAX = 3;
 const LINKS_MAX = 8;
 const WORD_CHARS_MAX = 80;
@@ -37,7 +37,7 @@ export async function filesOutside({ roots, cwd }: Place, files: readonly NamedF
   const isInside = (place: string): boolean => roots.some((root) => isAtOrBelow(root, place));
   const found = new Set<string>();
   let from: string | undefined;
-  let looks = 0;
+  let checks = 0;
   for (const file of files) {
     const { path, access } = file;
     const isChanged = isChange(file);
@@ -51,8 +51,8 @@ export async function filesOutside({ roots, cwd }: Place, files: readonly NamedF
     const mayBeRoot =
       !isChanged && place.endsWith(UNKNOWN) && roots.some((root) => root.startsWith(place.replace(/[*…].*/s, '')));
     if ((isRead && isInside(place)) || isShared(place) || mayBeRoot) continue;
-    looks += 1;
-    const real = looks > LOOKS_MAX ? place : await placeOnDisk(place, file);
+    checks += 1;
+    const real = checks > CHECKS_MAX ? place : await placeOnDisk(place, file);
     if (real === null || isInside(real) || isShared(real)) continue;
     if (!isChanged && isInside(place) && !isSystemPath(real)) continue;
     const shown = /^[~/]/.test(path) ? path : relative(from, place);
@@ -155,7 +155,7 @@ export const lacking = (reason: StaysHere | null): Tie | null =>
 
 /** What to tell a user who has named a node for a command that would have stayed here. */
 export function noticesThere(tied: Tie | null, { installer }: Pick<LineNeeds, 'installer'>, node: string): string[] {
-  const told = tied?.there ? [`${tied.reason.text}: ${tied.there(node)}`] : [];
-  if (installer === null || tied?.there === theirOwn) return told;
-  return [...told, `what ${escapeControls(installer)} installs outside the project stays there: ${theirOwn(node)}`];
+  const reported = tied?.there ? [`${tied.reason.text}: ${tied.there(node)}`] : [];
+  if (installer === null || tied?.there === theirOwn) return reported;
+  return [...reported, `what ${escapeControls(installer)} installs outside the project stays there: ${theirOwn(node)}`];
 }

@@ -10,20 +10,20 @@ const LEVELS_UP_MAX = 32;
 /** The scripts of the nearest package.json at or above `folder`, by name. */
 export async function readScripts(
   folder: string,
-  look = new SmallFileReader(),
+  reader = new SmallFileReader(),
 ): Promise<Readonly<Record<string, string>>> {
   for (const here of withParents(folder).slice(0, LEVELS_UP_MAX)) {
-    const manifest = await look.text(join(here, 'package.json'));
+    const manifest = await reader.text(join(here, 'package.json'));
     if (manifest !== null) return scriptsOf(manifest);
   }
   return {};
 }
 
 /** The files at or above `folder` that pin versions of tools, the nearest first. */
-export async function readPins(folder: string, look = new SmallFileReader()): Promise<PinFile[]> {
+export async function readPins(folder: string, reader = new SmallFileReader()): Promise<PinFile[]> {
   const read = withParents(folder)
     .slice(0, LEVELS_UP_MAX)
-    .flatMap((here) => PIN_FILES.map(async (name) => ({ name, text: await look.text(join(here, name)) })));
+    .flatMap((here) => PIN_FILES.map(async (name) => ({ name, text: await reader.text(join(here, name)) })));
   return (await Promise.all(read)).flatMap(({ name, text }) => (text === null ? [] : { name, text }));
 }
 

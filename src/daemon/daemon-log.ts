@@ -1,7 +1,7 @@
 import pino from 'pino';
 import type { LogFields, Logger } from '../util/log.ts';
 import { RecentMap } from '../util/recent-map.ts';
-import { BoundedFile } from '../platform/storage/rotating-file.ts';
+import { RotatingFile } from '../platform/storage/rotating-file.ts';
 
 function ignoreFailure(): void {}
 
@@ -15,7 +15,7 @@ export interface DaemonLogOptions {
 
 /** Opens daemon.log, or throws. If it can't be written later (disk full), stderr says so, and the daemon goes on. */
 export function openDaemonLog(options: DaemonLogOptions): { readonly log: Logger; close(): void } {
-  const file = new BoundedFile(options.path, { bytesMax: options.bytesMax, segmentsMax: 1 });
+  const file = new RotatingFile(options.path, { bytesMax: options.bytesMax, segmentsMax: 1 });
   // The stderr of a detached daemon is a file, too. Without a listener, a full disk would end the daemon.
   process.stderr.on('error', ignoreFailure);
   let broken = false;

@@ -33,7 +33,7 @@ import { isForExecutor, JobLinks } from '../jobs/job-links.ts';
 import { DataLeftBehind } from './data-left-behind.ts';
 import type { LocalNodeOptions } from './local-node-options.ts';
 import { LocalProjects } from './local-projects.ts';
-import { MeshControl, type MeshSeed } from '../mesh/join-and-leave.ts';
+import { JoinAndLeave, type MeshSeed } from '../mesh/join-and-leave.ts';
 import { Mesh } from '../mesh/mesh.ts';
 import { nodesWithNames, nodeViews, statusReport, unheardMembers } from './node-views.ts';
 import { EnvironmentPassing } from '../jobs/origin/sent-environment.ts';
@@ -42,11 +42,11 @@ import { classOf } from '../jobs/origin/command-class.ts';
 import { type PreparedJob, prepareJob } from '../jobs/origin/job-preparation.ts';
 import type { ServerAccess } from '../commands/local-servers.ts';
 import { newJobId, OriginService } from '../jobs/origin/origin-service.ts';
-import { OwnState } from './own-load.ts';
+import { OwnLoad } from './own-load.ts';
 import { ProjectRequests } from './project-requests.ts';
 import { timingsOfConfig } from '../settings/config-schema.ts';
 import { slotCount } from '../settings/load-config.ts';
-import { CoreLoop, nowMs } from '../platform/core-loop.ts';
+import { MachineLoop, nowMs } from '../platform/machine-loop.ts';
 import { settingsOfEnv } from '../settings/daemon-flags.ts';
 import { homeNotice } from '../settings/home-permissions.ts';
 import { isUsualHome } from '../settings/home-paths.ts';
@@ -66,11 +66,11 @@ export interface Ending {
   readonly comesBack: boolean;
 }
 
-/** All parts of this node, joined: its mesh, its jobs as origin and as executor, its runner, its answers to fronts. */
+/** All parts of this node, joined: its mesh, its jobs as origin and as executor, its runner, its answers to clients. */
 export class LocalNode {
   readonly #options: LocalNodeOptions;
-  readonly #loop: CoreLoop;
-  readonly #state: OwnState;
+  readonly #loop: MachineLoop;
+  readonly #state: OwnLoad;
   readonly #runner: RunnerHost;
   readonly #origin: Origin;
   readonly #executor: Executor;
@@ -78,14 +78,14 @@ export class LocalNode {
   readonly #executors: ExecutorService;
   readonly #explain: ExplainService;
   readonly #jobs: MeshJobs;
-  readonly #leavings: DataLeftBehind;
+  readonly #dataLeftBehind: DataLeftBehind;
   readonly #drain: DrainControl;
   readonly #jobLinks = new JobLinks({
     self: () => this.id,
     link: (node) => this.#mesh.links.get(node),
     receive: (from, message) => this.#receive(from, message),
   });
-  readonly #control: MeshControl;
+  readonly #control: JoinAndLeave;
   readonly #thread: SyncThread<CompatFiles>;
   readonly #views: PathViews;
   readonly #projects: LocalProjects;
@@ -101,23 +101,23 @@ export class LocalNode {
   constructor(options: LocalNodeOptions) {
     const { config, log, random } = options;
     this.#options = options;
-    this.#loop = new CoreLoop((error) =>
+    this.#loop = new MachineLoop((error) =>
       log.error('a step failed', { error: messageOf(error), stack: stackOf(error) }),
     );
     this.#down = new Promise((resolve) => {
       this.#settleDown = resolve;
     });
-    this.#state = new OwnState({
+    this.#state = new OwnLoad({
       ...options,
       machines: () => ({ origin: this.#origin, executor: this.#executor }),
       mesh: () => this.#mesh,
       isDrained: () => this.#drain.isDrained,
     });
-    this.#control = new MeshControl({
+    this.#control = new JoinAndLeave({
       ...options,
       user: options.login.user,
       startMesh: (seed) => this.#startMesh(seed),
-      settleLeavings: (purge) => this.#leavings.settle(purge),
+      settleDataLeftBehind: (purge) => this.#dataLeftBehind.settle(purge),
     });
     const timings = timingsOfConfig(config);
     this.#runner = new RunnerHost({
@@ -160,7 +160,7 @@ export class LocalNode {
     this.#explain = new ExplainService(this.#origin, basis, (to, message) => this.#origins.send(to, message));
     this.#executors = this.#newExecutorService();
     this.#jobs = this.#newMeshJobs();
-    this.#leavings = this.#newLeavings();
+    this.#dataLeftBehind = this.#newDataLeftBehind();
     this.#drain = this.#newDrainControl();
   }
 
@@ -182,7 +182,7 @@ export class LocalNode {
     const [detected] = await Promise.all([
       probe.start((facts) => this.#passOnFacts(facts)),
       this.#runner.start(),
-      this.#views.look(),
+      this.#views.probe(),
       this.#thread.removeOwnLocks(),
     ]);
     this.#passOnFacts(detected);
@@ -388,7 +388,7 @@ export class LocalNode {
       loop: this.#loop,
       origin: this.#origin,
       log,
-      book: JobStore.open(home.originJournal, { log, keepMax, keepDays, wallMs: () => Date.now() }),
+      store: JobStore.open(home.originJournal, { log, keepMax, keepDays, wallMs: () => Date.now() }),
       self: () => ({ id: this.id, name, mesh: this.#mesh.id }),
       executor: this.#jobLinks.executor,
       probe: (node) => this.#mesh.links.probe(node),
@@ -519,7 +519,7 @@ export class LocalNode {
     });
   }
 
-  #newLeavings(): DataLeftBehind {
+  #newDataLeftBehind(): DataLeftBehind {
     return new DataLeftBehind({
       self: () => this.id,
       mesh: () => this.#mesh,

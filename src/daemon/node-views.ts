@@ -3,10 +3,10 @@ import { namesOf } from '../util/name-list.ts';
 import type { NodeView, UnheardMember } from '../jobs/rules/scheduling/candidate.ts';
 import type { TrustSet } from '../mesh/rules/trust/trust-set.ts';
 import { isSshUrl } from '../platform/ssh.ts';
-import type { NodeReport, StatusReport, ToldLoad } from '../protocol/control-socket.ts';
+import type { NodeReport, StatusReport, ReportedLoad } from '../protocol/control-socket.ts';
 import type { Facts, Load } from '../protocol/facts.ts';
 import type { Away } from '../protocol/job-record.ts';
-import { LOAD_FIELDS, TOLD_LOAD_NAMES } from '../protocol/load-fields.ts';
+import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../protocol/load-fields.ts';
 import { clusterNotices } from '../jobs/cluster/notices.ts';
 import type { Mesh } from '../mesh/mesh.ts';
 import { sameNames } from '../mesh/same-names.ts';
@@ -166,7 +166,7 @@ function nodeReport(
     arch: facts?.arch ?? null,
     cores: facts?.cores ?? null,
     slots: facts?.slots ?? null,
-    ...toldLoad(load),
+    ...reportedLoad(load),
     status: load?.overloaded === true ? 'overloaded' : 'healthy',
     capabilities: facts === null ? [] : capabilitiesOf(facts),
     labels: facts?.labels ?? {},
@@ -180,14 +180,14 @@ function nodeReport(
 }
 
 /** The load fields that `status` shows, with percentages to a tenth. */
-const toldLoad = (load: Load | null): ToldLoad =>
+const reportedLoad = (load: Load | null): ReportedLoad =>
   Object.fromEntries(
-    TOLD_LOAD_NAMES.map((name) => {
+    REPORTED_LOAD_NAMES.map((name) => {
       const value = load?.[name] ?? null;
       const isPercent = LOAD_FIELDS[name].kind === 'percent';
       return [name, value !== null && isPercent ? Math.round(value * 10) / 10 : value];
     }),
-  ) as ToldLoad;
+  ) as ReportedLoad;
 
 /** What a job can require of a node by `--need`: `tool:NAME`, `gpu` and `label:KEY=VALUE`. */
 function capabilitiesOf(facts: Facts): string[] {

@@ -3,7 +3,7 @@ import { WakeLock } from '../platform/machine/wake-lock.ts';
 import { MeshError } from '../util/errors.ts';
 import type { Logger } from '../util/log.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
-import { roomOnDisk } from '../platform/disk-room.ts';
+import { freeDiskSpace } from '../platform/disk-space.ts';
 import { every } from '../platform/intervals.ts';
 import { ifThere } from '../platform/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
@@ -17,7 +17,7 @@ import type { LoadOfDay } from '../protocol/job-query.ts';
 import type { Mesh } from '../mesh/mesh.ts';
 import { formatHostPort, type Config } from '../settings/config-schema.ts';
 import { slotCount } from '../settings/load-config.ts';
-import { nowMs } from '../platform/core-loop.ts';
+import { nowMs } from '../platform/machine-loop.ts';
 import type { Home } from '../settings/home-paths.ts';
 import { LoadHistory } from './load-history.ts';
 import { VERSION } from '../util/version.ts';
@@ -43,11 +43,11 @@ const SLEPT_MS = 10_000;
 
 interface Measured {
   readonly machine: MeasuredLoad;
-  readonly hasRoom: boolean;
+  readonly hasCapacity: boolean;
 }
 
 /** Knows this node's facts, settings and load; tells the mesh the load. Keeps the machine awake for others' jobs. */
-export class OwnState {
+export class OwnLoad {
   readonly #options: OwnStateOptions;
   readonly #wakeLock: WakeLock;
   readonly #history: LoadHistory;
@@ -95,32 +95,32 @@ export class OwnState {
 
   /** Warns if the disk for the output of commands is full; else null. */
   get notice(): string | null {
-    if (this.#hasDiskRoom()) return null;
+    if (this.#hasDiskSpace()) return null;
     const remedy = `make room, or lower jobs.keep_max_bytes and run \`${ownCommand('restart')}\``;
     return `the disk of ${this.#options.home.jobs} is full: output of commands is not kept, and commands go to other nodes: ${remedy}`;
   }
 
-  #hasDiskRoom(): boolean {
+  #hasDiskSpace(): boolean {
     // A missing folder does not count as a full disk.
-    const room = ifThere(() => roomOnDisk(this.#options.home.jobs));
-    return room === null || room.bytes > 0;
+    const space = ifThere(() => freeDiskSpace(this.#options.home.jobs));
+    return space === null || space.bytes > 0;
   }
 
-  #measureLoadAndDiskRoom(): Measured {
+  #measureLoadAndDiskSpace(): Measured {
     if (this.#measured !== null && nowMs() - this.#measuredMs < MEASURED_MS_MAX) return this.#measured;
     this.#measuredMs = nowMs();
-    this.#measured = { machine: this.#options.probe.sampleLoad(), hasRoom: this.#hasDiskRoom() };
+    this.#measured = { machine: this.#options.probe.sampleLoad(), hasCapacity: this.#hasDiskSpace() };
     return this.#measured;
   }
 
   load(): Load {
     const { config, machines } = this.#options;
-    const { machine, hasRoom } = this.#measureLoadAndDiskRoom();
+    const { machine, hasCapacity } = this.#measureLoadAndDiskSpace();
     const { isMemoryShort, ...measured } = machine;
     const { cpu_percent: cpu, load_per_core: perCore, memory_percent: memory } = config.overloaded;
     const cores = this.#detected?.cores ?? 1;
     const { origin, executor } = machines();
-    const memoryRoom = executor.memoryRoom(measured.memory_available_bytes);
+    const usableMemory = executor.usableMemory(measured.memory_available_bytes);
     return this.#options.launcher.load({
       ...measured,
       jobs_running: executor.jobsRunning,
@@ -130,12 +130,12 @@ export class OwnState {
       // Nodes that can't start commands or keep their output count as overloaded, so that others get the jobs.
       overloaded:
         !executor.runnerAnswers ||
-        !hasRoom ||
+        !hasCapacity ||
         measured.cpu_percent >= cpu ||
         measured.load_1m / cores >= perCore ||
         (isMemoryShort ?? measured.memory_percent >= memory),
       ...(this.#options.isDrained() ? { draining: true } : {}),
-      ...(memoryRoom === null ? {} : { memory_room_bytes: memoryRoom }),
+      ...(usableMemory === null ? {} : { memory_room_bytes: usableMemory }),
     });
   }
 
@@ -183,6 +183,6 @@ export class OwnState {
     this.#history.note(this.load(), wallMs);
     this.#wakeLock.keepAwake(config.share.keep_awake && machines().executor.worksForOthers);
     this.#samples += 1;
-    if (this.#samples % ADDRESSES_EVERY === 0) mesh().lookAtAddresses();
+    if (this.#samples % ADDRESSES_EVERY === 0) mesh().checkAddresses();
   }
 }

@@ -32,7 +32,7 @@ export interface ProjectRequestsOptions {
   readonly nameOf: (node: NodeId) => string;
 }
 
-/** Carries out `apply`, `undo`, `diff`, `workspaces` and `secrets` for fronts. */
+/** Carries out `apply`, `undo`, `diff`, `workspaces` and `secrets` for clients. */
 export class ProjectRequests {
   readonly #options: ProjectRequestsOptions;
 
@@ -69,10 +69,11 @@ export class ProjectRequests {
     // What the late round put on the shelf has been applied since, or is among the conflicts.
     const changes = taken === null ? came : joinedChanges({ ...came, held_back: [] }, taken.changes);
     if (paths === undefined && changeCounts(changes).heldBack === 0) this.#options.noteApplied(job);
-    const told = late?.notices.filter((notice) => paths !== undefined || late.advice?.includes(notice) !== true) ?? [];
+    const reported =
+      late?.notices.filter((notice) => paths !== undefined || late.advice?.includes(notice) !== true) ?? [];
     const isNews = followsRound || came.held_back.length > 0;
     const idle = isNews ? [] : [`no change of job ${job} waits: all that was to come home is here already`];
-    return { job, changes, notices: [...told, ...(taken?.notices ?? idle)] };
+    return { job, changes, notices: [...reported, ...(taken?.notices ?? idle)] };
   }
 
   /** Takes back what a job did to its project's sources and to git, and keeps what was changed since. */
@@ -90,8 +91,9 @@ export class ProjectRequests {
     const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)), 'any');
     const isFinished = find(job)[0]?.state === 'finished';
     // Looking must not change the project, so only a round that would hold the job's changes back is run for it.
-    const owed = projects.returns.pendingNotice(job);
-    const late = offset > 0 || !isFinished ? null : (owed ?? (await projects.returns.catchUp(job).catch(messageOf)));
+    const pendingNotice = projects.returns.pendingNotice(job);
+    const late =
+      offset > 0 || !isFinished ? null : (pendingNotice ?? (await projects.returns.catchUp(job).catch(messageOf)));
     const [shelved] = await files.findShelved(job);
     const report =
       shelved === undefined

@@ -97,10 +97,10 @@ function resultsWithin(
   for (const form of BATCH_FORMS) {
     const slots = entries.map((entry) => emptySlot(entry, bareEntry(entry, form)));
     const bareChars = charsOf(slots);
-    const room = charsMax - bareChars;
-    const fits = room >= sum(slots.map((slot) => needOf(slot, 'stdout') + needOf(slot, 'stderr')));
+    const charsLeft = charsMax - bareChars;
+    const fits = charsLeft >= sum(slots.map((slot) => needOf(slot, 'stdout') + needOf(slot, 'stderr')));
     if (!fits && bareChars > charsMax * BARE_SHARE_MAX[form]) continue;
-    fill(slots, room);
+    fill(slots, charsLeft);
     return { results: slots.map(filledEntry), cut: form !== 'full' || slots.some(({ isCut }) => isCut) };
   }
   const some = choose(entries, charsMax * BARE_SHARE_MAX.compact);
@@ -111,11 +111,11 @@ function resultsWithin(
 /** As many entries as fit, failures first. Each has its index, since others are missing. */
 function choose(entries: readonly BatchEntry[], charsMax: number): Slot[] {
   const chosen: Slot[] = [];
-  let room = charsMax;
+  let charsLeft = charsMax;
   for (const entry of [...entries.filter(isFailure), ...entries.filter((one) => !isFailure(one))]) {
     const bare = { index: entry.index, ...bareEntry(entry, 'minimal') };
-    room -= jsonChars(bare) + 1;
-    if (room < 0) break;
+    charsLeft -= jsonChars(bare) + 1;
+    if (charsLeft < 0) break;
     chosen.push(emptySlot(entry, bare));
   }
   return chosen.sort((a, b) => a.entry.index - b.entry.index);
@@ -131,8 +131,8 @@ function needOf({ entry, bare }: Slot, stream: 'stdout' | 'stderr'): number {
 }
 
 /** Divides the room among the outputs, those of failures first. */
-function fill(slots: readonly Slot[], room: number): void {
-  let left = Math.max(0, room);
+function fill(slots: readonly Slot[], charsLeft: number): void {
+  let left = Math.max(0, charsLeft);
   for (const failures of [true, false]) {
     const wants = slots
       .filter(({ entry }) => isFailure(entry) === failures)

@@ -25,8 +25,8 @@ export async function outputDocument(api: DaemonApi, wish: OutputWish): Promise<
   const reading = await readOutput(api, wish);
   const record = await recordAfter(api, reading);
   const facts = jobFacts(record);
-  const room = RESULT_CHARS_MAX - jsonChars(facts) - jsonChars(jobNotices(record)) - SLACK_CHARS;
-  const piece = reading.piece(wish.bytesMax, room);
+  const charsLeft = RESULT_CHARS_MAX - jsonChars(facts) - jsonChars(jobNotices(record)) - SLACK_CHARS;
+  const piece = reading.piece(wish.bytesMax, charsLeft);
   const next = nextCall(record, piece, wish);
   return {
     notices: jobNotices(record, pieceNotices(piece, wish)),
@@ -90,7 +90,7 @@ function nextCall(record: JobRecord, piece: Piece, wish: OutputWish): string | n
 /** After the first new bytes, waits this long for more: otherwise a build would need a call for each line. */
 const GATHER_MS = 1000;
 /** A job that waits for a slot has no output to follow, so it is checked at this interval. */
-const LOOK_AGAIN_MS = 1000;
+const RECHECK_MS = 1000;
 
 interface ReadWish {
   readonly job: string;
@@ -132,7 +132,7 @@ export async function readOutput(api: DaemonApi, wish: ReadWish): Promise<Readin
     reading = await readOnce(api, wish, leftMs());
     if (reading.saysAnything || leftMs() === 0) break;
     // The job waits for a slot or for its node, so it has no output to follow yet.
-    await api.call('wait', { job: reading.job, wait_ms: Math.ceil(Math.min(LOOK_AGAIN_MS, leftMs())) });
+    await api.call('wait', { job: reading.job, wait_ms: Math.ceil(Math.min(RECHECK_MS, leftMs())) });
   }
   return reading;
 }

@@ -1,4 +1,4 @@
-import { HeadTail } from '../util/head-and-tail.ts';
+import { HeadAndTail } from '../util/head-and-tail.ts';
 import { KIB } from '../util/units.ts';
 import { messageOf } from '../util/errors.ts';
 import { bytesOfText, shown, textCharsUpTo } from './shown-text.ts';
@@ -10,7 +10,7 @@ const LAST_LINE_BYTES_MAX = 512;
 
 /** Takes one output stream: its beginning and end stay in memory. A longer one also goes to a file, if it gets one. */
 export class OutputCapture {
-  readonly #kept: HeadTail;
+  readonly #kept: HeadAndTail;
   readonly #keptBytesMax: number;
   readonly #openFile: () => OutputFile | null;
   #file: OutputFile | null = null;
@@ -22,7 +22,7 @@ export class OutputCapture {
   /** `openFile` returns null if this stream gets no file. */
   constructor(keptBytesMax: number, openFile: () => OutputFile | null) {
     this.#keptBytesMax = keptBytesMax;
-    this.#kept = new HeadTail(Math.floor(keptBytesMax / 2), Math.ceil(keptBytesMax / 2));
+    this.#kept = new HeadAndTail(Math.floor(keptBytesMax / 2), Math.ceil(keptBytesMax / 2));
     this.#openFile = openFile;
   }
 

@@ -60,11 +60,11 @@ export class OutputFiles {
   /** Removes the oldest files first if the folder is full. `name` is unique, such as `JOB.stdout`. */
   create(name: string, bytesMax = OUTPUT_FILE_BYTES_MAX): OutputFile {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    this.#deleteOldestForRoom();
+    this.#deleteOldestForSpace();
     return new OutputFile(join(this.#folder, name), Math.min(bytesMax, OUTPUT_FILE_BYTES_MAX));
   }
 
-  #deleteOldestForRoom(): void {
+  #deleteOldestForSpace(): void {
     const files = readdirSync(this.#folder)
       .flatMap((name) => {
         const path = join(this.#folder, name);

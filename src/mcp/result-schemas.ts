@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { TOLD_LOAD_NAMES } from '../client/types.ts';
+import { REPORTED_LOAD_NAMES } from '../client/types.ts';
 import { jsonSchemaOf } from './tool-arguments.ts';
 
 /** Schemas of the tools' results, which clients check. Unknown fields are allowed: later versions may add some. */
@@ -173,7 +173,7 @@ const nodeShape = z.looseObject({
   arch: text.nullable(),
   cores: count.nullable(),
   slots: count.nullable(),
-  ...Object.fromEntries(TOLD_LOAD_NAMES.map((name) => [name, count.nullable()])),
+  ...Object.fromEntries(REPORTED_LOAD_NAMES.map((name) => [name, count.nullable()])),
   // A daemon of an earlier release does not send this field.
   jobs_slotless: count.nullish(),
   status: z.enum(['healthy', 'overloaded']),

@@ -28,25 +28,25 @@ const SILENT: Readonly<Record<string, (value: unknown) => boolean>> = {
 };
 
 /** For models: the document without empty and unimportant fields, and with short ids. Programs read the whole one. */
-export const resultText = (document: JsonDocument): string => JSON.stringify(told(document));
+export const resultText = (document: JsonDocument): string => JSON.stringify(shown(document));
 
 /** Leaves out fields that are empty, and those in `SILENT` if their value is of no interest. */
-function told(document: JsonDocument): JsonDocument {
+function shown(document: JsonDocument): JsonDocument {
   const entries = Object.entries(document)
     .filter(([key, value]) => SILENT[key]?.(value) !== true)
-    .map(([key, value]) => [key, toldValue(key, value)] as const);
+    .map(([key, value]) => [key, shownValue(key, value)] as const);
   return Object.fromEntries(entries.filter(([, value]) => !isEmpty(value)));
 }
 
-/** Shortens ids, and applies `told` to the documents within: those in lists, and a job's changes. */
-function toldValue(key: string, value: unknown): unknown {
-  if (key === 'changes' && isDocument(value)) return told(value);
+/** Shortens ids, and applies `shown` to the documents within: those in lists, and a job's changes. */
+function shownValue(key: string, value: unknown): unknown {
+  if (key === 'changes' && isDocument(value)) return shown(value);
   if (key === 'job_id' && typeof value === 'string') return value.slice(0, JOB_ID_CHARS);
   if (key === 'local_node' || key === 'id') return String(value ?? '').slice(0, NODE_ID_CHARS);
   if (key === 'next' || key === 'notices') return shortIds(value);
   // All commands of a call run in the same directory.
-  if (key === 'results' && Array.isArray(value)) return value.map((run: JsonDocument) => told({ ...run, cwd: null }));
-  return Array.isArray(value) ? value.map((item: unknown) => (isDocument(item) ? told(item) : item)) : value;
+  if (key === 'results' && Array.isArray(value)) return value.map((run: JsonDocument) => shown({ ...run, cwd: null }));
+  return Array.isArray(value) ? value.map((item: unknown) => (isDocument(item) ? shown(item) : item)) : value;
 }
 
 const shortIds = (value: unknown): unknown =>

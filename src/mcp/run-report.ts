@@ -72,27 +72,27 @@ export function runDocument(outcome: JobOutcome, waitS = 0): JsonDocument {
   const run = boundedRun(outcome.run);
   const next = nextStep(outcome, waitS);
   const bare = next === null ? run : { ...run, next };
-  let room = RESULT_CHARS_MAX - jsonChars(bare);
+  let charsLeft = RESULT_CHARS_MAX - jsonChars(bare);
   for (let tries = 1; ; tries++) {
-    const document = withOutputs(bare, outcome, room);
+    const document = withOutputs(bare, outcome, charsLeft);
     const excess = jsonChars(document) - RESULT_CHARS_MAX;
     if (excess <= 0) return document;
     // Notices about cut output take room as well, so less is left for the output. The last try shows no output.
-    room = tries < FITTING_TRIES_MAX ? room - excess - UNUSED_CHARS_MAX : 0;
+    charsLeft = tries < FITTING_TRIES_MAX ? charsLeft - excess - UNUSED_CHARS_MAX : 0;
     if (tries > FITTING_TRIES_MAX) return document;
   }
 }
 
 /** Divides the room between both outputs. If one is cut, a notice says how to read the rest. */
-function withOutputs(bare: RunReport, outcome: JobOutcome, room: number): JsonDocument {
+function withOutputs(bare: RunReport, outcome: JobOutcome, charsLeft: number): JsonDocument {
   const texts = { stdout: outcome.stdout.text(), stderr: outcome.stderr.text() };
   const need = (stream: 'stdout' | 'stderr'): number =>
     texts[stream].tail === null ? outcome[stream].shownChars(RESULT_CHARS_MAX) : KEPT_BYTES_MAX;
   const needs = { stdout: need('stdout'), stderr: need('stderr') };
   // A short stream is shown whole; two long ones share the room.
   const shares = {
-    stdout: Math.max(Math.floor(room / 2), room - needs.stderr),
-    stderr: Math.max(Math.floor(room / 2), room - needs.stdout),
+    stdout: Math.max(Math.floor(charsLeft / 2), charsLeft - needs.stderr),
+    stderr: Math.max(Math.floor(charsLeft / 2), charsLeft - needs.stdout),
   };
   const notices = [...bare.notices];
   const fitted = { stdout: '', stderr: '' };

@@ -53,14 +53,14 @@ export interface FittedText {
 export function fitText(head: string, tail: string | null, mark: string, charsMax: number): FittedText {
   if (tail === null && textCharsUpTo(head, charsMax) <= charsMax)
     return { text: shown(head), cut: false, headChars: head.length };
-  const room = charsMax - textChars(mark);
-  if (room <= 0) return { text: '', cut: true, headChars: 0 };
+  const charsLeft = charsMax - textChars(mark);
+  if (charsLeft <= 0) return { text: '', cut: true, headChars: 0 };
   // Within JSON no character is shorter than in the text, so only this many characters can fit.
-  const first = Array.from(head.slice(0, room));
-  const last = Array.from((tail ?? head).slice(-room));
-  const tailNeed = textCharsUpTo(tail ?? head, room);
-  const headKept = takeFrom(first, Math.max(Math.floor(room * HEAD_SHARE), room - tailNeed));
-  const tailKept = takeFrom(last.toReversed(), room - textChars(headKept.join(''))).toReversed();
+  const first = Array.from(head.slice(0, charsLeft));
+  const last = Array.from((tail ?? head).slice(-charsLeft));
+  const tailNeed = textCharsUpTo(tail ?? head, charsLeft);
+  const headKept = takeFrom(first, Math.max(Math.floor(charsLeft * HEAD_SHARE), charsLeft - tailNeed));
+  const tailKept = takeFrom(last.toReversed(), charsLeft - textChars(headKept.join(''))).toReversed();
   const kept = headKept.join('');
   return { text: shown(`${kept}${mark}${tailKept.join('')}`), cut: true, headChars: kept.length };
 }

@@ -109,7 +109,7 @@ async function folderAt(path: string): Promise<string | null> {
   return real !== null && (await orNull(stat(real)))?.isDirectory() === true ? real : null;
 }
 
-const orNull = <T>(look: Promise<T>): Promise<T | null> => whenThere(look, UNREADABLE);
+const orNull = <T>(read: Promise<T>): Promise<T | null> => whenThere(read, UNREADABLE);
 
 function isWithin(folder: string, path: string): boolean {
   const between = relative(folder, path);

@@ -25,7 +25,7 @@ import { sameNames } from './same-names.ts';
 import { Inviter, joinMesh, readToken } from './pairing.ts';
 import type { AuditLog } from './audit/audit-log.ts';
 import { formatHostPort, parsePeerAddress, type Config } from '../settings/config-schema.ts';
-import { type Home, requireRoom } from '../settings/home-paths.ts';
+import { type Home, requireDiskSpace } from '../settings/home-paths.ts';
 
 const LINK_MS_MAX = 10_000;
 const LINK_POLL_MS = 20;
@@ -53,11 +53,11 @@ export interface MeshControlOptions {
   readonly config: Config;
   readonly startMesh: (seed: MeshSeed) => Promise<Mesh>;
   /** Tells, or with `purge` removes, what this node and the others keep of each other. */
-  readonly settleLeavings: (purge: boolean) => Promise<readonly string[]>;
+  readonly settleDataLeftBehind: (purge: boolean) => Promise<readonly string[]>;
 }
 
 /** Knows which mesh this node is in. Invites nodes, and joins and leaves meshes, one join or leave at a time. */
-export class MeshControl {
+export class JoinAndLeave {
   readonly #options: MeshControlOptions;
   #identity: LoadedIdentity;
   #inviter: Inviter;
@@ -109,8 +109,8 @@ export class MeshControl {
     this.#options.audit.append({ event: 'trust', by: this.id, outcome: admin ? 'invited an admin' : 'invited' });
     const advice = secondAdminAdvice(leftWithoutAdmin(this.mesh, this.id));
     const single = `this node is the only admin of its mesh: without it nobody can invite or revoke. ${advice}`;
-    const told = admin ? 'the newcomer will be able to invite and revoke' : single;
-    const notices = admin || adminCount(this.mesh.trust) === 1 ? [told] : [];
+    const reported = admin ? 'the newcomer will be able to invite and revoke' : single;
+    const notices = admin || adminCount(this.mesh.trust) === 1 ? [reported] : [];
     const term = termMs === undefined ? {} : { term_ms: termMs };
     return { token, expires_in_s: Math.round(expiresInMs / 1000), ...term, notices };
   }
@@ -147,7 +147,7 @@ export class MeshControl {
           'refused',
           `${jobsOpen} jobs are under way here; nothing was changed. Wait for them, or end them`,
         );
-      requireRoom(this.#options.home);
+      requireDiskSpace(this.#options.home);
       const { name = this.#options.name } = params;
       const joined = await joinMesh(old, this.#identity.identity, token, {
         name,
@@ -180,13 +180,13 @@ export class MeshControl {
         const text = `this node is the only admin of ${shortList(orphans)}: without it nobody can invite or revoke there; nothing was changed. ${secondAdminAdvice(orphans)}. \`${ownCommand(purge ? 'leave --purge --force' : 'leave --force')}\` leaves them without one`;
         throw new MeshError('refused', text);
       }
-      if (!purge) requireRoom(this.#options.home);
+      if (!purge) requireDiskSpace(this.#options.home);
       await waitForFirstLink(old);
       const notices = this.#leaveNotices(old);
       const already = old.trust.members.size === 1 ? ({ already: true } as const) : {};
       const { port } = old;
       if (old.trust.members.size > 1) {
-        notices.push(...(await this.#options.settleLeavings(purge)));
+        notices.push(...(await this.#options.settleDataLeftBehind(purge)));
         const revoke = signRevoke(this.#identity.identity, {
           kind: 'revoke',
           mesh: old.id,
@@ -244,7 +244,7 @@ export class MeshControl {
     const member = mesh.trust.members.get(node);
     if (member === undefined) throw new MeshError('refused', `${name} is no member any more; nothing was changed`);
     if (member.roles.includes('admin')) return { node, name, changed: false, notices: [] };
-    requireRoom(this.#options.home);
+    requireDiskSpace(this.#options.home);
     const roles: Role[] = [...member.roles, 'admin'];
     const by = { mesh: mesh.id, by: this.id, at: Date.now() };
     mesh.roster.add(signGrant(this.#identity.identity, { kind: 'grant', ...by, node, spki: member.spki, name, roles }));

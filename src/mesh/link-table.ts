@@ -10,7 +10,7 @@ import { StreamMux } from '../protocol/stream-mux.ts';
 import { messageFor, mismatchText } from '../protocol/version.ts';
 import { KnownAddresses, isOwnHost } from './known-addresses.ts';
 import { formatHostPort, parseHostPort } from '../settings/config-schema.ts';
-import { nowMs } from '../platform/core-loop.ts';
+import { nowMs } from '../platform/machine-loop.ts';
 
 /** An up link, with the streams on its bulk socket. */
 export interface Peer {
@@ -50,7 +50,7 @@ export interface LinkTableOptions {
   /** `target`: the id of a peer, or `targetOf` a `--peer` address. `failure` is null if it answered. */
   readonly onDialled: (target: string, address: Address, failure: DialFailure | null) => void;
   /** The known addresses of a peer changed, and should be saved for the next start. */
-  readonly onAddressBook: () => void;
+  readonly onAddressesChanged: () => void;
 }
 
 interface Entry {
@@ -64,7 +64,7 @@ export class LinkTable {
   readonly #options: LinkTableOptions;
   readonly #links = new Map<NodeId, Entry>();
   readonly #schedule: DialSchedule;
-  readonly #book = new KnownAddresses();
+  readonly #knownAddresses = new KnownAddresses();
   /** `--peer` addresses, each with the node that answered there: from then on that node is dialled by its id. */
   readonly #static = new Map<string, { readonly address: Address; readonly owner: NodeId | null }>();
   readonly #stop = new AbortController();
@@ -98,9 +98,9 @@ export class LinkTable {
   /** Adds addresses without dialling. After a restart they are the way back to a node that always dialled here. */
   learn(id: NodeId, addresses: readonly Address[]): readonly Address[] {
     if (id === this.#options.self) return [];
-    const before = textOf(this.#book.addressesOf(id));
-    const known = this.#book.learn(id, addresses);
-    if (textOf(known) !== before) this.#options.onAddressBook();
+    const before = textOf(this.#knownAddresses.addressesOf(id));
+    const known = this.#knownAddresses.learn(id, addresses);
+    if (textOf(known) !== before) this.#options.onAddressesChanged();
     return known;
   }
 
@@ -125,13 +125,13 @@ export class LinkTable {
   }
 
   addressesOf(id: NodeId): readonly Address[] {
-    return this.#book.addressesOf(id);
+    return this.#knownAddresses.addressesOf(id);
   }
 
   /** Forgets addresses of a node. A link to one of them goes on, and the next link is made elsewhere. */
   forget(id: NodeId, addresses: readonly Address[]): void {
-    for (const address of addresses) this.#book.forget(id, address);
-    this.#options.onAddressBook();
+    for (const address of addresses) this.#knownAddresses.forget(id, address);
+    this.#options.onAddressesChanged();
     this.want(id, []);
   }
 
@@ -206,7 +206,7 @@ export class LinkTable {
     const peer: Peer = { id, number, mux, protocol, ownPaths, instance, isHere, remoteAddress, heardAtMs, send };
     const entry: Entry = { peer, link, heardAtMs: nowMs() };
     this.#links.set(id, entry);
-    this.#book.linked(id, remoteAddress, link.dialledByUs);
+    this.#knownAddresses.linked(id, remoteAddress, link.dialledByUs);
     this.#schedule.linked(id);
     this.#options.log.info('link up', { peer: id, address: remoteAddress, dialled: link.dialledByUs, protocol });
     this.#options.onUp(peer);
@@ -294,7 +294,7 @@ export class LinkTable {
       this.#options.log.debug('dial failed', { target: key, kind, message });
       failed.set(address, kind);
       if (expected === null) return;
-      const kinds = this.#book.whereLinked(expected, addresses).map((one) => failed.get(one));
+      const kinds = this.#knownAddresses.whereLinked(expected, addresses).map((one) => failed.get(one));
       if (isRefusal(kinds)) this.#options.onRefused(expected);
     };
     try {
@@ -317,8 +317,8 @@ export class LinkTable {
       this.#schedule.unwant(key);
       return link.close('this is the same node');
     }
-    this.#book.dialWorked(link.peer, address);
-    this.#options.onAddressBook();
+    this.#knownAddresses.dialWorked(link.peer, address);
+    this.#options.onAddressesChanged();
     this.accept(link);
     if (given !== undefined) {
       this.#static.set(key, { address: given.address, owner: link.peer });

@@ -26,7 +26,7 @@ import { PeerDiagnostics, withClock } from './peer-diagnostics.ts';
 import { loadAddresses, nextIncarnation, saveIncarnation, AddressSaver } from './stored-state.ts';
 import { TrustService } from './trust-service.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
-import { nowMs, type CoreLoop } from '../platform/core-loop.ts';
+import { nowMs, type MachineLoop } from '../platform/machine-loop.ts';
 import type { Home } from '../settings/home-paths.ts';
 
 const REFUSALS_SHOWN_MAX = 8;
@@ -53,7 +53,7 @@ export interface Mismatch {
 
 export interface MeshOptions {
   readonly home: Home;
-  readonly loop: CoreLoop;
+  readonly loop: MachineLoop;
   readonly log: Logger;
   readonly random: Random;
   readonly identity: LoadedIdentity;
@@ -133,8 +133,9 @@ export class Mesh {
       sshKey: home.sshKey,
       log,
     });
-    const book = () => new Map([...this.trust.members.keys()].map((id) => [id, this.links.addressesOf(id)] as const));
-    this.#addresses = new AddressSaver(home.members, book, log);
+    const addressesByNode = () =>
+      new Map([...this.trust.members.keys()].map((id) => [id, this.links.addressesOf(id)] as const));
+    this.#addresses = new AddressSaver(home.members, addressesByNode, log);
     this.links = new LinkTable({
       self,
       random,
@@ -149,7 +150,7 @@ export class Mesh {
         this.#postMember({ kind: 'dial_refused', peer });
       },
       onDialled: (target, address, failure) => this.watch.dialled(target, address, failure),
-      onAddressBook: () => this.#addresses.changed(),
+      onAddressesChanged: () => this.#addresses.changed(),
     });
     const members = options.loop.add<MembershipInput, MembershipEffect>(this.#membership, { kind: 'timer' }, (effect) =>
       this.#carryOutMembership(effect),
@@ -263,7 +264,7 @@ export class Mesh {
   }
 
   /** If the addresses of this machine have changed, tells the members and dials those that are not linked. */
-  lookAtAddresses(): void {
+  checkAddresses(): void {
     if (this.#facts === null || this.addresses.map(formatHostPort).join() === this.#announced) return;
     this.factsChanged(this.#facts);
     this.links.hurry();
@@ -503,16 +504,16 @@ export const adminCount = ({ members }: TrustSet): number =>
 /** Long grants are renewed earlier: less time is left of them only if no admin does that. */
 const TERM_SHORT_MS = 3 * 86_400_000;
 
-/** Warns if this membership was revoked (`toldBy` is a member that says so), has ended or ends soon; else null. */
+/** Warns if this membership was revoked (`reportedBy` is a member that says so), has ended or ends soon; else null. */
 export function termNotice(
   { members, revoked }: TrustSet,
   self: NodeId,
   nowWallMs: number,
-  toldBy: string | null = null,
+  reportedBy: string | null = null,
 ): string | null {
   const member = members.get(self);
-  if (revoked.has(self) || toldBy !== null) {
-    const who = toldBy === null ? '' : `, says ${toldBy}`;
+  if (revoked.has(self) || reportedBy !== null) {
+    const who = reportedBy === null ? '' : `, says ${reportedBy}`;
     const remedy = `\`${ownCommand('leave')}\` gives it a new key, with which a new token (\`meshwork invite\`) lets it in again`;
     return `this node was revoked in its mesh${who}: it may do nothing there any more. ${remedy}`;
   }

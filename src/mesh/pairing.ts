@@ -25,7 +25,7 @@ import { PROTOCOLS, protocolsText } from '../protocol/version.ts';
 import { requireAdmin } from './require-admin.ts';
 import type { Mesh } from './mesh.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
-import { nowMs } from '../platform/core-loop.ts';
+import { nowMs } from '../platform/machine-loop.ts';
 
 const PAIR_TIMEOUT_MS = 10_000;
 const PLAIN_ROLES: readonly Role[] = ['submit', 'run'];
@@ -33,7 +33,7 @@ const ADMIN_ROLES: readonly Role[] = ['submit', 'run', 'admin'];
 
 /** The inviting side: makes tokens, checks the proofs of joiners, and signs their grants. */
 export class Inviter {
-  readonly #book = new InviteTable();
+  readonly #invites = new InviteTable();
   readonly #identity: Identity;
   readonly #mesh: () => Mesh;
   readonly #log: Logger;
@@ -50,7 +50,7 @@ export class Inviter {
     requireAdmin(mesh, this.#identity.nodeId, 'invite');
     const { id, secret } = makeInviteSecret();
     const roles = admin ? ADMIN_ROLES : PLAIN_ROLES;
-    const created = this.#book.create({ id, secret, roles, ttlMs, termMs }, nowMs());
+    const created = this.#invites.create({ id, secret, roles, ttlMs, termMs }, nowMs());
     if (!created.ok) throw new MeshError(created.error.code, created.error.message);
     const token = encodeToken({
       mesh: mesh.id,
@@ -87,8 +87,8 @@ export class Inviter {
       joiner: context.peer,
       invite: request.invite,
     };
-    const proofOk = checkPairProof(this.#book.secretOf(request.invite), proof, request.mac);
-    const redeemed = this.#book.redeem(request.invite, context.peer, proofOk, nowMs());
+    const proofOk = checkPairProof(this.#invites.secretOf(request.invite), proof, request.mac);
+    const redeemed = this.#invites.redeem(request.invite, context.peer, proofOk, nowMs());
     if (!redeemed.ok) {
       this.#log.warn('a join was refused', { code: redeemed.error.code, address: context.remoteAddress });
       const { code, message } = redeemed.error;
@@ -112,7 +112,7 @@ export class Inviter {
           'the invitation offers none of the roles asked for, or this key is not Ed25519',
         );
       }
-      this.#book.granted(request.invite, grant.statement);
+      this.#invites.granted(request.invite, grant.statement);
       mesh.roster.add(grant);
       this.#log.info('a node joined', { peer: context.peer, name: request.name, address: context.remoteAddress });
     }

@@ -51,8 +51,12 @@ export function loadAddresses(path: string, log: Logger): ReadonlyMap<NodeId, re
 }
 
 /** A failure is only logged. */
-export function saveAddresses(path: string, book: ReadonlyMap<NodeId, readonly Address[]>, log: Logger): void {
-  const peers = [...book].slice(0, PEERS_KEPT_MAX).map(([id, addresses]) => ({ id, addresses }));
+export function saveAddresses(
+  path: string,
+  addressesByNode: ReadonlyMap<NodeId, readonly Address[]>,
+  log: Logger,
+): void {
+  const peers = [...addressesByNode].slice(0, PEERS_KEPT_MAX).map(([id, addresses]) => ({ id, addresses }));
   try {
     replaceFile(path, `${JSON.stringify({ version: 1, peers }, null, 1)}\n`, { flush: true });
   } catch (error) {
@@ -77,14 +81,14 @@ const SAVE_AFTER_MS = 1000;
 /** Writes the members' last-known addresses to members.json, a moment after they changed. */
 export class AddressSaver {
   readonly #path: string;
-  readonly #book: () => ReadonlyMap<NodeId, readonly Address[]>;
+  readonly #addressesByNode: () => ReadonlyMap<NodeId, readonly Address[]>;
   readonly #log: Logger;
   #timer: NodeJS.Timeout | null = null;
   #hasSavedOne = false;
 
-  constructor(path: string, book: () => ReadonlyMap<NodeId, readonly Address[]>, log: Logger) {
+  constructor(path: string, addressesByNode: () => ReadonlyMap<NodeId, readonly Address[]>, log: Logger) {
     this.#path = path;
-    this.#book = book;
+    this.#addressesByNode = addressesByNode;
     this.#log = log;
   }
 
@@ -100,7 +104,7 @@ export class AddressSaver {
   #save(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
-    const known = [...this.#book()].filter(([, addresses]) => addresses.length > 0);
+    const known = [...this.#addressesByNode()].filter(([, addresses]) => addresses.length > 0);
     this.#hasSavedOne = known.length > 0;
     saveAddresses(this.#path, new Map(known), this.#log);
   }

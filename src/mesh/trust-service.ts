@@ -8,13 +8,13 @@ import { pick, type Random } from '../util/random.ts';
 import { TrustMachine, type TrustEffect, type TrustInput } from './rules/trust/trust-machine.ts';
 import type { TrustSet } from './rules/trust/trust-set.ts';
 import type { Statement, TrustMessage } from '../protocol/trust.ts';
-import { type CoreLoop, nowMs, type Machine } from '../platform/core-loop.ts';
+import { type MachineLoop, nowMs, type Machine } from '../platform/machine-loop.ts';
 
 /** Time between two comparisons with a random peer, which find what gossip has lost. */
 const SYNC_MS = 30_000;
 
 export interface TrustServiceOptions {
-  readonly loop: CoreLoop;
+  readonly loop: MachineLoop;
   readonly log: Logger;
   readonly random: Random;
   readonly self: NodeId;
@@ -125,9 +125,9 @@ export class TrustService {
   }
 }
 
-const EXPIRY_LOOK_MS_MIN = 1000;
+const EXPIRY_CHECK_MS_MIN = 1000;
 /** Maximum time between two checks of what expires, since somebody may set the wall clock. */
-const EXPIRY_LOOK_MS_MAX = 60_000;
+const EXPIRY_CHECK_MS_MAX = 60_000;
 
 /** Adapts the trust machine to the loop: its grants end by the wall clock, and the loop has a monotonic one. */
 export function onMonotonicClock(trust: TrustMachine): Machine<TrustInput, TrustEffect> {
@@ -142,7 +142,7 @@ export function onMonotonicClock(trust: TrustMachine): Machine<TrustInput, Trust
       const { nextExpiryWallMs } = trust.trust;
       if (nextExpiryWallMs === null) return null;
       if (deadline?.expiryWallMs !== nextExpiryWallMs) {
-        const waitMs = Math.max(EXPIRY_LOOK_MS_MIN, Math.min(EXPIRY_LOOK_MS_MAX, nextExpiryWallMs - Date.now()));
+        const waitMs = Math.max(EXPIRY_CHECK_MS_MIN, Math.min(EXPIRY_CHECK_MS_MAX, nextExpiryWallMs - Date.now()));
         deadline = { expiryWallMs: nextExpiryWallMs, atMs: nowMs() + waitMs };
       }
       return deadline.atMs;

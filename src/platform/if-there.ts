@@ -7,10 +7,10 @@ export const UNSEEN: readonly string[] = 'ENOENT ENOTDIR EACCES EPERM EISDIR ELO
 /** For facts of the machine: includes what a dead mount or an odd driver answers. */
 export const UNREADABLE: readonly string[] = [...UNSEEN, 'EINVAL', 'EIO', 'ENODEV', 'EOPNOTSUPP', 'ESTALE'];
 
-/** Runs `look`, and returns null if it fails with one of these system error codes, by default for a missing file. */
-export function ifThere<T>(look: () => T, codes = ABSENT): T | null {
+/** Runs `read`, and returns null if it fails with one of these system error codes, by default for a missing file. */
+export function ifThere<T>(read: () => T, codes = ABSENT): T | null {
   try {
-    return look();
+    return read();
   } catch (error) {
     if (codes.includes(systemCodeOf(error))) return null;
     throw error;
@@ -18,9 +18,9 @@ export function ifThere<T>(look: () => T, codes = ABSENT): T | null {
 }
 
 /** Like `ifThere`, for a promise. */
-export async function whenThere<T>(look: Promise<T>, codes = ABSENT): Promise<T | null> {
+export async function whenThere<T>(read: Promise<T>, codes = ABSENT): Promise<T | null> {
   try {
-    return await look;
+    return await read;
   } catch (error) {
     if (codes.includes(systemCodeOf(error))) return null;
     throw error;

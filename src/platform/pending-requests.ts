@@ -11,7 +11,7 @@ interface Patience<Answer> {
  * `settleAll`, which the owner calls when the other side is gone. `About` is what the owner notes of each.
  */
 export class Pending<Key, Answer, About = null> {
-  readonly #open = new Map<Key, { readonly about: About; readonly told: (answer: Answer) => void }>();
+  readonly #open = new Map<Key, { readonly about: About; readonly resolve: (answer: Answer) => void }>();
 
   get size(): number {
     return this.#open.size;
@@ -26,8 +26,8 @@ export class Pending<Key, Answer, About = null> {
   }
 
   /** For callers that must act on the answer before the next message is read, which a promise would not let them. */
-  add(key: Key, about: About, told: (answer: Answer) => void): void {
-    this.#open.set(key, { about, told });
+  add(key: Key, about: About, resolve: (answer: Answer) => void): void {
+    this.#open.set(key, { about, resolve });
   }
 
   wait(key: Key, about: About, patience?: Patience<Answer>): Promise<Answer> {
@@ -50,7 +50,7 @@ export class Pending<Key, Answer, About = null> {
   settle(key: Key, answer: Answer): void {
     const request = this.#open.get(key);
     this.#open.delete(key);
-    request?.told(answer);
+    request?.resolve(answer);
   }
 
   settleAll(answer: Answer, isMeant: (about: About) => boolean = () => true): void {

@@ -178,7 +178,7 @@ class Lanes {
 
 const lanes = new Lanes();
 /** Calls on one path take turns, so that all jobs in a folder that does not answer hold one thread. */
-const turns = new KeyedQueue();
+const queue = new KeyedQueue();
 /** When the call on each path began that is under way, in monotonic ms. The oldest comes first. */
 const underWay = new Map<string, number>();
 /** When the newest call was asked for, of each path that has open calls. */
@@ -190,7 +190,7 @@ async function enqueue(operation: Operation, path: string, args: unknown[]): Pro
   openCount += 1;
   const askedMs = performance.now();
   lastAsked.set(path, askedMs);
-  return turns.take(path, async () => {
+  return queue.take(path, async () => {
     underWay.set(path, performance.now());
     try {
       return await new Promise((resolve, reject) => lanes.take({ operation, args, resolve, reject }));

@@ -40,8 +40,8 @@ export class ExecutorPorts {
   readonly #back = new Map<number, BackPort>();
   /** The jobs whose ports this daemon has tried to open. A port that was taken then is not tried again. */
   readonly #served = new Set<JobId>();
-  readonly #turns = new KeyedQueue();
-  #nextLook: NodeJS.Timeout | undefined;
+  readonly #queue = new KeyedQueue();
+  #nextScan: NodeJS.Timeout | undefined;
   #isStopped = false;
 
   constructor(options: ExecutorPortsOptions, tunnels: Tunnels) {
@@ -56,7 +56,7 @@ export class ExecutorPorts {
    */
   leadBack(origin: NodeId, job: JobId | null, ports: readonly number[]): Promise<number[]> {
     if (job !== null) this.#served.add(job);
-    return this.#turns.take('', async () => {
+    return this.#queue.take('', async () => {
       const { config, user } = this.#options;
       // If commands are restricted, the daemon must not open a port that they might not be allowed to open.
       if (user !== null || config.exec.mode !== 'shell' || config.exec.deny.length > 0) return [...ports];
@@ -91,7 +91,7 @@ export class ExecutorPorts {
   /** Tells an origin the ports of its jobs. Never rejects: the origin asks again if it gets no answer. */
   async answer(origin: NodeId, { jobs: asked }: TunnelMessageOf<'port.ask'>): Promise<void> {
     try {
-      await this.#look();
+      await this.#scan();
       const jobs: TunnelMessageOf<'port.list'>['jobs'] = [];
       for (const { job, attempt, back: wanted } of asked) {
         if (!this.#options.running().some((one) => one.job === job && one.from === origin)) continue;
@@ -115,18 +115,18 @@ export class ExecutorPorts {
 
   stop(): void {
     this.#isStopped = true;
-    clearTimeout(this.#nextLook);
+    clearTimeout(this.#nextScan);
     for (const job of this.#served) this.ended(job);
   }
 
   /** Keeps looking while a job listens, or `admit` would let an origin reach the next owner of a closed port. */
-  async #look(): Promise<void> {
+  async #scan(): Promise<void> {
     try {
       await this.#listeners.refresh();
     } finally {
-      clearTimeout(this.#nextLook);
+      clearTimeout(this.#nextScan);
       if (!this.#isStopped && this.#options.running().some((tree) => this.#listeners.of(tree).size > 0))
-        this.#nextLook = setTimeout(() => void this.#look().catch(this.#warn), UNASKED_MS_MAX).unref();
+        this.#nextScan = setTimeout(() => void this.#scan().catch(this.#warn), UNASKED_MS_MAX).unref();
     }
   }
 

@@ -2,7 +2,7 @@ import { carriesCookie, isServerOfView, type JobTree, membersOf } from '../proce
 import { type AttemptKey, attemptName } from '../util/ids.ts';
 import type { Listener } from '../platform/system/system-interface.ts';
 import { system } from '../platform/system/this-system.ts';
-import { nowMs } from '../platform/core-loop.ts';
+import { nowMs } from '../platform/machine-loop.ts';
 import type { LoopbackHost } from './loopback.ts';
 
 /**
@@ -11,7 +11,7 @@ import type { LoopbackHost } from './loopback.ts';
  */
 const AGE_MS_MAX = 5000;
 /** Searches are slow, so each is followed by a rest of this many times its duration, up to REST_MS_MAX. */
-const LOOK_COST_FACTOR = 20;
+const SCAN_COST_FACTOR = 20;
 const REST_MS_MAX = 1000;
 /** The ports of sccache and adb. Clients at the origin would mistake these servers for local ones, and send paths. */
 const NEVER_OPENED = [4226, 5037];
@@ -30,7 +30,7 @@ export class JobListeners {
   readonly #running: () => readonly JobTree[];
   #found = new Map<string, Ports>();
   #last = { mark: '', endMs: Number.NEGATIVE_INFINITY, tookMs: 0 };
-  #looking: Promise<void> | null = null;
+  #scanning: Promise<void> | null = null;
 
   constructor(running: () => readonly JobTree[]) {
     this.#running = running;
@@ -43,14 +43,14 @@ export class JobListeners {
 
   /** Looks again if something may have changed. Rejects if the system does not answer. */
   refresh(): Promise<void> {
-    return (this.#looking ??= this.#lookIfDue().finally(() => {
-      this.#looking = null;
+    return (this.#scanning ??= this.#scanIfDue().finally(() => {
+      this.#scanning = null;
     }));
   }
 
-  async #lookIfDue(): Promise<void> {
+  async #scanIfDue(): Promise<void> {
     const ageMs = nowMs() - this.#last.endMs;
-    if (ageMs < Math.min(REST_MS_MAX, this.#last.tookMs * LOOK_COST_FACTOR)) return;
+    if (ageMs < Math.min(REST_MS_MAX, this.#last.tookMs * SCAN_COST_FACTOR)) return;
     const mark = await system.listenersMark();
     const hasNewJob = this.#running().some((tree) => !this.#found.has(attemptName(tree)));
     if (mark !== '' && mark === this.#last.mark && !hasNewJob && ageMs < AGE_MS_MAX) return;

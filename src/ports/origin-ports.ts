@@ -8,7 +8,7 @@ import { system } from '../platform/system/this-system.ts';
 import type { ApiResults, ListedPort } from '../protocol/control-socket.ts';
 import type { JobPort } from '../protocol/job-record.ts';
 import { JOBS_ASKED_MAX, type TunnelMessageOf } from '../protocol/ports.ts';
-import { nowMs } from '../platform/core-loop.ts';
+import { nowMs } from '../platform/machine-loop.ts';
 import { listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
 import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
 
@@ -48,7 +48,7 @@ interface Watched extends JobThere {
   /** The ports there that the user has closed. They stay closed, even if the job listens anew. */
   readonly closed: Set<number>;
   /** The lines that the job's client has got, each with the job's port that it is about. */
-  readonly told: Map<string, number>;
+  readonly reported: Map<string, number>;
   /** The ports that lead back here for the job, as its node has last reported. */
   leadBack: readonly number[];
 }
@@ -58,7 +58,7 @@ export class OriginPorts {
   readonly #tunnels: Tunnels;
   readonly #log: Logger;
   readonly #jobs = new Map<JobId, Watched>();
-  readonly #turns = new KeyedQueue();
+  readonly #queue = new KeyedQueue();
   /** The nodes whose last list is still being worked on. They are not asked meanwhile. */
   readonly #busy = new Set<NodeId>();
   #timer: NodeJS.Timeout | null = null;
@@ -73,7 +73,7 @@ export class OriginPorts {
     if (this.#jobs.get(there.job)?.attempt === there.attempt) return;
     this.forget(there.job);
     if (!there.comeHere && there.back.length === 0) return;
-    const fresh = { opened: new Map(), closed: new Set<number>(), told: new Map(), leadBack: [] };
+    const fresh = { opened: new Map(), closed: new Set<number>(), reported: new Map(), leadBack: [] };
     this.#jobs.set(there.job, { ...there, ...fresh, sinceMs: nowMs() });
     if (this.#timer === null) this.#timer = setTimeout(this.#ask, ASK_MS_MIN).unref();
   }
@@ -103,7 +103,7 @@ export class OriginPorts {
   of(job: JobId): { readonly ports: JobPort[]; readonly notices: string[] } {
     const watched = this.#jobs.get(job);
     if (watched === undefined) return { ports: [], notices: [] };
-    const { name: node, opened, leadBack, told } = watched;
+    const { name: node, opened, leadBack, reported } = watched;
     const here = [...opened].flatMap(([there, one]) => (one === null ? [] : { port: one.port, port_there: there }));
     const lines = [...opened].map(([there, one]) => lineOf(node, there, one));
     return {
@@ -111,7 +111,7 @@ export class OriginPorts {
         ...here.map((one) => ({ ...one, node, leads: 'there' as const })),
         ...leadBack.map((port) => ({ port, port_there: port, node, leads: 'here' as const })),
       ],
-      notices: lines.filter((line) => told.has(line)),
+      notices: lines.filter((line) => reported.has(line)),
     };
   }
 
@@ -162,9 +162,9 @@ export class OriginPorts {
     this.#busy.add(node);
     try {
       for (const watched of [...this.#jobs.values()].filter((one) => one.node === node)) {
-        const told = jobs.find(({ job, attempt }) => job === watched.job && attempt === watched.attempt);
-        watched.leadBack = backOf(watched).filter((port) => told?.back.includes(port));
-        await this.#follow(watched, watched.comeHere ? (told?.listens ?? []) : []);
+        const reported = jobs.find(({ job, attempt }) => job === watched.job && attempt === watched.attempt);
+        watched.leadBack = backOf(watched).filter((port) => reported?.back.includes(port));
+        await this.#follow(watched, watched.comeHere ? (reported?.listens ?? []) : []);
       }
     } catch (error) {
       this.#log.warn('the ports of jobs cannot be opened', { error: messageOf(error) });
@@ -174,7 +174,7 @@ export class OriginPorts {
   }
 
   async #follow(watched: Watched, listens: readonly number[]): Promise<void> {
-    const { job, name, opened, closed, told } = watched;
+    const { job, name, opened, closed, reported } = watched;
     for (const [there, one] of opened) {
       if (listens.includes(there)) continue;
       one?.close();
@@ -182,13 +182,13 @@ export class OriginPorts {
     }
     for (const there of listens) {
       if (opened.has(there) || closed.has(there)) continue;
-      const one = await this.#turns.take('', () => this.#open(watched, there, listens));
+      const one = await this.#queue.take('', () => this.#open(watched, there, listens));
       if (this.#jobs.get(job) !== watched) return one?.close();
       opened.set(there, one);
       const line = lineOf(name, there, one);
-      const isOneOfMany = there >= CHOSEN_PORT_MIN && Math.max(...told.values()) >= CHOSEN_PORT_MIN;
-      if (told.has(line) || told.size >= LINES_MAX || isOneOfMany) continue;
-      told.set(line, there);
+      const isOneOfMany = there >= CHOSEN_PORT_MIN && Math.max(...reported.values()) >= CHOSEN_PORT_MIN;
+      if (reported.has(line) || reported.size >= LINES_MAX || isOneOfMany) continue;
+      reported.set(line, there);
       watched.tell(line);
     }
   }

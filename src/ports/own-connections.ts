@@ -2,19 +2,19 @@ import type { Socket } from 'node:net';
 import { system } from '../platform/system/this-system.ts';
 
 /** The system's list of connections may skip an entry if it changes while it is read. */
-const LOOKS_MAX = 3;
+const CHECKS_MAX = 3;
 
-let lastLook: Promise<unknown> = Promise.resolve();
-let nextLook: Promise<ReadonlySet<string>> | null = null;
+let lastScan: Promise<unknown> = Promise.resolve();
+let nextScan: Promise<ReadonlySet<string>> | null = null;
 
 /** A list that is begun after this call. Listing is slow, so all who ask during one look share the next. */
 function freshList(): Promise<ReadonlySet<string>> {
-  nextLook ??= lastLook.then(() => {
-    nextLook = null;
+  nextScan ??= lastScan.then(() => {
+    nextScan = null;
     return system.ownConnections();
   });
-  lastLook = Promise.allSettled([nextLook]);
-  return nextLook;
+  lastScan = Promise.allSettled([nextScan]);
+  return nextScan;
 }
 
 const endOf = (host = '', port = 0): string => (host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`);
@@ -22,6 +22,6 @@ const endOf = (host = '', port = 0): string => (host.includes(':') ? `[${host}]:
 /** Whether a process of this account holds the other end of a connection that was accepted on localhost. */
 export async function isOfOwnAccount(socket: Socket): Promise<boolean> {
   const name = `${endOf(socket.remoteAddress, socket.remotePort)}->${endOf(socket.localAddress, socket.localPort)}`;
-  for (let looks = 0; looks < LOOKS_MAX; looks++) if ((await freshList()).has(name)) return true;
+  for (let checks = 0; checks < CHECKS_MAX; checks++) if ((await freshList()).has(name)) return true;
   return false;
 }

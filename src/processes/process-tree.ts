@@ -96,7 +96,7 @@ export function isServerOfView(pid: number, environment: string): boolean {
 }
 
 /** Finds and ends the processes of one job. It remembers all it has seen, to reach children that init has adopted. */
-export class TreeHunt {
+export class ProcessTree {
   readonly #tree: JobTree;
   readonly #log: Logger;
   readonly #group: ControlGroup | null;
@@ -110,7 +110,7 @@ export class TreeHunt {
   }
 
   /** Finds the job's living processes. Reads every process of the machine, or only those from `fromPid` to `toPid`. */
-  async look(fromPid?: number, toPid?: number): Promise<ProcessRow[]> {
+  async scan(fromPid?: number, toPid?: number): Promise<ProcessRow[]> {
     const grouped = new Set(this.#group?.pids());
     // The table comes last, so that it is new when its processes get signals.
     const [environmentOf, marks] = await Promise.all([system.environments(), system.filesAt(MARK_DESCRIPTOR)]);
@@ -129,7 +129,7 @@ export class TreeHunt {
     return members;
   }
 
-  /** Signals what the last `look` found: whole process groups if all of a group is the job's, so no fork escapes. */
+  /** Signals what the last `scan` found: whole process groups if all of a group is the job's, so no fork escapes. */
   signal(members: readonly ProcessRow[], signal: 'SIGTERM' | 'SIGCONT' | 'SIGKILL'): void {
     const ours = new Set(members.map((row) => row.pid));
     const foreign = new Set(this.#lastTable.filter((row) => !ours.has(row.pid)).map((row) => row.pgid));
@@ -158,11 +158,11 @@ export class TreeHunt {
       // Checks known processes first, which is cheap. The whole table is read only when they are gone.
       const left = members.filter((row) => system.mayLive(row));
       if (left.length === 0) {
-        members = await this.look();
+        members = await this.scan();
         if (members.length === 0) return [];
         for (const signal of signals) this.signal(members, signal);
       } else members = left;
-      if (waitedMs >= withinMs) return this.look();
+      if (waitedMs >= withinMs) return this.scan();
       const costMs = performance.now() - startMs;
       const pauseMs = Math.min(Math.max(pollMs, costMs * POLL_COST_FACTOR), withinMs - waitedMs);
       await pause(pauseMs);
@@ -180,7 +180,7 @@ export class TreeHunt {
       this.signal(members, 'SIGKILL');
       this.#group?.kill();
       await pause(KILL_ROUND_MS);
-      members = await this.look();
+      members = await this.scan();
     }
     if (members.length > 0) {
       const pids = members.slice(0, 20).map((row) => row.pid);
@@ -207,11 +207,11 @@ export class TreeHunt {
 
 /** Finds processes that outlive their leader. Mostly there are none, which a look at the newest pids shows quickly. */
 export async function leftBehind(
-  hunt: Pick<TreeHunt, 'look'>,
+  hunt: Pick<ProcessTree, 'scan'>,
   leaderPid: number,
   ageMs: number,
 ): Promise<ProcessRow[]> {
-  const first = isIdInUse(-leaderPid) ? await hunt.look() : [];
+  const first = isIdInUse(-leaderPid) ? await hunt.scan() : [];
   // Without /proc, a search for processes that have left the group is too slow for the end of every command.
   if (first.length > 0 || !system.hasProc) return first;
   let seen = leaderPid;
@@ -219,14 +219,14 @@ export async function leftBehind(
     const last = lastPid();
     if (last === null || last < seen || (ageMs >= PIDS_MIN_MS && ageMs >= wrapMs())) break;
     if (last === seen) return [];
-    if ((await hunt.look(seen + 1, last)).length > 0) {
-      const members = await hunt.look();
+    if ((await hunt.scan(seen + 1, last)).length > 0) {
+      const members = await hunt.scan();
       if (members.length > 0) return members;
     }
     // A process may have ended before it was looked at, and have started another one just before.
     seen = last;
   }
-  return hunt.look();
+  return hunt.scan();
 }
 
 /** Within this time pids can't have begun anew. */
@@ -250,8 +250,8 @@ export async function killTrees(
   const survivors = await Promise.all(
     attempts.map(async ({ job, attempt }) => {
       const group = groups.get(attemptName({ job, attempt })) ?? null;
-      const hunt = new TreeHunt({ job, attempt, leaderPid: null }, group, log);
-      const members = await hunt.look();
+      const hunt = new ProcessTree({ job, attempt, leaderPid: null }, group, log);
+      const members = await hunt.scan();
       const count = members.length === 0 ? 0 : await hunt.end(members, stopGraceMs);
       await group?.remove();
       return count;

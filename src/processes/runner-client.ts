@@ -5,7 +5,7 @@ import { attemptKey, type AttemptKey, attemptName, type JobId } from '../util/id
 import type { Logger } from '../util/log.ts';
 import { within } from '../platform/pause.ts';
 import { Pending } from '../platform/pending-requests.ts';
-import type { KeptAttempt, ReadRequest, Runner, RunHandlers, RunRequest, SteerEnd } from './runner-interface.ts';
+import type { HeldAttempt, ReadRequest, Runner, RunHandlers, RunRequest, SteerEnd } from './runner-interface.ts';
 import { emptyResult, type RunResult, runResultSchema, type StopSignal } from '../protocol/jobs.ts';
 import type { TerminalSize } from '../protocol/job-spec.ts';
 import {
@@ -61,7 +61,7 @@ interface OpenAttempt {
 
 /** The daemon's end of `runner.sock`, see `Runner` in runner-interface.ts. */
 export class RunnerClient implements RunnerProcess {
-  readonly kept: KeptAttempt[] = [];
+  readonly kept: HeldAttempt[] = [];
   heardAtMs = performance.now();
   readonly #frames: FrameSocket;
   readonly #process: WatchedProcess;

@@ -17,7 +17,7 @@ export interface RunHandlers {
   readonly onEnded: (result: RunResult) => void;
 }
 
-export type KeptAttempt = AttemptKey &
+export type HeldAttempt = AttemptKey &
   (
     | { readonly kind: 'running'; readonly durable: boolean; readonly stdinBytes: number }
     | { readonly kind: 'ended'; readonly result: RunResult }
@@ -35,7 +35,7 @@ export interface Runner {
   /** When its last message came, on the clock of performance.now(). */
   readonly heardAtMs: number;
   /** Attempts of earlier daemons. Pass each to `adopt` or `cancel`. */
-  readonly kept: readonly KeptAttempt[];
+  readonly kept: readonly HeldAttempt[];
   /** The daemon's end of all streams that requests name. Stream ids come from its `nextId`. */
   readonly mux: StreamMux;
   /** Starts an attempt. Its streams are open on `mux`: outputs with `window_bytes` granted, stdin with none. */

@@ -42,13 +42,13 @@ const NO_TERMINALS =
 /** At this much unread output the terminal is paused. It is large because an exit loses output of a paused one. */
 const READ_AHEAD_BYTES = 1024 * 1024;
 /** The library tells of an exit only once no process has the terminal. So this code looks for it, ever less often. */
-const LOOK_MS_MIN = 4;
-const LOOK_MS_MAX = 50;
-const LOOK_SHARE_OF_AGE = 0.05;
+const POLL_MS_MIN = 4;
+const POLL_MS_MAX = 50;
+const POLL_SHARE_OF_AGE = 0.05;
 /** After the exit, the last output is still on its way. It is complete when nothing has come for this long. */
 const SILENT_MS = 10;
 /** A background process may go on writing to the terminal. After this many checks it is no longer waited for. */
-const LOOKS_AFTER_EXIT_MAX = 50;
+const POLLS_AFTER_EXIT_MAX = 50;
 const TERM_USUAL = 'xterm-256color';
 const END_OF_INPUT = Buffer.from([4]);
 /** A terminal that takes no more input is tried again after this long. */
@@ -135,27 +135,27 @@ function watchExit(terminal: Terminal, chunksRead: () => number): ExitWatch {
   const startMs = performance.now();
   let hasExited = false;
   let chunksBefore = 0;
-  let looksLeft = LOOKS_AFTER_EXIT_MAX;
+  let pollsLeft = POLLS_AFTER_EXIT_MAX;
   let settle: () => void = () => undefined;
   const silent = new Promise<void>((resolve) => {
     settle = resolve;
   });
-  const look = (): void => {
+  const poll = (): void => {
     const isSilent = chunksRead() === chunksBefore;
     chunksBefore = chunksRead();
     if (hasExited) {
-      looksLeft -= 1;
-      if (isSilent || looksLeft === 0) return settle();
+      pollsLeft -= 1;
+      if (isSilent || pollsLeft === 0) return settle();
     } else if (!isIdInUse(terminal.pid)) {
       // A thread of the library reaps the command at once, so its pid is free.
       hasExited = true;
       // Little output can be left, but it would be lost if nobody read it now.
       terminal.resume();
     }
-    const shareMs = (performance.now() - startMs) * LOOK_SHARE_OF_AGE;
-    timer = setTimeout(look, hasExited ? SILENT_MS : Math.min(LOOK_MS_MAX, Math.max(LOOK_MS_MIN, shareMs)));
+    const shareMs = (performance.now() - startMs) * POLL_SHARE_OF_AGE;
+    timer = setTimeout(poll, hasExited ? SILENT_MS : Math.min(POLL_MS_MAX, Math.max(POLL_MS_MIN, shareMs)));
   };
-  let timer = setTimeout(look, LOOK_MS_MIN);
+  let timer = setTimeout(poll, POLL_MS_MIN);
   return { hasExited: () => hasExited, silent, stop: () => clearTimeout(timer) };
 }
 

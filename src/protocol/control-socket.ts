@@ -6,7 +6,7 @@ import { type LoadOfDay, LOG_STREAMS, type LogRead, watchShape } from './job-que
 import type { Away, JobPort, JobRecord } from './job-record.ts';
 import { jobIdSchema, type Reason, streamIdSchema, stopSignalSchema } from './jobs.ts';
 import { clientEnvironmentSchema, jobSpecSchema, PATH_CHARS_MAX, portSchema, terminalSizeSchema } from './job-spec.ts';
-import type { Load, ToldLoadName } from './load-fields.ts';
+import type { Load, ReportedLoadName } from './load-fields.ts';
 import { type Steered, steeringSchema } from './steering.ts';
 import { nodeIdSchema } from './trust.ts';
 
@@ -218,7 +218,7 @@ export type GroupEvent =
 
 export type JobReason = 'exited' | 'signaled' | 'timeout' | 'cancelled' | 'refused' | 'lost' | 'unknown';
 
-/** The run object (docs/cli.md), with its keys in this order. The front fills in `stdout` and `stderr`. */
+/** The run object (docs/cli.md), with its keys in this order. The client fills in `stdout` and `stderr`. */
 export interface RunObject {
   readonly notices: readonly string[];
   readonly state: 'queued' | 'preparing' | 'syncing' | 'running' | 'finished';
@@ -268,9 +268,9 @@ export interface JobsReport {
   readonly more: number;
 }
 
-export type ToldLoad = { readonly [K in keyof Pick<Load, ToldLoadName>]: number | null };
+export type ReportedLoad = { readonly [K in keyof Pick<Load, ReportedLoadName>]: number | null };
 
-export interface NodeReport extends ToldLoad {
+export interface NodeReport extends ReportedLoad {
   readonly id: string;
   readonly name: string;
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';

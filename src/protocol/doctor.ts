@@ -39,7 +39,7 @@ export interface PeerFindings {
   readonly overloaded_ms: number | null;
 }
 
-/** What `doctor` asks the daemon, for the front to judge. Texts that may be null say what is wrong, if anything is. */
+/** What `doctor` asks the daemon, for the client to judge. Texts that may be null say what is wrong, if anything is. */
 export interface DoctorReport {
   readonly id: string;
   readonly name: string;

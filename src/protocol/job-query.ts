@@ -18,8 +18,11 @@ export const LOAD_SAMPLES_MAX = 8640;
 /** Seconds since 1970, percent of the processor, percent of the memory, and slots in use. */
 const loadSampleSchema = z.tuple([z.number(), z.number(), z.number(), z.number()]);
 export type LoadSample = z.infer<typeof loadSampleSchema>;
-const toldLoadSchema = z.object({ samples: z.array(loadSampleSchema).max(LOAD_SAMPLES_MAX), on_battery: z.boolean() });
-export type LoadOfDay = z.infer<typeof toldLoadSchema>;
+const reportedLoadSchema = z.object({
+  samples: z.array(loadSampleSchema).max(LOAD_SAMPLES_MAX),
+  on_battery: z.boolean(),
+});
+export type LoadOfDay = z.infer<typeof reportedLoadSchema>;
 
 /** Asks for the jobs that are unfinished, or ended since a time on the asked node's clock. The newest come first. */
 export const watchShape = {
@@ -86,7 +89,7 @@ export const jobAnswerSchema = z.discriminatedUnion('kind', [
     more: z.int().nonnegative(),
     dropped_ms: wallMsSchema.nullable(),
     now_ms: wallMsSchema.optional(),
-    load: toldLoadSchema.optional(),
+    load: reportedLoadSchema.optional(),
   }),
   z.object({ kind: z.literal('read'), read: logReadSchema }),
   z.object({ kind: z.literal('steer'), steered: steeredSchema }),

@@ -170,7 +170,7 @@ export const jobSpecSchema = z.object({
   named_env: z.array(z.string().regex(ENV_NAME)).max(ENV_NAMES_MAX).optional(),
   requires: requirementsSchema,
   target: targetSchema,
-  /** Whether the front will send stdin. Otherwise the command reads an empty one. */
+  /** Whether the client will send stdin. Otherwise the command reads an empty one. */
   stdin: z.boolean(),
   /** How often the job may run again elsewhere after an attempt with unknown outcome. Only for repeatable commands. */
   retries: z.int().min(0).max(RETRIES_MAX),

@@ -3,7 +3,7 @@ interface LoadField {
   readonly kind: 'percent' | 'average' | 'bytes' | 'count' | 'flag' | 'text';
   /** Some systems can't measure this field. Their nodes send null. */
   readonly nullable?: true;
-  readonly told?: true;
+  readonly reported?: true;
   readonly column?: string;
   /** Nodes of the first release neither send nor get this field: it is absent then. */
   readonly later?: true;
@@ -13,15 +13,15 @@ export const LOAD_TEXT_CHARS_MAX = 600;
 
 /** A node's load, sampled at most once a second. A new entry must be `later` and needs one in LATER_FIELDS, too. */
 export const LOAD_FIELDS = {
-  jobs_running: { kind: 'count', told: true },
+  jobs_running: { kind: 'count', reported: true },
   /** Those of the running jobs that take no slot. Absent if every job takes one there, as on older nodes. */
-  jobs_slotless: { kind: 'count', told: true, later: true },
+  jobs_slotless: { kind: 'count', reported: true, later: true },
   /** Jobs submitted at this node that wait for a slot. */
-  jobs_queued: { kind: 'count', told: true },
-  cpu_percent: { kind: 'percent', told: true, column: 'CPU' },
-  memory_percent: { kind: 'percent', told: true, column: 'MEM' },
+  jobs_queued: { kind: 'count', reported: true },
+  cpu_percent: { kind: 'percent', reported: true, column: 'CPU' },
+  memory_percent: { kind: 'percent', reported: true, column: 'MEM' },
   /** One-minute load average of all cores together. */
-  load_1m: { kind: 'average', told: true, column: '1M' },
+  load_1m: { kind: 'average', reported: true, column: '1M' },
   memory_available_bytes: { kind: 'bytes' },
   /** Linux PSI `cpu some avg10` in percent; null if the kernel doesn't measure it. */
   psi_cpu_some_avg10: { kind: 'percent', nullable: true },
@@ -52,7 +52,7 @@ type LaterName = { [K in keyof Fields]: Fields[K] extends { later: true } ? K : 
 export type Load = { [K in Exclude<keyof Fields, LaterName>]: ValueOf<Fields[K]> } & {
   [K in LaterName]?: ValueOf<Fields[K]> | undefined;
 };
-export type ToldLoadName = { [K in keyof Fields]: Fields[K] extends { told: true } ? K : never }[keyof Fields];
+export type ReportedLoadName = { [K in keyof Fields]: Fields[K] extends { reported: true } ? K : never }[keyof Fields];
 
 export const LOAD_NAMES = Object.keys(LOAD_FIELDS) as (keyof Load)[];
-export const TOLD_LOAD_NAMES = LOAD_NAMES.filter((name): name is ToldLoadName => 'told' in LOAD_FIELDS[name]);
+export const REPORTED_LOAD_NAMES = LOAD_NAMES.filter((name): name is ReportedLoadName => 'told' in LOAD_FIELDS[name]);

@@ -145,7 +145,7 @@ export class OutgoingStream {
 export class IncomingStream {
   readonly id: number;
   #granted: number;
-  #owed = 0;
+  #pending = 0;
   #unreadBytes = 0;
   #stepBytes = CREDIT_STEP_BYTES;
   #bytesUntilWide: number;
@@ -170,15 +170,15 @@ export class IncomingStream {
   /** Reports received bytes as dealt with, so that as many more may come. */
   consumed(bytes: number): void {
     if (this.#closed) return;
-    this.#owed += bytes;
+    this.#pending += bytes;
     this.#unreadBytes -= bytes;
     this.#bytesUntilWide -= bytes;
     if (this.#bytesUntilWide <= 0) this.#widen();
-    if (this.#owed < this.#stepBytes && this.#granted >= CREDIT_STEP_BYTES) return;
+    if (this.#pending < this.#stepBytes && this.#granted >= CREDIT_STEP_BYTES) return;
     // Small grants to a sender that is far ahead would cut its frames ever smaller (silly window syndrome, RFC 813).
-    if (this.#owed < CREDIT_STEP_BYTES && this.#unreadBytes >= CREDIT_STEP_BYTES) return;
-    this.grant(this.#owed);
-    this.#owed = 0;
+    if (this.#pending < CREDIT_STEP_BYTES && this.#unreadBytes >= CREDIT_STEP_BYTES) return;
+    this.grant(this.#pending);
+    this.#pending = 0;
   }
 
   grant(bytes: number): void {
@@ -218,7 +218,7 @@ export class IncomingStream {
   /** Grants a second window, and allows large frames by a credit of 0, which a sender of the first release ignores. */
   #widen(): void {
     this.#bytesUntilWide = Number.POSITIVE_INFINITY;
-    this.#owed += STREAM_WINDOW_BYTES;
+    this.#pending += STREAM_WINDOW_BYTES;
     this.#stepBytes = STREAM_WINDOW_BYTES;
     this.#send(encodeStreamHeader(FRAME_CREDIT, this.id), creditPayload(0));
   }

@@ -110,7 +110,7 @@ export function ensureHome(home: Home): void {
     accessSync(home.path, constants.R_OK | constants.W_OK | constants.X_OK);
     // config.toml may belong to somebody else, for example where an administrator provides it.
     for (const name of ownNamesKeyFirst(home)) if (name !== PLACES.config) requireAccess(join(home.path, name));
-    requireRoom(home);
+    requireDiskSpace(home);
   } catch (error) {
     if (error instanceof MeshError) throw error;
     throw notWritable(home, `cannot be made or written (${systemCodeOf(error) || messageOf(error)})`, error);
@@ -118,12 +118,12 @@ export function ensureHome(home: Home): void {
 }
 
 /** Before it is ready, a daemon writes a lock, its state and a log. */
-const ROOM_BYTES_MIN = 128 * KIB;
+const FREE_BYTES_MIN = 128 * KIB;
 
 /** @throws MeshError `io` if the disk is too full to change anything */
-export function requireRoom({ path }: Home): void {
+export function requireDiskSpace({ path }: Home): void {
   const { bavail, bsize, blocks } = statfsSync(path);
-  if (blocks === 0 || bavail * bsize >= ROOM_BYTES_MIN) return;
+  if (blocks === 0 || bavail * bsize >= FREE_BYTES_MIN) return;
   throw new MeshError('io', `${path}: its disk is full: make room there. Nothing was changed`);
 }
 

@@ -3,7 +3,7 @@ import { assert } from './assert.ts';
 const BUFFER_BYTES_MIN = 1024;
 
 /** Keeps the first and the last bytes of a stream, so that output of any length takes limited memory. */
-export class HeadTail {
+export class HeadAndTail {
   readonly #headBytesMax: number;
   readonly #tailBytesMax: number;
   #head: Uint8Array<ArrayBuffer> = new Uint8Array(0);

@@ -66,8 +66,8 @@ export class Feed {
   async changes(since: number): Promise<Changes> {
     const fault = await this.#refresh();
     const changed = [...this.#rows].filter(([, { version }]) => version > since);
-    const told = changed.slice(0, ROWS_PER_ANSWER_MAX);
-    const hasMore = told.length < changed.length;
+    const reported = changed.slice(0, ROWS_PER_ANSWER_MAX);
+    const hasMore = reported.length < changed.length;
     const watched = [...this.#nodes];
     const { local_node: self = '', nodes = [], nearby = [], notices = [] } = this.#status ?? {};
     const machines = nodes.map((node) => ({
@@ -77,11 +77,11 @@ export class Feed {
       isOnBattery: this.#nodes.get(node.id)?.isOnBattery === true,
     }));
     return {
-      version: (hasMore ? told.at(-1)?.[1].version : undefined) ?? this.#version,
+      version: (hasMore ? reported.at(-1)?.[1].version : undefined) ?? this.#version,
       hasMore,
       isNew: since < this.#firstVersion,
-      rows: told.flatMap(([, { row }]) => row ?? []),
-      gone: told.flatMap(([id, { row }]) => (row === null ? id : [])),
+      rows: reported.flatMap(([, { row }]) => row ?? []),
+      gone: reported.flatMap(([id, { row }]) => (row === null ? id : [])),
       samples: Object.fromEntries(
         watched.flatMap(([id, one]) => (one.samplesVersion > since ? [[id, one.samples]] : [])),
       ),
@@ -156,19 +156,19 @@ export class Feed {
     let firstMs: number | undefined;
     for (let page = 0; page < ANSWERS_MAX; page++) {
       const samples = performance.now() - watched.sampledMs >= SAMPLES_MS ? { samples_s: SAMPLED_S } : {};
-      const told = await api.call('watch', { node, since_ms: watched.sinceMs, before, ...samples });
+      const reported = await api.call('watch', { node, since_ms: watched.sinceMs, before, ...samples });
       if (this.#nodes.get(node) !== watched) return;
-      firstMs ??= told.now_ms;
-      for (const record of told.records) this.#keep(record, node, told.now_ms);
-      if (told.load !== undefined) {
-        const aheadS = Math.round((told.now_ms - Date.now()) / MS_PER_SECOND);
-        watched.samples = told.load.samples.map(([atS, ...values]) => [atS - aheadS, ...values]);
+      firstMs ??= reported.now_ms;
+      for (const record of reported.records) this.#keep(record, node, reported.now_ms);
+      if (reported.load !== undefined) {
+        const aheadS = Math.round((reported.now_ms - Date.now()) / MS_PER_SECOND);
+        watched.samples = reported.load.samples.map(([atS, ...values]) => [atS - aheadS, ...values]);
         watched.samplesVersion = ++this.#version;
         watched.sampledMs = performance.now();
-        watched.isOnBattery = told.load.on_battery;
+        watched.isOnBattery = reported.load.on_battery;
       }
-      before = told.records.at(-1)?.job;
-      if (told.more === 0 || before === undefined) break;
+      before = reported.records.at(-1)?.job;
+      if (reported.more === 0 || before === undefined) break;
     }
     watched.sinceMs = Math.max(1, (firstMs ?? 0) - OVERLAP_MS);
     this.#forgetOldest();

@@ -15,13 +15,13 @@ beforeAll(async () => {
 });
 afterAll(() => machine.stop());
 
-interface Told {
+interface ReportedRecord {
   readonly output: string;
   readonly tools: readonly object[];
 }
 
 /** Has Codex run one command. @returns what its model was told of it, and the tools that it was offered */
-async function runSession(command: string, options: readonly string[]): Promise<Told> {
+async function runSession(command: string, options: readonly string[]): Promise<ReportedRecord> {
   const session = [process.execPath, resolve('test/fixtures/codex-session.mjs'), CODEX, command, ...options];
   const words = [...ALONE, 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', ...session];
   const { stdout, stderr } = await machine.run(words);

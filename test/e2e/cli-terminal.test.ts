@@ -103,8 +103,8 @@ describe('a command that is typed at a terminal', () => {
 
   it('is told of another size of the window', async () => {
     // stty sets rows and columns one after the other, so the command may be told of a size in between.
-    const isTold = '[ -n "$told" ] && [ "$(stty size)" = "44 99" ]';
-    const command = `trap told=yes WINCH; touch ready; until ${isTold}; do sleep 0.05; done; stty size`;
+    const isReported = '[ -n "$told" ] && [ "$(stty size)" = "44 99" ]';
+    const command = `trap told=yes WINCH; touch ready; until ${isReported}; do sleep 0.05; done; stty size`;
     const resize = '(until [ -e ready ]; do sleep 0.05; done; stty rows 44 cols 99 < /dev/tty) &';
     const ran = await ranAtTerminal(`${resize} ${meshwork('run', '--local', '--', command)}`);
     expect(ran.stdout.toString()).toContain('44 99\r\n');

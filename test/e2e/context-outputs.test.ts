@@ -8,7 +8,7 @@ const machines = new ForeignPeer();
 
 const HERE_AND_NOT_THERE = { desk: 0, tower: 1 };
 /** The exit codes of `test -e` for a path on both machines. */
-const lookFor = async (path: string) => ({
+const readerFor = async (path: string) => ({
   desk: (await machines.type('desk', '/', `test -e ${path}`)).code,
   tower: (await machines.type('tower', '/', `test -e ${path}`)).code,
 });
@@ -28,7 +28,7 @@ describe('a place of output outside the project', () => {
     expect((await machines.run(root, 'make test', '', { env })).executed_on).toBe('tower');
     const ran = await machines.run(root, 'make tools', '--env GOBIN=/opt/go-bin');
     expect(ran.route).toContain('go writes to /opt/go-bin (set by GOBIN), outside the project');
-    expect(await lookFor('/opt/go-bin/app')).toEqual(HERE_AND_NOT_THERE);
+    expect(await readerFor('/opt/go-bin/app')).toEqual(HERE_AND_NOT_THERE);
   });
 
   it("keeps a command here by the tool's settings, and a named node says whose files they are", async () => {
@@ -37,7 +37,7 @@ describe('a place of output outside the project', () => {
       'base.json': '{"compilerOptions": {"outDir": "/srv/site"}}',
     });
     expect((await machines.run(root, 'tsc')).route).toContain('/srv/site (set by base.json)');
-    expect(await lookFor('/srv/site')).toEqual(HERE_AND_NOT_THERE);
+    expect(await readerFor('/srv/site')).toEqual(HERE_AND_NOT_THERE);
     const named = await machines.run(root, 'tsc', '--on tower');
     expect(named.notices.join()).toMatch(/\/srv\/site .* the files of tower, not those of this machine/);
   });
@@ -51,7 +51,7 @@ describe('a place of output outside the project', () => {
     expect((await machines.run(root, 'make test')).executed_on).toBe('tower');
     expect((await machines.run(root, 'make place')).route).toContain('/usr/local/bin/one');
     expect((await machines.run(root, 'sh place.sh')).route).toContain('/opt/two');
-    for (const path of ['/usr/local/bin/one', '/opt/two']) expect(await lookFor(path)).toEqual(HERE_AND_NOT_THERE);
+    for (const path of ['/usr/local/bin/one', '/opt/two']) expect(await readerFor(path)).toEqual(HERE_AND_NOT_THERE);
   });
 });
 

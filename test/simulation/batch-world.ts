@@ -12,7 +12,7 @@ import { JobStore } from '../../src/jobs/origin/job-store.ts';
 import type { ProjectCarrier } from '../../src/jobs/origin/active-job.ts';
 import { OriginService } from '../../src/jobs/origin/origin-service.ts';
 import type { Returned } from '../../src/sync/origin/job-ends.ts';
-import { CoreLoop } from '../../src/platform/core-loop.ts';
+import { MachineLoop } from '../../src/platform/machine-loop.ts';
 import { NO_CHANGES } from '../../src/protocol/sync/changes.ts';
 import type { Load } from '../../src/protocol/facts.ts';
 import type { JobMessage, JobMessageOf } from '../../src/protocol/jobs.ts';
@@ -60,7 +60,7 @@ interface Machine {
 
 /** One life of the daemon that the batch talks to. */
 interface HomeDaemon {
-  readonly loop: CoreLoop;
+  readonly loop: MachineLoop;
   readonly service: OriginService;
   readonly control: SimulatedControl;
   readonly toItself: LocalSocket;
@@ -227,7 +227,7 @@ export class BatchWorld {
     });
     machine.fromOrigin = over(toItself.first, (message) => this.#atExecutor(machine, message));
     machine.toOrigin = over(toItself.second, (message) => this.#atOrigin(machine, message));
-    const loop = new CoreLoop((error) => this.#ledger.violations.push(`the origin failed: ${String(error)}`));
+    const loop = new MachineLoop((error) => this.#ledger.violations.push(`the origin failed: ${String(error)}`));
     const endsWithClient = (job: JobId): boolean => service.endsWithClient(job);
     const nodes = (): NodeView[] => this.#machines.map((other) => this.#viewOf(other));
     const bounds = { keepMax: 10_000, keepDays: 1000, wallMs: () => Date.now() };
@@ -235,7 +235,7 @@ export class BatchWorld {
       loop,
       log: silentLogger,
       origin: new Origin({ nodes, rules: RULES, random: this.#random, endsWithClient }),
-      book: new JobStore(file.open(), file.values, { log: silentLogger, ...bounds }),
+      store: new JobStore(file.open(), file.values, { log: silentLogger, ...bounds }),
       self: () => ({ id: machine.id, name: 'n0', mesh: MESH }),
       executor: (node) => (this.#home?.service === service ? this.#linkTo(node) : null),
       factsOf: () => null,

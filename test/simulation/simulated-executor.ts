@@ -166,7 +166,7 @@ export class SimulatedExecutor {
     return {
       onStarted: () => this.step({ kind: 'started', ...key }),
       onLastRuns: (ended) => {
-        const from = this.#journal.book.get(key)?.from;
+        const from = this.#journal.records.get(key)?.from;
         if (from !== undefined) this.#send(from, { t: 'job.items', ...key, ended: [...ended] });
       },
       onEnded: (result) => {
@@ -179,9 +179,9 @@ export class SimulatedExecutor {
   }
 
   #restore(): void {
-    const { book } = this.#journal;
+    const { records } = this.#journal;
     const { kept } = this.#runner;
-    const { attempts, given, entries, strangers, isWhole } = book.restore(kept, this.#wallMs);
+    const { attempts, given, entries, strangers, isWhole } = records.restore(kept, this.#wallMs);
     for (const entry of entries) this.#journal.record(entry);
     this.step({
       kind: 'restored',
@@ -194,7 +194,7 @@ export class SimulatedExecutor {
       else this.#runner.acknowledge(attempt);
     }
     for (const attempt of kept) {
-      if (book.get(attempt) === undefined) continue;
+      if (records.get(attempt) === undefined) continue;
       if (attempt.kind === 'ended') this.#runner.acknowledge(attempt);
       else this.#runner.adopt(keyOf(attempt), this.#handlers(keyOf(attempt)));
     }
@@ -203,7 +203,7 @@ export class SimulatedExecutor {
 
   /** What is more than is kept. */
   #dropDue(): void {
-    for (const due of this.#journal.book.due(this.#wallMs)) {
+    for (const due of this.#journal.records.due(this.#wallMs)) {
       const key = keyOf(due);
       this.#runner.drop(key);
       this.#journal.record({ e: 'dropped', ...key, at_ms: this.#wallMs });

@@ -11,7 +11,7 @@ import type { VirtualClock } from './virtual-clock.ts';
 
 const START_MS = 4;
 const KILL_MS = 5;
-const LOOK_AGAIN_MS = 100;
+const RECHECK_MS = 100;
 const TERMINATED: Exit = { code: null, signal: 'SIGTERM' };
 const NOT_FOUND: Outcome = { kind: 'spawn_failed', message: 'there is no such program' };
 
@@ -125,7 +125,7 @@ export class ItemProcesses implements Played {
     };
     const endIfFree = (): void => {
       if (!this.#ledger.mustWait(item)) end({ code: item.exitCode, signal: null });
-      else if (this.#running?.item === item) this.#later(LOOK_AGAIN_MS, endIfFree);
+      else if (this.#running?.item === item) this.#later(RECHECK_MS, endIfFree);
     };
     this.#running = { item, end };
     this.#ledger.onItemBegin(item, id);
@@ -135,7 +135,7 @@ export class ItemProcesses implements Played {
 
   /** An attempt keeps its slot until its output is handed to the link. */
   #finish(result: RunResult): void {
-    if (this.#logs.some((log) => log.isHeldBack)) return this.#later(LOOK_AGAIN_MS, () => this.#finish(result));
+    if (this.#logs.some((log) => log.isHeldBack)) return this.#later(RECHECK_MS, () => this.#finish(result));
     this.#isOver = true;
     for (const log of this.#logs) log.end('end');
     this.#onEnded(result);

@@ -1,7 +1,7 @@
 import { assert } from '../../src/util/assert.ts';
 import { type AttemptKey, attemptName, type JobId } from '../../src/util/ids.ts';
 import type { Random } from '../../src/util/random.ts';
-import type { KeptAttempt, RunHandlers } from '../../src/processes/runner-interface.ts';
+import type { HeldAttempt, RunHandlers } from '../../src/processes/runner-interface.ts';
 import type { ItemEnd, RunResult } from '../../src/protocol/jobs.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
@@ -82,7 +82,7 @@ export class SimulatedRunner {
     return [...this.#runs.values()].filter(({ result }) => result === null).map(({ name }) => name);
   }
 
-  get kept(): KeptAttempt[] {
+  get kept(): HeldAttempt[] {
     return [...this.#runs.values()].map(({ name, durable, result }) =>
       result === null ? { ...name, kind: 'running', durable, stdinBytes: 0 } : { ...name, kind: 'ended', result },
     );

@@ -10,7 +10,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Prints the PATH and the switch as a program gets them, on a line that differs from what start files print. */
 const TELL = String.raw`printf '\nplanted %s %s\n' "$MESHWORK" "$PATH"`;
-const TOLD = /^planted (\S*) (.*)$/gm;
+const PLANTED_LINE = /^planted (\S*) (.*)$/gm;
 
 /**
  * Does what Claude Code does for a command: runs the plugin's hook, and then a login shell that reads the user's start
@@ -51,7 +51,7 @@ export async function meetsShim(command: string, plugin: string, config: string,
     const start = basename(shell).endsWith('zsh') ? '"${ZDOTDIR:-$HOME}/.zshrc"' : '~/.bashrc';
     const lines = [`[ ! -f ${start} ] || . ${start}`, `PATH=${quoteWord(folder)}:$PATH`, `. ${quoteWord(written)}`];
     const { stdout = '' } = await execa(shell, ['-lc', [...lines, TELL, command].join('\n')], options);
-    const [before, within] = stdout.matchAll(TOLD);
+    const [before, within] = stdout.matchAll(PLANTED_LINE);
     if (within?.[1] === 'off') throw new MeshError('refused', `MESHWORK=off is set in ${shell}, or in its start files`);
     // Only a shim takes its own folder out of the PATH.
     return isShimFolder(before?.[2] ?? '') && within !== undefined && !isShimFolder(within[2] ?? '');

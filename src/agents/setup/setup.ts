@@ -11,7 +11,7 @@ import type { AgentClient, Change } from './client.ts';
 import { codexClient } from './codex.ts';
 import { shimsFinding } from './shims-finding.ts';
 
-const LOOK_MS_MAX = 10 * MS_PER_SECOND;
+const POLL_MS_MAX = 10 * MS_PER_SECOND;
 /** Heavy by the built-in lists, and in nobody's permission rules. */
 const TRIAL_COMMAND = 'ninja -C planted-by-meshwork';
 
@@ -42,7 +42,7 @@ export async function agentClients(options: SetupOptions) {
 async function pathOfProgram(env: SetupOptions['env']): Promise<string | null> {
   const given = Object.entries(env).filter((entry): entry is [string, string] => entry[1] !== undefined);
   const args = ['-c', 'command -v meshwork'];
-  const found = await outputOf({ file: 'sh', args, env: Object.fromEntries(given), timeoutMs: LOOK_MS_MAX });
+  const found = await outputOf({ file: 'sh', args, env: Object.fromEntries(given), timeoutMs: POLL_MS_MAX });
   return found?.trim() || null;
 }
 

@@ -16,7 +16,7 @@ import {
   type Steps,
 } from './install-steps.ts';
 import { allowLinkKey } from './link-key.ts';
-import { LOOK_MS_MAX, surveyCommand, readSurvey, type MachineSurvey } from './machine-survey.ts';
+import { SURVEY_MS_MAX, surveyCommand, readSurvey, type MachineSurvey } from './machine-survey.ts';
 import type { RemoteNode } from './remote-node.ts';
 import { linksWithoutAgent, SshSession } from './ssh-session.ts';
 import { updateMember } from './update-member.ts';
@@ -77,11 +77,11 @@ async function takeSteps(
   adding: Adding,
 ): Promise<Steps> {
   const { host, sshKey, stop } = adding;
-  const look = await lookAt(ssh, before, adding);
-  if (look.meshId === before.mesh_id) return updateMember(ssh, to, options, { look, before }, adding);
+  const survey = await surveyMachine(ssh, before, adding);
+  if (survey.meshId === before.mesh_id) return updateMember(ssh, to, options, { survey, before }, adding);
   requireFreeName(options.name, before, host);
-  const remote = await install(ssh, look, adding);
-  const { id, name } = await startNode(remote, look, before, options.name, adding);
+  const remote = await install(ssh, survey, adding);
+  const { id, name } = await startNode(remote, survey, before, options.name, adding);
   const joined = await joinMesh(ssh, remote, { id, name, token, before }, adding);
   const sshUrl = formatSshUrl(to);
   if (options.linkKey === true) await allowLinkKey(ssh, adding);
@@ -89,7 +89,7 @@ async function takeSteps(
   const needsAgent = address === sshUrl && !(await orStop(stop, linksWithoutAgent(to, sshKey)));
   // In these notices, "here" means the other machine.
   const itsNotices = joined.notices.map((notice) => `${host} says: ${notice}`);
-  const notices = [...itsNotices, ...hintsAfterAdding(look, host, needsAgent)];
+  const notices = [...itsNotices, ...hintsAfterAdding(survey, host, needsAgent)];
   return { remote, change: 'added', node: id, name, host, address, notices };
 }
 
@@ -101,20 +101,22 @@ function requireFreeName(name: string | undefined, { nodes }: StatusReport, host
 }
 
 /** @throws MeshError if the machine can't be a node, or is in another mesh that has other nodes */
-async function lookAt(ssh: SshSession, before: StatusReport, { host, say }: Adding): Promise<MachineSurvey> {
-  const { stdout, timedOut } = await ssh.run(surveyCommand(quote), { msMax: LOOK_MS_MAX });
+async function surveyMachine(ssh: SshSession, before: StatusReport, { host, say }: Adding): Promise<MachineSurvey> {
+  const { stdout, timedOut } = await ssh.run(surveyCommand(quote), { msMax: SURVEY_MS_MAX });
   if (timedOut) {
-    const text = `the login shell of ${host} gave no answer within ${LOOK_MS_MAX / 1000} s; nothing was changed there. See where \`ssh ${host}\` hangs: a profile there, such as ~/.profile, may wait for something`;
+    const text = `the login shell of ${host} gave no answer within ${SURVEY_MS_MAX / 1000} s; nothing was changed there. See where \`ssh ${host}\` hangs: a profile there, such as ~/.profile, may wait for something`;
     throw new MeshError('timeout', text);
   }
-  const look = readSurvey(stdout, host);
-  if (look.members > 1 && look.meshId !== before.mesh_id) {
-    const others = look.members - 1;
+  const survey = readSurvey(stdout, host);
+  if (survey.members > 1 && survey.meshId !== before.mesh_id) {
+    const others = survey.members - 1;
     const text = `${host} is in another mesh, with ${others} other ${others === 1 ? 'node' : 'nodes'}; nothing was changed there. Run \`meshwork leave\` there first`;
     throw new MeshError('already_in_mesh', text);
   }
-  say(`${look.platform} ${look.arch}, Node.js ${look.nodeVersion}, ${Math.floor(look.freeBytes / MIB)} MiB free`);
-  return look;
+  say(
+    `${survey.platform} ${survey.arch}, Node.js ${survey.nodeVersion}, ${Math.floor(survey.freeBytes / MIB)} MiB free`,
+  );
+  return survey;
 }
 
 /** Starts the node, or restarts it with the meshwork that was just installed. */

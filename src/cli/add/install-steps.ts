@@ -47,10 +47,10 @@ export interface Adding {
 /** Copies meshwork to the machine and installs it there, in place of an earlier version. Both can be undone. */
 export async function install(
   ssh: SshSession,
-  look: MachineSurvey,
+  survey: MachineSurvey,
   { cliPath, host, say, undo }: Adding,
 ): Promise<RemoteNode> {
-  const remote = new RemoteNode(ssh, host, look);
+  const remote = new RemoteNode(ssh, host, survey);
   undo.push({ what: 'its copy of meshwork', act: () => remote.removeUnpacked() });
   await remote.unpack(cliPath);
   undo.push({ what: 'its copy of meshwork', act: () => remote.restoreOld() });

@@ -1,7 +1,7 @@
 import { MeshError } from '../../util/errors.ts';
 import { filled } from '../../util/shell-text.ts';
 import { KIB, MIB } from '../../util/units.ts';
-import LOOK from './survey.sh' with { type: 'text' };
+import SURVEY_SCRIPT from './survey.sh' with { type: 'text' };
 import type { Build } from './own-package.ts';
 
 export interface MachineSurvey {
@@ -29,13 +29,13 @@ export interface MachineSurvey {
 /** The package with its dependencies, twice while it is replaced, and room for the node's first files. */
 const FREE_BYTES_MIN = 200 * MIB;
 /** A login shell that reads slow profiles takes a few seconds. */
-export const LOOK_MS_MAX = 30_000;
+export const SURVEY_MS_MAX = 30_000;
 /** look.sh begins each line that counts with this. */
 const MARK = 'meshwork:';
 
 /** Makes the command that prints what `readSurvey` reads. A login shell only starts `sh`, which runs the script. */
 export const surveyCommand = (quote: (text: string) => string): string =>
-  `MESHWORK_LOOK=${quote(filled(LOOK))}; export MESHWORK_LOOK; exec "\${SHELL:-sh}" -lc 'sh -c "$MESHWORK_LOOK"' </dev/null`;
+  `MESHWORK_LOOK=${quote(filled(SURVEY_SCRIPT))}; export MESHWORK_LOOK; exec "\${SHELL:-sh}" -lc 'sh -c "$MESHWORK_LOOK"' </dev/null`;
 
 /** Reads what surveyCommand printed. @throws MeshError `refused` if the machine cannot be a node, with the remedy */
 export function readSurvey(output: string, host: string): MachineSurvey {
@@ -49,7 +49,7 @@ export function readSurvey(output: string, host: string): MachineSurvey {
   const get = (name: string): string => said.get(name) ?? '';
   const [meshId = '', members = '0'] = get('mesh').split(' ');
   const [version = '', hash = ''] = get('installed').split(' ');
-  const look: MachineSurvey = {
+  const survey: MachineSurvey = {
     platform: get('system').toLowerCase(),
     arch: ARCHS[get('machine')] ?? get('machine'),
     home: get('home'),
@@ -63,25 +63,26 @@ export function readSurvey(output: string, host: string): MachineSurvey {
     installed: hash === '' ? null : { version, hash },
     findsLocalBin: get('path').includes(`:${get('home')}/.local/bin:`),
   };
-  refuseUnfitMachine(look, host);
-  return look;
+  refuseUnfitMachine(survey, host);
+  return survey;
 }
 
 const ARCHS: Readonly<Record<string, string>> = { x86_64: 'x64', amd64: 'x64', aarch64: 'arm64' };
 
-function refuseUnfitMachine(look: MachineSurvey, host: string): void {
+function refuseUnfitMachine(survey: MachineSurvey, host: string): void {
   const refuse = (text: string): never => {
     throw new MeshError('refused', `${host} ${text}; nothing was changed there`);
   };
-  if (look.home === '') refuse('gave no answer from its login shell: see what `ssh HOST` shows');
-  if (!['linux', 'darwin'].includes(look.platform)) refuse(`runs ${look.platform}, and a node needs Linux or macOS`);
-  if (look.node === null) {
-    const has = look.nodeVersion === '' ? 'has no Node.js' : `has Node.js ${look.nodeVersion}, which is too old`;
-    refuse(`${has}. This line installs it there: ${installLine(look)}`);
+  if (survey.home === '') refuse('gave no answer from its login shell: see what `ssh HOST` shows');
+  if (!['linux', 'darwin'].includes(survey.platform))
+    refuse(`runs ${survey.platform}, and a node needs Linux or macOS`);
+  if (survey.node === null) {
+    const has = survey.nodeVersion === '' ? 'has no Node.js' : `has Node.js ${survey.nodeVersion}, which is too old`;
+    refuse(`${has}. This line installs it there: ${installLine(survey)}`);
   }
-  if (look.freeBytes < FREE_BYTES_MIN) {
+  if (survey.freeBytes < FREE_BYTES_MIN) {
     refuse(
-      `has ${Math.floor(look.freeBytes / MIB)} MiB free in ${look.home}, of ${FREE_BYTES_MIN / MIB} that are needed`,
+      `has ${Math.floor(survey.freeBytes / MIB)} MiB free in ${survey.home}, of ${FREE_BYTES_MIN / MIB} that are needed`,
     );
   }
 }

@@ -13,16 +13,16 @@ import type { SshSession } from './ssh-session.ts';
 export class RemoteNode {
   readonly #ssh: SshSession;
   readonly #host: string;
-  readonly #look: MachineSurvey;
+  readonly #survey: MachineSurvey;
   readonly #lib: string;
   readonly #bin: string;
 
-  constructor(ssh: SshSession, host: string, look: MachineSurvey) {
+  constructor(ssh: SshSession, host: string, survey: MachineSurvey) {
     this.#ssh = ssh;
     this.#host = host;
-    this.#look = look;
-    this.#lib = `${look.home}/.local/lib/meshwork`;
-    this.#bin = `${look.home}/.local/bin/meshwork`;
+    this.#survey = survey;
+    this.#lib = `${survey.home}/.local/lib/meshwork`;
+    this.#bin = `${survey.home}/.local/bin/meshwork`;
   }
 
   /** Copies this process's package to the machine, beside an earlier one. */
@@ -92,7 +92,7 @@ export class RemoteNode {
 
   /** The script `meshwork`. It also works in shells that know neither Node.js nor MESHWORK_HOME, as with `ssh HOST`. */
   #launcher(): string {
-    const { node, meshworkHome } = this.#look;
+    const { node, meshworkHome } = this.#survey;
     const home =
       meshworkHome === ''
         ? []

@@ -18,13 +18,13 @@ export async function updateMember(
   ssh: SshSession,
   to: SshDestination,
   options: AddOptions,
-  { look, before }: { readonly look: MachineSurvey; readonly before: StatusReport },
+  { survey, before }: { readonly survey: MachineSurvey; readonly before: StatusReport },
   adding: Adding,
 ): Promise<Steps> {
   const { host, stop, say, undo } = adding;
   const own = buildOf(adding.cliPath);
-  checkInstalled(look, own.version, host);
-  const remote = new RemoteNode(ssh, host, look);
+  checkInstalled(survey, own.version, host);
+  const remote = new RemoteNode(ssh, host, survey);
   const running = await remote.status().catch(ifDown);
   if (running === null) {
     undo.push({ what: 'its node', act: () => remote.command(['down']) });
@@ -37,11 +37,11 @@ export async function updateMember(
     const text = `${host} was revoked in this mesh, or is no member any more. It first leaves: \`ssh ${host} '~/.local/bin/meshwork leave'\``;
     throw new MeshError('already_in_mesh', text);
   }
-  const isSame = look.installed?.hash === own.hash;
+  const isSame = survey.installed?.hash === own.hash;
   if (!isSame) {
     // This is undone last, when the earlier version is in its place again.
     if (running !== null) undo.unshift({ what: 'its node', act: () => remote.restartOld(ownNameIn(running)) });
-    await install(ssh, look, adding);
+    await install(ssh, survey, adding);
     await remote.command(['restart']);
     say('restarted its node, and its jobs ran on');
   }

@@ -67,7 +67,7 @@ async function attachCommand(
       throw new MeshError('job_finished', text);
     }
     const record = await whenBegun(api, found);
-    const seen = await lookAt(api, job);
+    const seen = await inspectJob(api, job);
     // A user who has waited for the job to start wants all of its output.
     const offset = fromStart || found.state !== 'running' ? 0 : (seen?.offset ?? null);
     try {
@@ -108,7 +108,7 @@ async function whenBegun(api: ApiClient, found: JobRecord): Promise<JobRecord> {
 }
 
 /** @returns null if the command has ended */
-async function lookAt(api: ApiClient, job: string): Promise<Steered | null> {
+async function inspectJob(api: ApiClient, job: string): Promise<Steered | null> {
   try {
     return await api.call('steer', { job, steering: { act: 'look' } });
   } catch (error) {

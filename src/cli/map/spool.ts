@@ -2,7 +2,7 @@ import { closeSync, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MeshError, systemCodeOf } from '../../util/errors.ts';
-import { HeadTail } from '../../util/head-and-tail.ts';
+import { HeadAndTail } from '../../util/head-and-tail.ts';
 import { GIB, KIB, MIB } from '../../util/units.ts';
 
 export interface SpoolLimits {
@@ -103,12 +103,12 @@ export class Spool {
   }
 
   /** Settles when there may be room again. Rejects if an overflow has found none, since waiting might never end. */
-  room(): Promise<void> {
+  whenSpaceIsFree(): Promise<void> {
     if (!this.mustOverflow()) return new Promise((resolve) => this.#waiting.push(resolve));
     return Promise.reject(new MeshError('io', `it was ended, since its output has no room in ${tmpdir()}: set TMPDIR`));
   }
 
-  /** Ends every wait of `room`. Those that waited try again. */
+  /** Ends every wait of `whenSpaceIsFree`. Those that waited try again. */
   wake(): void {
     for (const wake of this.#waiting.splice(0)) wake();
   }
@@ -131,7 +131,7 @@ function openFile(): { folder: string; fd: number } {
 export class HeldOutput {
   readonly #spool: Spool;
   #pieces: Piece[] = [];
-  #buffer = new HeadTail(BLOCK_BYTES, 0);
+  #buffer = new HeadAndTail(BLOCK_BYTES, 0);
   /** Set while a `push` waits for room. Later ones wait for it, so that their order stays. */
   #blocked: Promise<void> | null = null;
   #write: Write | null = null;
@@ -160,7 +160,7 @@ export class HeldOutput {
       for (let at = 0; at < bytes.byteLength && !this.#discarded;) {
         if (this.#write !== null) return this.#write(bytes.subarray(at));
         at += this.#keep(bytes.subarray(at));
-        if (at < bytes.byteLength) await this.#spool.room();
+        if (at < bytes.byteLength) await this.#spool.whenSpaceIsFree();
       }
     })();
     const settled = (): void => {
@@ -188,7 +188,7 @@ export class HeldOutput {
     const piece = this.#spool.keep(this.#buffer.parts().head);
     if (piece === null) return false;
     this.#pieces.push(piece);
-    this.#buffer = new HeadTail(BLOCK_BYTES, 0);
+    this.#buffer = new HeadAndTail(BLOCK_BYTES, 0);
     return true;
   }
 
@@ -209,7 +209,7 @@ export class HeldOutput {
     const pieces = this.#pieces;
     const last = this.#buffer.parts().head;
     this.#pieces = [];
-    this.#buffer = new HeadTail(BLOCK_BYTES, 0);
+    this.#buffer = new HeadAndTail(BLOCK_BYTES, 0);
     for (const [index, piece] of pieces.entries()) {
       try {
         await write(this.#spool.read(piece));
@@ -227,7 +227,7 @@ export class HeldOutput {
     this.#discarded = true;
     for (const piece of this.#pieces) this.#spool.free(piece);
     this.#pieces = [];
-    this.#buffer = new HeadTail(BLOCK_BYTES, 0);
+    this.#buffer = new HeadAndTail(BLOCK_BYTES, 0);
     this.#spool.wake();
   }
 }

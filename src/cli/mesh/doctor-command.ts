@@ -47,12 +47,12 @@ function verdictOf(checks: readonly Check[]): string {
 export function doctorView(checks: readonly Check[], columns: number | null, paint: Paint): string {
   const width = Math.max(...checks.map(({ name }) => displayWidth(name)));
   const indent = ' '.repeat(width + MARK.length + GAP.length);
-  const room = columns === null ? null : columns - indent.length;
+  const widthLeft = columns === null ? null : columns - indent.length;
   const lines: string[] = [];
   for (const [at, { name, node, ok, found, remedy }] of checks.entries()) {
     if (node !== checks[at - 1]?.node) lines.push(...(at === 0 ? [] : ['']), paint('bold', escapeControls(node)));
     const label = `${ok ? '  ' : MARK}${name}${' '.repeat(width - displayWidth(name))}`;
-    const text = wrapped(escapeControls(found), room).replaceAll('\n', `\n${indent}`);
+    const text = wrapped(escapeControls(found), widthLeft).replaceAll('\n', `\n${indent}`);
     lines.push(`${ok ? label : paint('red', label)}${GAP}${text}`);
     // Left whole, since it is copied.
     if (remedy !== null) lines.push(`${indent}${paint('green', `→ ${escapeControls(remedy)}`)}`);

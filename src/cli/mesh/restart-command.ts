@@ -11,7 +11,7 @@ import { checkUpFlags, daemonFlagsOf, flagWords, type UpOptions, withFlags } fro
 
 /** How long a supervisor such as systemd may take to start a daemon in the foreground again. */
 const SUPERVISOR_MS_MAX = 30_000;
-const LOOK_AGAIN_MS = 100;
+const RECHECK_MS = 100;
 
 /** `restart`: a new daemon takes over, with the earlier flags and those given. Jobs run on in the runner meanwhile. */
 export async function restartCommand(context: CliContext, options: UpOptions): Promise<number> {
@@ -50,7 +50,7 @@ export async function restartDaemon(context: CliContext, options: UpOptions) {
         throw new MeshError('refused', text);
       }
     }
-    if (isOfService) service.requireRoom();
+    if (isOfService) service.requireDiskSpace();
     const released = await release(before);
     return { ...released, isOurs: released.detached || isOfService };
   });
@@ -83,7 +83,7 @@ async function waitForSupervisor(context: CliContext) {
         const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / 1000} s. Its jobs run on for a while. Start it as before, or run \`${ownCommand('up')}\``;
         throw new MeshError('daemon_not_running', text, error);
       }
-      await pause(LOOK_AGAIN_MS);
+      await pause(RECHECK_MS);
     }
   }
 }

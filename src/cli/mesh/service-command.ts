@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { checkSettings, ensureDaemon, isUsualHome, settingsOfEnv } from '../../client/daemon-control.ts';
-import type { NodeService } from '../../client/system-service.ts';
+import type { SystemService } from '../../client/system-service.ts';
 import { quote } from '../argument-bytes.ts';
 import { ifDown, withApi, type CliContext } from '../connect.ts';
 import { printAnswer } from '../output.ts';
@@ -45,8 +45,8 @@ export function addServiceCommand(program: Command, { context, act }: Wiring): v
 }
 
 /** This node's service. `isSystem` matters only if none is installed. Its module is loaded only when it is needed. */
-async function serviceOf(context: CliContext, isSystem = false): Promise<NodeService> {
-  const { NodeService: Service } = await import('../../client/system-service.ts');
+async function serviceOf(context: CliContext, isSystem = false): Promise<SystemService> {
+  const { SystemService: Service } = await import('../../client/system-service.ts');
   return Service.of(context.home, isSystem ? 'system' : 'user');
 }
 
@@ -56,7 +56,7 @@ async function installCommand(context: CliContext, { system = false, force = fal
   await requireInstallable(context, service, system);
   if (!force) service.requireOwnFile(`\`${ownCommand('service install --force')}\` replaces it`);
   await checkSettings(context.home, {});
-  service.requireRoom();
+  service.requireDiskSpace();
   const running = await runningDaemon(context, service);
   if (running === 'elsewhere') {
     const text = 'the daemon runs in the foreground, in a terminal or under a supervisor of yours; nothing was changed';
@@ -83,13 +83,13 @@ async function installCommand(context: CliContext, { system = false, force = fal
 }
 
 /** How the service starts the daemon: as the earlier daemon was started, if one ran. */
-const startOf = ({ cliPath }: CliContext, service: NodeService, released: Released | null) =>
+const startOf = ({ cliPath }: CliContext, service: SystemService, released: Released | null) =>
   released === null
     ? { cliPath, env: { ...service.env, ...settingsOfEnv(process.env) } }
     : { cliPath, flags: released.flags, env: released.env };
 
 /** Checks that the service can be installed as asked. @throws MeshError `refused` with what to do instead */
-async function requireInstallable(context: CliContext, service: NodeService, isSystem: boolean): Promise<void> {
+async function requireInstallable(context: CliContext, service: SystemService, isSystem: boolean): Promise<void> {
   const itself = [process.execPath, context.cliPath].map(quote).join(' ');
   if (isSystem && service.scope === 'user') {
     const text = `this node has a service of your account already, ${service.file}; nothing was changed`;
@@ -117,7 +117,7 @@ async function requireInstallable(context: CliContext, service: NodeService, isS
 /** What started the daemon: this service, a command such as `up`, or what may start it again. Null if none runs. */
 function runningDaemon(
   context: CliContext,
-  service: NodeService,
+  service: SystemService,
 ): Promise<'its own' | 'detached' | 'elsewhere' | null> {
   return withApi(context.connect, async (api) => {
     if (service.isInstalled && (await service.state()).pid === api.daemon.pid) return 'its own';
@@ -128,7 +128,7 @@ function runningDaemon(
 /** Removes the service or restores the earlier one, and starts the earlier daemon again. Returns the error to throw. */
 async function undoInstall(
   context: CliContext,
-  service: NodeService,
+  service: SystemService,
   released: Released | null,
   restore: (() => Promise<void>) | null,
   error: unknown,
@@ -152,7 +152,7 @@ async function startDaemon({ home, cliPath }: CliContext, { flags, env }: Starte
 /** Has the service start at boot if the system allows it, then prints `summary` and how the service is installed. */
 async function finishInstall(
   context: CliContext,
-  service: NodeService,
+  service: SystemService,
   isChanged: boolean,
   summary: string,
   released: Released | null = null,
@@ -184,11 +184,11 @@ async function finishInstall(
   );
 }
 
-const whenServiceStarts = async (service: NodeService): Promise<'boot' | 'login'> =>
+const whenServiceStarts = async (service: SystemService): Promise<'boot' | 'login'> =>
   (await service.startsAtBoot()) ? 'boot' : 'login';
 
 /** How the service is installed, for the JSON of `service install` and `service status`. */
-const serviceFacts = (service: NodeService) => ({
+const serviceFacts = (service: SystemService) => ({
   installed: service.isInstalled,
   manager: service.manager,
   scope: service.scope,

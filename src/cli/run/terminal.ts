@@ -13,7 +13,7 @@ import { type Steer, steerOrTell, Suspension } from '../attach/suspension.ts';
 const CELLS_MAX = 10_000;
 const CTRL_C = 3;
 const CTRL_Z = 0x1a;
-const FOREGROUND_LOOK_MS = 200;
+const FOREGROUND_POLL_MS = 200;
 /** So many Ctrl-C within this time end the job, whatever its command does with them. */
 const ENDING_COUNT = 3;
 const ENDING_MS = 1000;
@@ -57,7 +57,7 @@ export class LentTerminal {
   #wantsRaw = false;
   #isRaw = false;
   #isGivenBack = false;
-  #lookAgain: NodeJS.Timeout | undefined;
+  #pollAgain: NodeJS.Timeout | undefined;
   #interruptsMs: readonly number[] = [];
 
   private constructor(isShell: boolean) {
@@ -121,13 +121,13 @@ export class LentTerminal {
 
   /** Takes the terminal again once this process is in the foreground. After `bg`, no signal tells of a later `fg`. */
   readonly onContinue = (): void => {
-    clearTimeout(this.#lookAgain);
+    clearTimeout(this.#pollAgain);
     if (this.#job === null) return;
     const wasGivenBack = this.#isGivenBack;
     if (!system.isInForeground()) {
       this.#isGivenBack = true;
       process.stdin.pause();
-      this.#lookAgain = setTimeout(this.onContinue, FOREGROUND_LOOK_MS).unref();
+      this.#pollAgain = setTimeout(this.onContinue, FOREGROUND_POLL_MS).unref();
       return;
     }
     this.#isGivenBack = false;
@@ -149,7 +149,7 @@ export class LentTerminal {
     this.#restore();
     this.#job = null;
     this.#suspension?.close();
-    clearTimeout(this.#lookAgain);
+    clearTimeout(this.#pollAgain);
     process.stdin.off('data', this.#onTyped).off('end', this.#endKeys).off('error', this.#endKeys).pause();
     process.stdout.off('resize', this.#onResize);
     process.off('SIGCONT', this.onContinue);

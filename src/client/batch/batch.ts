@@ -78,7 +78,7 @@ export class Batch<T, O extends JobOutput> {
   constructor(api: BatchApi, plan: BatchPlan<T, O>) {
     this.#api = api;
     const { width, groups = false, halt } = plan;
-    this.#dispatch = new Dispatch(api, { width, groups, halts: halt !== null, onRoom: () => this.#startMore() });
+    this.#dispatch = new Dispatch(api, { width, groups, halts: halt !== null, onCapacity: () => this.#startMore() });
     const batch = makeJobId(Date.now(), randomBytes(16));
     this.#plan = plan.areAlone === true ? plan : { ...plan, specOf: (item) => ({ ...plan.specOf(item), batch }) };
   }

@@ -27,7 +27,7 @@ export interface DispatchPlan {
   readonly groups: boolean;
   readonly halts: boolean;
   /** Called when there may be room for further jobs, although no item has ended. */
-  readonly onRoom: () => void;
+  readonly onCapacity: () => void;
 }
 
 interface Item extends GroupMember {
@@ -140,7 +140,7 @@ export class Dispatch {
       io.onEvent?.(event);
       if (event.kind !== 'state' || event.state === 'queued' || !this.#waiting.delete(job)) return;
       this.#sizes.noteRunning(this.#jobs.size - this.#waiting.size);
-      this.#plan.onRoom();
+      this.#plan.onCapacity();
     };
     const job = this.#api.submit(spec, { ...io, stdin: null, onEvent });
     this.#jobs.set(job, spec.group !== undefined);
@@ -182,7 +182,7 @@ export class Dispatch {
       if (run.reason === 'exited' && follower.members.length > 0 && !isSlow)
         this.#sizes.noteItem(run.duration_ms / follower.members.length);
       follower.finish(run);
-      this.#plan.onRoom();
+      this.#plan.onCapacity();
     });
     for (const item of items) {
       // A batch that starts no more jobs cancels those that wait. That must not end the item that runs before them.
@@ -206,7 +206,7 @@ export class Dispatch {
     }
     // If later items took all room and then waited for their output to be printed, an earlier one would never be sent.
     this.#line = [...items.filter(({ isCancelled }) => !isCancelled), ...this.#line].sort((a, b) => a.place - b.place);
-    this.#plan.onRoom();
+    this.#plan.onCapacity();
   }
 }
 

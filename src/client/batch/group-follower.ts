@@ -11,7 +11,7 @@ class OutputDealer {
   readonly #onDealt: () => void;
   #kept: Uint8Array[] = [];
   /** How many bytes each item but the last still gets; null until that is known. */
-  #owed: number[] | null = null;
+  #pending: number[] | null = null;
   #index = 0;
 
   constructor(handlers: readonly Handler[], onDealt: () => void) {
@@ -20,24 +20,24 @@ class OutputDealer {
   }
 
   hasDealtAllTo(index: number): boolean {
-    return this.#owed?.[index] === 0;
+    return this.#pending?.[index] === 0;
   }
 
   /** Only the first call counts. What it deals out is not waited for, since it is in memory anyway. */
   setSizes(sizes: readonly number[]): void {
-    this.#owed ??= [...sizes];
+    this.#pending ??= [...sizes];
     for (const bytes of this.#kept.splice(0)) void this.take(bytes);
   }
 
   readonly take: Handler = (bytes) => {
-    const owed = this.#owed;
-    if (owed === null) return void this.#kept.push(Buffer.from(bytes));
+    const pending = this.#pending;
+    if (pending === null) return void this.#kept.push(Buffer.from(bytes));
     const waits: Promise<void>[] = [];
     for (let rest = bytes; rest.byteLength > 0;) {
-      while (owed[this.#index] === 0) this.#index += 1;
-      const left = owed[this.#index];
+      while (pending[this.#index] === 0) this.#index += 1;
+      const left = pending[this.#index];
       const part = rest.subarray(0, left);
-      if (left !== undefined) owed[this.#index] = left - part.byteLength;
+      if (left !== undefined) pending[this.#index] = left - part.byteLength;
       rest = rest.subarray(part.byteLength);
       waits.push(...[this.#handlers[this.#index]?.(part) ?? []].flat());
     }

@@ -42,24 +42,29 @@ function globalFiles({ HOME: home = '', XDG_CONFIG_HOME: xdg, GIT_CONFIG_GLOBAL:
 }
 
 /** The settings of files in git's order, with all that they include, whether the condition for that holds or not. */
-async function settingsIn(files: readonly string[], home: string, look: SmallFileReader, left = { files: FILES_MAX }) {
+async function settingsIn(
+  files: readonly string[],
+  home: string,
+  reader: SmallFileReader,
+  left = { files: FILES_MAX },
+) {
   const settings: GitSetting[] = [];
-  const texts = await Promise.all(files.map(async (file) => look.text(file)));
+  const texts = await Promise.all(files.map(async (file) => reader.text(file)));
   for (const [at, file] of files.entries()) {
     for (const setting of parseGitConfig(bytesOfText(texts[at] ?? ''))) {
       settings.push(setting);
       if (!/^include(?:if\..*)?\.path$/s.test(setting.key) || (left.files -= 1) < 0) continue;
       const path = textOf(setting.value).replace(/^~(?=\/)/, () => home);
-      settings.push(...(await settingsIn([resolve(dirname(file), path)], home, look, left)));
+      settings.push(...(await settingsIn([resolve(dirname(file), path)], home, reader, left)));
     }
   }
   return settings;
 }
 
 function identityIn(settings: readonly GitSetting[]): Identity | undefined {
-  const told = settings.filter(({ key }) => key === 'user.name' || key === 'user.email');
-  const identity = Object.fromEntries(told.map(({ key, value }) => [key.slice('user.'.length), textOf(value)]));
-  return told.length === 0 ? undefined : identitySchema.safeParse(identity).data;
+  const nameAndEmail = settings.filter(({ key }) => key === 'user.name' || key === 'user.email');
+  const identity = Object.fromEntries(nameAndEmail.map(({ key, value }) => [key.slice('user.'.length), textOf(value)]));
+  return nameAndEmail.length === 0 ? undefined : identitySchema.safeParse(identity).data;
 }
 
 const isConditional = (settings: readonly GitSetting[]): boolean =>
@@ -71,14 +76,14 @@ const answers = new RecentMap<string, Promise<Identity | undefined>>(ANSWERS_MAX
  * The name and address that a caller has in git outside of a repository's own settings. Only git can judge an
  * `includeIf`, so if the files have one, git is asked once for each directory and state of the files.
  */
-export async function identityOf(env: Variables, cwd: string, look: SmallFileReader): Promise<Identity | undefined> {
+export async function identityOf(env: Variables, cwd: string, reader: SmallFileReader): Promise<Identity | undefined> {
   const files = [...systemFiles(env), ...globalFiles(env)].map((file) => resolve(cwd, file));
-  const settings = await settingsIn(files, env['HOME'] ?? '', look);
+  const settings = await settingsIn(files, env['HOME'] ?? '', reader);
   const ofAnyFile = identityIn(settings);
   if (ofAnyFile === undefined || !isConditional(settings)) return ofAnyFile;
   const above = cwd.split('/').map((_, at, parts) => parts.slice(0, at + 1).join('/'));
   const ofRepository = above.flatMap((folder) => [`${folder}/.git/HEAD`, `${folder}/.git/config`]);
-  const state = [cwd, settings, await Promise.all(ofRepository.map(async (file) => look.text(file)))];
+  const state = [cwd, settings, await Promise.all(ofRepository.map(async (file) => reader.text(file)))];
   const key = createHash('sha256').update(JSON.stringify(state)).digest('hex');
   const answer = answers.get(key) ?? askGit(env, cwd, () => answers.delete(key));
   answers.set(key, answer);
@@ -123,11 +128,11 @@ export class IdentityFiles {
    */
   async variables(
     identity: Identity,
-    { job, env, look, keepsGlobal }: { job: JobId; env: Variables; look: SmallFileReader; keepsGlobal: boolean },
+    { job, env, reader, keepsGlobal }: { job: JobId; env: Variables; reader: SmallFileReader; keepsGlobal: boolean },
   ): Promise<Variables> {
     if (env['GIT_CONFIG_GLOBAL'] !== undefined) return {};
     const home = env['HOME'] ?? '';
-    const settings = await settingsIn(globalFiles(env), home, look);
+    const settings = await settingsIn(globalFiles(env), home, reader);
     const own = identityIn(settings);
     const isOwn = own?.name === identity.name && own?.email === identity.email && !isConditional(settings);
     if (isOwn || !this.#makeFolder()) return {};

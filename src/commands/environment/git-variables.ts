@@ -35,7 +35,7 @@ const MESSAGE_FILE = /(?:^|\/)COMMIT_EDITMSG$/;
 interface InHook {
   readonly env: Readonly<Record<string, string>>;
   readonly cwd: string;
-  readonly look: SmallFileReader;
+  readonly reader: SmallFileReader;
   readonly calls: readonly ToolCall[];
 }
 
@@ -45,14 +45,14 @@ interface InHook {
  * @param inherited the submitter's variables. A different value, as from `--env`, is meant for the other node
  */
 export async function whatGitHolds(
-  { env, cwd, look, calls }: InHook,
+  { env, cwd, reader, calls }: InHook,
   roots: readonly string[] | null,
   inherited: InHook['env'] | null,
 ): Promise<StaysHere | null> {
   const held = (text: string): StaysHere => ({ code: 'files', text, bindsNamed: true });
   const valueOf = (name: string): string => (env[name] === inherited?.[name] && env[name]) || '';
   const set = Object.entries(PLACES).filter(([name]) => valueOf(name) !== '');
-  const found = set.length === 0 ? null : await repositoryAt(cwd, look);
+  const found = set.length === 0 ? null : await repositoryAt(cwd, reader);
   const travels = found !== null && (roots?.some((root) => isAtOrBelow(root, found.top)) ?? true);
   for (const [name, [what, usual]] of set) {
     const value = valueOf(name);
@@ -67,17 +67,17 @@ export async function whatGitHolds(
   if (message !== undefined) return held(`it names ${namesOf([message])}, which git keeps on this machine`);
   const settings = valueOf('GIT_CONFIG_PARAMETERS');
   if (!settings.includes('/')) return null;
-  const { outside } = findOutsidePath(settings, { roots: roots ?? [cwd], topNames: new Set(await look.names('/')) });
+  const { outside } = findOutsidePath(settings, { roots: roots ?? [cwd], topNames: new Set(await reader.names('/')) });
   return outside === null ? null : held(`GIT_CONFIG_PARAMETERS names ${namesOf([outside])}, outside the project`);
 }
 
 /** The repository that git finds from a folder if no variable names one (gitrepository-layout(5)). */
-async function repositoryAt(cwd: string, look: SmallFileReader): Promise<Repository | null> {
+async function repositoryAt(cwd: string, reader: SmallFileReader): Promise<Repository | null> {
   for (const top of withParents(await realPlace(cwd))) {
     const mark = join(top, '.git');
-    if (!(await look.exists(mark))) continue;
-    const own = resolve(top, /^gitdir: (.+)/.exec((await look.text(mark)) ?? '')?.[1] ?? mark);
-    return { top, own, shared: resolve(own, (await look.text(join(own, 'commondir')))?.trim() ?? '.') };
+    if (!(await reader.exists(mark))) continue;
+    const own = resolve(top, /^gitdir: (.+)/.exec((await reader.text(mark)) ?? '')?.[1] ?? mark);
+    return { top, own, shared: resolve(own, (await reader.text(join(own, 'commondir')))?.trim() ?? '.') };
   }
   return null;
 }

@@ -32,7 +32,7 @@ interface ContextSource {
   readonly env: Variables;
   readonly login: Variables;
   readonly ports?: JobContext['ports'];
-  readonly look: SmallFileReader;
+  readonly reader: SmallFileReader;
 }
 
 /** The node that is asked to run a command. `env` is what the command gets there so far. */
@@ -40,7 +40,7 @@ export interface ContextTarget {
   readonly command: Command;
   readonly env: Variables;
   readonly exec: Pick<Config['exec'], 'mode' | 'deny' | 'env_allow'>;
-  readonly look: SmallFileReader;
+  readonly reader: SmallFileReader;
   /**
    * Opens ports that lead back to the origin (in `check` it only tries them), and returns the ports that failed. Absent
    * if the command runs at its origin.
@@ -107,20 +107,20 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
     lacking: (functions, command) => Object.keys(namedFunctions(command, functions)).map((name) => `function ${name}`),
   },
   zone: {
-    take: ({ env, look }) => zoneOf(env['TZ'], look),
-    async check({ name, rule }, { env, exec, look }) {
+    take: ({ env, reader }) => zoneOf(env['TZ'], reader),
+    async check({ name, rule }, { env, exec, reader }) {
       if (!maySet('TZ', exec)) {
-        const isSame = (await zoneOf(env['TZ'], look))?.rule === rule;
+        const isSame = (await zoneOf(env['TZ'], reader))?.rule === rule;
         return isSame ? {} : { notices: ['keeps its own time zone, since it lets nobody set TZ (exec.env_allow)'] };
       }
       // A zone without summer time has no rules that a program could miss.
-      if (name === null || !rule.includes(',') || (await ruleOfZone(name, look)) === rule) return {};
+      if (name === null || !rule.includes(',') || (await ruleOfZone(name, reader)) === rule) return {};
       return { notices: [`lacks your data of the time zone ${name}, so the command got today's rule: TZ=${rule}`] };
     },
-    async apply({ name, rule }, { env, exec, look }) {
-      const own = await zoneOf(env['TZ'], look);
+    async apply({ name, rule }, { env, exec, reader }) {
+      const own = await zoneOf(env['TZ'], reader);
       if (!maySet('TZ', exec) || (own?.name === name && own.rule === rule)) return {};
-      return { variables: { TZ: name !== null && (await ruleOfZone(name, look)) === rule ? name : rule } };
+      return { variables: { TZ: name !== null && (await ruleOfZone(name, reader)) === rule ? name : rule } };
     },
   },
   terminal_type: {
@@ -128,7 +128,7 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
       const type = env['TERM'] ?? '';
       return TERMINAL_TYPE.test(type) && type !== 'dumb' && !named.includes('TERM') ? type : undefined;
     },
-    async apply(type, { env, look }) {
+    async apply(type, { env, reader }) {
       if (env['TERM'] !== type) return {};
       const ofAccount = [env['TERMINFO'], `${env['HOME']}/.terminfo`, ...(env['TERMINFO_DIRS']?.split(':') ?? [])];
       const folders = [...TERMINFO_FOLDERS, ...ofAccount.filter((folder) => folder?.startsWith('/'))];
@@ -136,14 +136,14 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
         // An entry lies under its first letter, which macOS writes as a hexadecimal number (term(5)).
         for (const letter of [known.charAt(0), known.charCodeAt(0).toString(16)]) {
           for (const folder of folders)
-            if (await look.exists(`${folder}/${letter}/${known}`)) return { variables: { TERM: known } };
+            if (await reader.exists(`${folder}/${letter}/${known}`)) return { variables: { TERM: known } };
         }
       }
       return {};
     },
   },
   identity: {
-    take: ({ spec, env, look }) => identityOf(env, spec.cwd, look),
+    take: ({ spec, env, reader }) => identityOf(env, spec.cwd, reader),
     async apply(identity, { command, identities, ...at }) {
       const keepsGlobal = /\bconfig\b.*--global\b/s.test(JSON.stringify(command));
       return { variables: await identities.variables(identity, { ...at, keepsGlobal }) };

@@ -10,32 +10,32 @@ const ZONE_FOLDERS = ['/usr/share/zoneinfo', '/etc/zoneinfo', '/usr/lib/zoneinfo
 const UTC: Zone = { name: 'UTC', rule: 'UTC0' };
 
 /** A file of a zone ends with today's rule, in the form that TZ takes without any data (RFC 8536, 3.3). */
-async function ruleIn(file: string, look: SmallFileReader): Promise<string | null> {
-  const rule = (await look.text(file))?.split('\n').at(-2) ?? '';
+async function ruleIn(file: string, reader: SmallFileReader): Promise<string | null> {
+  const rule = (await reader.text(file))?.split('\n').at(-2) ?? '';
   return ZONE_RULE.test(rule) ? rule : null;
 }
 
 /** The rule that this machine's data have for a zone; null if it has none. */
-export async function ruleOfZone(name: string, look: SmallFileReader): Promise<string | null> {
+export async function ruleOfZone(name: string, reader: SmallFileReader): Promise<string | null> {
   for (const folder of ZONE_NAME.test(name) ? ZONE_FOLDERS : []) {
-    const rule = await ruleIn(`${folder}/${name}`, look);
+    const rule = await ruleIn(`${folder}/${name}`, reader);
     if (rule !== null) return rule;
   }
   return null;
 }
 
 /** The zone of a process with this value of TZ. Undefined if that value is a rule, which needs no data. */
-export async function zoneOf(tz: string | undefined, look: SmallFileReader): Promise<Zone | undefined> {
+export async function zoneOf(tz: string | undefined, reader: SmallFileReader): Promise<Zone | undefined> {
   const named = tz?.replace(/^:/, '') ?? SYSTEM_ZONE;
   if (!named.startsWith('/')) {
-    const rule = await ruleOfZone(named, look);
+    const rule = await ruleOfZone(named, reader);
     return rule === null ? undefined : { name: named, rule };
   }
-  const [rule, target] = await Promise.all([ruleIn(named, look), whenThere(userFiles.readlink(named), UNREADABLE)]);
+  const [rule, target] = await Promise.all([ruleIn(named, reader), whenThere(userFiles.readlink(named), UNREADABLE)]);
   if (rule === null) return UTC;
   const linked = /zoneinfo[^/]*\/(?:posix\/)?(.+)/.exec(target ?? named)?.[1];
   // A copied zone file does not tell its name. The name in /etc/timezone counts if that zone has the same rule.
-  const name = linked ?? (await look.text('/etc/timezone'))?.trim() ?? '';
-  const isRight = ZONE_NAME.test(name) && (linked !== undefined || (await ruleOfZone(name, look)) === rule);
+  const name = linked ?? (await reader.text('/etc/timezone'))?.trim() ?? '';
+  const isRight = ZONE_NAME.test(name) && (linked !== undefined || (await ruleOfZone(name, reader)) === rule);
   return { name: isRight ? name : null, rule };
 }

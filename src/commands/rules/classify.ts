@@ -57,16 +57,16 @@ function compilePatterns(patterns: Partial<ClassPatterns>): Result<PatternTable,
 }
 
 /** After so many questions an index of the built-in patterns is worth its making. A hook of an agent asks fewer. */
-const LOOKS_BEFORE_INDEX = 32;
+const LOOKUPS_BEFORE_INDEX = 32;
 
-/** The table of built-in patterns. `get` reads only those of its tool, but all after LOOKS_BEFORE_INDEX calls. */
+/** The table of built-in patterns. `get` reads only those of its tool, but all after LOOKUPS_BEFORE_INDEX calls. */
 function builtInTable(): PatternTable {
-  let looks = 0;
+  let lookups = 0;
   let index: PatternTable | null = null;
   return {
     get: (tool) => {
-      looks += 1;
-      if (looks > LOOKS_BEFORE_INDEX) index ??= readBuiltIn();
+      lookups += 1;
+      if (lookups > LOOKUPS_BEFORE_INDEX) index ??= readBuiltIn();
       return (index ?? readBuiltIn(tool)).get(tool);
     },
   };
@@ -172,7 +172,7 @@ export interface Containers {
  * nested too deeply to be searched whole is `bound`, so it stays on this machine: any command may be in it.
  */
 export function classify(command: Command, context: ClassContext): Classification {
-  const { walk, verdict } = judge(command, context);
+  const { walk, verdict } = classifyWalk(command, context);
   return {
     class: verdict.class,
     reason: shorten(verdict.reason),
@@ -186,7 +186,7 @@ export function classify(command: Command, context: ClassContext): Classificatio
 }
 
 function purposeOfWalk({ invocations }: Walk, { lists }: ClassContext): Purpose {
-  const working = invocations.filter((one) => (judgeInvocation(one, lists, false)?.class ?? 'light') !== 'light');
+  const working = invocations.filter((one) => (classifyInvocation(one, lists, false)?.class ?? 'light') !== 'light');
   return purposeOfAll(
     working.map((one) => purposeOf(one, matchClass(lists.builtIn, one.name, one.args)?.pattern ?? null)),
   );
@@ -197,7 +197,7 @@ function containersOf({ invocations, unseen }: Walk, { lists }: ClassContext): C
   if (used.length === 0) return null;
   // Who has put the tool on the list of bound commands wants it to stay.
   const binds = (one: Invocation): boolean =>
-    judgeInvocation(one, lists, false)?.class === 'bound' &&
+    classifyInvocation(one, lists, false)?.class === 'bound' &&
     (!isContainerTool(one) || matchClass(lists.settings, one.name, one.args) !== null);
   return {
     tools: [...new Set(used.map(({ name }) => name))],
@@ -207,9 +207,10 @@ function containersOf({ invocations, unseen }: Walk, { lists }: ClassContext): C
 }
 
 /** The class alone, which takes less time. */
-export const classOf = (command: Command, context: ClassContext): CommandClass => judge(command, context).verdict.class;
+export const classOf = (command: Command, context: ClassContext): CommandClass =>
+  classifyWalk(command, context).verdict.class;
 
-function judge(command: Command, context: ClassContext): { readonly walk: Walk; readonly verdict: Verdict } {
+function classifyWalk(command: Command, context: ClassContext): { readonly walk: Walk; readonly verdict: Verdict } {
   const { lists, isAttended = false } = context;
   const walk = walkCommand(command, {
     ...context,
@@ -217,7 +218,7 @@ function judge(command: Command, context: ClassContext): { readonly walk: Walk; 
   });
   let verdict: Verdict | null = null;
   for (const invocation of walk.invocations) {
-    const next = judgeInvocation(invocation, lists, isAttended);
+    const next = classifyInvocation(invocation, lists, isAttended);
     if (next !== null && (verdict === null || isStricter(next.class, verdict.class))) verdict = next;
     if (verdict?.class === 'bound') break;
   }
@@ -235,7 +236,7 @@ function stricterIfUnread(verdict: Verdict, walk: { readonly incomplete: boolean
 }
 
 /** The class of one command, or null if the commands that it runs decide. Settings win over all else. */
-function judgeInvocation(invocation: Invocation, lists: ClassLists, isAttended: boolean): Verdict | null {
+function classifyInvocation(invocation: Invocation, lists: ClassLists, isAttended: boolean): Verdict | null {
   const { name, args, via } = invocation;
   const setting = matchClass(lists.settings, name, args);
   if (setting !== null)

@@ -10,7 +10,7 @@ import {
 } from 'unbash';
 import type { Command } from '../../protocol/job-spec.ts';
 import { classOfScriptName, quoteWord, scriptCallOf, type ScriptCall } from './package-runner.ts';
-import { lookThrough, NOTHING, SHELLS, type Input, type Insight, type Verdict } from './inner-commands.ts';
+import { seeThroughWrappers, NOTHING, SHELLS, type Input, type Insight, type Verdict } from './inner-commands.ts';
 import { hasParenthesisAfter, parseShellLine, readWord } from './shell-line.ts';
 import {
   assigned,
@@ -32,7 +32,7 @@ import {
 } from './word-paths.ts';
 
 /** Depth of commands within commands: `bash -c`, `eval`, package scripts, wrappers. Deeper ones count as `unseen`. */
-const LOOK_THROUGH_DEPTH_MAX = 24;
+const UNWRAP_DEPTH_MAX = 24;
 /** Levels of a syntax tree that are followed. Each `$(…)` within another takes five. Deeper ones count as `unseen`. */
 const TREE_LEVELS_MAX = 320;
 /** Commands looked at in one line, scripts included. A line without scripts holds fewer. */
@@ -322,7 +322,7 @@ class Walker implements Walk {
     const canonical = canonicalName(name);
     const call = scriptCallOf(canonical, args);
     if (call !== null) return this.followScript(call, argv, scope);
-    const insight = lookThrough(name, args, input);
+    const insight = seeThroughWrappers(name, args, input);
     this.addInvocation(argv, scope, insight, input.hereDoc);
     const inner = SETS_FOR_COMMAND.has(name) ? fork(scope) : scope;
     if (inner !== scope || name === 'export') inner.assigned = withAssigned(inner.assigned, args);
@@ -354,7 +354,7 @@ class Walker implements Walk {
 
   /** Sets `unseen` if a limit is reached. */
   private isTooDeep(scope: Scope): boolean {
-    if (scope.depth <= LOOK_THROUGH_DEPTH_MAX && this.invocations.length < INVOCATIONS_MAX) return false;
+    if (scope.depth <= UNWRAP_DEPTH_MAX && this.invocations.length < INVOCATIONS_MAX) return false;
     this.unseen = true;
     return true;
   }

@@ -10,7 +10,7 @@ import {
   type CommandArg,
   type CommandPattern,
 } from '../../settings/rules/command-pattern.ts';
-import { asksForHelpOrVersion, lookThrough, SHELLS } from './inner-commands.ts';
+import { asksForHelpOrVersion, seeThroughWrappers, SHELLS } from './inner-commands.ts';
 import { walkCommand, type Invocation, type Walk } from './command-walk.ts';
 import { goalsOf } from './build-goals.ts';
 import { isPlainCommand } from './shell-line.ts';
@@ -35,7 +35,7 @@ const REASON_TEXT_CHARS_MAX = 300;
 const STDIN = /^\/(?:dev\/stdin|(?:dev|proc\/self)\/fd\/0)$/;
 const PIPED_SHELL = 'commands that a shell reads from a pipe cannot be held against exec.deny: put them into the line';
 
-export function judge(command: Command, policy: ExecPolicy): Result<null, Reason> {
+export function checkExecPolicy(command: Command, policy: ExecPolicy): Result<null, Reason> {
   if (policy.mode === 'off') return refuse('exec_off', 'this node runs no commands of others (exec.mode is off)');
   const walk = walkCommand(command, { scripts: () => null });
   const denied = deniedBy(walk, policy.deny);
@@ -44,7 +44,7 @@ export function judge(command: Command, policy: ExecPolicy): Result<null, Reason
     case 'shell':
       return ok(null);
     case 'commands':
-      return judgePlainCommand(command, walk, policy.allow);
+      return checkPlainCommand(command, walk, policy.allow);
     default:
       return unreachable(policy.mode);
   }
@@ -60,7 +60,7 @@ export function whyNoInput(command: Command, deny: readonly string[]): string | 
 function mayRunItsInput({ name, argv, args, hereDoc }: Invocation): boolean {
   if (STDIN.test((name === '.' || name === 'source' ? args : argv)[0]?.text ?? '')) return true;
   if ((!SHELLS.has(canonicalName(name)) && argv[0]?.dynamic !== true) || asksForHelpOrVersion(args)) return false;
-  return lookThrough('sh', args, { piped: true, hereDoc }).verdict !== null;
+  return seeThroughWrappers('sh', args, { piped: true, hereDoc }).verdict !== null;
 }
 
 const refuse = (code: Reason['code'], text: string): Result<never, Reason> =>
@@ -93,7 +93,7 @@ function deniedBy(walk: Walk, deny: readonly string[]): Result<never, Reason> | 
 }
 
 /** Allows a plain command if `allow` has it and all commands that it runs in its turn, as `env` does. */
-function judgePlainCommand(command: Command, walk: Walk, allow: readonly string[]): Result<null, Reason> {
+function checkPlainCommand(command: Command, walk: Walk, allow: readonly string[]): Result<null, Reason> {
   if (walk.unseen || walk.invocations.length === 0) {
     return refuse('denied', 'this node runs plain commands only, and this is none');
   }

@@ -54,8 +54,8 @@ const FINDERS: ReadonlyMap<string, ReadonlySet<string>> = lookup({
 });
 
 /** Finds the commands that a command wraps, interprets or starts, or else the class that its words tell. */
-export function lookThrough(name: string, args: readonly CommandArg[], input: Input): Insight {
-  if (name === 'parallel' || name === 'env_parallel' || name === 'sem') return lookIntoParallel(name, args);
+export function seeThroughWrappers(name: string, args: readonly CommandArg[], input: Input): Insight {
+  if (name === 'parallel' || name === 'env_parallel' || name === 'sem') return unwrapParallel(name, args);
   const wrapped = wrapperOf(name, args);
   if (wrapped !== null && !isQuery(name, args)) {
     const { wrapper, key } = wrapped;
@@ -74,10 +74,10 @@ export function lookThrough(name: string, args: readonly CommandArg[], input: In
     }
   }
   const canonical = canonicalName(name);
-  if (SHELLS.has(canonical)) return lookIntoShell(name, args, input);
+  if (SHELLS.has(canonical)) return unwrapShell(name, args, input);
   const finder = FINDERS.get(canonical);
   if (finder !== undefined) return { ...NOTHING, argvs: executedBy(finder, args), label: name };
-  if (INTERPRETERS.has(canonical) && !isTaskOf(canonical, args)) return lookIntoInterpreter(canonical, args, input);
+  if (INTERPRETERS.has(canonical) && !isTaskOf(canonical, args)) return unwrapInterpreter(canonical, args, input);
   return { ...NOTHING, verdict: ownVerdict(canonical, args) };
 }
 
@@ -98,7 +98,7 @@ function taskVerdict(runner: string, word: string): Verdict | null {
 const REMOTE_OPTION = /^(?:-S|--sshlogin|--slf|--sshloginfile|--onall|--nonall)/;
 
 /** Finds what GNU parallel runs: its command, or else each word after `:::` as a line. Runs by ssh are bound. */
-function lookIntoParallel(name: string, args: readonly CommandArg[]): Insight {
+function unwrapParallel(name: string, args: readonly CommandArg[]): Insight {
   const end = args.findIndex((arg) => arg.text.startsWith(':::'));
   const own = end < 0 ? args : args.slice(0, end);
   const { argv } = unwrap(PARALLEL, own);
@@ -115,7 +115,7 @@ function lookIntoParallel(name: string, args: readonly CommandArg[]): Insight {
 }
 
 /** Finds what a shell runs: the line after `-c`, a script file or a here-document. A program from a pipe is bound. */
-function lookIntoShell(name: string, args: readonly CommandArg[], input: Input): Insight {
+function unwrapShell(name: string, args: readonly CommandArg[], input: Input): Insight {
   for (let i = 0; i < args.length; i++) {
     const text = args[i]?.text ?? '';
     if (/^[-+][A-Za-z]*[oO]$/.test(text) || text === '--rcfile' || text === '--init-file') {
@@ -181,7 +181,7 @@ const INSTALLED = /node_modules\/(?:\.bin|(?:@[^/]+\/)?[^/]+\/(?:dist\/|lib\/)?b
 const DEVICE_SCRIPT = /(?:^|\/)((?:idf|esptool|espefuse)\.py)$/;
 
 /** Finds a tool that an interpreter only starts, as `python -m pytest` does. A program from a pipe is bound. */
-function lookIntoInterpreter(name: string, args: readonly CommandArg[], input: Input): Insight {
+function unwrapInterpreter(name: string, args: readonly CommandArg[], input: Input): Insight {
   let i = 0;
   for (; i < args.length; i++) {
     const text = args[i]?.text ?? '';

@@ -63,14 +63,14 @@ class MakeVariables {
   }
 
   /** @param taken collects the names that are looked up in the environment */
-  expand(line: string, room = { chars: ADDED_CHARS_MAX.line }, taken?: Set<string>): string {
+  expand(line: string, budget = { chars: ADDED_CHARS_MAX.line }, taken?: Set<string>): string {
     const fill = (all: string, written: string): string => {
       const name = written.replace(OF_ENVIRONMENT, '');
       const isOwn = this.own.has(written);
       if (!isOwn) taken?.add(name);
       const value = isOwn ? this.own.get(name) : Object.hasOwn(this.#env, name) ? this.#env[name] : IF_UNSET.get(name);
-      if (value === undefined || value.length > room.chars) return all;
-      room.chars -= value.length;
+      if (value === undefined || value.length > budget.chars) return all;
+      budget.chars -= value.length;
       return value;
     };
     let now = line.replace(CALL, '$$($1)');

@@ -61,7 +61,7 @@ const walks = new RecentMap<string, { readonly of: string; readonly found: Follo
 export async function callsOf(
   invocations: readonly Invocation[],
   cwd: string,
-  look: SmallFileReader,
+  reader: SmallFileReader,
   env: Variables = {},
 ): Promise<ToolCall[]> {
   const calls: ToolCall[] = [];
@@ -70,9 +70,9 @@ export async function callsOf(
   for (const { invocation, from, inherited } of waiting) {
     const call = callOf(invocation, from, inherited, env['HOME'] ?? homedir());
     const { folder, variables, taken } = call;
-    const source = followed.size < FILES_FOLLOWED_MAX ? await sourceOf(call, look) : null;
+    const source = followed.size < FILES_FOLLOWED_MAX ? await sourceOf(call, reader) : null;
     const isNew = source !== null && !followed.has(source.key);
-    const inner = isNew ? await follow(source, folder, look, { ...env, ...variables }) : null;
+    const inner = isNew ? await follow(source, folder, reader, { ...env, ...variables }) : null;
     calls.push(inner === null ? call : { ...call, changes: inner.changes, taken: new Set([...taken, ...inner.taken]) });
     if (source === null || inner === null) continue;
     followed.add(source.key);
@@ -140,11 +140,11 @@ interface Source {
 /** The makefile or shell script that a call runs; null if it runs none. */
 async function sourceOf(
   { program, words, operands, folder, invocation }: ToolCall,
-  look: SmallFileReader,
+  reader: SmallFileReader,
 ): Promise<Source | null> {
   if (program === 'make') {
     const named = valueOf(words, MANIFEST_OPTION);
-    const read = (names: readonly string[]) => Promise.all(names.map((name) => look.text(resolve(folder, name))));
+    const read = (names: readonly string[]) => Promise.all(names.map((name) => reader.text(resolve(folder, name))));
     const own = (await read(named === undefined ? MAKEFILES : [named])).find((text) => text !== null) ?? '';
     const included = [...own.matchAll(/^[-s]?include[ \t]+([^\s$]+)/gm)].map(([, name = '']) => name);
     const text = [own, ...(await read(included.slice(0, FILES_FOLLOWED_MAX)))].join('\n');
@@ -156,7 +156,7 @@ async function sourceOf(
   const isSourced = program === 'source' || program === '.';
   const path = invocation.argv[isSourced ? 1 : 0]?.text ?? '';
   if (!isSourced && (isTool || !path.includes('/') || !/^[^.]*(?:\.(?:ba)?sh)?$/.test(program))) return null;
-  const text = await look.text(resolve(folder, path), SCRIPT_CHARS_MAX);
+  const text = await reader.text(resolve(folder, path), SCRIPT_CHARS_MAX);
   if (text === null || !(path.endsWith('sh') || SHELL_SCRIPT.test(text))) return null;
   const own = /^[\w./-]+$/.test(path) ? dirname(path) : '$UNKNOWN';
   return { key: `${folder} ${path}`, text: text.replaceAll(SCRIPT_FOLDER, () => own), goals: null };
@@ -165,10 +165,10 @@ async function sourceOf(
 async function follow(
   { key, text, goals }: Source,
   folder: string,
-  look: SmallFileReader,
+  reader: SmallFileReader,
   all: Variables,
 ): Promise<Followed> {
-  const scripts = /\b(?:p?npm|yarn|bun)\b/.test(text) ? await readScripts(folder, look) : {};
+  const scripts = /\b(?:p?npm|yarn|bun)\b/.test(text) ? await readScripts(folder, reader) : {};
   const env = Object.fromEntries(Object.entries(all).filter(([name]) => text.includes(name)));
   const of = text + JSON.stringify([scripts, env]);
   const known = walks.get(key);

@@ -26,7 +26,7 @@ const MANIFESTS_MAX = 256;
 const TEXTS_MAX = 3;
 const LEADS_OUT = /^\/|(?:^|\/)\.\.(?:\/|$)/;
 
-export interface Caller extends Pick<Surroundings, 'look' | 'env' | 'machine'> {
+export interface Caller extends Pick<Surroundings, 'reader' | 'env' | 'machine'> {
   readonly calls: readonly ToolCall[];
 }
 
@@ -68,10 +68,10 @@ async function foldersOutside(place: Place, { calls }: Caller): Promise<string[]
 }
 
 /** Says what the tools need of this machine that does not go along with the project. */
-async function toolNeeds({ roots, cwd }: Place, { calls, look, env, machine }: Caller): Promise<string[]> {
+async function toolNeeds({ roots, cwd }: Place, { calls, reader, env, machine }: Caller): Promise<string[]> {
   const isInProject = (path: string): boolean => roots.some((root) => isAtOrBelow(root, path));
   const around: Surroundings = {
-    look,
+    reader,
     env,
     machine,
     isInProject,
@@ -80,22 +80,22 @@ async function toolNeeds({ roots, cwd }: Place, { calls, look, env, machine }: C
   };
   const manifests = new ManifestWalk({ roots, cwd }, around);
   const seen = new Set<string>();
-  const looks: Promise<string | null>[] = [];
+  const checks: Promise<string | null>[] = [];
   for (const call of calls) {
     const address = call.program === 'git' ? call.operands.find((word) => SSH_ADDRESS.test(word)) : undefined;
-    if (address !== undefined) looks.push(Promise.resolve(around.agentText(`git reaches ${address} by ssh`)));
+    if (address !== undefined) checks.push(Promise.resolve(around.agentText(`git reaches ${address} by ssh`)));
     const key = `${call.name} ${call.operands[0]} ${call.folder}`;
     if (seen.has(key) || !isInProject(call.folder)) continue;
     seen.add(key);
     for (const { above = [], manifests: named = {}, store } of readsOf(call.program, call.operands[0])) {
-      looks.push(...above.map((search) => foundAbove(search, call, around)));
+      checks.push(...above.map((search) => foundAbove(search, call, around)));
       for (const folder of withParents(call.folder).filter(isInProject)) {
-        looks.push(...Object.entries(named).map(([name, one]) => manifests.follow(folder, name, one, named)));
+        checks.push(...Object.entries(named).map(([name, one]) => manifests.follow(folder, name, one, named)));
       }
-      if (store !== undefined) looks.push(STORES[store](call, around));
+      if (store !== undefined) checks.push(STORES[store](call, around));
     }
   }
-  const texts = (await Promise.all(looks)).filter((text) => text !== null);
+  const texts = (await Promise.all(checks)).filter((text) => text !== null);
   // Several tools may read the same file.
   const distinct = new Map(texts.toReversed().map((text) => [text.replace(/^\S+ reads /, ''), text]));
   return [...distinct.values()]
@@ -107,11 +107,11 @@ async function toolNeeds({ roots, cwd }: Place, { calls, look, env, machine }: C
 /** Searches as the tool does. A file counts unless the project has one just like it, as a linked work tree has. */
 async function foundAbove(search: Search, call: ToolCall, around: Surroundings): Promise<string | null> {
   const { finds, until = finds, like, unless } = search;
-  const { look, env, isInProject, readsText } = around;
+  const { reader, env, isInProject, readsText } = around;
   if (unless !== undefined && env[unless]) return null;
   const filesIn = async (folder: string, files: Files): Promise<{ path: string; text: string }[]> => {
     const read = Object.entries(files).map(async ([name, mark]) => {
-      const [path, text] = [join(folder, name), await look.text(join(folder, name))];
+      const [path, text] = [join(folder, name), await reader.text(join(folder, name))];
       return text !== null && mark.test(text) ? [{ path, text }] : [];
     });
     return (await Promise.all(read)).flat();
@@ -123,7 +123,7 @@ async function foundAbove(search: Search, call: ToolCall, around: Surroundings):
       if (isInProject(path)) own.add(text);
       if (isInProject(path) || compared.includes(path)) continue;
       const counts = like === undefined || settingsIn(like, text, { ...around, words: wordsOf([call]) }).size > 0;
-      if ((counts && !own.has(text)) || (await look.isCut(path))) return readsText(call, path);
+      if ((counts && !own.has(text)) || (await reader.isCut(path))) return readsText(call, path);
     }
     if ((await filesIn(folder, until)).length > 0) break;
   }
@@ -148,9 +148,9 @@ class ManifestWalk {
     manifest: Manifest,
     all: NonNullable<ToolReads['manifests']>,
   ): Promise<string | null> {
-    const { look, isInProject, agentText } = this.#around;
+    const { reader, isInProject, agentText } = this.#around;
     const file = join(folder, name);
-    const text = await look.text(file);
+    const text = await reader.text(file);
     if (text === null || this.#seen.has(file) || this.#seen.size >= MANIFESTS_MAX) return null;
     this.#seen.add(file);
     const shown = relative(this.#place.cwd, file);
@@ -169,7 +169,7 @@ class ManifestWalk {
       const place = resolve(folder, path);
       if (!isInProject(place)) return [];
       const places = path.endsWith('/*')
-        ? (await look.names(dirname(place))).map((one) => join(dirname(place), one))
+        ? (await reader.names(dirname(place))).map((one) => join(dirname(place), one))
         : [place];
       const next = places
         .slice(0, MANIFESTS_MAX)
@@ -195,7 +195,7 @@ function wordsOf(calls: readonly ToolCall[]): string[] {
 }
 
 /** The user's own settings of the tools, for the executor to compare. @param root what lies below it goes along */
-export function toolSettings({ calls, look, env, machine }: Caller, root: string | null): Promise<ToolSettings[]> {
+export function toolSettings({ calls, reader, env, machine }: Caller, root: string | null): Promise<ToolSettings[]> {
   const settingsOf = (call: ToolCall) => readsOf(call.program).flatMap(({ settings = [] }) => settings);
   const all = [...new Set(calls.flatMap(settingsOf))].filter(
     (settings) => root === null || !placesOf(settings, env).some((place) => isAtOrBelow(root, place)),
@@ -203,7 +203,7 @@ export function toolSettings({ calls, look, env, machine }: Caller, root: string
   return Promise.all(
     all.map((settings) => {
       const words = wordsOf(calls.filter((call) => settingsOf(call).includes(settings)));
-      return readSettings(settings, { env, machine, words }, look);
+      return readSettings(settings, { env, machine, words }, reader);
     }),
   );
 }

@@ -4,14 +4,14 @@ import type { ToolReads } from '../rules/tools/tool-reads.ts';
 import { withoutComments } from '../rules/tools/tool-settings.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import type { SmallFileReader } from '../../platform/small-file-reader.ts';
-import type { Reader } from './user-settings.ts';
+import type { SettingsSubject } from './user-settings.ts';
 import type { ToolCall } from './tool-calls.ts';
 
 /** Where a call runs, and how to look around there. */
 export interface Surroundings {
-  readonly look: SmallFileReader;
+  readonly reader: SmallFileReader;
   readonly env: Readonly<Record<string, string>>;
-  readonly machine: Reader['machine'];
+  readonly machine: SettingsSubject['machine'];
   readonly isInProject: (path: string) => boolean;
   /** Says that a call reads a path outside the project. */
   readonly readsText: (call: ToolCall, path: string) => string;
@@ -19,21 +19,21 @@ export interface Surroundings {
   readonly agentText: (what: string) => string | null;
 }
 
-type StoreLook = (call: ToolCall, around: Surroundings) => Promise<string | null>;
+type StoreCheck = (call: ToolCall, around: Surroundings) => Promise<string | null>;
 
 const MODULES_MAX = 128;
 const ARTEFACTS_MAX = 512;
 
 /** For each store of TOOL_READS: what a call needs of it that no other node has, for people; null if nothing. */
-export const STORES: Readonly<Record<NonNullable<ToolReads['store']>, StoreLook>> = {
+export const STORES: Readonly<Record<NonNullable<ToolReads['store']>, StoreCheck>> = {
   node_modules: packagesAbove,
   maven: mavenArtefacts,
   mavenLocal: gradleArtefacts,
-  lfs: async ({ folder, program, operands }, { look, isInProject }) => {
+  lfs: async ({ folder, program, operands }, { reader, isInProject }) => {
     for (const above of withParents(folder).filter(isInProject)) {
       const isUsed =
-        /^[^#\n]*\sfilter=lfs\b/m.test((await look.text(join(above, '.gitattributes'))) ?? '') ||
-        (await look.names(join(above, '.git/lfs/objects'))).length > 0;
+        /^[^#\n]*\sfilter=lfs\b/m.test((await reader.text(join(above, '.gitattributes'))) ?? '') ||
+        (await reader.names(join(above, '.git/lfs/objects'))).length > 0;
       if (isUsed) return `\`${program} ${operands[0] ?? ''}\` needs what git-lfs keeps in .git/lfs of this machine`;
     }
     return null;
@@ -44,18 +44,18 @@ export const STORES: Readonly<Record<NonNullable<ToolReads['store']>, StoreLook>
 const FETCHED_BY_SSH = /\[url "(?:ssh:|[\w.-]+@)[^[]*?\binsteadOf\s*=\s*"?https:\/\/([^\s"]+)/gi;
 
 /** Git may be told to fetch `https://host/…` by ssh. That counts only for modules that come from no proxy. */
-async function modulesBySsh({ folder }: ToolCall, { look, env, isInProject, agentText }: Surroundings) {
+async function modulesBySsh({ folder }: ToolCall, { reader, env, isInProject, agentText }: Surroundings) {
   const text = agentText('go.mod names a module that your git fetches by ssh');
-  const ofGit = text === null ? '' : ((await look.text(`${env['HOME']}/.gitconfig`)) ?? '');
+  const ofGit = text === null ? '' : ((await reader.text(`${env['HOME']}/.gitconfig`)) ?? '');
   const hosts = [...ofGit.matchAll(FETCHED_BY_SSH)].map(([, host = '']) => host);
   if (hosts.length === 0) return null;
-  const ofGo = (await look.text(`${env['HOME']}/.config/go/env`)) ?? '';
+  const ofGo = (await reader.text(`${env['HOME']}/.config/go/env`)) ?? '';
   const valueOf = (name: string): string => env[name] ?? new RegExp(`^${name}=(.*)`, 'm').exec(ofGo)?.[1] ?? '';
   const patterns = valueOf('GOPROXY').startsWith('direct') ? '*' : valueOf('GONOPROXY') || valueOf('GOPRIVATE');
   const direct = patterns.match(/[^,]+/g)?.map((pattern) => pattern.replace(/\*.*/, '')) ?? [];
   const manifests = withParents(folder)
     .filter(isInProject)
-    .map((above) => look.text(join(above, 'go.mod')));
+    .map((above) => reader.text(join(above, 'go.mod')));
   const required = (await Promise.all(manifests)).join('\n').match(/(?<!\S)\S+(?= v\d)/g) ?? [];
   const isFetched = (path: string): boolean =>
     [hosts, direct].every((starts) => starts.some((one) => path.startsWith(one)));
@@ -63,21 +63,21 @@ async function modulesBySsh({ folder }: ToolCall, { look, env, isInProject, agen
 }
 
 /** A `node_modules` above counts if the project has none, or if it has a package that the project names and lacks. */
-async function packagesAbove(call: ToolCall, { look, isInProject, readsText }: Surroundings): Promise<string | null> {
+async function packagesAbove(call: ToolCall, { reader, isInProject, readsText }: Surroundings): Promise<string | null> {
   const folders = withParents(call.folder);
-  const present = await Promise.all(folders.map((folder) => look.exists(join(folder, 'node_modules'))));
+  const present = await Promise.all(folders.map((folder) => reader.exists(join(folder, 'node_modules'))));
   const stores = folders.filter((_, at) => present[at]).map((folder) => join(folder, 'node_modules'));
   const [own, above] = [stores.filter(isInProject), stores.filter((store) => !isInProject(store))];
   if (above.length === 0) return null;
-  const manifests = await Promise.all(folders.filter(isInProject).map((one) => look.text(join(one, 'package.json'))));
+  const manifests = await Promise.all(folders.filter(isInProject).map((one) => reader.text(join(one, 'package.json'))));
   const lists = manifests.join('').match(/(?<="\w*[dD]ependencies"\s*:\s*\{)[^}]*/g) ?? [];
   const named = [...(lists.join('').match(/(?<=")[^"]+(?="\s*:)/g) ?? []).slice(0, ARTEFACTS_MAX), `.bin/${call.name}`];
   for (const store of above) {
-    if (own.length === 0 && (await look.names(store)).some((name) => !name.startsWith('.')))
+    if (own.length === 0 && (await reader.names(store)).some((name) => !name.startsWith('.')))
       return readsText(call, store);
     for (const name of named) {
-      if ((await Promise.all(own.map((one) => look.exists(join(one, name))))).includes(true)) continue;
-      if (await look.exists(join(store, name))) return readsText(call, join(store, name));
+      if ((await Promise.all(own.map((one) => reader.exists(join(one, name))))).includes(true)) continue;
+      if (await reader.exists(join(store, name))) return readsText(call, join(store, name));
     }
   }
   return null;
@@ -96,8 +96,8 @@ const ownName = (pom: string): string => tagIn(pom.replace(PARENT, ''), 'artifac
 
 /** Maven takes the parent from the folder above if it is there, and all that it does not build from its repository. */
 async function mavenArtefacts(call: ToolCall, around: Surroundings): Promise<string | null> {
-  const { look, isInProject, readsText } = around;
-  const read = async (file: string): Promise<string> => withoutComments((await look.text(file)) ?? '');
+  const { reader, isInProject, readsText } = around;
+  const read = async (file: string): Promise<string> => withoutComments((await reader.text(file)) ?? '');
   const pomAt = (from: string, path: string): string =>
     resolve(dirname(from), path, path.endsWith('.xml') ? '' : 'pom.xml');
   const modules = new Set([join(call.folder, 'pom.xml')]);
@@ -143,9 +143,9 @@ async function mavenArtefacts(call: ToolCall, around: Surroundings): Promise<str
 }
 
 async function gradleArtefacts(call: ToolCall, around: Surroundings): Promise<string | null> {
-  const { look, isInProject } = around;
+  const { reader, isInProject } = around;
   const textsIn = async (folders: readonly string[], names: readonly string[]): Promise<string> =>
-    (await Promise.all(folders.flatMap((folder) => names.map((name) => look.text(join(folder, name)))))).join('\n');
+    (await Promise.all(folders.flatMap((folder) => names.map((name) => reader.text(join(folder, name)))))).join('\n');
   const folders = withParents(call.folder).filter(isInProject);
   const settings = await textsIn(folders, ['settings.gradle', 'settings.gradle.kts']);
   const included =
@@ -168,17 +168,19 @@ async function installedHere(
   around: Surroundings,
   artefacts: readonly Artefact[],
 ): Promise<string | null> {
-  const { look, env, isInProject } = around;
+  const { reader, env, isInProject } = around;
   const files = [`${env['HOME']}/.mavenrc`, `${call.folder}/.mvn/maven.config`, `${call.folder}/.mvn/jvm.config`];
   const variables = ['MAVEN_ARGS', 'MAVEN_OPTS', 'JAVA_TOOL_OPTIONS'].map((name) => env[name]);
-  const options = [...call.words, ...variables, ...(await Promise.all(files.map((file) => look.text(file))))].join(' ');
+  const options = [...call.words, ...variables, ...(await Promise.all(files.map((file) => reader.text(file))))].join(
+    ' ',
+  );
   const optionOf = (name: string): string | undefined =>
     new RegExp(`-D${name}=["']?([^\\s"']+)`).exec(options)?.[1]?.replace(/^\$\{?HOME\}?/, env['HOME'] ?? '');
   // Java takes the home from the account, and some of its builds from HOME.
   const homes = new Set([optionOf('user.home') ?? userInfo().homedir, env['HOME'] ?? '/']);
   const repositories = new Set<string>();
   for (const home of homes) {
-    const set = tagIn(withoutComments((await look.text(join(home, '.m2/settings.xml'))) ?? ''), 'localRepository');
+    const set = tagIn(withoutComments((await reader.text(join(home, '.m2/settings.xml'))) ?? ''), 'localRepository');
     const path =
       optionOf('maven.repo.local') ??
       (set.replace(/^\$\{(?:user\.home|env\.HOME)\}/, home) || `${home}/.m2/repository`);
@@ -186,8 +188,8 @@ async function installedHere(
   }
   const isInstalled = async (repository: string, { group, name, version }: Artefact): Promise<boolean> => {
     const folder = join(repository, ...group.split('.'), name);
-    if (version.endsWith('SNAPSHOT')) return look.exists(join(folder, version));
-    const installed = await look.text(join(folder, 'maven-metadata-local.xml'));
+    if (version.endsWith('SNAPSHOT')) return reader.exists(join(folder, version));
+    const installed = await reader.text(join(folder, 'maven-metadata-local.xml'));
     return installed !== null && (!/^\d[\w.-]*$/.test(version) || installed.includes(`<version>${version}<`));
   };
   for (const repository of repositories) {

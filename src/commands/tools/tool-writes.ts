@@ -25,7 +25,7 @@ const TEMPORARY = /^(?:\/private)?\/(?:tmp|var\/tmp|var\/folders|dev\/shm)\//;
 const STRING_OR_COMMENT = /"(?:[^"\\\n]|\\.){0,1024}"|'[^'\n]{0,1024}'|(?<![^\s,{])(\/\/.*|#.*|\/\*[^]*?(?:\*\/|$))/g;
 
 interface Asked {
-  readonly look: SmallFileReader;
+  readonly reader: SmallFileReader;
   readonly env: Variables;
   /** The real paths of the folders that travel. */
   readonly roots: readonly string[];
@@ -44,9 +44,9 @@ const isIn = (roots: readonly string[], path: string): boolean => roots.some((ro
 /** Finds what a command changes outside the project through its tools' settings, its makefiles and its scripts. */
 export async function whatToolsChange(
   place: Place,
-  { calls, look, env }: Omit<Asked, 'roots'> & { readonly calls: readonly ToolCall[] },
+  { calls, reader, env }: Omit<Asked, 'roots'> & { readonly calls: readonly ToolCall[] },
 ): Promise<Tie | null> {
-  const texts = await outputsOutside(calls, place.cwd, { look, env, roots: place.roots });
+  const texts = await outputsOutside(calls, place.cwd, { reader, env, roots: place.roots });
   if (texts.length > 0) return changing(texts.slice(0, TEXTS_MAX).join('; '));
   const files = calls.flatMap(({ folder, changes = [] }) => {
     const removed = changes.filter(({ access }) => access === 'remove').map(({ path }) => path);
@@ -162,7 +162,7 @@ async function chosenFor(
   if (needs === undefined) return found;
   for (const folder of withParents(call.folder).filter((one) => isIn(asked.roots, one))) {
     for (const [name, mark] of Object.entries(needs)) {
-      const text = await asked.look.text(join(folder, name));
+      const text = await asked.reader.text(join(folder, name));
       if (text !== null && mark.test(text)) return found;
     }
   }
@@ -176,7 +176,7 @@ async function chosenFor(
 async function inFiles(
   choice: Choice,
   { folder, words: all }: ToolCall,
-  { look, env, roots }: Asked,
+  { reader, env, roots }: Asked,
 ): Promise<Chosen[]> {
   const { files = '', fileOption, user, finds, inherits, members } = choice;
   if (finds === undefined) return [];
@@ -184,7 +184,7 @@ async function inFiles(
   const seen = new Set<string>();
   /** Reads the files as one text. @returns null if none of them exists, or if they were read already */
   const read = async (paths: readonly string[], from: string): Promise<Chosen[] | null> => {
-    const texts = await Promise.all(paths.map((path) => look.text(path)));
+    const texts = await Promise.all(paths.map((path) => reader.text(path)));
     const by = paths[texts.findLastIndex((text) => text !== null)];
     if (by === undefined || seen.has(by) || seen.size >= FILES_MAX) return null;
     seen.add(by);

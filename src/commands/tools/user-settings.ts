@@ -20,7 +20,7 @@ const UNREAD = 'too large to be compared';
 const FURTHER = 'further settings';
 
 /** Whose settings are read, and for which words of a command. */
-export interface Reader {
+export interface SettingsSubject {
   readonly env: Environment;
   readonly machine: Pick<Facts, 'os' | 'arch'>;
   readonly words: readonly string[];
@@ -29,7 +29,7 @@ export interface Reader {
 }
 
 /** Settings for the machine's own target of Rust count, although no command names it. */
-const withTarget = ({ words, machine: { os, arch } }: Reader): string[] => [
+const withTarget = ({ words, machine: { os, arch } }: SettingsSubject): string[] => [
   ...words,
   `${arch === 'arm64' ? 'aarch64' : 'x86_64'}-${os === 'darwin' ? 'apple-darwin' : 'unknown-linux-gnu'}`,
 ];
@@ -46,17 +46,21 @@ export function placesOf({ places }: UserSettings, env: Environment): string[] {
 }
 
 /** The settings in a text that can change the result of a command with these words, each with a hash of its value. */
-export function settingsIn({ form, counts }: UserSettings, text: string, reader: Reader): Map<string, string> {
+export function settingsIn(
+  { form, counts }: UserSettings,
+  text: string,
+  subject: SettingsSubject,
+): Map<string, string> {
   const hashes = new Map<string, string>();
   for (const [whole, value] of form === 'toml' ? tomlEntries(text) : form(text)) {
     const key = whole.slice(0, SETTING_CHARS_MAX);
     // Secrets are told by the names of variables, so `nexusPass` and `env.A_TOKEN.value` are written like those.
     const name = whole.replace(/\.value$/, '').replaceAll(/[.-]|(?<=[a-z])(?=[A-Z])/g, '_');
-    if (!counts(key, withTarget(reader), value) || looksSecret(name.slice(-SETTING_CHARS_MAX), value)) continue;
+    if (!counts(key, withTarget(subject), value) || looksSecret(name.slice(-SETTING_CHARS_MAX), value)) continue;
     // A key may come several times, as the properties of Maven's profiles do.
-    const [kept, told] = hashes.has(key) || hashes.size < SETTINGS_MAX - 1 ? [key, value] : [FURTHER, key + value];
+    const [kept, reported] = hashes.has(key) || hashes.size < SETTINGS_MAX - 1 ? [key, value] : [FURTHER, key + value];
     // The login in an address is a secret, too.
-    const hash = createHash('sha256').update((hashes.get(kept) ?? '') + told.replaceAll(/\/\/[^\s/@]*@/g, '//'));
+    const hash = createHash('sha256').update((hashes.get(kept) ?? '') + reported.replaceAll(/\/\/[^\s/@]*@/g, '//'));
     hashes.set(kept, hash.digest('hex').slice(0, HASH_CHARS));
   }
   return hashes;
@@ -78,16 +82,16 @@ function tomlEntries(text: string): (readonly [string, string])[] {
 
 export async function readSettings(
   settings: UserSettings,
-  reader: Reader,
-  look: SmallFileReader,
+  subject: SettingsSubject,
+  reader: SmallFileReader,
 ): Promise<ToolSettings> {
-  const places = placesOf(settings, reader.env);
-  const texts = await Promise.all(places.map((place) => look.text(place)));
+  const places = placesOf(settings, subject.env);
+  const texts = await Promise.all(places.map((place) => reader.text(place)));
   const at = texts.findIndex((text) => text !== null);
-  const isCut = at >= 0 && (await look.isCut(places[at] ?? ''));
-  const hashes = isCut ? new Map([[UNREAD, '']]) : settingsIn(settings, texts[at] ?? '', reader);
-  const all = { file: settings.places[0], words: [...reader.words], hashes: Object.fromEntries(hashes) };
-  return reader.isForOlder === true ? settingsForOlder(all) : all;
+  const isCut = at >= 0 && (await reader.isCut(places[at] ?? ''));
+  const hashes = isCut ? new Map([[UNREAD, '']]) : settingsIn(settings, texts[at] ?? '', subject);
+  const all = { file: settings.places[0], words: [...subject.words], hashes: Object.fromEntries(hashes) };
+  return subject.isForOlder === true ? settingsForOlder(all) : all;
 }
 
 const settingsNamed = (file: string): UserSettings | undefined =>
@@ -100,13 +104,16 @@ export function settingsForOlder(all: ToolSettings): ToolSettings {
 }
 
 /** Says for each file in which settings this node differs from a submitter. A file that no entry names is not read. */
-export async function otherSettings(theirs: readonly ToolSettings[], of: Omit<Reader, 'words'>): Promise<string[]> {
-  const look = new SmallFileReader();
+export async function otherSettings(
+  theirs: readonly ToolSettings[],
+  of: Omit<SettingsSubject, 'words'>,
+): Promise<string[]> {
+  const reader = new SmallFileReader();
   const texts: string[] = [];
   for (const { file, words, hashes } of theirs) {
     const known = settingsNamed(file);
     if (known === undefined) continue;
-    const own = (await readSettings(known, { ...of, words }, look)).hashes;
+    const own = (await readSettings(known, { ...of, words }, reader)).hashes;
     const keys = Object.keys({ ...hashes, ...own }).filter(
       (key) => key === UNREAD || (own[key] !== hashes[key] && known.counts(key, withTarget({ ...of, words }))),
     );

@@ -26,7 +26,7 @@ import {
 import { type RoundQueue, unmatchedNotices } from '../../sync/origin/round-queue.ts';
 import type { ProjectService } from '../../sync/origin/project-service.ts';
 import type { TreeJobs } from '../../sync/origin/tree-jobs.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import { ChangeFetch } from './change-fetch.ts';
 import type { Mirrors } from './mirrors.ts';
 import type { OldStarts } from './old-starts.ts';

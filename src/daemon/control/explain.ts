@@ -14,13 +14,13 @@ import type { ExplainReport } from '../../protocol/control-socket.ts';
 import type { JobMessage, Reason } from '../../protocol/jobs.ts';
 import { clusterNotices } from '../../jobs/cluster/notices.ts';
 import type { PreparedJob } from '../../jobs/origin/job-preparation.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 
 /** How long a node may take to say whether it would run a job. */
 const ANSWER_MS_MAX = 2000;
 const ASKED_MAX = 1024;
 /** How often to decide again while links to more nodes are expected. */
-const LOOK_AGAIN_MS = 100;
+const RECHECK_MS = 100;
 
 export interface ExplainBasis {
   readonly rules: ToolRules;
@@ -58,7 +58,7 @@ export class ExplainService {
     for (;;) {
       const placement = await this.#place(submission);
       if (placement !== null) return reportOf(submission, placement, this.#origin.candidates());
-      await pause(LOOK_AGAIN_MS);
+      await pause(RECHECK_MS);
     }
   }
 
@@ -161,7 +161,7 @@ function expectedOf({ hereS, source, memoryPeakBytes }: Expectation): ExplainRep
 }
 
 function candidateOf(candidate: RankedCandidate, chosen: boolean): ExplainReport['candidates'][number] {
-  const { finishS, queueWaitS, runS, syncS, syncBytes, rttS, slowness, slownessSource, memoryRoomBytes } =
+  const { finishS, queueWaitS, runS, syncS, syncBytes, rttS, slowness, slownessSource, usableMemoryBytes } =
     candidate.score;
   return {
     id: candidate.id,
@@ -172,6 +172,6 @@ function candidateOf(candidate: RankedCandidate, chosen: boolean): ExplainReport
     slowness_source: slownessSource,
     sync_bytes: syncBytes,
     chosen,
-    ...(memoryRoomBytes === null ? {} : { memory_room_bytes: memoryRoomBytes }),
+    ...(usableMemoryBytes === null ? {} : { memory_room_bytes: usableMemoryBytes }),
   };
 }

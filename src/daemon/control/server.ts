@@ -249,9 +249,9 @@ class ControlSession {
           stack: error instanceof Error ? error.stack : '',
         });
       }
-      const told = fileFault(error, this.#node.home) ?? error;
-      const code = told instanceof MeshError ? told.code : 'internal';
-      this.#answerError(request.id, { code, message: messageOf(told) });
+      const reported = fileFault(error, this.#node.home) ?? error;
+      const code = reported instanceof MeshError ? reported.code : 'internal';
+      this.#answerError(request.id, { code, message: messageOf(reported) });
     } finally {
       this.#requestsOpen -= 1;
     }
@@ -341,8 +341,12 @@ export interface NestedJobs {
  * Limits what a process inside a job may ask of the daemon; null: it may ask that. This prevents mistakes and is no
  * security boundary, since the client itself names its `parent`.
  */
-export function refusalInsideJob(request: ApiRequest, parent: string | null, book: NestedJobs): ApiErrorBody | null {
-  const depth = parent === null ? null : book.depthOf(parent);
+export function refusalInsideJob(
+  request: ApiRequest,
+  parent: string | null,
+  nestedJobs: NestedJobs,
+): ApiErrorBody | null {
+  const depth = parent === null ? null : nestedJobs.depthOf(parent);
   if (parent === null || depth === null) return null;
   const notPermitted = (why: string): ApiErrorBody => ({
     code: 'not_permitted',
@@ -370,7 +374,7 @@ export function refusalInsideJob(request: ApiRequest, parent: string | null, boo
     case 'signal':
     case 'resize':
     case 'steer':
-      if (book.isWithin(request.params.job, parent)) return null;
+      if (nestedJobs.isWithin(request.params.job, parent)) return null;
       return notPermitted('a job may follow and end only the jobs that it submitted');
     default:
       return notPermitted('a job cannot steer the mesh');
@@ -378,7 +382,7 @@ export function refusalInsideJob(request: ApiRequest, parent: string | null, boo
 }
 
 /** The parent of what a client submits, with the depth of the new job; null if the client runs in no known job. */
-export function parentOf(parent: string | null, book: NestedJobs): ParentJob | null {
-  const depth = parent === null ? null : book.depthOf(parent);
+export function parentOf(parent: string | null, nestedJobs: NestedJobs): ParentJob | null {
+  const depth = parent === null ? null : nestedJobs.depthOf(parent);
   return parent === null || depth === null ? null : { job: parent as JobId, depth: depth + 1 };
 }

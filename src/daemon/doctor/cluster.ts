@@ -8,7 +8,7 @@ import type { Home } from '../../settings/home-paths.ts';
 import { advice, commandIn, fault, type Finding, well } from './check.ts';
 
 const NAME = 'cluster';
-const LOOK_WAIT_S = 10;
+const PROBE_WAIT_S = 10;
 /** What srun says of a job that it has taken, and for which no machine became free in time. */
 const BUSY = /nodes are busy/;
 
@@ -28,9 +28,9 @@ export async function clusterFinding(home: Home, exec: Config['exec']): Promise<
 export async function slurmFinding(slurm: SlurmClient, home: string): Promise<Finding> {
   const machines = await slurm.machines();
   if (!machines.ok) return fault(NAME, machines.error);
-  const seen = await slurm.look(await realpath(home), LOOK_WAIT_S);
+  const seen = await slurm.probe(await realpath(home), PROBE_WAIT_S);
   if (!seen.ok && BUSY.test(seen.error)) {
-    const found = `Slurm takes jobs, but had no free machine within ${LOOK_WAIT_S} s, so the shared disk was not checked`;
+    const found = `Slurm takes jobs, but had no free machine within ${PROBE_WAIT_S} s, so the shared disk was not checked`;
     return advice(NAME, found, 'run this check again when the cluster has room');
   }
   if (!seen.ok) return fault(NAME, `a tiny job did not run: ${seen.error}`);

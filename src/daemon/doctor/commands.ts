@@ -62,7 +62,7 @@ export async function noViewsFinding(trouble: string, settingOf: typeof kernelSe
 /** Why projects of other nodes can't be shown here at their own paths; null if they can. */
 async function whyNoOwnPaths(home: Home): Promise<string | null> {
   const views = new PathViews({ user: null, madeList: join(home.workspaces, 'folders-made'), log: silentLogger });
-  await views.look();
+  await views.probe();
   return views.trouble;
 }
 

@@ -20,7 +20,7 @@ export interface DaemonReport {
 }
 
 /** Connects to the daemon and asks for its report. The caller closes `api`, which is null if no daemon answers. */
-export async function lookAtDaemon(home: Home): Promise<DaemonReport> {
+export async function checkDaemon(home: Home): Promise<DaemonReport> {
   let api: ApiClient;
   try {
     api = await connectDaemon(home.controlSocket, 'cli');

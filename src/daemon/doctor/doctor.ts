@@ -12,7 +12,7 @@ import { claudeFinding } from './agents.ts';
 import { advice, checkOf, commandIn, fault, type Finding, well } from './check.ts';
 import { clusterFinding } from './cluster.ts';
 import { controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
-import { type DaemonReport, lookAtDaemon, nodeVersionFinding } from './daemon.ts';
+import { type DaemonReport, checkDaemon, nodeVersionFinding } from './daemon.ts';
 import { multicastFinding, portFinding } from './network.ts';
 import { peerChecks } from './peers.ts';
 import { auditFinding, homeFindings, settingsFindings } from './stored-files.ts';
@@ -29,14 +29,18 @@ export async function examine(
   agents: () => Promise<readonly Finding[]>,
   trial: AbortSignal | null,
 ): Promise<readonly Check[]> {
-  const noLook = (error: unknown): DaemonReport => ({ finding: failedCheck('daemon', error), api: null, report: null });
-  const { finding, api, report } = await lookAtDaemon(home).catch(noLook);
+  const failedReport = (error: unknown): DaemonReport => ({
+    finding: failedCheck('daemon', error),
+    api: null,
+    report: null,
+  });
+  const { finding, api, report } = await checkDaemon(home).catch(failedReport);
   try {
     const settings = await settingsFindings(home);
     const config = settings.config ?? configSchema.parse({});
     // The check of the home says if it cannot be read.
     const node = report?.name ?? nodeName(config, firstHostName(home, ['ENOENT', 'ENOTDIR', 'EACCES']));
-    const looks: readonly [name: string, look: () => Findings][] = [
+    const steps: readonly [name: string, run: () => Findings][] = [
       ['disk', () => diskFindings(home)],
       ['limits', () => limitsFinding(api?.daemon.pid ?? process.pid)],
       ['port', () => report && portFinding(report)],
@@ -54,7 +58,7 @@ export async function examine(
       ['Claude Code', () => claudeFinding(process.env['HOME'] ?? '', process.env['PATH'] ?? '')],
       ['agents', agents],
     ];
-    const found = await Promise.all(looks.map(([name, look]) => findingsOrFault(name, look)));
+    const found = await Promise.all(steps.map(([name, run]) => findingsOrFault(name, run)));
     const own = [nodeVersionFinding(), finding, ...settings.findings, ...found.flat()];
     const peers = api === null || report === null ? [] : await peerChecks(api, report);
     const checks = [...own.map((one) => checkOf(node, one)), ...peers];
@@ -72,9 +76,9 @@ export async function examine(
 
 type Findings = Finding | readonly Finding[] | null | Promise<Finding | readonly Finding[] | null>;
 
-async function findingsOrFault(name: string, look: () => Findings): Promise<readonly Finding[]> {
+async function findingsOrFault(name: string, run: () => Findings): Promise<readonly Finding[]> {
   try {
-    return [(await look()) ?? []].flat();
+    return [(await run()) ?? []].flat();
   } catch (error) {
     return [failedCheck(name, error)];
   }

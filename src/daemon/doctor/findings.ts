@@ -7,7 +7,7 @@ import { targetOf } from '../../mesh/link-table.ts';
 import type { Mesh } from '../../mesh/mesh.ts';
 import type { OpenAuditLog } from '../../mesh/audit/audit-log.ts';
 import type { Config } from '../../settings/config-schema.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import { localNetworkAdvice } from '../../platform/local-network-advice.ts';
 import { programHash } from '../../platform/program-hash.ts';
 

@@ -68,10 +68,10 @@ export class SlurmClient {
    * Runs a tiny job that looks for a folder and tries to make a view.
    * @param waitS how long the job may wait for a machine; null: as long as it takes @returns an error if the job did not run
    */
-  async look(folder: string, waitS: number | null): Promise<Result<MachineSurvey, string>> {
+  async probe(folder: string, waitS: number | null): Promise<Result<MachineSurvey, string>> {
     const patience = waitS === null ? [] : [`--immediate=${waitS}`];
     const own = [...ONE_TASK, '--job-name=meshwork-look', ...patience, '--time=1', '--quiet'];
-    const look = [
+    const probe = [
       '/bin/sh',
       '-c',
       'if [ -w "$0" ]; then echo seen; fi; "$@" 2>&1 && echo passed; exit 0',
@@ -79,7 +79,7 @@ export class SlurmClient {
       ...viewTrialWords(process.geteuid?.() === 0),
     ];
     const waitMs = waitS === null ? QUEUED_MS_MAX : ANSWER_MS_MAX + waitS * MS_PER_SECOND;
-    const answer = await this.#ask('srun', [...this.options, ...own, ...look], waitMs);
+    const answer = await this.#ask('srun', [...this.options, ...own, ...probe], waitMs);
     if (!answer.ok) return answer;
     const lines = answer.value.split('\n');
     const said = escapeControls(lines.find((line) => line !== 'seen') ?? '').slice(0, SAID_CHARS_MAX);

@@ -15,7 +15,7 @@ import type { DetectedFacts } from '../../platform/machine/machine-interface.ts'
 import { CORES_MAX, GPUS_MAX, LABEL_KEY, LABELS_MAX, type Load, SLOTS_MAX } from '../../protocol/facts.ts';
 import type { JobMessageOf, Outcome, Reason } from '../../protocol/jobs.ts';
 import { LOAD_TEXT_CHARS_MAX } from '../../protocol/load-fields.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import { folderOf, launched, launcherOfWords, launchesIn, openLaunches } from './launcher.ts';
 import type { Machine } from './slurm-answers.ts';
@@ -26,7 +26,7 @@ import { srunWords, type Wishes } from './srun-words.ts';
 const ASK_MS_MIN = 2000;
 const ASK_MS_MAX = 30_000;
 const TICK_MS = 500;
-const LOOK_AGAIN_MS = 60_000;
+const RECHECK_MS = 60_000;
 /** srun rejects a job at once. One that it has kept for so long was taken, whatever becomes of it. */
 const TAKEN_AFTER_MS = 10_000;
 const START_WAIT_MS = 3000;
@@ -67,11 +67,11 @@ export class Slurm implements Launcher {
   #rejection: string | null = null;
   #isShared: boolean | null = null;
   #whyNoViews: string | null = 'Slurm has not yet run the job that tries them';
-  #looking: Promise<void> | null = null;
+  #probing: Promise<void> | null = null;
   #onViews: () => void = () => undefined;
   #askedMs = -Infinity;
   #askAfterMs = ASK_MS_MIN;
-  #lookedMs = -Infinity;
+  #probedMs = -Infinity;
   #isAsking = false;
   #onMachines: () => void = () => undefined;
 
@@ -89,7 +89,7 @@ export class Slurm implements Launcher {
       ...withoutOwnLoad(own),
       facts,
       start: async (onFacts) => {
-        const asked = this.#askIfDue().then(() => this.#looking);
+        const asked = this.#askIfDue().then(() => this.#probing);
         await Promise.all([own.start(() => onFacts(facts())), within(asked, START_WAIT_MS)]);
         this.#onMachines = () => onFacts(facts());
         timer = setInterval(() => void this.#askIfDue(), TICK_MS).unref();
@@ -225,28 +225,28 @@ export class Slurm implements Launcher {
     this.#trouble = trouble;
     if (!answer.ok) {
       // A job that failed for the same reason is tried again as soon as Slurm answers.
-      this.#lookedMs = -Infinity;
+      this.#probedMs = -Infinity;
       return;
     }
     const shape = (): string => JSON.stringify(this.#machines.map((machine) => ({ ...machine, taken: 0, idle: 0 })));
     const before = shape();
     this.#machines = answer.value;
     if (shape() !== before) this.#onMachines();
-    if (this.#isShared !== true && nowMs() - this.#lookedMs >= LOOK_AGAIN_MS) this.#looking ??= this.#look();
+    if (this.#isShared !== true && nowMs() - this.#probedMs >= RECHECK_MS) this.#probing ??= this.#probe();
   }
 
   /**
    * Checks that the cluster sees MESHWORK_HOME, and whether it allows views. Commands are accepted meanwhile and run
    * without views. That is safe, since no command can begin on a machine that does not see the folder.
    */
-  async #look(): Promise<void> {
+  async #probe(): Promise<void> {
     const startMs = nowMs();
     const taken = setTimeout(() => (this.#rejection = null), TAKEN_AFTER_MS).unref();
-    const answer = await this.#client.look(launchesIn(this.#options.home), null);
+    const answer = await this.#client.probe(launchesIn(this.#options.home), null);
     clearTimeout(taken);
     const isRejected = !answer.ok && nowMs() - startMs < TAKEN_AFTER_MS && !WITHDRAWN.test(answer.error);
     this.#rejection = isRejected ? `${answer.error}: see exec.launcher_options` : null;
-    [this.#lookedMs, this.#looking] = [nowMs(), null];
+    [this.#probedMs, this.#probing] = [nowMs(), null];
     if (!answer.ok) return this.#options.log.info('the look at the cluster has not run yet', { why: answer.error });
     const hadViews = this.#whyNoViews === null;
     this.#isShared = answer.value.isSeen;
@@ -277,7 +277,7 @@ export function withoutOwnLoad(own: NodeProbe): NodeProbe {
     facts: () => own.facts(),
     start: (onFacts) => own.start(onFacts),
     stop: () => own.stop(),
-    whenLooked: () => own.whenLooked(),
+    whenProbed: () => own.whenProbed(),
     refreshManagers: () => own.refreshManagers(),
     hasTool: (name) => own.hasTool(name),
     toolsOf: (names, caller) => own.toolsOf(names, caller),

@@ -14,7 +14,7 @@ import { openOrWhy, StateJournal } from '../../platform/storage/state-journal.ts
 
 /** The book of the attempts that ran here, and its file: `MESHWORK_HOME/jobs/executor.journal`. */
 export class AttemptJournal {
-  readonly book: AttemptRecords;
+  readonly records: AttemptRecords;
   /** What of the journal could not be read, for `status`; null if it is whole. */
   readonly notice: string | null;
   readonly #journal: StateJournal<AttemptEntry | LackingEntry>;
@@ -26,16 +26,16 @@ export class AttemptJournal {
   }
 
   constructor(opened: OpenedJournal | string, bounds: KeepBounds, log: Logger, path: string) {
-    this.book = new AttemptRecords(bounds);
+    this.records = new AttemptRecords(bounds);
     this.#journal = new StateJournal(opened, {
       of: 'attempts',
       log,
       schema: z.union([attemptEntrySchema, lackingEntrySchema]),
       apply: (entry) => {
         if (entry.e === 'lacking') this.#lacking = entry;
-        else this.book.apply(entry);
+        else this.records.apply(entry);
       },
-      entries: () => [...(this.#lacking === null ? [] : [this.#lacking]), ...this.book.entries()],
+      entries: () => [...(this.#lacking === null ? [] : [this.#lacking]), ...this.records.entries()],
       rewriteBytesMin: MIB,
     });
     const { unread } = this.#journal;
@@ -55,13 +55,13 @@ export class AttemptJournal {
 
   /** Rewrites the journal. Of dropped attempts a mark stays. @param mesh for attempts that name none (first release) */
   compact(mesh: MeshId): void {
-    this.book.adopt(mesh);
+    this.records.adopt(mesh);
     this.#journal.rewrite();
   }
 
   /** Adds an entry to the book, and to the file. @returns false if the disk refused it: a crash loses it then */
   record(entry: AttemptEntry): boolean {
-    this.book.apply(entry);
+    this.records.apply(entry);
     return this.#journal.append(entry);
   }
 

@@ -21,7 +21,7 @@ export const NOTHING_APPLIED: Required<Applied> = { variables: {}, lines: [] };
 type Options = Pick<ExecutorServiceOptions, 'exec' | 'login' | 'home' | 'user' | 'self' | 'ports' | 'launcher'>;
 
 /** Gives the commands that run here the context of their callers. */
-export class Contexts {
+export class CallerContexts {
   readonly #options: Options;
   readonly #identities: IdentityFiles;
 
@@ -31,10 +31,10 @@ export class Contexts {
   }
 
   /** Adds to a verdict what this node refuses of a context, and what it can't give. */
-  async judge(verdict: Verdict, { context, command }: JobMessageOf<'job.reserve'>, from: NodeId): Promise<Verdict> {
+  async verify(verdict: Verdict, { context, command }: JobMessageOf<'job.reserve'>, from: NodeId): Promise<Verdict> {
     if (context === undefined || !verdict.ok) return verdict;
     const { exec, login } = this.#options;
-    const at = { command, exec, env: login.env, look: new SmallFileReader(), leadBack: this.#leadBack(from, null) };
+    const at = { command, exec, env: login.env, reader: new SmallFileReader(), leadBack: this.#leadBack(from, null) };
     const { notices, refusals } = await checkContext(context, at, this.#isHere(from));
     if (refusals.length > 0) return { ok: false, reasons: refusals.map((text) => reasonOf('not_accepted', text)) };
     const differs = [...notices.map((text) => text.slice(0, REASON_CHARS_MAX)), ...(verdict.differs ?? [])];
@@ -53,7 +53,7 @@ export class Contexts {
       command,
       env,
       exec: this.#options.exec,
-      look: new SmallFileReader(),
+      reader: new SmallFileReader(),
       identities: this.#identities,
     };
     try {

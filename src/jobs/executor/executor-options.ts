@@ -11,7 +11,7 @@ import type { ClientEnvironment } from '../../protocol/job-spec.ts';
 import type { JobMessageOf } from '../../protocol/jobs.ts';
 import type { AuditLog } from '../../mesh/audit/audit-log.ts';
 import type { Config } from '../../settings/config-schema.ts';
-import type { CoreLoop } from '../../platform/core-loop.ts';
+import type { MachineLoop } from '../../platform/machine-loop.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import type { ExecutorPorts } from '../../ports/executor-ports.ts';
 import type { ProjectPlace } from '../../sync/executor/project-path.ts';
@@ -24,7 +24,7 @@ import type { JobLink } from './executor-streams.ts';
 export type Verdict = Extract<ExecutorInput, { kind: 'checked' }>['verdict'];
 
 export interface ExecutorServiceOptions {
-  readonly loop: CoreLoop;
+  readonly loop: MachineLoop;
   readonly executor: Executor;
   readonly log: Logger;
   readonly audit: AuditLog;

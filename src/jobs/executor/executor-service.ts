@@ -23,12 +23,12 @@ import { recordOfAttempts } from './job-end.ts';
 import { MemoryWatch } from './memory-watch.ts';
 import { RunnerHeartbeat } from './runner-heartbeat.ts';
 import type { ExecutorJobs, ExecutorServiceOptions, Verdict } from './executor-options.ts';
-import { streamsAreFree, AttemptLinks, type JobLink } from './executor-streams.ts';
+import { streamsAreFree, ExecutorStreams, type JobLink } from './executor-streams.ts';
 import { RefusalTrail } from '../../mesh/audit/audit-log.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 import type { Applied } from '../../commands/environment/job-context.ts';
-import { Contexts, NOTHING_APPLIED, withContext } from './caller-contexts.ts';
+import { CallerContexts, NOTHING_APPLIED, withContext } from './caller-contexts.ts';
 import { environmentHere, jobEnvironment } from '../../commands/environment/job-environment.ts';
 import type { AttemptWorkspaces } from '../../sync/executor/tree-sessions.ts';
 import { takeOverWorkspaces } from './take-over-trees.ts';
@@ -42,7 +42,7 @@ const RUNNER_WAIT_MS = 250;
 const RUNNER_WAITS_MAX = 40;
 /** How long the jobs of an origin that leaves may take to end, and how often that is checked. */
 const FORGET_MS_MAX = 15_000;
-const FORGET_LOOK_MS = 50;
+const FORGET_CHECK_MS = 50;
 const runnerSilentNotice = (): string =>
   `the process that runs commands here does not answer: it is stopped, or waits for a disk. Commands wait, or go to other nodes; \`${ownCommand('restart')}\` makes it go on, or ends it`;
 
@@ -58,9 +58,9 @@ export class ExecutorService implements ExecutorJobs {
   readonly #options: ExecutorServiceOptions;
   /** By attempt, since a dishonest origin may have two attempts of one job run here at once. */
   readonly #running = new Map<string, JobId>();
-  readonly #links: AttemptLinks;
+  readonly #links: ExecutorStreams;
   readonly #pulse: RunnerHeartbeat;
-  readonly #contexts: Contexts;
+  readonly #contexts: CallerContexts;
   /** Attempts that are given to the runner once it answers, with the effects that must wait until then. */
   readonly #held = new Map<string, ExecutorEffect[]>();
   readonly #deadlines = new Map<string, Deadline>();
@@ -75,9 +75,9 @@ export class ExecutorService implements ExecutorJobs {
   constructor(options: ExecutorServiceOptions) {
     this.#options = options;
     this.memory = new MemoryWatch(options.log);
-    this.items = new GroupItems(options.attempts.book);
-    this.#contexts = new Contexts(options);
-    this.#links = new AttemptLinks(options.log);
+    this.items = new GroupItems(options.attempts.records);
+    this.#contexts = new CallerContexts(options);
+    this.#links = new ExecutorStreams(options.log);
     this.#refusals = new RefusalTrail(options.audit, nowMs);
     const { post } = options.loop.add<ExecutorInput, ExecutorEffect>(options.executor, { kind: 'timer' }, (effect) =>
       this.#carryOut(effect),
@@ -101,7 +101,7 @@ export class ExecutorService implements ExecutorJobs {
 
   /** The attempts whose processes run, each with its origin. */
   get trees(): (JobTree & { readonly from: NodeId })[] {
-    return this.#options.attempts.book.running.flatMap((attempt) => {
+    return this.#options.attempts.records.running.flatMap((attempt) => {
       const tree = this.memory.treeOf(attempt);
       return tree === undefined ? [] : [{ ...tree, from: attempt.from }];
     });
@@ -124,7 +124,7 @@ export class ExecutorService implements ExecutorJobs {
 
   records(prefix: string, endedSinceMs = 0): readonly JobRecord[] {
     const byJob = new Map<JobId, AttemptFacts[]>();
-    for (const facts of [...this.#options.attempts.book.find(prefix), ...this.items.factsOf(prefix)]) {
+    for (const facts of [...this.#options.attempts.records.find(prefix), ...this.items.factsOf(prefix)]) {
       if (facts.end !== null && facts.end.atMs < endedSinceMs) continue;
       // The origin lists the items of a group that has ended.
       if (facts.end?.result.items !== undefined && facts.job !== prefix) continue;
@@ -134,7 +134,7 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   droppedAt(prefix: string, only: MeshId | null = null): number | null {
-    return this.#options.attempts.book.droppedAt(prefix, only);
+    return this.#options.attempts.records.droppedAt(prefix, only);
   }
 
   cancel(job: JobId): boolean {
@@ -145,7 +145,7 @@ export class ExecutorService implements ExecutorJobs {
 
   /** Ends the commands of nodes that are no members any more, even those in the background. */
   endForeign(isMember: (node: NodeId) => boolean): void {
-    for (const { job, from } of this.#options.attempts.book.running) {
+    for (const { job, from } of this.#options.attempts.records.running) {
       if (isMember(from)) continue;
       this.#options.log.warn('a job of a node that is no member any more is ended', { job, origin: from });
       this.#post({ kind: 'cancel', job });
@@ -154,11 +154,11 @@ export class ExecutorService implements ExecutorJobs {
 
   /** Ends the commands of an origin, waits FORGET_MS_MAX at most for that, and deletes what is kept of ended ones. */
   async forget(origin: NodeId): Promise<void> {
-    const { book } = this.#options.attempts;
-    for (const { job, from } of book.running) if (from === origin) this.#post({ kind: 'cancel', job });
+    const { records } = this.#options.attempts;
+    for (const { job, from } of records.running) if (from === origin) this.#post({ kind: 'cancel', job });
     const untilMs = nowMs() + FORGET_MS_MAX;
-    while (book.running.some(({ from }) => from === origin) && nowMs() < untilMs) await pause(FORGET_LOOK_MS);
-    for (const attempt of book.find('')) if (attempt.from === origin && attempt.end !== null) this.#drop(attempt);
+    while (records.running.some(({ from }) => from === origin) && nowMs() < untilMs) await pause(FORGET_CHECK_MS);
+    for (const attempt of records.find('')) if (attempt.from === origin && attempt.end !== null) this.#drop(attempt);
   }
 
   receive(from: NodeId, message: JobMessage): void {
@@ -189,7 +189,7 @@ export class ExecutorService implements ExecutorJobs {
     const { attempts, origin } = this.#options;
     const isOpen = ({ from, end }: AttemptFacts): boolean => end === null || (!end.acked && origin(from) !== null);
     const untilMs = nowMs() + waitMsMax;
-    while (attempts.book.find('').some(isOpen) && nowMs() < untilMs) await pause(FORGET_LOOK_MS);
+    while (attempts.records.find('').some(isOpen) && nowMs() < untilMs) await pause(FORGET_CHECK_MS);
   }
 
   /** Called when the runner has died. Does nothing while changes of its attempts are still being collected. */
@@ -202,8 +202,8 @@ export class ExecutorService implements ExecutorJobs {
     const { attempts, workspaces } = this.#options;
     const runner = this.#options.runner();
     const kept = runner?.kept ?? [];
-    const has = workspaces === undefined ? kept : await takeOverWorkspaces(attempts.book.running, kept, workspaces);
-    const restored = attempts.book.restore(has, Date.now());
+    const has = workspaces === undefined ? kept : await takeOverWorkspaces(attempts.records.running, kept, workspaces);
+    const restored = attempts.records.restore(has, Date.now());
     for (const entry of restored.entries) this.#record(entry);
     for (const each of has) if (each.kind === 'ended') workspaces?.release(attemptKey(each));
     this.#post({
@@ -224,7 +224,7 @@ export class ExecutorService implements ExecutorJobs {
   #takeUp(runner: Runner): void {
     for (const attempt of runner.kept) {
       const key = attemptKey(attempt);
-      const known = this.#options.attempts.book.get(attempt);
+      const known = this.#options.attempts.records.get(attempt);
       if (attempt.kind === 'ended') {
         runner.acknowledge(key);
         if (known === undefined) runner.drop(key);
@@ -301,7 +301,7 @@ export class ExecutorService implements ExecutorJobs {
   /** Checks a request for a slot, maybe this node's own, and posts the verdict. Logs refusals, except of dry runs. */
   async #check(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<void> {
     if (!reserve.dry_run) this.#pulse.askAhead();
-    const verdict = await this.#judge(from, reserve);
+    const verdict = await this.#verify(from, reserve);
     if (!verdict.ok && !reserve.dry_run)
       this.#auditRefusal(from, reserve, verdict.reasons.map(({ text }) => text).join('; '));
     this.#post({ kind: 'checked', job: reserve.job, attempt: reserve.attempt, from, verdict });
@@ -313,11 +313,11 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   /** `from` may be this node. If the check itself fails, that counts as a refusal. */
-  async #judge(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<Verdict> {
+  async #verify(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<Verdict> {
     try {
-      const judge = async (): Promise<Verdict> =>
-        this.#contexts.judge(await this.#options.check(from, reserve), reserve, from);
-      return await unlessBlocked(judge, reserve.cwd.path);
+      const verify = async (): Promise<Verdict> =>
+        this.#contexts.verify(await this.#options.check(from, reserve), reserve, from);
+      return await unlessBlocked(verify, reserve.cwd.path);
     } catch (error) {
       this.#options.log.error('a reservation could not be judged', { job: reserve.job, error: String(error) });
       return { ok: false, reasons: [{ code: 'other', text: 'could not judge the request (see its daemon.log)' }] };
@@ -385,7 +385,7 @@ export class ExecutorService implements ExecutorJobs {
     };
     // Without this entry a restart of this daemon would end the command. A job in the background must outlive that.
     if (!this.#record(startedEntry(entry)) && durable) {
-      this.#options.attempts.book.withdraw({ job, attempt });
+      this.#options.attempts.records.withdraw({ job, attempt });
       return 'cannot write its journal of jobs, so it takes none that must outlive its daemon';
     }
     const by = { job, attempt, by: from };
@@ -434,7 +434,7 @@ export class ExecutorService implements ExecutorJobs {
     const key = attemptKey(due);
     this.#options.log.warn('the runner does not answer: a command is ended without it', { ...key, kind });
     await this.#options.endTree(key);
-    const by = this.#options.attempts.book.get(key)?.from;
+    const by = this.#options.attempts.records.get(key)?.from;
     if (this.#pulse.answers || by === undefined || !this.#running.has(attemptName(key))) return;
     this.#endedAlone.add(attemptName(key));
     this.#links.close(key);
@@ -527,7 +527,7 @@ export class ExecutorService implements ExecutorJobs {
   /** Drops the attempts that are too many, too old or too large to be kept, unless the runner is being restarted. */
   #dropExpired(): void {
     if (this.#options.runner() === null) return;
-    for (const due of this.#options.attempts.book.due(Date.now())) this.#drop(due);
+    for (const due of this.#options.attempts.records.due(Date.now())) this.#drop(due);
   }
 
   #drop({ mesh, ...attempt }: AttemptFacts): void {

@@ -70,10 +70,10 @@ function attachAttempt(
   handlers: { readonly onStdin: (offset: number | null) => void; readonly onOutputsClosed: () => void },
 ): AttemptStreams {
   const key = attemptKey(attach);
-  let told = false;
+  let reported = false;
   const joints = new Joints(origin, runner, key, () => {
-    if (told || joints.outputsOpen > 0) return;
-    told = true;
+    if (reported || joints.outputsOpen > 0) return;
+    reported = true;
     handlers.onOutputsClosed();
   });
   const how = { ...key, holds, follow: true, window_bytes: STREAM_WINDOW_BYTES } as const;
@@ -221,7 +221,7 @@ interface Joined {
 type Attach = Extract<ExecutorEffect, { kind: 'attach' }>;
 
 /** Joins each attempt that runs here, or has ended and is read, to its origin over one link at a time. */
-export class AttemptLinks {
+export class ExecutorStreams {
   readonly #log: Logger;
   readonly #joined = new Map<string, Joined>();
 

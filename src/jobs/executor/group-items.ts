@@ -59,14 +59,14 @@ const endEntry = (by: Ending, { outcome, duration_ms: ms }: ItemEnd): AuditEntry
 
 /** What an executor knows of the items of groups. Its book and its journal have only the groups themselves. */
 export class GroupItems {
-  readonly #book: AttemptRecords;
+  readonly #records: AttemptRecords;
   /** For each group that runs, how its items start. That is not known for the groups of an earlier daemon. */
   readonly #starts = new Map<string, readonly Start[]>();
   /** For each group whose last item runs, the items before it. */
   readonly #ended = new Map<string, readonly ItemEnd[]>();
 
-  constructor(book: AttemptRecords) {
-    this.#book = book;
+  constructor(records: AttemptRecords) {
+    this.#records = records;
   }
 
   started(key: AttemptKey, commands: readonly Command[], where: Omit<Start, 'command'>): void {
@@ -116,7 +116,7 @@ export class GroupItems {
   }
 
   #find(job: JobId): { readonly group: AttemptFacts; readonly items: readonly ItemEnd[] } | null {
-    const group = this.#book.find(groupIdOf(job)).at(-1);
+    const group = this.#records.find(groupIdOf(job)).at(-1);
     const items = group?.end?.result.items ?? (group && this.#ended.get(attemptName(group)));
     if (group === undefined || items === undefined) return null;
     const begun = items.length + (group.end === null ? 1 : 0);

@@ -3,7 +3,7 @@ import type { LocalDirectories } from '../../platform/machine/directory-proofs.t
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { namesOf } from '../../util/name-list.ts';
 import type { NodeId } from '../../util/ids.ts';
-import { judge } from '../../commands/rules/exec-policy.ts';
+import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
 import { drainedReason, reasonOf } from '../../protocol/refusal-reasons.ts';
 import type { TrustSet } from '../../mesh/rules/trust/trust-set.ts';
 import type { Launcher } from '../../processes/launcher-interface.ts';
@@ -50,8 +50,10 @@ export async function checkJob(
     const refusal = whyNotAccepted(context, from);
     if (refusal !== null) return { ok: false, reasons: [refusal] };
     if (context.isDrained()) return { ok: false, reasons: [drainedReason(null)] };
-    const judged = (reserve.group?.commands ?? [reserve.command]).map((one) => judge(one, context.config.exec));
-    reasons.push(...judged.flatMap((one) => (one.ok ? [] : one.error)).slice(0, 1));
+    const checked = (reserve.group?.commands ?? [reserve.command]).map((one) =>
+      checkExecPolicy(one, context.config.exec),
+    );
+    reasons.push(...checked.flatMap((one) => (one.ok ? [] : one.error)).slice(0, 1));
     const left = (reserve.variables ?? []).filter((name) => !maySet(name, context.config.exec));
     if (left.length > 0) {
       reasons.push({ code: 'not_accepted', text: `lets nobody else set ${namesOf(left)} (exec.env_allow)` });

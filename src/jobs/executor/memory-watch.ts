@@ -6,11 +6,11 @@ import { environmentOf } from '../../platform/system/linux.ts';
 import type { ProcessTable } from '../../platform/system/system-interface.ts';
 import { system } from '../../platform/system/this-system.ts';
 
-const LOOK_MS_MIN = 1000;
+const SCAN_MS_MIN = 1000;
 /** Shorter commands are not worth a look at all processes. */
 const AGE_MS_MIN = 250;
 /** Reading a large process table is slow, so at most a fiftieth of the time is spent on it. */
-const LOOK_COST_FACTOR = 50;
+const SCAN_COST_FACTOR = 50;
 
 interface Watched extends AttemptKey {
   /** Null for an attempt that an earlier daemon started, until its processes are found. */
@@ -26,7 +26,7 @@ interface Watched extends AttemptKey {
 export class MemoryWatch {
   readonly #log: Logger;
   readonly #watched = new Map<string, Watched>();
-  #isLooking = false;
+  #isScanning = false;
 
   constructor(log: Logger) {
     this.#log = log;
@@ -36,7 +36,7 @@ export class MemoryWatch {
   started(attempt: AttemptKey, leaderPid: number | null): void {
     const fresh = { startedMs: performance.now(), isWhole: leaderPid !== null, nowBytes: 0, peakBytes: null };
     this.#watched.set(attemptName(attempt), { ...attemptKey(attempt), leaderPid, ...fresh });
-    if (!this.#isLooking) this.#lookIn(LOOK_MS_MIN);
+    if (!this.#isScanning) this.#scanIn(SCAN_MS_MIN);
   }
 
   /** Each item of a group leads a session of its own. */
@@ -63,7 +63,7 @@ export class MemoryWatch {
     return peakBytes;
   }
 
-  async #look(): Promise<void> {
+  async #scan(): Promise<void> {
     const startMs = performance.now();
     try {
       const isWorthIt = [...this.#watched.values()].some(({ startedMs: atMs }) => startMs - atMs >= AGE_MS_MIN);
@@ -72,14 +72,14 @@ export class MemoryWatch {
       // Commands then wait for less memory than they need, until a look succeeds.
       this.#log.warn('how much memory commands take cannot be found out', { error: messageOf(error) });
     }
-    this.#isLooking = false;
+    this.#isScanning = false;
     const costMs = performance.now() - startMs;
-    if (this.#watched.size > 0) this.#lookIn(Math.max(LOOK_MS_MIN, costMs * LOOK_COST_FACTOR));
+    if (this.#watched.size > 0) this.#scanIn(Math.max(SCAN_MS_MIN, costMs * SCAN_COST_FACTOR));
   }
 
-  #lookIn(pauseMs: number): void {
-    this.#isLooking = true;
-    setTimeout(() => void this.#look(), pauseMs).unref();
+  #scanIn(pauseMs: number): void {
+    this.#isScanning = true;
+    setTimeout(() => void this.#scan(), pauseMs).unref();
   }
 
   #updateMemory({ rows: table, bytesOf }: ProcessTable): void {

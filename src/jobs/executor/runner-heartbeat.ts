@@ -1,7 +1,7 @@
 import { makeJobId, type AttemptKey } from '../../util/ids.ts';
 import { every } from '../../platform/intervals.ts';
 import type { Runner } from '../../processes/runner-interface.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 
 const BEAT_MS = 1000;
 /** After so many beats without an answer, the runner counts as silent. A runner that is only busy answers sooner. */

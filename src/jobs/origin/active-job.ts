@@ -20,7 +20,7 @@ import type { JobLink } from '../executor/executor-streams.ts';
 import type { JobEnds } from '../../sync/origin/job-ends.ts';
 import type { JobStarts } from '../../sync/origin/job-starts.ts';
 import type { OriginPorts } from '../../ports/origin-ports.ts';
-import type { CoreLoop } from '../../platform/core-loop.ts';
+import type { MachineLoop } from '../../platform/machine-loop.ts';
 
 /** Sends projects' files to executors, and brings changes back. */
 export interface ProjectCarrier {
@@ -31,10 +31,10 @@ export interface ProjectCarrier {
 }
 
 export interface OriginServiceOptions {
-  readonly loop: CoreLoop;
+  readonly loop: MachineLoop;
   readonly origin: Origin;
   readonly log: Logger;
-  readonly book: JobStore;
+  readonly store: JobStore;
   readonly self: () => { readonly id: NodeId; readonly name: string; readonly mesh: MeshId };
   /** The way to an executor; null while there is no link. */
   readonly executor: (node: NodeId) => JobLink | null;
@@ -87,10 +87,10 @@ export type JobStage =
       /** What the command got of its submitter's environment; null if it got all, or has not been sent yet. */
       passed: PassedEnvironment | null;
     }
-  /** The command has ended, and its changes are being brought back. `told` is the record that people see until then. */
+  /** The command has ended, and its changes are being brought back. `reported` is the record that people see until then. */
   | {
       readonly at: 'returning';
-      readonly told: JobRecord;
+      readonly reported: JobRecord;
       /** The job's node has ended the command because that node is going down. */
       readonly isNodeDown: boolean;
     };
@@ -101,7 +101,7 @@ export interface JobClient {
 }
 
 /** Everything that the daemon keeps about an unfinished job. */
-export interface KeptJob {
+export interface ActiveJob {
   readonly job: JobId;
   /** As of the submission, or of this daemon's start if an earlier daemon had accepted the job. */
   readonly entry: OpenEntry;
@@ -132,7 +132,7 @@ export const keptFrom = (
   client: JobClient | null,
   environment: ClientEnvironment | null = entry.environment ?? null,
   steps: StepTimes | null = null,
-): KeptJob => ({
+): ActiveJob => ({
   job: entry.job,
   entry,
   spec: entry.spec,
@@ -149,14 +149,14 @@ export const keptFrom = (
 });
 
 /** The caller then ends the job. The first reason stays. @param lostBecause null if its client cancelled it */
-export function markToEnd(kept: KeptJob, lostBecause: string | null): void {
-  kept.end ??= { lostBecause };
+export function markToEnd(active: ActiveJob, lostBecause: string | null): void {
+  active.end ??= { lostBecause };
 }
 
-export const sentOf = ({ stage }: KeptJob): Sent | null => (stage.at === 'scheduled' ? stage.sent : null);
+export const sentOf = ({ stage }: ActiveJob): Sent | null => (stage.at === 'scheduled' ? stage.sent : null);
 
 /** All notices for people as of now, including those about the latest attempt. */
-export function noticesOf({ notices, stage }: KeptJob): readonly string[] {
+export function noticesOf({ notices, stage }: ActiveJob): readonly string[] {
   const ofAttempt = stage.at === 'scheduled' ? [...stage.syncNotices, ...(stage.passed?.notices ?? [])] : [];
   return [...notices, ...ofAttempt.filter((one) => !notices.includes(one))];
 }

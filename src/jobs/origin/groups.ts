@@ -11,7 +11,7 @@ import { emptyResult, type Ended, endedByItself, type ItemEnd, type Outcome } fr
 import { runObjectOf } from '../rules/run-object.ts';
 import type { Returned } from '../../sync/origin/job-ends.ts';
 import { incomplete, withNotice } from './job-records.ts';
-import type { KeptJob } from './active-job.ts';
+import type { ActiveJob } from './active-job.ts';
 
 export type EndedResult = Extract<JobResult, { kind: 'ended' }>;
 
@@ -27,7 +27,7 @@ export function asSubmitted(job: JobId, spec: JobSpec): { readonly job: JobId; r
 }
 
 /** One item of a group, as if it had been submitted alone. */
-export function itemOf(group: KeptJob, index: number): KeptJob {
+export function itemOf(group: ActiveJob, index: number): ActiveJob {
   const { group: { commands = [] } = {}, ...spec } = group.spec;
   const command = commands[index] ?? spec.command;
   return { ...group, job: itemIdOf(group.job, index), spec: { ...spec, command }, streams: null };

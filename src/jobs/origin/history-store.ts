@@ -30,7 +30,7 @@ import type { Command, JobSpec } from '../../protocol/job-spec.ts';
 import { nodeIdSchema } from '../../protocol/trust.ts';
 
 const WRITE_DELAY_MS = 20_000;
-const ESTIMATES_A_TURN = 100;
+const ESTIMATES_PER_TICK = 100;
 
 /** The parts of a job that its history depends on. Every `Submission` has them. */
 export interface Timed {
@@ -108,7 +108,7 @@ export class HistoryStore {
     await this.learn(cwd);
     for (const line of commands) {
       found.push(this.estimate(cwd, { kind: 'line', line }));
-      if (found.length % ESTIMATES_A_TURN === 0) await nextTurn();
+      if (found.length % ESTIMATES_PER_TICK === 0) await nextTurn();
     }
     return found;
   }

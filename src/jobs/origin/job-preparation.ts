@@ -27,7 +27,7 @@ import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/job-
 import type { ViewNeeds } from '../../protocol/sync/tree-session.ts';
 import { requiredTools, toolsHere } from '../executor/job-check.ts';
 import type { ProjectService } from '../../sync/origin/project-service.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { takeContext } from '../../commands/environment/job-context.ts';
 import { toolsAsCalled } from '../../commands/tools/caller-tools.ts';
@@ -109,11 +109,11 @@ export async function prepareJob(
 ): Promise<PreparedJob> {
   checkCommand(spec);
   const { command, requires, target } = spec;
-  const look = lookFor(spec);
+  const reader = readerFor(spec);
   const variables =
     environment !== null && Object.keys(spec.env).length === 0 ? environment : { ...environment, ...spec.env };
   const [classified] = await Promise.all([
-    classifyInProject(spec, context.lists, environment, look),
+    classifyInProject(spec, context.lists, environment, reader),
     context.history?.learn(spec.cwd),
   ]);
   const mustLeave = await whyItMustLeave(spec, classified, context.probe, environment === null ? null : variables);
@@ -121,7 +121,7 @@ export async function prepareJob(
   const mayLeave =
     (target.kind === 'any' || target.kind === 'bash') && (classified.class !== 'bound' || mustLeave !== undefined);
   const invocations = mayLeave || isNamed ? classified.invocations : [];
-  const caller = await callerOf(spec, invocations, { env: variables, look, machine: context.probe.facts() });
+  const caller = await callerOf(spec, invocations, { env: variables, reader, machine: context.probe.facts() });
   const found: { tie: Tie | null; roots?: readonly string[] } = { tie: null };
   const outside = async (roots: readonly string[]): Promise<StaysHere | null> => {
     Object.assign(found, { roots, tie: await tieInProject(roots, classified, caller, environment) });
@@ -210,11 +210,11 @@ async function checkAlike(
   const programs = new Set(calls.map(({ name }) => name));
   const kindOf = (one: Tie | null): string => (one === null ? '' : `${one.there === null} ${one.reason.bindsNamed}`);
   const isAlike = async (command: JobSpec['command']): Promise<boolean> => {
-    const own = await classifyInProject({ ...spec, command }, lists, environment, around.look);
+    const own = await classifyInProject({ ...spec, command }, lists, environment, around.reader);
     if (own.class !== whole.class || !own.tools.every((tool) => whole.tools.includes(tool))) return false;
     // The group stays here whatever its programs need.
     if (calls.length === 0) return true;
-    const caller = { ...around, calls: await callsOf(own.invocations, around.cwd, around.look, around.env) };
+    const caller = { ...around, calls: await callsOf(own.invocations, around.cwd, around.reader, around.env) };
     if (!caller.calls.every(({ name }) => programs.has(name))) return false;
     if (isUnsent) return kindOf(await tieUnsent(own, caller)) === kindOf(tie);
     return roots === undefined || kindOf(await tieInProject(roots, own, caller, environment)) === kindOf(tie);
@@ -250,7 +250,7 @@ async function carriedBy(
   mayLeave: boolean,
 ): Promise<Pick<Submission, 'settings' | 'variables' | 'context'>> {
   const named = Object.keys(spec.env).filter((name) => !isInheritedVariable(name) && name.length <= VARIABLE_CHARS_MAX);
-  const source = { spec, env: caller.env, login: login?.env ?? {}, look: caller.look, ports };
+  const source = { spec, env: caller.env, login: login?.env ?? {}, reader: caller.reader, ports };
   const isHere = user === null && !mayLeave;
   const [settings, context] = await Promise.all([toolSettings(caller, root), takeContext(source, isHere)]);
   return {
@@ -305,7 +305,7 @@ async function toolTerms(
   const tools = [...new Set([...own, ...(chosen?.tools ?? [])])];
   const platformTools = chosen?.ofPlatform.filter((tool) => !own.includes(tool)) ?? [];
   const wanted = [...tools, ...requiredTools(requires)];
-  const pins = caller === null ? {} : projectPins(await readPins(cwd, caller.look));
+  const pins = caller === null ? {} : projectPins(await readPins(cwd, caller.reader));
   if (caller === null || !isOfCaller) return { tools, pins, toolsHere: await toolsHere(probe, wanted) };
   const managed = caller.calls.flatMap(({ invocation }) => toolsOf([invocation]));
   const inner = [...new Set(managed)].filter((tool) => MANAGED_TOOLS.has(familyOf(tool)) && !tools.includes(tool));
@@ -322,24 +322,30 @@ async function toolTerms(
 }
 
 /** The items of a batch share a look at the disk for so long. */
-const LOOK_SHARED_MS = 1000;
-let lastLook: { readonly batch: string; readonly atMs: number; readonly look: SmallFileReader } | null = null;
+const SCAN_SHARED_MS = 1000;
+let lastScan: { readonly batch: string; readonly atMs: number; readonly reader: SmallFileReader } | null = null;
 
-function lookFor({ batch }: JobSpec): SmallFileReader {
+function readerFor({ batch }: JobSpec): SmallFileReader {
   if (batch === undefined) return new SmallFileReader();
-  if (lastLook?.batch !== batch || nowMs() - lastLook.atMs > LOOK_SHARED_MS)
-    lastLook = { batch, atMs: nowMs(), look: new SmallFileReader() };
-  return lastLook.look;
+  if (lastScan?.batch !== batch || nowMs() - lastScan.atMs > SCAN_SHARED_MS)
+    lastScan = { batch, atMs: nowMs(), reader: new SmallFileReader() };
+  return lastScan.reader;
 }
 
 /** The programs that a job runs, with the real path of its directory: that is where they search from. */
 async function callerOf(
   spec: JobSpec,
   invocations: Classification['invocations'],
-  { env, look, machine }: Omit<Caller, 'calls'>,
+  { env, reader, machine }: Omit<Caller, 'calls'>,
 ): Promise<Caller & { readonly cwd: string }> {
   const cwd = (invocations.length === 0 ? null : await whenThere(userFiles.realpath(spec.cwd), UNSEEN)) ?? spec.cwd;
-  return { cwd, env: { HOME: homedir(), ...env }, look, machine, calls: await callsOf(invocations, cwd, look, env) };
+  return {
+    cwd,
+    env: { HOME: homedir(), ...env },
+    reader,
+    machine,
+    calls: await callsOf(invocations, cwd, reader, env),
+  };
 }
 
 /**
@@ -370,7 +376,7 @@ export async function classifyInProject(
   { command: typed, cwd, terminal, env, shell }: JobSpec,
   lists: ClassLists,
   environment: ClientEnvironment | null,
-  look = new SmallFileReader(),
+  reader = new SmallFileReader(),
 ): Promise<Classification> {
   const command = shell === true ? INTERACTIVE_SHELL : withDefinitions(typed, environment);
   const variables = { ...environment, ...env };
@@ -390,7 +396,7 @@ export async function classifyInProject(
   });
   if (wanted.size === 0) return first;
   const scripts = new Map<string, Readonly<Record<string, string>>>();
-  for (const folder of wanted) scripts.set(folder, await readScripts(folder, look));
+  for (const folder of wanted) scripts.set(folder, await readScripts(folder, reader));
   const lookUp = (folder: string, name: string): string | null => {
     const found = scripts.get(folder) ?? {};
     return Object.hasOwn(found, name) ? (found[name] ?? null) : null;

@@ -343,8 +343,8 @@ function withoutRepeated(notices: readonly string[], place: AttemptPlace, { stay
   const known = (place.differs ?? []).filter((text) => !isAboutWayBack(text)).map((text) => `${place.name} ${text}`);
   if (staysHere?.code === 'sync') known.push(staysNotice(staysHere));
   const standing = notices.filter((one) => known.includes(one) || one.startsWith(DIFFERENCES_START));
-  const told = due?.(standing) ?? standing;
-  return notices.filter((one) => !standing.includes(one) || told.includes(one));
+  const reported = due?.(standing) ?? standing;
+  return notices.filter((one) => !standing.includes(one) || reported.includes(one));
 }
 
 function noticesOf(result: JobResult, context: RecordContext): string[] {

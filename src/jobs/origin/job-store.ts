@@ -16,7 +16,7 @@ import {
   type JobValues,
   type PartedEntry,
   partValues,
-  ValueFiles,
+  VariableFiles,
   type ValueStore,
   withValues,
 } from './variable-files.ts';
@@ -45,7 +45,7 @@ export class JobStore {
 
   /** Never throws: if the journal cannot be opened, the node still runs foreground jobs, and `status` says so. */
   static open(path: string, options: JobStoreOptions): JobStore {
-    return new JobStore(openOrWhy(path), new ValueFiles(join(dirname(path), 'values')), options);
+    return new JobStore(openOrWhy(path), new VariableFiles(join(dirname(path), 'values')), options);
   }
 
   constructor(opened: OpenedJournal | string, values: ValueStore, options: JobStoreOptions) {

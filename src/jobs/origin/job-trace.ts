@@ -1,5 +1,5 @@
 import { unreachable } from '../../util/assert.ts';
-import type { ToldState } from '../rules/scheduling/origin-job.ts';
+import type { ReportedState } from '../rules/scheduling/origin-job.ts';
 import type { JobTrace, TracedStep } from '../../protocol/job-record.ts';
 import type { SentFiles } from '../../sync/origin/job-starts.ts';
 
@@ -15,7 +15,7 @@ export class StepTimes {
     this.#sinceMs = nowMs;
   }
 
-  onState(state: ToldState, nowMs: number): void {
+  onState(state: ReportedState, nowMs: number): void {
     this.enter(stepOf(state), nowMs);
   }
 
@@ -42,7 +42,7 @@ export class StepTimes {
   }
 }
 
-function stepOf(state: ToldState): TracedStep {
+function stepOf(state: ReportedState): TracedStep {
   switch (state) {
     case 'queued':
       return 'waiting';

@@ -5,7 +5,7 @@ import { lateText } from '../rules/node-away-text.ts';
 import { hasSucceeded } from '../rules/run-object.ts';
 import type { JobStore } from './job-store.ts';
 
-const LATE_TOLD_MAX = 3;
+const LATE_REPORTED_MAX = 3;
 
 const workOf = (record: JobRecord): Work => ({
   durationMs: record.duration_ms,
@@ -27,11 +27,11 @@ export function timeHereOf(record: JobRecord, cwd: string, { finished }: JobStor
 }
 
 /** Notices about a project's results that came late and were never reported. Marks these results as reported. */
-export function takeLateNews(project: string | undefined, book: JobStore): string[] {
+export function takeLateNews(project: string | undefined, store: JobStore): string[] {
   const untold: JobRecord[] = [];
-  for (const one of book.finished.values()) if (one.untold === true && one.project === project) untold.push(one);
-  return untold.slice(0, LATE_TOLD_MAX).map((record) => {
-    book.note({ e: 'late', record: { ...record, untold: undefined } });
+  for (const one of store.finished.values()) if (one.untold === true && one.project === project) untold.push(one);
+  return untold.slice(0, LATE_REPORTED_MAX).map((record) => {
+    store.note({ e: 'late', record: { ...record, untold: undefined } });
     return lateText(record);
   });
 }

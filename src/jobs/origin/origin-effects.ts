@@ -29,7 +29,7 @@ import {
   noticesOf,
   placeEntryOf,
   sentOf,
-  type KeptJob,
+  type ActiveJob,
   type OriginServiceOptions,
   type Sent,
 } from './active-job.ts';
@@ -39,7 +39,7 @@ import { RepeatedNotices } from '../../sync/origin/repeated-notices.ts';
 import { fittedReserve } from './fitted-reserve.ts';
 import { oddNamesLost } from './sent-environment.ts';
 import { isAboutWayBack, knowsContext, withoutContext } from '../../commands/environment/job-context.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 
 /** How many acknowledgements per node are repeated. Fewer than this can be lost with one link. */
 const ACKS_MAX = 64;
@@ -48,11 +48,11 @@ const ACKED_NODES_MAX = 256;
 type EffectOf<K extends OriginEffect['kind']> = Extract<OriginEffect, { kind: K }>;
 
 export interface OriginEffectsOptions extends OriginServiceOptions {
-  readonly jobs: Map<JobId, KeptJob>;
+  readonly jobs: Map<JobId, ActiveJob>;
   readonly post: (input: OriginInput) => void;
   /** Another daemon takes the jobs over: everything that is not in the book by then is left to that daemon. */
   readonly isReleased: () => boolean;
-  readonly onRecorded: (record: JobRecord, kept: KeptJob) => void;
+  readonly onRecorded: (record: JobRecord, active: ActiveJob) => void;
   /** An attempt that had been given up has ended after all, or its node is lost again. */
   readonly onLooseSettled: (job: JobId) => void;
 }
@@ -74,11 +74,11 @@ export class OriginEffects {
         return void this.send(effect.to, effect.message);
       case 'sync': {
         const { job, attempt, place } = effect;
-        const kept = this.#options.jobs.get(job);
-        if (kept === undefined) return;
+        const active = this.#options.jobs.get(job);
+        if (active === undefined) return;
         // Without the variables that name a path in the project: the executor has no folder for it yet.
-        const env = this.#options.environments?.to(place.node, kept)?.everywhere ?? kept.spec.env;
-        this.#options.projects?.sync.begin(job, attempt, place, { ...kept.spec, env }, kept.environment ?? {});
+        const env = this.#options.environments?.to(place.node, active)?.everywhere ?? active.spec.env;
+        this.#options.projects?.sync.begin(job, attempt, place, { ...active.spec, env }, active.environment ?? {});
         return;
       }
       case 'sync_abort':
@@ -88,20 +88,20 @@ export class OriginEffects {
       case 'attach':
         return this.#attach(effect);
       case 'detached': {
-        const kept = this.#options.jobs.get(effect.job);
-        if (kept?.stage.at !== 'scheduled') return;
-        kept.stage.sent = null;
-        kept.streams?.detach();
+        const active = this.#options.jobs.get(effect.job);
+        if (active?.stage.at !== 'scheduled') return;
+        active.stage.sent = null;
+        active.streams?.detach();
         return;
       }
       case 'requeued': {
         const { job, attempt } = effect;
-        this.#options.book.note({ e: 'requeued', job, attempt });
+        this.#options.store.note({ e: 'requeued', job, attempt });
         this.#options.projects?.returns.notStarted({ job, attempt });
         this.#dropAttempt(job);
-        const kept = this.#options.jobs.get(job);
+        const active = this.#options.jobs.get(job);
         // This attempt did not start, but the damaged journal may lack a later one that did.
-        if (kept !== undefined && this.#options.book.isUncertain(job)) this.#endAsLost(kept, JOURNAL_DAMAGED);
+        if (active !== undefined && this.#options.store.isUncertain(job)) this.#endAsLost(active, JOURNAL_DAMAGED);
         return;
       }
       case 'rerun':
@@ -110,7 +110,7 @@ export class OriginEffects {
         this.#onLateEnd(effect);
         return this.#options.onLooseSettled(effect.loose.job);
       case 'given_up':
-        this.#options.book.note({ e: 'settled', job: effect.loose.job, attempt: effect.loose.attempt });
+        this.#options.store.note({ e: 'settled', job: effect.loose.job, attempt: effect.loose.attempt });
         return this.#options.onLooseSettled(effect.loose.job);
       case 'lost_again':
         return this.#options.onLooseSettled(effect.loose.job);
@@ -135,88 +135,88 @@ export class OriginEffects {
 
   /** Handles messages from executors. If the output is read here, the result waits until all of it has arrived. */
   receive(from: NodeId, message: JobMessage): void {
-    const { post, book, jobs } = this.#options;
-    const kept = 'job' in message ? this.#ownerOf(from, message) : undefined;
+    const { post, store, jobs } = this.#options;
+    const active = 'job' in message ? this.#ownerOf(from, message) : undefined;
     switch (message.t) {
       case 'job.ended': {
         const { job, attempt } = message;
         // The executor missed the acknowledgement and repeats the end.
-        if (!jobs.has(job) && !book.isLoose(job, attempt) && book.finished.has(job))
+        if (!jobs.has(job) && !store.isLoose(job, attempt) && store.finished.has(job))
           return this.#ack(from, job, attempt);
-        if (kept === undefined || kept.streams === null) return post({ kind: 'message', from, message });
-        const sent = sentOf(kept);
-        kept.streams.whenOutputsClosed(() => {
+        if (active === undefined || active.streams === null) return post({ kind: 'message', from, message });
+        const sent = sentOf(active);
+        active.streams.whenOutputsClosed(() => {
           // If the link was lost, the output is read over the next one, and the executor repeats the end.
-          if (this.#isCurrent(kept, sent)) post({ kind: 'message', from, message });
+          if (this.#isCurrent(active, sent)) post({ kind: 'message', from, message });
         });
         return;
       }
       case 'job.started':
-        if (kept !== undefined && sentOf(kept)?.by === 'start') kept.streams?.started();
+        if (active !== undefined && sentOf(active)?.by === 'start') active.streams?.started();
         return post({ kind: 'message', from, message });
       case 'job.items':
-        if (kept !== undefined) void this.#onLastRuns(kept, message.ended);
+        if (active !== undefined) void this.#onLastRuns(active, message.ended);
         return;
       case 'job.attached':
         post({ kind: 'message', from, message });
-        if (kept !== undefined) this.#onAttached(kept, message);
+        if (active !== undefined) this.#onAttached(active, message);
         return;
       default:
         return post({ kind: 'message', from, message });
     }
   }
 
-  /** Opens the front's streams. When stdin ends, the journal is told, so that another daemon can take the job over. */
-  openFrontStreams(kept: KeptJob, client: ClientStreams, passedOnEarlier?: PassedOn): OriginStreams {
-    const { job } = kept;
+  /** Opens the client's streams. When stdin ends, the journal is told, so that another daemon can take the job over. */
+  openClientStreams(active: ActiveJob, client: ClientStreams, passedOnEarlier?: PassedOn): OriginStreams {
+    const { job } = active;
     const onEnded = (bytes: number): void => {
-      if (this.#options.jobs.get(job) === kept) this.#options.book.note({ e: 'stdin_ended', job, bytes });
+      if (this.#options.jobs.get(job) === active) this.#options.store.note({ e: 'stdin_ended', job, bytes });
     };
     return new OriginStreams(client, { onEnded }, passedOnEarlier);
   }
 
-  /** Closes the front's streams; the job goes on without a reader. */
-  letReaderGo(kept: KeptJob): void {
-    kept.streams?.finish(true);
-    kept.streams = null;
+  /** Closes the client's streams; the job goes on without a reader. */
+  letReaderGo(active: ActiveJob): void {
+    active.streams?.finish(true);
+    active.streams = null;
   }
 
-  /** Tells the executor that a foreground job goes on in the background, and closes the front's streams. */
-  detach(kept: KeptJob): void {
-    const sent = sentOf(kept);
-    if (sent !== null) this.send(sent.node, { t: 'job.detach', job: kept.job, attempt: sent.attempt });
-    this.letReaderGo(kept);
+  /** Tells the executor that a foreground job goes on in the background, and closes the client's streams. */
+  detach(active: ActiveJob): void {
+    const sent = sentOf(active);
+    if (sent !== null) this.send(sent.node, { t: 'job.detach', job: active.job, attempt: sent.attempt });
+    this.letReaderGo(active);
   }
 
   /** Finishes a job. If it ended where its files had been sent, its changes are brought back before it is finished. */
   finish(job: JobId, result: JobResult): void {
-    const kept = this.#options.jobs.get(job);
+    const active = this.#options.jobs.get(job);
     // Work that fails because this daemon stops is not the job's end: the next daemon finds the job in the journal.
-    if (kept === undefined || kept.stage.at === 'returning' || this.#options.isReleased()) return;
+    if (active === undefined || active.stage.at === 'returning' || this.#options.isReleased()) return;
     this.#options.ports?.forget(job);
     const returns = this.#options.projects?.returns;
-    const ends = result.kind === 'ended' && kept.spec.group !== undefined ? begunItems(result) : null;
+    const ends = result.kind === 'ended' && active.spec.group !== undefined ? begunItems(result) : null;
     const items =
-      ends === null || result.kind !== 'ended' ? [] : this.#itemRecords(kept, itemResults(result, ends, true));
-    if (ends !== null) kept.client?.onEvent(begunEvent(ends.length, ends));
-    const record = this.#recordOf(kept, result);
+      ends === null || result.kind !== 'ended' ? [] : this.#itemRecords(active, itemResults(result, ends, true));
+    if (ends !== null) active.client?.onEvent(begunEvent(ends.length, ends));
+    const record = this.#recordOf(active, result);
     if (result.kind !== 'ended' || returns === undefined || returns.nodeOf(result.ended) !== result.place.node) {
-      const lost = result.kind === 'unknown' ? this.#adviceOnLoss(kept, result.place) : [];
-      this.#closeItems(kept, items);
-      return this.#closeJob(kept, lost.reduce(withNotice, record), result);
+      const lost = result.kind === 'unknown' ? this.#adviceOnLoss(active, result.place) : [];
+      this.#closeItems(active, items);
+      return this.#closeJob(active, lost.reduce(withNotice, record), result);
     }
     const { name } = result.place;
     const detail = `brings changes back from ${name}`;
     const open = { finished_ms: null, return_code: null, signal: null, reason: null, error: null } as const;
     const isNodeDown = endedByDown(record);
-    kept.stage = { at: 'returning', told: { ...record, ...open, state: 'syncing', detail }, isNodeDown };
-    kept.client?.onEvent({ kind: 'state', state: 'syncing', node: name, detail });
-    kept.steps?.enter('returning', nowMs());
-    kept.streams?.finish();
-    const awaited = ends?.filter((_, at) => !this.#options.book.finished.has(itemIdOf(job, at)));
+    active.stage = { at: 'returning', reported: { ...record, ...open, state: 'syncing', detail }, isNodeDown };
+    active.client?.onEvent({ kind: 'state', state: 'syncing', node: name, detail });
+    active.steps?.enter('returning', nowMs());
+    active.streams?.finish();
+    const awaited = ends?.filter((_, at) => !this.#options.store.finished.has(itemIdOf(job, at)));
     const outcome = outcomeForChanges(awaited ?? []) ?? result.ended.outcome;
     void this.#finishWithChanges(
-      kept,
+      active,
       [record, ...items],
       result,
       returns.bringBack({ ...result.ended, outcome, isNodeDown }),
@@ -224,27 +224,27 @@ export class OriginEffects {
   }
 
   /** Lets the items of a group finish that have ended before its last one, which goes on. */
-  async #onLastRuns(kept: KeptJob, ended: readonly ItemEnd[]): Promise<void> {
+  async #onLastRuns(active: ActiveJob, ended: readonly ItemEnd[]): Promise<void> {
     const { origin, projects, isReleased } = this.#options;
-    const result = resultSoFar(kept.job, origin.view(kept.job, nowMs()));
-    if (result === null || kept.lastItem !== undefined || ended.length >= (kept.spec.group?.commands.length ?? 0))
+    const result = resultSoFar(active.job, origin.view(active.job, nowMs()));
+    if (result === null || active.lastItem !== undefined || ended.length >= (active.spec.group?.commands.length ?? 0))
       return;
-    kept.lastItem = ended.length;
-    kept.client?.onEvent({ ...begunEvent(ended.length + 1, ended), is_slow: true });
-    const items = this.#itemRecords(kept, itemResults(result, ended, false));
+    active.lastItem = ended.length;
+    active.client?.onEvent({ ...begunEvent(ended.length + 1, ended), is_slow: true });
+    const items = this.#itemRecords(active, itemResults(result, ended, false));
     const outcome = outcomeForChanges(ended);
     const hasTree = projects?.returns.nodeOf(result.ended) === result.place.node;
-    if (outcome === undefined || !hasTree) return this.#closeItems(kept, items);
-    const returned = await projects.returns.bringBackPart(result.ended, itemIdOf(kept.job, 0), outcome);
+    if (outcome === undefined || !hasTree) return this.#closeItems(active, items);
+    const returned = await projects.returns.bringBackPart(result.ended, itemIdOf(active.job, 0), outcome);
     // If their changes did not come, these items wait for the round at the end of the group.
     if (!isReleased() && returned.missing === null)
       this.#closeItems(
-        kept,
+        active,
         items.map((item) => withReturned(item, returned)),
       );
   }
 
-  #itemRecords(group: KeptJob, results: readonly EndedResult[]): JobRecord[] {
+  #itemRecords(group: ActiveJob, results: readonly EndedResult[]): JobRecord[] {
     const most = group.spec.group?.commands.length;
     return results
       .slice(0, most)
@@ -252,18 +252,18 @@ export class OriginEffects {
   }
 
   /** Writes the records of items, unless they have one already, and tells the client. */
-  #closeItems(group: KeptJob, items: readonly JobRecord[]): void {
-    const { book, onRecorded } = this.#options;
+  #closeItems(group: ActiveJob, items: readonly JobRecord[]): void {
+    const { store, onRecorded } = this.#options;
     for (const [index, item] of items.entries()) {
-      const known = book.finished.get(item.job);
-      if (known === undefined) book.note({ e: 'finished', record: item });
+      const known = store.finished.get(item.job);
+      if (known === undefined) store.note({ e: 'finished', record: item });
       group.client?.onEvent({ kind: 'item', index, run: runObjectOf(known ?? item) });
       if (known === undefined) onRecorded(item, itemOf(group, index));
     }
   }
 
   /** The one command that helps with a job of unknown outcome, if any does. */
-  #adviceOnLoss({ job, spec }: KeptJob, { node, name }: AttemptPlace): readonly string[] {
+  #adviceOnLoss({ job, spec }: ActiveJob, { node, name }: AttemptPlace): readonly string[] {
     const ofChanges = this.#options.projects?.returns.lost(job, node, spec.durable) ?? [];
     if (ofChanges.length > 0 || this.#options.executor(node) !== null) return ofChanges;
     return [`once ${name} is back, \`${ownCommand(`wait ${job}`)}\` says what that node knows of its end`];
@@ -271,7 +271,7 @@ export class OriginEffects {
 
   /** Closes the job once its changes are here or can't be had, unless another daemon takes it over. */
   async #finishWithChanges(
-    kept: KeptJob,
+    active: ActiveJob,
     [record, ...items]: readonly [JobRecord, ...JobRecord[]],
     result: JobResult,
     returning: Promise<Returned>,
@@ -279,18 +279,18 @@ export class OriginEffects {
     const returned = await returning;
     if (this.#options.isReleased()) return;
     this.#closeItems(
-      kept,
+      active,
       items.map((item) => withReturned(item, returned)),
     );
     // The record has an error of its own, which does not say where the changes are.
     const isLeft = returned.missing !== null && endedByDown(record) && result.kind === 'ended';
-    const left = isLeft ? (this.#options.projects?.returns.lost(kept.job, result.place.node) ?? []) : [];
-    this.#closeJob(kept, left.reduce(withNotice, withReturned(record, returned)), result);
+    const left = isLeft ? (this.#options.projects?.returns.lost(active.job, result.place.node) ?? []) : [];
+    this.#closeJob(active, left.reduce(withNotice, withReturned(record, returned)), result);
   }
 
-  #recordOf(kept: KeptJob, result: JobResult): JobRecord {
+  #recordOf(active: ActiveJob, result: JobResult): JobRecord {
     const { factsOf, projectOf, self } = this.#options;
-    const { job, entry, spec, stage, end, streams } = kept;
+    const { job, entry, spec, stage, end, streams } = active;
     const root = projectOf?.(spec.cwd) ?? spec.cwd;
     const where = `${root} ${result.kind === 'ended' ? result.place.node : ''}`;
     return recordOf(result, {
@@ -298,7 +298,7 @@ export class OriginEffects {
       spec,
       mesh: entry.mesh,
       submittedMs: entry.submitted_ms,
-      notices: noticesOf(kept),
+      notices: noticesOf(active),
       staysHere: stage.at === 'scheduled' ? stage.staysHere : null,
       onFailure: stage.at === 'scheduled' ? (stage.passed?.onFailure ?? []) : [],
       due: (standing) => this.#standing.dueFor(job, spec.command, where, standing, nowMs()),
@@ -314,78 +314,78 @@ export class OriginEffects {
   }
 
   /** Writes the job's record, lets the executor forget the attempt, and answers the client. */
-  #closeJob(kept: KeptJob, ended: JobRecord, result: JobResult): void {
-    const { jobs, book, projects } = this.#options;
-    const { job, spec, end, streams, client } = kept;
-    const news = client === null || result.kind !== 'ended' ? [] : takeLateNews(ended.project, book);
+  #closeJob(active: ActiveJob, ended: JobRecord, result: JobResult): void {
+    const { jobs, store, projects } = this.#options;
+    const { job, spec, end, streams, client } = active;
+    const news = client === null || result.kind !== 'ended' ? [] : takeLateNews(ended.project, store);
     // Without a client, as after a restart, only the journal can tell that the input was empty.
-    const hadInput = streams?.hasStdin === true ? streams.hasInput : spec.stdin && kept.entry.stdin_bytes !== 0;
+    const hadInput = streams?.hasStdin === true ? streams.hasInput : spec.stdin && active.entry.stdin_bytes !== 0;
     const wasFed = hadInput && spec.terminal === null;
     const record = {
       ...news.reduce(withNotice, ended),
-      trace: kept.steps?.trace(nowMs()),
+      trace: active.steps?.trace(nowMs()),
       ...(wasFed ? { again: undefined } : {}),
     };
     jobs.delete(job);
     if (result.kind === 'unknown') {
       const place = placeEntryOf(result.place);
-      book.note({ e: 'loose', job, attempt: record.attempt, place, unwanted: end !== null || !spec.durable });
+      store.note({ e: 'loose', job, attempt: record.attempt, place, unwanted: end !== null || !spec.durable });
     }
-    book.note({ e: 'finished', record });
+    store.note({ e: 'finished', record });
     projects?.finished(job, result.kind === 'ended' ? result.place.node : null);
     if (result.kind === 'ended') this.#ackWritten(result.place.node, job, result.ended.attempt, spec.durable);
     streams?.finish();
-    const hereMs = client === null ? null : timeHereOf(record, spec.cwd, book);
+    const hereMs = client === null ? null : timeHereOf(record, spec.cwd, store);
     const object = { ...runObjectOf(record), ...(hereMs === null ? {} : { here_ms: hereMs }) };
     // The record's texts are cut off, but the waiting client gets every reason of every node.
     const isRefusal = result.kind === 'refused';
     client?.resolve(isRefusal ? { ...object, error: { code: result.code, message: result.message } } : object);
-    this.#options.onRecorded(record, kept);
+    this.#options.onRecorded(record, active);
   }
 
-  #endAsLost(kept: KeptJob, because: string): void {
-    markToEnd(kept, because);
-    this.#options.post({ kind: 'cancel', job: kept.job });
+  #endAsLost(active: ActiveJob, because: string): void {
+    markToEnd(active, because);
+    this.#options.post({ kind: 'cancel', job: active.job });
   }
 
   /** Sends `job.start`, or tells the scheduler why not. A job in the background must be on the disk before. */
   #start({ job, attempt, place }: EffectOf<'start'>): void {
-    const { jobs, book, post, origin, projects } = this.#options;
-    const kept = jobs.get(job);
+    const { jobs, store, post, origin, projects } = this.#options;
+    const active = jobs.get(job);
     const notWritten = (reason: string): void => post({ kind: 'start_not_written', job, attempt, reason });
-    if (kept?.stage.at !== 'scheduled') return notWritten('the job is gone');
+    if (active?.stage.at !== 'scheduled') return notWritten('the job is gone');
     const executor = this.#options.executor(place.node);
     if (executor === null) return notWritten('the link is down');
-    const { group } = kept.spec;
+    const { group } = active.spec;
     if (group !== undefined && !knowsContext(executor)) return notWritten('its release takes no groups of commands');
     // The earlier notices are about files that were sent to another node; this attempt runs without them.
     if (projects?.returns.nodeOf({ job, attempt }) !== place.node) {
-      kept.stage.syncNotices = otherFolderNotices(kept.spec, place);
+      active.stage.syncNotices = otherFolderNotices(active.spec, place);
     }
-    const passed = this.#options.environments?.to(place.node, kept) ?? null;
-    kept.stage.passed = passed;
+    const passed = this.#options.environments?.to(place.node, active) ?? null;
+    active.stage.passed = passed;
     const variables = passed?.at(place.cwd);
-    const context = this.#contextAt(place.node, kept.stage.context);
-    const older = context === undefined || knowsContext(executor) ? null : withoutContext(context, kept.spec.command);
-    kept.stage.syncNotices = kept.stage.syncNotices.concat(
+    const context = this.#contextAt(place.node, active.stage.context);
+    const older = context === undefined || knowsContext(executor) ? null : withoutContext(context, active.spec.command);
+    active.stage.syncNotices = active.stage.syncNotices.concat(
       [...(place.differs ?? []), ...(older?.notices ?? []), ...oddNamesLost(executor, variables?.odd_env)].map(
         (text) => `${place.name} ${text}`,
       ),
     );
     const view = origin.view(job, nowMs());
     const queueMs = view === null ? 0 : Math.max(0, place.reservedAtMs - view.submittedAtMs);
-    book.note({ e: 'started', job, attempt, place: placeEntryOf(place), queue_ms: queueMs });
+    store.note({ e: 'started', job, attempt, place: placeEntryOf(place), queue_ms: queueMs });
     const sent: Sent = { node: place.node, attempt, mux: executor.mux, by: 'start' };
-    kept.stage.sent = sent;
+    active.stage.sent = sent;
     // The user hears of a way to a server here before the command starts. Without that notice, none is opened.
     const wayBack = place.differs?.find(isAboutWayBack);
     const notice = wayBack && `${place.name} ${wayBack}`;
-    if (notice) kept.client?.onEvent({ kind: 'state', state: 'syncing', node: place.name, detail: notice, notice });
-    this.#watchPorts(kept, attempt, place, wayBack !== undefined);
+    if (notice) active.client?.onEvent({ kind: 'state', state: 'syncing', node: place.name, detail: notice, notice });
+    this.#watchPorts(active, attempt, place, wayBack !== undefined);
     const send = (): void => {
-      const streams = kept.streams?.open(executor.mux) ?? null;
+      const streams = active.streams?.open(executor.mux) ?? null;
       const stdin = (streams?.stdin ?? null) !== null;
-      const spec = { ...executionOf(kept.spec), ...variables, stdin, nesting: kept.entry.nesting };
+      const spec = { ...executionOf(active.spec), ...variables, stdin, nesting: active.entry.nesting };
       const isSent = executor.send({
         t: 'job.start',
         job,
@@ -398,10 +398,10 @@ export class OriginEffects {
       });
       if (!isSent) notWritten('the link is down');
     };
-    if (!kept.spec.durable) return send();
+    if (!active.spec.durable) return send();
     // A job in the background may outlive this daemon. The disk must say that the job may have started, before it does.
-    book.sync().then(
-      () => (this.#isCurrent(kept, sent) ? send() : notWritten('the link went down')),
+    store.sync().then(
+      () => (this.#isCurrent(active, sent) ? send() : notWritten('the link went down')),
       (error: unknown) => notWritten(`the journal of jobs cannot be written: ${messageOf(error)}`),
     );
   }
@@ -411,14 +411,14 @@ export class OriginEffects {
     const executor = this.#options.executor(place.node);
     // The link is down again, which the scheduler learns by `link_down`.
     if (executor === null) return;
-    const kept = loose ? undefined : this.#options.jobs.get(job);
+    const active = loose ? undefined : this.#options.jobs.get(job);
     // The job may have gone to the background since it was sent. Telling the executor twice does no harm.
-    if (kept?.spec.durable === true) executor.send({ t: 'job.detach', job, attempt });
-    const received = kept?.streams?.received ?? { stdout: 0, stderr: 0 };
-    const streams = kept?.streams?.open(executor.mux) ?? null;
-    if (kept?.stage.at === 'scheduled') {
-      kept.stage.sent = { node: place.node, attempt, mux: executor.mux, by: 'attach' };
-      this.#watchPorts(kept, attempt, place);
+    if (active?.spec.durable === true) executor.send({ t: 'job.detach', job, attempt });
+    const received = active?.streams?.received ?? { stdout: 0, stderr: 0 };
+    const streams = active?.streams?.open(executor.mux) ?? null;
+    if (active?.stage.at === 'scheduled') {
+      active.stage.sent = { node: place.node, attempt, mux: executor.mux, by: 'attach' };
+      this.#watchPorts(active, attempt, place);
     }
     executor.send({
       t: 'job.attach',
@@ -432,8 +432,8 @@ export class OriginEffects {
     });
   }
 
-  #watchPorts(kept: KeptJob, attempt: number, { node, name }: AttemptPlace, mayLeadBack = true): void {
-    const { job, spec, stage } = kept;
+  #watchPorts(active: ActiveJob, attempt: number, { node, name }: AttemptPlace, mayLeadBack = true): void {
+    const { job, spec, stage } = active;
     if (node === this.#options.self().id || stage.at !== 'scheduled') return;
     this.#options.ports?.watch({
       job,
@@ -442,26 +442,26 @@ export class OriginEffects {
       name,
       comeHere: spec.ports === undefined,
       back: mayLeadBack ? (this.#contextAt(node, stage.context)?.ports?.back ?? []) : [],
-      tell: (notice) => kept.client?.onEvent({ kind: 'state', state: 'running', node: name, detail: notice, notice }),
+      tell: (notice) => active.client?.onEvent({ kind: 'state', state: 'running', node: name, detail: notice, notice }),
     });
   }
 
   /** Sends on the stdin that the command lacks. If part of it is gone, the job is ended. */
-  #onAttached(kept: KeptJob, { running, stdin_offset: offset }: JobMessageOf<'job.attached'>): void {
-    if (!running || kept.streams === null) return;
-    if (!kept.streams.started(offset)) {
-      this.#endAsLost(kept, 'part of its stdin was lost with the link to its executor: it ran in part and was ended');
+  #onAttached(active: ActiveJob, { running, stdin_offset: offset }: JobMessageOf<'job.attached'>): void {
+    if (!running || active.streams === null) return;
+    if (!active.streams.started(offset)) {
+      this.#endAsLost(active, 'part of its stdin was lost with the link to its executor: it ran in part and was ended');
     }
   }
 
   /** Another attempt follows this one. Notes why, and how much output this one left. */
   #rerun({ loose, over, text }: EffectOf<'rerun'>): void {
     const { job, attempt, place } = loose;
-    const { jobs, book } = this.#options;
-    const kept = jobs.get(job);
-    const streams = kept?.streams ?? null;
+    const { jobs, store } = this.#options;
+    const active = jobs.get(job);
+    const streams = active?.streams ?? null;
     const { stdout, stderr } = streams?.bytes ?? { stdout: 0, stderr: 0 };
-    book.note({
+    store.note({
       e: 'rerun',
       job,
       attempt,
@@ -471,9 +471,9 @@ export class OriginEffects {
       stderr_before: stderr,
     });
     if (over) this.#ackWritten(place.node, job, attempt, true);
-    if (kept !== undefined && stdout + stderr > 0) {
+    if (active !== undefined && stdout + stderr > 0) {
       const notice = `the output begins with that of attempt ${attempt} (${stdout} bytes of stdout, ${stderr} of stderr)`;
-      kept.notices = [...kept.notices, notice];
+      active.notices = [...active.notices, notice];
     }
     this.#dropAttempt(job);
   }
@@ -481,58 +481,63 @@ export class OriginEffects {
   /** An attempt ended after it had been given up. Its outcome counts only if the job's own is unknown. */
   #onLateEnd({ loose, ended }: EffectOf<'late'>): void {
     const { job, attempt, place } = loose;
-    const { jobs, book } = this.#options;
-    const kept = jobs.get(job);
-    const record = book.finished.get(job);
+    const { jobs, store } = this.#options;
+    const active = jobs.get(job);
+    const record = store.finished.get(job);
     const notice = `attempt ${attempt} on ${place.name} ended after all (${outcomeText(ended.outcome)}); it does not count`;
     const held = this.#options.projects?.returns.hold(ended) ?? null;
     const isNews = ended.outcome.kind !== 'unknown' || held !== null;
-    if (isNews && kept !== undefined) kept.notices = [...kept.notices, notice];
+    if (isNews && active !== undefined) active.notices = [...active.notices, notice];
     else if (isNews && record !== undefined) {
       const at = { finishedMs: Date.now(), cancelAsked: loose.unwanted };
       // A result of another attempt stays, and so does a cancellation while the job waited for another attempt.
       const isSuperseded = record.attempts > attempt || record.reason !== 'unknown';
-      const told = isSuperseded
+      const reported = isSuperseded
         ? withNotice(record, notice)
         : { ...lateRecordOf(record, place, ended, at), untold: true as const };
-      book.note({ e: 'late', record: held === null ? told : withNotice(told, held) });
+      store.note({ e: 'late', record: held === null ? reported : withNotice(reported, held) });
     }
-    book.note({ e: 'settled', job, attempt });
+    store.note({ e: 'settled', job, attempt });
     this.#ackWritten(place.node, job, attempt, true);
   }
 
   #tellClient({ job, state, detail }: EffectOf<'state'>): void {
-    const kept = this.#options.jobs.get(job);
-    if (kept === undefined) return;
-    kept.steps?.onState(state, nowMs());
+    const active = this.#options.jobs.get(job);
+    if (active === undefined) return;
+    active.steps?.onState(state, nowMs());
     const isRunning = state === 'running' || state === 'cancelling' || state === 'detached';
     const isSyncing = state === 'syncing' || state === 'preparing';
     const node = isRunning || isSyncing ? this.#options.origin.nodeNameOf(job) : null;
-    kept.client?.onEvent({ kind: 'state', state: isRunning ? 'running' : isSyncing ? state : 'queued', node, detail });
+    active.client?.onEvent({
+      kind: 'state',
+      state: isRunning ? 'running' : isSyncing ? state : 'queued',
+      node,
+      detail,
+    });
   }
 
   #tellReach({ job, name, away }: EffectOf<'reach'>): void {
-    const kept = this.#options.jobs.get(job);
+    const active = this.#options.jobs.get(job);
     const view = this.#options.origin.view(job, nowMs());
     const state = view?.isSent === true ? 'running' : view?.state === 'preparing' ? 'preparing' : 'syncing';
     const detail = away === null ? backText(name) : awayText(away);
-    kept?.client?.onEvent({ kind: 'state', state, node: name, detail, away });
+    active?.client?.onEvent({ kind: 'state', state, node: name, detail, away });
   }
 
   /** Forgets what belongs to the present attempt, since another one follows. */
   #dropAttempt(job: JobId): void {
     this.#options.ports?.forget(job);
-    const kept = this.#options.jobs.get(job);
-    if (kept?.stage.at !== 'scheduled') return;
-    kept.stage.sent = null;
-    kept.stage.syncNotices = [];
-    kept.stage.passed = null;
-    kept.streams?.dropAttempt();
+    const active = this.#options.jobs.get(job);
+    if (active?.stage.at !== 'scheduled') return;
+    active.stage.sent = null;
+    active.stage.syncNotices = [];
+    active.stage.passed = null;
+    active.streams?.dropAttempt();
   }
 
   /** Whether the attempt still belongs to the job and its link is up. */
-  #isCurrent(kept: KeptJob, sent: Sent | null): boolean {
-    return this.#options.jobs.get(kept.job) === kept && sentOf(kept) === sent && sent?.mux.isDead === false;
+  #isCurrent(active: ActiveJob, sent: Sent | null): boolean {
+    return this.#options.jobs.get(active.job) === active && sentOf(active) === sent && sent?.mux.isDead === false;
   }
 
   /** Lets the executor forget the attempt. With `waitForDisk`, the journal must be on the disk first. */
@@ -544,7 +549,7 @@ export class OriginEffects {
 
   async #ackOnceOnDisk(node: NodeId, job: JobId, attempt: number): Promise<void> {
     try {
-      await this.#options.book.sync();
+      await this.#options.store.sync();
       this.#ack(node, job, attempt);
     } catch (error) {
       this.#options.log.warn('an end is not acknowledged', { job, error: messageOf(error) });
@@ -578,9 +583,9 @@ export class OriginEffects {
   }
 
   /** Undefined if the message comes from another node, or is about an earlier attempt. */
-  #ownerOf(from: NodeId, { job, attempt }: AttemptKey): KeptJob | undefined {
-    const kept = this.#options.jobs.get(job);
-    const sent = kept === undefined ? null : sentOf(kept);
-    return sent?.node === from && sent.attempt === attempt ? kept : undefined;
+  #ownerOf(from: NodeId, { job, attempt }: AttemptKey): ActiveJob | undefined {
+    const active = this.#options.jobs.get(job);
+    const sent = active === undefined ? null : sentOf(active);
+    return sent?.node === from && sent.attempt === attempt ? active : undefined;
   }
 }

@@ -30,7 +30,7 @@ import {
   openEntryOf,
   termsOf,
   type JobClient,
-  type KeptJob,
+  type ActiveJob,
   type OriginServiceOptions,
   type ParentJob,
   sentOf,
@@ -38,7 +38,7 @@ import {
 import { OriginRestore } from './restore-jobs.ts';
 import { OriginStreams, type ClientStreams, type OutputBytes } from './origin-streams.ts';
 import type { SentFiles } from '../../sync/origin/job-starts.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import { wayBackAhead } from '../../commands/environment/job-context.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 
@@ -64,10 +64,10 @@ export interface OriginJobs {
   cancel(job: JobId): boolean;
 }
 
-/** Manages the jobs that were submitted at this node, from the front's request to the record that is kept. */
+/** Manages the jobs that were submitted at this node, from the client's request to the record that is kept. */
 export class OriginService implements OriginJobs {
   readonly #options: OriginServiceOptions;
-  readonly #jobs = new Map<JobId, KeptJob>();
+  readonly #jobs = new Map<JobId, ActiveJob>();
   /** Callers that wait for a job's end, each by the function that answers it. */
   readonly #waits = new Map<() => void, JobId>();
   readonly #post: (input: OriginInput) => void;
@@ -90,7 +90,7 @@ export class OriginService implements OriginJobs {
       jobs: this.#jobs,
       post: this.#post,
       isReleased: () => this.#released,
-      onRecorded: (record, kept) => this.#onRecorded(record, kept),
+      onRecorded: (record, active) => this.#onRecorded(record, active),
       onLooseSettled: (job) => {
         // Where another attempt of the job runs, its end is waited for.
         if (!this.#jobs.has(job)) this.#answerWaits(job);
@@ -105,7 +105,7 @@ export class OriginService implements OriginJobs {
   }
 
   get notices(): readonly string[] {
-    return this.#options.book.notices;
+    return this.#options.store.notices;
   }
 
   /** Also those of an earlier daemon that wait for their clients, and those called unknown that run on within reach. */
@@ -124,7 +124,7 @@ export class OriginService implements OriginJobs {
   /** The jobs whose changes are being brought back. */
   get homeward(): WatchedJob[] {
     return [...this.#jobs.values()].flatMap(({ job, stage }) => {
-      const { executed_on_id: node = null, executed_on: name = null } = stage.at === 'returning' ? stage.told : {};
+      const { executed_on_id: node = null, executed_on: name = null } = stage.at === 'returning' ? stage.reported : {};
       return node === null || name === null ? [] : [{ job, node, name }];
     });
   }
@@ -132,7 +132,7 @@ export class OriginService implements OriginJobs {
   /** Says that a job can't be run again if its variables or part of its stdin are gone; null if it can. */
   rerunObstacle(job: JobId): string | null {
     const streams = this.#jobs.get(job)?.streams ?? null;
-    if (this.#options.book.lacksValues(job)) return 'the variables that it was submitted with are lost';
+    if (this.#options.store.lacksValues(job)) return 'the variables that it was submitted with are lost';
     return streams === null || streams.canRestart ? null : 'part of its stdin is used up';
   }
 
@@ -142,7 +142,7 @@ export class OriginService implements OriginJobs {
   }
 
   compact(): void {
-    this.#options.book.compact(this.#options.self().mesh);
+    this.#options.store.compact(this.#options.self().mesh);
   }
 
   whenIdle(): Promise<void> {
@@ -165,13 +165,13 @@ export class OriginService implements OriginJobs {
     const open = { ...openEntryOf(job, spec, parent, Date.now()), mesh: this.#options.self().mesh };
     // The client of a foreground job brings the environment again after a restart, so its secrets stay off the disk.
     const entry = spec.durable && environment !== null ? { ...open, environment } : open;
-    const { kept, result } = this.#addJob(entry, onEvent, environment, new StepTimes(nowMs()));
-    kept.streams = this.#effects.openFrontStreams(kept, client);
-    if (spec.durable) void this.#submitDurable(kept, result);
+    const { active, result } = this.#addJob(entry, onEvent, environment, new StepTimes(nowMs()));
+    active.streams = this.#effects.openClientStreams(active, client);
+    if (spec.durable) void this.#submitDurable(active, result);
     else {
       onEvent({ kind: 'accepted', job });
-      this.#options.book.note(kept.entry);
-      void this.#prepare(kept);
+      this.#options.store.note(active.entry);
+      void this.#prepare(active);
     }
     return { job, result };
   }
@@ -186,15 +186,15 @@ export class OriginService implements OriginJobs {
   ): SubmittedJob {
     const entry = this.#restore.takeForClient(job);
     if (entry === null) return { job, result: Promise.resolve(this.#attachLate(job, client, received, onEvent)) };
-    const { kept, result } = this.#addJob(entry, onEvent, environment);
+    const { active, result } = this.#addJob(entry, onEvent, environment);
     const before = { stdout: entry.stdout_before, stderr: entry.stderr_before };
     const ofThis = {
       stdout: Math.max(0, received.stdout - before.stdout),
       stderr: Math.max(0, received.stderr - before.stderr),
     };
     const earlier = { received: ofThis, before, stdinBytes: entry.place === null ? null : entry.stdin_bytes };
-    kept.streams = this.#effects.openFrontStreams(kept, client, earlier);
-    this.#restore.resume(kept);
+    active.streams = this.#effects.openClientStreams(active, client, earlier);
+    this.#restore.resume(active);
     return { job, result };
   }
 
@@ -203,24 +203,24 @@ export class OriginService implements OriginJobs {
    * @returns false if the job is unknown or has finished @throws MeshError `io`; it then stays in the foreground
    */
   async detach(job: JobId): Promise<boolean> {
-    const kept = this.#jobs.get(job);
-    if (kept === undefined) return false;
-    if (kept.spec.durable) return true;
-    const { environment } = kept;
-    await this.#options.book.noteDurably({ e: 'detached', job, ...(environment === null ? {} : { environment }) });
-    if (this.#jobs.get(job) !== kept) return false;
-    kept.spec = { ...kept.spec, durable: true };
-    this.#effects.detach(kept);
-    this.#answerUnfinished(kept);
+    const active = this.#jobs.get(job);
+    if (active === undefined) return false;
+    if (active.spec.durable) return true;
+    const { environment } = active;
+    await this.#options.store.noteDurably({ e: 'detached', job, ...(environment === null ? {} : { environment }) });
+    if (this.#jobs.get(job) !== active) return false;
+    active.spec = { ...active.spec, durable: true };
+    this.#effects.detach(active);
+    this.#answerUnfinished(active);
     return true;
   }
 
   /** Keeps the new size of the submitter's terminal, and passes it on. @returns false if no attempt could be told */
   resize(job: JobId, size: TerminalSize): boolean {
-    const kept = this.#jobs.get(job);
-    if (kept === undefined || kept.spec.terminal === null) return false;
-    kept.spec = { ...kept.spec, terminal: size };
-    const sent = sentOf(kept);
+    const active = this.#jobs.get(job);
+    if (active === undefined || active.spec.terminal === null) return false;
+    active.spec = { ...active.spec, terminal: size };
+    const sent = sentOf(active);
     if (sent === null) return false;
     return this.#options.executor(sent.node)?.send({ t: 'job.resize', job, attempt: sent.attempt, size }) ?? false;
   }
@@ -230,16 +230,16 @@ export class OriginService implements OriginJobs {
   }
 
   /** The group whose last item this is, while that goes on. */
-  #groupEndingWith(item: JobId): KeptJob | undefined {
+  #groupEndingWith(item: JobId): ActiveJob | undefined {
     const group = this.#jobs.get(groupIdOf(item));
     return group?.lastItem === itemIndexOf(item) ? group : undefined;
   }
 
   /** Sets the first signal for ending a job, which runs on until `cancel`. @returns false if it has ended */
   setStopSignal(job: JobId, signal: StopSignal): boolean {
-    const kept = this.#jobs.get(job);
-    if (kept !== undefined) kept.stopSignal = signal;
-    return kept !== undefined;
+    const active = this.#jobs.get(job);
+    if (active !== undefined) active.stopSignal = signal;
+    return active !== undefined;
   }
 
   /** Ends every job of this origin for `down`. Nobody cancelled them, so their result is `lost`. */
@@ -249,12 +249,12 @@ export class OriginService implements OriginJobs {
 
   /** Ends a job; false if it has ended. @param lostBecause why this node ends it; null if its client cancelled it */
   #endJob(job: JobId, lostBecause: string | null): boolean {
-    const kept = this.#jobs.get(job);
+    const active = this.#jobs.get(job);
     if (this.#released) return false;
-    if (kept === undefined) return this.#restore.cancel(job) || this.#endResumed(job);
-    if (kept.end === null) this.#options.book.note({ e: 'cancel', job });
-    markToEnd(kept, lostBecause);
-    switch (kept.stage.at) {
+    if (active === undefined) return this.#restore.cancel(job) || this.#endResumed(job);
+    if (active.end === null) this.#options.store.note({ e: 'cancel', job });
+    markToEnd(active, lostBecause);
+    switch (active.stage.at) {
       case 'accepted':
         return true;
       case 'reading':
@@ -271,10 +271,10 @@ export class OriginService implements OriginJobs {
 
   /** Ends a job that had been called unknown and runs on. @returns false if the job is none of these */
   #endResumed(job: JobId): boolean {
-    const { origin, book } = this.#options;
+    const { origin, store } = this.#options;
     if (!origin.resumedJobs.includes(job)) return false;
-    const loose = book.loose.find((one) => one.job === job && !one.unwanted);
-    if (loose !== undefined) book.note({ e: 'loose', ...loose, unwanted: true });
+    const loose = store.loose.find((one) => one.job === job && !one.unwanted);
+    if (loose !== undefined) store.note({ e: 'loose', ...loose, unwanted: true });
     this.#post({ kind: 'cancel', job });
     return true;
   }
@@ -283,7 +283,7 @@ export class OriginService implements OriginJobs {
   async release(): Promise<void> {
     this.#released = true;
     clearInterval(this.#compaction);
-    await this.#options.book.close();
+    await this.#options.store.close();
   }
 
   records(isWanted: (record: JobRecord) => boolean = isListed): readonly JobRecord[] {
@@ -295,13 +295,13 @@ export class OriginService implements OriginJobs {
       const record = this.record(prefix);
       return record === null ? [] : [record];
     }
-    const { finished, open } = this.#options.book;
+    const { finished, open } = this.#options.store;
     const ids = [...open.keys(), ...finished.keys()].filter((job) => job.startsWith(prefix));
     return ids.flatMap((job) => this.record(job) ?? []).filter(isListed);
   }
 
   droppedAt(prefix: string, only: MeshId | null = null): number | null {
-    return droppedAt(this.#options.book.dropped, prefix, only);
+    return droppedAt(this.#options.store.dropped, prefix, only);
   }
 
   /** The submitter's environment. It has PWD only if that names the job's directory. */
@@ -314,24 +314,24 @@ export class OriginService implements OriginJobs {
 
   /** How many jobs an unfinished job is inside of; null if the job is unknown or has finished. */
   nestingOf(job: JobId): number | null {
-    return this.#options.book.open.get(job)?.nesting ?? null;
+    return this.#options.store.open.get(job)?.nesting ?? null;
   }
 
   parentOf(job: JobId): JobId | null {
-    return this.#options.book.parents.get(job) ?? null;
+    return this.#options.store.parents.get(job) ?? null;
   }
 
   /** Whether `name`, an id or the beginning of one, means a job that the job `parent` itself submitted. */
   isWithin(name: string, parent: string): boolean {
     const id = name.toUpperCase();
-    for (const [job, within] of this.#options.book.parents) if (within === parent && job.startsWith(id)) return true;
+    for (const [job, within] of this.#options.store.parents) if (within === parent && job.startsWith(id)) return true;
     return false;
   }
 
   record(job: JobId): JobRecord | null {
-    const kept = this.#jobs.get(job);
-    if (kept !== undefined) return this.#liveRecord(kept);
-    const record = this.#options.book.finished.get(job);
+    const active = this.#jobs.get(job);
+    if (active !== undefined) return this.#liveRecord(active);
+    const record = this.#options.store.finished.get(job);
     const group = this.#groupEndingWith(job);
     if (record === undefined && group !== undefined) return { ...this.#liveRecord(group), job };
     if (record === undefined) return this.#restore.record(job);
@@ -367,26 +367,26 @@ export class OriginService implements OriginJobs {
 
   /** Sets the notices about the files that were sent for an attempt, and notes how many these were. */
   noteSync(job: JobId, notices: readonly string[], sent: SentFiles): void {
-    const kept = this.#jobs.get(job);
-    if (kept?.stage.at !== 'scheduled') return;
-    kept.stage.syncNotices = notices;
-    kept.steps?.addSent(sent);
+    const active = this.#jobs.get(job);
+    if (active?.stage.at !== 'scheduled') return;
+    active.stage.syncNotices = notices;
+    active.steps?.addSent(sent);
   }
 
   /** Adds a notice about what is going to happen, and tells the client at once. */
   announce(job: JobId, notice: string): void {
-    const kept = this.#jobs.get(job);
-    if (kept === undefined || kept.notices.includes(notice)) return;
-    kept.notices = [...kept.notices, notice];
+    const active = this.#jobs.get(job);
+    if (active === undefined || active.notices.includes(notice)) return;
+    active.notices = [...active.notices, notice];
     const node = this.#options.origin.nodeNameOf(job);
-    kept.client?.onEvent({ kind: 'state', state: 'syncing', node, detail: notice, notice });
+    active.client?.onEvent({ kind: 'state', state: 'syncing', node, detail: notice, notice });
   }
 
   /** The job's held changes were all applied here, so its record advises that no more. */
   noteApplied(job: JobId): void {
-    const { book } = this.#options;
-    const record = book.finished.get(job);
-    if (record !== undefined) book.note({ e: 'late', record: { ...withoutApplyAdvice(record), untold: undefined } });
+    const { store } = this.#options;
+    const record = store.finished.get(job);
+    if (record !== undefined) store.note({ e: 'late', record: { ...withoutApplyAdvice(record), untold: undefined } });
   }
 
   receive(from: NodeId, message: JobMessage): void {
@@ -406,7 +406,7 @@ export class OriginService implements OriginJobs {
     this.#post({ kind: 'link_down', node });
     // A node that was stopped is not back in a moment, and what a job that was cut short has changed is held anyway.
     for (const { job, stage } of this.#jobs.values()) {
-      const isOver = stage.at === 'returning' && stage.isNodeDown && stage.told.executed_on_id === node;
+      const isOver = stage.at === 'returning' && stage.isNodeDown && stage.reported.executed_on_id === node;
       if (isOver) this.#options.projects?.returns.giveUp(job);
     }
   }
@@ -420,39 +420,39 @@ export class OriginService implements OriginJobs {
     onEvent: (event: JobEvent | GroupEvent) => void,
     environment: ClientEnvironment | null,
     steps: StepTimes | null = null,
-  ): { readonly kept: KeptJob; readonly result: Promise<RunObject> } {
+  ): { readonly active: ActiveJob; readonly result: Promise<RunObject> } {
     let resolve: (result: RunObject) => void = () => undefined;
     const result = new Promise<RunObject>((settle) => {
       resolve = settle;
     });
-    const kept = keptFrom(entry, { onEvent, resolve }, environment, steps);
-    this.#jobs.set(entry.job, kept);
-    return { kept, result };
+    const active = keptFrom(entry, { onEvent, resolve }, environment, steps);
+    this.#jobs.set(entry.job, active);
+    return { active, result };
   }
 
   /** Writes the job to the disk before it is placed, and answers the client without waiting for the job's end. */
-  async #submitDurable(kept: KeptJob, result: Promise<RunObject>): Promise<void> {
-    const { job, entry } = kept;
+  async #submitDurable(active: ActiveJob, result: Promise<RunObject>): Promise<void> {
+    const { job, entry } = active;
     // Nobody reads the output of a background job here; the executor's log keeps it.
-    this.#effects.letReaderGo(kept);
+    this.#effects.letReaderGo(active);
     try {
-      await this.#options.book.noteDurably(entry);
+      await this.#options.store.noteDurably(entry);
     } catch (error) {
       const message = `the job could not be written to the disk (${messageOf(error)}); nothing was run`;
       this.#effects.finish(job, { kind: 'refused', code: 'io', message, rejected: [], ...NOT_PLACED });
-      this.#options.book.forget(job);
+      this.#options.store.forget(job);
       return;
     }
-    kept.client?.onEvent({ kind: 'accepted', job });
-    await this.#prepare(kept);
-    await this.#waitForFirstAnswer(kept, result);
-    if (this.#jobs.get(job) === kept) this.#answerUnfinished(kept);
+    active.client?.onEvent({ kind: 'accepted', job });
+    await this.#prepare(active);
+    await this.#waitForFirstAnswer(active, result);
+    if (this.#jobs.get(job) === active) this.#answerUnfinished(active);
   }
 
   /** Waits while nodes are asked for a slot, so that the client's only answer can say whether the job got one. */
-  async #waitForFirstAnswer(kept: KeptJob, result: Promise<RunObject>): Promise<void> {
-    const { client } = kept;
-    const isAsked = (): boolean => this.#options.origin.view(kept.job, nowMs())?.state === 'reserving';
+  async #waitForFirstAnswer(active: ActiveJob, result: Promise<RunObject>): Promise<void> {
+    const { client } = active;
+    const isAsked = (): boolean => this.#options.origin.view(active.job, nowMs())?.state === 'reserving';
     if (client === null || !isAsked()) return;
     let timer: NodeJS.Timeout | undefined;
     const answered = new Promise<void>((resolve) => {
@@ -461,31 +461,31 @@ export class OriginService implements OriginJobs {
         client.onEvent(event);
         if (!isAsked()) resolve();
       };
-      kept.client = { ...client, onEvent };
+      active.client = { ...client, onEvent };
     });
     await Promise.race([answered, result]);
     clearTimeout(timer);
   }
 
   /** Gives the job to the scheduler with what placement needs to know, or ends it as refused. */
-  async #prepare(kept: KeptJob): Promise<void> {
-    const { job, spec, entry } = kept;
+  async #prepare(active: ActiveJob): Promise<void> {
+    const { job, spec, entry } = active;
     // The job may have been cancelled while its entry was written.
-    if (kept.end !== null) return this.#effects.finish(job, { kind: 'cancelled', ...NOT_PLACED });
-    kept.stage = { at: 'reading' };
+    if (active.end !== null) return this.#effects.finish(job, { kind: 'cancelled', ...NOT_PLACED });
+    active.stage = { at: 'reading' };
     const onBlocked = (detail: string): void => {
-      if (this.#jobs.get(job) !== kept) return;
-      kept.stage = { at: 'reading', waitsFor: detail };
-      kept.client?.onEvent({ kind: 'state', state: 'queued', node: null, detail });
+      if (this.#jobs.get(job) !== active) return;
+      active.stage = { at: 'reading', waitsFor: detail };
+      active.client?.onEvent({ kind: 'state', state: 'queued', node: null, detail });
       // A client that only waits until the job is under way gets its answer now.
-      if (kept.spec.durable) this.#answerUnfinished(kept);
+      if (active.spec.durable) this.#answerUnfinished(active);
     };
     try {
-      const { notices = [], ...submission } = await tellIfBlocked(() => this.#read(kept), spec.cwd, onBlocked);
-      if (this.#jobs.get(job) !== kept) return;
-      kept.notices = [...kept.notices, ...notices];
+      const { notices = [], ...submission } = await tellIfBlocked(() => this.#read(active), spec.cwd, onBlocked);
+      if (this.#jobs.get(job) !== active) return;
+      active.notices = [...active.notices, ...notices];
       const [staysHere, context] = [whatKeepsHere(submission.placement), submission.context];
-      kept.stage = { at: 'scheduled', staysHere, sent: null, syncNotices: [], passed: null, context };
+      active.stage = { at: 'scheduled', staysHere, sent: null, syncNotices: [], passed: null, context };
       this.#post({ kind: 'submit', submission: { ...submission, terms: termsOf(entry) } });
     } catch (error) {
       const code = error instanceof MeshError ? error.code : 'internal';
@@ -494,15 +494,15 @@ export class OriginService implements OriginJobs {
       this.#effects.finish(job, { kind: 'refused', code, message: messageOf(error), rejected: [], ...NOT_PLACED });
     } finally {
       // The job was cancelled meanwhile, so what was noted about its project must be removed.
-      if (this.#jobs.get(job) !== kept) this.#options.projects?.finished(job, null);
+      if (this.#jobs.get(job) !== active) this.#options.projects?.finished(job, null);
     }
   }
 
-  async #read(kept: KeptJob): Promise<PreparedJob> {
-    const { job, spec, environment } = kept;
+  async #read(active: ActiveJob): Promise<PreparedJob> {
+    const { job, spec, environment } = active;
     const shown = environment?.['PWD'];
     if (shown?.startsWith('/') === true && shown !== spec.cwd) {
-      if ((await whenThere(userFiles.realpath(shown), UNREADABLE)) === spec.cwd) kept.shownCwd = shown;
+      if ((await whenThere(userFiles.realpath(shown), UNREADABLE)) === spec.cwd) active.shownCwd = shown;
     }
     return this.#options.prepare(job, spec, environment);
   }
@@ -510,7 +510,7 @@ export class OriginService implements OriginJobs {
   /** Answers a client that comes back to a job that has ended or gone to the background. */
   #attachLate(job: JobId, client: ClientStreams, received: OutputBytes, onEvent: JobClient['onEvent']): RunObject {
     new OriginStreams(client).finish();
-    for (const event of eventsOfEnded(job, this.#options.book.finished)) onEvent(event);
+    for (const event of eventsOfEnded(job, this.#options.store.finished)) onEvent(event);
     const record = this.record(job);
     if (record === null) {
       throw new MeshError('job_unknown', `no job ${job} was under way here; what became of it is not known`);
@@ -523,29 +523,29 @@ export class OriginService implements OriginJobs {
   }
 
   /** Answers the client's `submit` with the job as it is now. The client hears no more of it. */
-  #answerUnfinished(kept: KeptJob): void {
-    const { stage } = kept;
+  #answerUnfinished(active: ActiveJob): void {
+    const { stage } = active;
     const back = stage.at === 'scheduled' && stage.sent === null ? (stage.context?.ports?.back ?? []) : [];
-    const run = runObjectOf(this.#liveRecord(kept));
-    kept.client?.resolve(back.length === 0 ? run : { ...run, notices: [...run.notices, wayBackAhead(back)] });
-    kept.client = null;
+    const run = runObjectOf(this.#liveRecord(active));
+    active.client?.resolve(back.length === 0 ? run : { ...run, notices: [...run.notices, wayBackAhead(back)] });
+    active.client = null;
   }
 
-  #liveRecord(kept: KeptJob, atMs = nowMs()): JobRecord {
-    const record = this.#recordOfStage(kept, atMs);
-    const away = this.#options.origin.awayOf(kept.job, atMs);
+  #liveRecord(active: ActiveJob, atMs = nowMs()): JobRecord {
+    const record = this.#recordOfStage(active, atMs);
+    const away = this.#options.origin.awayOf(active.job, atMs);
     return away === null ? record : { ...record, detail: awayText(away), away };
   }
 
-  #recordOfStage(kept: KeptJob, atMs: number): JobRecord {
-    const { job, entry, stage, streams, lastItem } = kept;
+  #recordOfStage(active: ActiveJob, atMs: number): JobRecord {
+    const { job, entry, stage, streams, lastItem } = active;
     // A group that goes on is shown with the one command that still runs.
-    const { spec } = lastItem === undefined ? kept : itemOf(kept, lastItem);
-    if (stage.at === 'returning') return stage.told;
+    const { spec } = lastItem === undefined ? active : itemOf(active, lastItem);
+    if (stage.at === 'returning') return stage.reported;
     const { origin, factsOf, projectOf, self } = this.#options;
     const { mesh, submitted_ms: submittedMs } = entry;
     const { ports = [], notices: ofPorts = [] } = this.#options.ports?.of(job) ?? {};
-    const notices = [...ofPorts, ...noticesOf(kept)];
+    const notices = [...ofPorts, ...noticesOf(active)];
     const facts = { job, spec, mesh, submittedMs, notices, factsOf, projectOf, origin: self() };
     const view = stage.at === 'scheduled' ? origin.view(job, atMs) : null;
     const record = liveRecordOf(view, { ...facts, received: streams?.received ?? null }, atMs);
@@ -555,17 +555,18 @@ export class OriginService implements OriginJobs {
 
   *#all(): Iterable<JobRecord> {
     const atMs = nowMs();
-    for (const kept of this.#jobs.values()) yield this.#liveRecord(kept, atMs);
+    for (const active of this.#jobs.values()) yield this.#liveRecord(active, atMs);
     for (const job of this.#restore.waiting) {
       const record = this.#restore.record(job);
       if (record !== null) yield record;
     }
     const resumed = this.#options.origin.resumedJobs;
-    for (const record of this.#options.book.finished.values()) yield this.#asOfNow(record, resumed);
+    for (const record of this.#options.store.finished.values()) yield this.#asOfNow(record, resumed);
   }
 
-  #onRecorded(record: JobRecord, kept: KeptJob): void {
-    if (kept.spec.group === undefined) this.#options.onFinished?.(record, kept.spec, kept.streams?.hasInput === true);
+  #onRecorded(record: JobRecord, active: ActiveJob): void {
+    if (active.spec.group === undefined)
+      this.#options.onFinished?.(record, active.spec, active.streams?.hasInput === true);
     this.#answerWaits(record.job);
   }
 

@@ -6,7 +6,7 @@ import {
 } from '../../protocol/stream-mux.ts';
 import { StdinBuffer, type StdinEvents } from './stdin-buffer.ts';
 
-/** The front's streams of a job on the control socket. The front opened them when it submitted the job. */
+/** The client's streams of a job on the control socket. The client opened them when it submitted the job. */
 export interface ClientStreams {
   readonly mux: StreamMux;
   readonly stdin: number | null;
@@ -28,9 +28,9 @@ export interface OutputBytes {
 
 /** What had gone through the streams of an earlier daemon, for a job that this daemon takes over. */
 export interface PassedOn {
-  /** How much output of the running attempt the front has. */
+  /** How much output of the running attempt the client has. */
   readonly received: OutputBytes;
-  /** How much output of earlier attempts the front has. */
+  /** How much output of earlier attempts the client has. */
   readonly before: OutputBytes;
   /** The size of stdin; null if it had not ended, or if there is none. */
   readonly stdinBytes: number | null;
@@ -46,12 +46,12 @@ interface Output {
   /** Bytes of the present attempt; a stream over the next link goes on from here. */
   bytes: number;
   before: number;
-  /** Bytes of earlier sources that still wait for the front. `source` gets no credit for them. */
+  /** Bytes of earlier sources that still wait for the client. `source` gets no credit for them. */
   staleBytes: number;
   isUnread: boolean;
 }
 
-/** Connects a job's front with its executor. After a lost link, new streams go on where the old ones ended. */
+/** Connects a job's client with its executor. After a lost link, new streams go on where the old ones ended. */
 export class OriginStreams {
   readonly #outputs: readonly [Output, Output];
   readonly #stdin: StdinBuffer | null;
@@ -70,7 +70,7 @@ export class OriginStreams {
             output.staleBytes -= stale;
             output.source?.consumed(sent - stale);
           },
-          // The front stopped reading this stream, so the executor may stop, too. The job goes on.
+          // The client stopped reading this stream, so the executor may stop, too. The job goes on.
           onAbort: () => {
             output.isUnread = true;
             output.source?.abort();
@@ -136,7 +136,7 @@ export class OriginStreams {
         onData: (bytes) => {
           if (output.source !== source) return;
           output.bytes += bytes.byteLength;
-          // If the front has gone, credit returns nevertheless, so that the executor does not stall.
+          // If the client has gone, credit returns nevertheless, so that the executor does not stall.
           if (output.client.closed) source.consumed(bytes.byteLength);
           else output.client.write(bytes);
         },
@@ -154,7 +154,7 @@ export class OriginStreams {
     return { stdin: this.#stdin?.open(peer) ?? null, stdout, stderr };
   }
 
-  /** Lets the front send stdin from that offset on. @returns false if bytes that the process lacks are gone */
+  /** Lets the client send stdin from that offset on. @returns false if bytes that the process lacks are gone */
   started(stdinOffset = 0): boolean {
     return this.#stdin?.flow(stdinOffset) ?? true;
   }
@@ -188,7 +188,7 @@ export class OriginStreams {
     }
   }
 
-  /** Ends the front's streams. @param goesOn true if the attempt goes on without a reader */
+  /** Ends the client's streams. @param goesOn true if the attempt goes on without a reader */
   finish(goesOn = false): void {
     this.#dropAttemptStreams(!goesOn);
     for (const output of this.#outputs) output.client.end();

@@ -13,13 +13,13 @@ import {
   placeOf,
   termsOf,
   VALUES_LOST,
-  type KeptJob,
+  type ActiveJob,
   type OriginServiceOptions,
 } from './active-job.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 
 export interface OriginRestoreOptions extends OriginServiceOptions {
-  readonly jobs: Map<JobId, KeptJob>;
+  readonly jobs: Map<JobId, ActiveJob>;
   readonly post: (input: OriginInput) => void;
   readonly finish: (job: JobId, result: JobResult) => void;
 }
@@ -39,13 +39,13 @@ export class OriginRestore {
   }
 
   begin(): void {
-    const { book, log, post } = this.#options;
-    for (const loose of book.loose) post({ kind: 'restore_loose', loose: looseOf(loose) });
-    const open = [...book.open.values()];
+    const { store, log, post } = this.#options;
+    for (const loose of store.loose) post({ kind: 'restore_loose', loose: looseOf(loose) });
+    const open = [...store.open.values()];
     for (const entry of open) {
       // Decided now, because the next daemon would find a journal without damage.
-      if (entry.place === null && book.isUncertain(entry.job)) this.#endJob(entry, JOURNAL_DAMAGED);
-      else if (entry.place === null && book.lacksValues(entry.job)) this.#endJob(entry, VALUES_LOST);
+      if (entry.place === null && store.isUncertain(entry.job)) this.#endJob(entry, JOURNAL_DAMAGED);
+      else if (entry.place === null && store.lacksValues(entry.job)) this.#endJob(entry, VALUES_LOST);
       else if (entry.spec.durable) this.resume(keptFrom(entry, null));
       else this.#waiting.set(entry.job, entry);
     }
@@ -97,29 +97,29 @@ export class OriginRestore {
   }
 
   /** Gives the job to the scheduler in its earlier state. One after the other, so that jobs keep their order. */
-  resume(kept: KeptJob): void {
-    this.#options.jobs.set(kept.job, kept);
-    this.#turn = this.#turn.then(() => this.#resume(kept));
+  resume(active: ActiveJob): void {
+    this.#options.jobs.set(active.job, active);
+    this.#turn = this.#turn.then(() => this.#resume(active));
   }
 
   /** Hands the job to the scheduler, or ends it if it is marked for that, lacks stdin or can't be prepared. */
-  async #resume(kept: KeptJob): Promise<void> {
-    const { job, entry, spec } = kept;
+  async #resume(active: ActiveJob): Promise<void> {
+    const { job, entry, spec } = active;
     const { jobs, post, finish } = this.#options;
-    if (entry.cancel_asked) markToEnd(kept, null);
+    if (entry.cancel_asked) markToEnd(active, null);
     // Stdin must be complete, or its client must be back. At a terminal the user just goes on typing.
-    const hasStdin = kept.streams?.hasStdin === true || entry.stdin_bytes !== null;
+    const hasStdin = active.streams?.hasStdin === true || entry.stdin_bytes !== null;
     if (spec.stdin && spec.terminal === null && !hasStdin) {
-      markToEnd(kept, 'the daemon of this node started again before all of its stdin was there');
+      markToEnd(active, 'the daemon of this node started again before all of its stdin was there');
     }
-    if (entry.place === null && kept.end !== null) return finish(job, { kind: 'cancelled', ...NOT_PLACED });
-    const prepared = await this.#prepare(kept);
-    if (jobs.get(job) !== kept) return;
+    if (entry.place === null && active.end !== null) return finish(job, { kind: 'cancelled', ...NOT_PLACED });
+    const prepared = await this.#prepare(active);
+    if (jobs.get(job) !== active) return;
     if (prepared instanceof MeshError) {
       const { code, message } = prepared;
       return finish(job, { kind: 'refused', code, message, rejected: [], ...NOT_PLACED });
     }
-    kept.stage = {
+    active.stage = {
       at: 'scheduled',
       staysHere: null,
       context: prepared.context,
@@ -127,11 +127,11 @@ export class OriginRestore {
       syncNotices: [],
       passed: null,
     };
-    post({ kind: 'restore', job: { ...restoredOf(entry, prepared), cancelAsked: kept.end !== null } });
+    post({ kind: 'restore', job: { ...restoredOf(entry, prepared), cancelAsked: active.end !== null } });
   }
 
   /** A job that runs already is taken over even if its project cannot be read any more. */
-  async #prepare({ job, entry, spec, environment }: KeptJob): Promise<Submission | MeshError> {
+  async #prepare({ job, entry, spec, environment }: ActiveJob): Promise<Submission | MeshError> {
     try {
       return await this.#options.prepare(job, spec, environment);
     } catch (error) {
@@ -152,9 +152,9 @@ export class OriginRestore {
 
   /** Ends a job of the earlier daemon. @param lostBecause why this node ends it; null if its client cancelled it */
   #endJob(entry: OpenEntry, lostBecause: string | null): void {
-    const kept = keptFrom(entry, null);
-    markToEnd(kept, lostBecause);
-    this.resume(kept);
+    const active = keptFrom(entry, null);
+    markToEnd(active, lostBecause);
+    this.resume(active);
   }
 }
 

@@ -17,7 +17,7 @@ import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { SecretDecisions } from '../../sync/origin/secret-decisions.ts';
 import type { ProjectService } from '../../sync/origin/project-service.ts';
 import { RepeatedNotices } from '../../sync/origin/repeated-notices.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 
 const TOP_NAMES_MS = 1000;
 
@@ -62,7 +62,7 @@ export class EnvironmentPassing {
   #topNames: ReadonlySet<string> = new Set();
   #topNamesMs = Number.NEGATIVE_INFINITY;
   /** The jobs of a batch have one environment, which takes half a millisecond to look through. */
-  #last: { readonly of: Submitter; readonly told: string; readonly passed: PassedOn } | null = null;
+  #last: { readonly of: Submitter; readonly reported: string; readonly passed: PassedOn } | null = null;
 
   constructor(options: EnvironmentPassingOptions) {
     this.#options = options;
@@ -119,13 +119,13 @@ export class EnvironmentPassing {
     const roots = [...new Set(places)].filter((path) => path !== '/' && path !== '');
     const of = { ...given, roots, login: this.#options.login.env, topNames: this.#topLevelNames() };
     const { variables, login, topNames, ...rest } = of;
-    const told = JSON.stringify([rest, ...topNames]);
+    const reported = JSON.stringify([rest, ...topNames]);
     const last = this.#last;
-    if (last !== null && last.of.variables === variables && last.of.login === login && last.told === told) {
+    if (last !== null && last.of.variables === variables && last.of.login === login && last.reported === reported) {
       return last.passed;
     }
     const passed = passOn(of);
-    this.#last = { of, told, passed };
+    this.#last = { of, reported, passed };
     return passed;
   }
 

@@ -15,8 +15,8 @@ export interface StdinEvents {
 }
 
 /**
- * Carries stdin from the front to the attempt over whichever link is up, going on at the offset that had arrived. The
- * front sends only once a process exists, and at most one window more than the executor has taken.
+ * Carries stdin from the client to the attempt over whichever link is up, going on at the offset that had arrived. The
+ * client sends only once a process exists, and at most one window more than the executor has taken.
  */
 export class StdinBuffer {
   /** Null if an earlier daemon had passed everything on. */
@@ -30,14 +30,14 @@ export class StdinBuffer {
   /** How many bytes were written to the sink, which queues them until it has credit. */
   #written = 0;
   #sent = 0;
-  /** How many bytes the front got its credit back for. */
+  /** How many bytes the client got its credit back for. */
   #consumed = 0;
   #asked = false;
   #ended = false;
   #aborted = false;
   #flowing = false;
 
-  /** @param from the front's stream; or the size of the whole input, if an earlier daemon had passed it on */
+  /** @param from the client's stream; or the size of the whole input, if an earlier daemon had passed it on */
   constructor(from: { readonly mux: StreamMux; readonly id: number } | number, events: StdinEvents) {
     this.#events = events;
     if (typeof from === 'number') {
@@ -122,7 +122,7 @@ export class StdinBuffer {
     if (abort) sink?.abort();
   }
 
-  /** Closes the stream to the attempt, and that from the front: nobody needs stdin any more. */
+  /** Closes the stream to the attempt, and that from the client: nobody needs stdin any more. */
   close(): void {
     this.drop(true);
     this.#readNoMore();
@@ -175,7 +175,7 @@ export class StdinBuffer {
     }
   }
 
-  /** The command reads no more, so the front stops sending and nothing is kept. */
+  /** The command reads no more, so the client stops sending and nothing is kept. */
   #readNoMore(): void {
     this.#source?.abort();
     this.#chunks = [];

@@ -66,7 +66,7 @@ export function withValues(entry: OpenEntry, { env, environment }: JobValues): O
 }
 
 /** One file for each job in `MESHWORK_HOME/jobs/values`, readable by its owner alone. */
-export class ValueFiles implements ValueStore {
+export class VariableFiles implements ValueStore {
   readonly #folder: string;
 
   constructor(folder: string) {

@@ -12,14 +12,14 @@ import {
   endOf,
   fittingRecords,
   listRecords,
-  mergeTold,
+  mergeReported,
   sortRecords,
-  toldBy,
+  reportedBy,
   withinBytes,
-  type Told,
+  type ReportedRecord,
 } from './merge-lists.ts';
 import type { OwnJobs } from './own-jobs.ts';
-import { errorOf, type JobQuestions } from './peer-questions.ts';
+import { errorOf, type PeerQuestions } from './peer-questions.ts';
 import { withWaits } from './queue-reasons.ts';
 
 /** How long a member may take to answer where the answer can do without it. */
@@ -29,7 +29,7 @@ const SURE_ANSWER_MS_MAX = 10_000;
 /** A `wait` is asked in slices of this length, so that a link that hangs is noticed. */
 const WAIT_SLICE_MS = 20_000;
 /** How often to look for a job whose nodes are all out of reach, and for how long. */
-const LOOK_AGAIN_MS = 500;
+const RECHECK_MS = 500;
 export const UNREACHABLE_MS_MAX = 60_000;
 /** Once a job's origin has answered, or several jobs fit, other nodes have this long to claim it or to name more. */
 const CLAIMS_MS = 100;
@@ -48,12 +48,12 @@ export interface DirectoryMember {
 export interface JobDirectoryOptions {
   readonly self: () => NodeId;
   readonly own: OwnJobs;
-  readonly questions: JobQuestions;
+  readonly questions: PeerQuestions;
   readonly members: () => readonly DirectoryMember[];
 }
 
 interface Asking {
-  readonly told: readonly Told[];
+  readonly reported: readonly ReportedRecord[];
   readonly more: number;
   readonly dropped: { readonly name: string; readonly atMs: number } | null;
   /** One line for each member that did not answer, with the reason. */
@@ -71,14 +71,14 @@ export class JobDirectory {
 
   /** Lists unfinished and newest jobs of nodes in reach; with `all`, older ones, too. Notices name silent members. */
   async jobs(all: boolean, signal: AbortSignal): Promise<JobsReport> {
-    const { told, more, silent } = await this.#askAll({ kind: 'list', all }, signal, () => false);
+    const { reported, more, silent } = await this.#askAll({ kind: 'list', all }, signal, () => false);
     // After the wait for a silent node, the times in this node's own records are out of date.
     const self = this.#options.self();
-    const own = silent.length === 0 ? [] : (await this.#askOne(self, { kind: 'list', all }, signal)).told;
-    const merged = mergeTold([...own, ...told]).map(({ record }) => record);
+    const own = silent.length === 0 ? [] : (await this.#askOne(self, { kind: 'list', all }, signal)).reported;
+    const merged = mergeReported([...own, ...reported]).map(({ record }) => record);
     const listed = listRecords(merged, all);
     const fitting = withinBytes(listed.records);
-    const claims = [...contested(told, self)].map(([job, by]) => this.#contestedText(job, by));
+    const claims = [...contested(reported, self)].map(([job, by]) => this.#contestedText(job, by));
     const shown = [
       ...claims.slice(0, MATCHES_SHOWN_MAX),
       ...silent.map((line) => `${line}: jobs of that node may be missing here`),
@@ -91,7 +91,7 @@ export class JobDirectory {
   }
 
   /** Finds the job whose id begins with `name`, and who told of it. @throws `job_unknown`, `job_ambiguous`, … */
-  async locate(name: string, signal: AbortSignal): Promise<Told> {
+  async locate(name: string, signal: AbortSignal): Promise<ReportedRecord> {
     const prefix = name.trim().toUpperCase();
     if (!PREFIX.test(prefix)) {
       throw new MeshError(
@@ -100,16 +100,18 @@ export class JobDirectory {
       );
     }
     const question = { kind: 'find', prefix } as const;
-    const toldByOrigin = (told: readonly Told[]): boolean =>
-      isJobId(prefix) && told.some(({ record, by }) => record.origin_id === by);
+    const reportedByOrigin = (reported: readonly ReportedRecord[]): boolean =>
+      isJobId(prefix) && reported.some(({ record, by }) => record.origin_id === by);
     const known = isJobId(prefix) ? this.#origins.get(prefix) : undefined;
     const first = known === undefined ? null : await this.#askOne(known, question, signal);
     const asking =
-      first !== null && toldByOrigin(first.told) ? first : await this.#askAll(question, signal, toldByOrigin);
-    const [found, ...others] = mergeTold(asking.told);
+      first !== null && reportedByOrigin(first.reported)
+        ? first
+        : await this.#askAll(question, signal, reportedByOrigin);
+    const [found, ...others] = mergeReported(asking.reported);
     if (found === undefined) throw notFound(prefix, asking);
     if (others.length > 0) throw ambiguous(prefix, [found, ...others], asking.more);
-    const claims = contested(asking.told, this.#options.self()).get(found.record.job);
+    const claims = contested(asking.reported, this.#options.self()).get(found.record.job);
     if (claims !== undefined) throw new MeshError('job_ambiguous', this.#contestedText(found.record.job, claims));
     this.#origins.set(found.record.job, found.record.origin_id);
     return found;
@@ -118,15 +120,15 @@ export class JobDirectory {
   /** Waits until the job has finished, or for `waitMs` (null: no limit). @throws as `locate`, and `job_unreachable` */
   async wait(name: string, waitMs: number | null, signal: AbortSignal): Promise<JobRecord> {
     const startedMs = performance.now();
-    let toldMs = startedMs;
+    let reportedMs = startedMs;
     let { record, by } = await this.locate(name, signal);
     const leftMs = (): number => (waitMs === null ? Infinity : waitMs - (performance.now() - startedMs));
     while (record.state !== 'finished' && leftMs() > 0 && !signal.aborted) {
       const next = await this.#waitOnce(record, by, Math.min(WAIT_SLICE_MS, leftMs()), signal);
       if (next !== null) {
         ({ record, by } = next);
-        toldMs = performance.now();
-      } else if (performance.now() - toldMs > UNREACHABLE_MS_MAX) {
+        reportedMs = performance.now();
+      } else if (performance.now() - reportedMs > UNREACHABLE_MS_MAX) {
         throw new MeshError('job_unreachable', `${whereOf(record)}; ask again, it may be back later`);
       }
     }
@@ -154,7 +156,7 @@ export class JobDirectory {
     throw new MeshError('job_unreachable', `${whereOf(record)}, so it may run on; cancel it again later`);
   }
 
-  /** Asks a node, possibly this one. The promise never rejects: failures are answers, too (see JobQuestions). */
+  /** Asks a node, possibly this one. The promise never rejects: failures are answers, too (see PeerQuestions). */
   ask(node: NodeId, question: PlainQuestion, waitMs: number, signal: AbortSignal): Promise<JobAnswer> {
     const { self, own, questions } = this.#options;
     if (node === self()) return own.answer(question, signal);
@@ -174,21 +176,21 @@ export class JobDirectory {
   }
 
   /** @returns the job once it has finished, or after about `waitMs` at most; null if no node in reach knows it */
-  async #waitOnce(record: JobRecord, by: NodeId, waitMs: number, signal: AbortSignal): Promise<Told | null> {
+  async #waitOnce(record: JobRecord, by: NodeId, waitMs: number, signal: AbortSignal): Promise<ReportedRecord | null> {
     const { job } = record;
     if (by === record.origin_id) {
       const question = { kind: 'wait', job, wait_ms: Math.ceil(waitMs) } as const;
       const askedMs = performance.now();
       const answer = await this.ask(by, question, waitMs + ANSWER_MS_MAX, signal);
-      const told = answer.kind === 'records' ? answer.records[0] : undefined;
-      if (told !== undefined) {
+      const reported = answer.kind === 'records' ? answer.records[0] : undefined;
+      if (reported !== undefined) {
         // The node answered too early, maybe because too many wait there. A pause keeps this loop from spinning.
-        const isEarly = told.state !== 'finished' && performance.now() - askedMs < waitMs;
-        if (isEarly) await pause(Math.min(LOOK_AGAIN_MS, waitMs), signal);
-        return { record: told, by };
+        const isEarly = reported.state !== 'finished' && performance.now() - askedMs < waitMs;
+        if (isEarly) await pause(Math.min(RECHECK_MS, waitMs), signal);
+        return { record: reported, by };
       }
     }
-    await pause(Math.min(LOOK_AGAIN_MS, waitMs), signal);
+    await pause(Math.min(RECHECK_MS, waitMs), signal);
     try {
       return await this.locate(job, signal);
     } catch (error) {
@@ -201,20 +203,20 @@ export class JobDirectory {
   /** Asks one node about jobs. The result is empty if that node does not answer. */
   async #askOne(node: NodeId, question: PlainQuestion, signal: AbortSignal): Promise<Asking> {
     const answer = await this.ask(node, question, ANSWER_MS_MAX, signal);
-    const told = answer.kind === 'records' ? toldBy(node, answer.records) : [];
-    return { told, more: 0, dropped: null, silent: [] };
+    const reported = answer.kind === 'records' ? reportedBy(node, answer.records) : [];
+    return { reported, more: 0, dropped: null, silent: [] };
   }
 
   /** Asks this node, then all members, until all have answered, `enough` is true, or several jobs fit a `find`. */
   async #askAll(
     question: PlainQuestion,
     signal: AbortSignal,
-    enough: (told: readonly Told[]) => boolean,
+    enough: (reported: readonly ReportedRecord[]) => boolean,
   ): Promise<Asking> {
     const members = this.#options.members();
     const self = this.#options.self();
     const waitMs = question.kind === 'find' ? SURE_ANSWER_MS_MAX : ANSWER_MS_MAX;
-    const told: Told[] = [];
+    const reported: ReportedRecord[] = [];
     const silent: string[] = [];
     let more = 0;
     let dropped: Asking['dropped'] = null;
@@ -224,13 +226,14 @@ export class JobDirectory {
         if (id !== self) silent.push(why.startsWith(name) ? why : `${name}: ${why}`);
         return;
       }
-      told.push(...toldBy(id, answer.records));
+      reported.push(...reportedBy(id, answer.records));
       more += answer.more;
       if (answer.dropped_ms !== null) dropped = { name, atMs: answer.dropped_ms };
     };
-    const isSettled = (): boolean => enough(told) || (question.kind === 'find' && mergeTold(told).length > 1);
+    const isSettled = (): boolean =>
+      enough(reported) || (question.kind === 'find' && mergeReported(reported).length > 1);
     addAnswer(self, 'this node', await this.ask(self, question, waitMs, signal));
-    if (!enough(told)) {
+    if (!enough(reported)) {
       const others = new AbortController();
       const stop = (): void => others.abort();
       signal.addEventListener('abort', stop);
@@ -257,7 +260,7 @@ export class JobDirectory {
       signal.removeEventListener('abort', stop);
       stop();
     }
-    return { told, more, dropped, silent };
+    return { reported, more, dropped, silent };
   }
 }
 
@@ -273,8 +276,8 @@ function notFound(prefix: string, { dropped, silent }: Asking): MeshError {
 }
 
 /** Lists the matches in the order of `jobs`: the job that somebody means is most often one of the newest. */
-function ambiguous(prefix: string, told: readonly Told[], unsent: number): MeshError {
-  const sorted = sortRecords(told.map(({ record }) => record));
+function ambiguous(prefix: string, reported: readonly ReportedRecord[], unsent: number): MeshError {
+  const sorted = sortRecords(reported.map(({ record }) => record));
   const shown = sorted.slice(0, MATCHES_SHOWN_MAX).map((record) => {
     const command =
       record.command.length > COMMAND_SHOWN_CHARS ? `${record.command.slice(0, COMMAND_SHOWN_CHARS)}…` : record.command;

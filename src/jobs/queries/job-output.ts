@@ -6,17 +6,17 @@ import type { JobAnswer, LogRead } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import { STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
 import { UNREACHABLE_MS_MAX, type JobDirectory } from './job-directory.ts';
-import { errorOf, type JobQuestions } from './peer-questions.ts';
+import { errorOf, type PeerQuestions } from './peer-questions.ts';
 import type { OutputSink, SourceEnd } from './output-sink.ts';
 import { errorAnswer, type OwnJobs } from './own-jobs.ts';
 
-const LOOK_AGAIN_MS = 300;
+const RECHECK_MS = 300;
 
 export interface JobOutputOptions {
   readonly self: () => NodeId;
   readonly own: OwnJobs;
   readonly directory: JobDirectory;
-  readonly questions: JobQuestions;
+  readonly questions: PeerQuestions;
   readonly muxOf: (node: NodeId) => StreamMux | null;
 }
 
@@ -77,7 +77,7 @@ export class JobOutput {
       if (silentSinceMs !== null && performance.now() - silentSinceMs > UNREACHABLE_MS_MAX) {
         throw outOfReach(record, position);
       }
-      await pause(LOOK_AGAIN_MS, signal);
+      await pause(RECHECK_MS, signal);
       record = await this.#refresh(record, signal);
     }
   }
@@ -87,7 +87,7 @@ export class JobOutput {
     let current = record;
     if (!follow) return current;
     while (!hasBegun(current) && current.state !== 'finished' && !signal.aborted) {
-      current = await this.#options.directory.wait(current.job, LOOK_AGAIN_MS, signal);
+      current = await this.#options.directory.wait(current.job, RECHECK_MS, signal);
     }
     return current;
   }

@@ -7,33 +7,34 @@ import type { JobRecord } from '../../protocol/job-record.ts';
 const RECORDS_BYTES_MAX = 640 * 1024;
 const ENDED_LISTED = 20;
 
-const UNKNOWN_TOLD_MS = 24 * 3_600_000;
+const UNKNOWN_REPORTED_MS = 24 * 3_600_000;
 
 export interface RecordList {
   readonly records: JobRecord[];
   readonly more: number;
 }
 
-export interface Told {
+export interface ReportedRecord {
   readonly record: JobRecord;
   readonly by: NodeId;
 }
 
-export const toldBy = (by: NodeId, records: readonly JobRecord[]): Told[] => records.map((record) => ({ record, by }));
+export const reportedBy = (by: NodeId, records: readonly JobRecord[]): ReportedRecord[] =>
+  records.map((record) => ({ record, by }));
 
 /**
  * Keeps one record of each job: the origin's, else that of the newest attempt, else the first. `stopped` and
  * `cluster_wait` are added from the executor's record, since only the executor knows them.
  */
-export function mergeTold(told: readonly Told[]): Told[] {
-  const isOrigin = ({ record, by }: Told): boolean => record.origin_id === by;
-  const best = new Map<JobId, Told>();
-  for (const one of told) {
+export function mergeReported(reported: readonly ReportedRecord[]): ReportedRecord[] {
+  const isOrigin = ({ record, by }: ReportedRecord): boolean => record.origin_id === by;
+  const best = new Map<JobId, ReportedRecord>();
+  for (const one of reported) {
     const known = best.get(one.record.job);
     const better = known === undefined || isOrigin(one) || one.record.attempt > known.record.attempt;
     if (better && (known === undefined || !isOrigin(known))) best.set(one.record.job, one);
   }
-  for (const { record, by } of told) {
+  for (const { record, by } of reported) {
     const kept = best.get(record.job);
     const isExecutor = kept?.record.executed_on_id === by && kept.record.attempt === record.attempt;
     if (!isExecutor || kept.record.state !== 'running') continue;
@@ -45,9 +46,9 @@ export function mergeTold(told: readonly Told[]): Told[] {
 }
 
 /** Finds jobs that several other nodes claim as their origin: one of them lies, and nobody else can tell which. */
-export function contested(told: readonly Told[], self: NodeId): Map<JobId, NodeId[]> {
+export function contested(reported: readonly ReportedRecord[], self: NodeId): Map<JobId, NodeId[]> {
   const claims = new Map<JobId, NodeId[]>();
-  for (const { record, by } of told) {
+  for (const { record, by } of reported) {
     if (record.origin_id === by) claims.set(record.job, [...(claims.get(record.job) ?? []), by]);
   }
   for (const [job, by] of claims) if (new Set(by).size < 2 || by.includes(self)) claims.delete(job);
@@ -92,7 +93,7 @@ export function withinBytes(records: readonly JobRecord[], bytesMax = RECORDS_BY
 
 /** One line for `status` about jobs submitted here whose outcome has become unknown lately; empty if there are none. */
 export function unknownEnds(records: readonly JobRecord[], wallMs: number): string[] {
-  const isRecent = ({ finished_ms: atMs }: JobRecord): boolean => atMs !== null && wallMs - atMs < UNKNOWN_TOLD_MS;
+  const isRecent = ({ finished_ms: atMs }: JobRecord): boolean => atMs !== null && wallMs - atMs < UNKNOWN_REPORTED_MS;
   const unknown = records.filter((record) => record.reason === 'unknown' && isRecent(record));
   const [newest] = sortRecords(unknown);
   if (newest === undefined) return [];

@@ -3,12 +3,12 @@ import type { Logger } from '../../util/log.ts';
 import type { Runner } from '../../processes/runner-interface.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
 import type { DrainQuestion, JobAnswer, LoadOfDay, QueryMessage } from '../../protocol/job-query.ts';
-import { JobAnswers } from './peer-answers.ts';
+import { PeerAnswers } from './peer-answers.ts';
 import { JobDirectory } from './job-directory.ts';
 import { OutputSink, type LogsTarget } from './output-sink.ts';
 import { JobOutput } from './job-output.ts';
 import { OwnJobs, RunnerOutput } from './own-jobs.ts';
-import { JobQuestions } from './peer-questions.ts';
+import { PeerQuestions } from './peer-questions.ts';
 import { OwnSteering } from './own-steering.ts';
 import { JobSteering } from './steering.ts';
 import { watchNode } from './job-pages.ts';
@@ -43,8 +43,8 @@ export class MeshJobs {
   readonly directory: JobDirectory;
   readonly steering: JobSteering;
   readonly #options: MeshJobsOptions;
-  readonly #questions: JobQuestions;
-  readonly #answers: JobAnswers;
+  readonly #questions: PeerQuestions;
+  readonly #answers: PeerAnswers;
   readonly #output: JobOutput;
   readonly #ownSteering: OwnSteering;
 
@@ -57,13 +57,13 @@ export class MeshJobs {
     const output = new RunnerOutput(options.runner);
     const jobs = { self, nodeName, origin, executor, load: options.load, output, isStopped };
     const own = new OwnJobs({ ...jobs, only: () => null });
-    const questions = new JobQuestions({
+    const questions = new PeerQuestions({
       send: (to, message) => mesh().links.get(to)?.send(message) ?? false,
       nameOf: (node) => this.#nameOf(node),
     });
     const members = () => this.#otherMembers().map((id) => ({ id, name: this.#nameOf(id) }));
     this.#questions = questions;
-    this.#answers = new JobAnswers({
+    this.#answers = new PeerAnswers({
       log,
       jobs: new OwnJobs({ ...jobs, only: () => mesh().id }),
       mayAsk: (node) => MAY_ASK.some((role) => mesh().trust.members.get(node)?.roles.includes(role)),

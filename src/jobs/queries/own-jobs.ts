@@ -12,7 +12,7 @@ import {
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ReadEnd } from '../../protocol/runner.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
-import { endOf, listRecords, mergeTold, toldBy, withinBytes } from './merge-lists.ts';
+import { endOf, listRecords, mergeReported, reportedBy, withinBytes } from './merge-lists.ts';
 import type { OutputSink } from './output-sink.ts';
 import { watchedPage } from './job-pages.ts';
 import type { ExecutorJobs } from '../executor/executor-options.ts';
@@ -138,8 +138,8 @@ export class OwnJobs {
         one.state === 'running' && isStopped?.(one) === true ? { ...one, stopped: true } : one,
       );
     const only = this.#options.only();
-    const told = [...asOrigin, ...asExecutor].filter(({ mesh }) => only === null || mesh === only);
-    return mergeTold(toldBy(this.#options.self(), told)).map(({ record }) => record);
+    const reported = [...asOrigin, ...asExecutor].filter(({ mesh }) => only === null || mesh === only);
+    return mergeReported(reportedBy(this.#options.self(), reported)).map(({ record }) => record);
   }
 
   #mayTell(job: JobId): boolean {

@@ -39,11 +39,11 @@ export class OwnSteering {
   /** Asks the runner which of the commands of earlier daemons are stopped. Never rejects. */
   async restore(): Promise<void> {
     const runner = this.#options.runner();
-    const looks = runner?.kept.map(async (attempt) => {
+    const checks = runner?.kept.map(async (attempt) => {
       const steered = await runner.steer(attempt, { act: 'look' });
       if (typeof steered !== 'string' && steered.stopped) this.#stopped.set(attemptName(attempt), true);
     });
-    await Promise.all(looks ?? []);
+    await Promise.all(checks ?? []);
   }
 
   async answer(from: NodeId, { job, attempt, steering }: SteerQuestion): Promise<JobAnswer> {

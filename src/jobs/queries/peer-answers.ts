@@ -11,7 +11,7 @@ import type {
   SteerQuestion,
 } from '../../protocol/job-query.ts';
 import type { StreamMux } from '../../protocol/stream-mux.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import { OutputSink } from './output-sink.ts';
 import { errorAnswer, type OwnJobs } from './own-jobs.ts';
 
@@ -38,7 +38,7 @@ export interface JobAnswersOptions {
 type Ask = Extract<QueryMessage, { t: 'query.ask' }>;
 
 /** Answers other members' questions about jobs here, and their requests to cancel, steer, drain or forget. */
-export class JobAnswers {
+export class PeerAnswers {
   readonly #options: JobAnswersOptions;
   readonly #open = new Map<NodeId, Map<number, AbortController>>();
   readonly #reads = new Map<NodeId, number>();

@@ -27,7 +27,7 @@ const unreachable = (message: string): JobAnswer => ({ kind: 'error', code: 'job
  * is asked again if the next one comes within a second, as that does no harm; but not `read`, whose stream is gone,
  * nor `steer`.
  */
-export class JobQuestions {
+export class PeerQuestions {
   readonly #options: JobQuestionsOptions;
   readonly #open = new Pending<number, JobAnswer, Asked>();
   /** Members whose next link is expected within a moment, with the timer that ends the wait. */

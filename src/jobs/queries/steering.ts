@@ -6,7 +6,7 @@ import type { ApiParams } from '../../protocol/control-socket.ts';
 import type { JobAnswer } from '../../protocol/job-query.ts';
 import { type Steered, type Steering, STEERING_PROTOCOL } from '../../protocol/steering.ts';
 import type { JobDirectory } from './job-directory.ts';
-import { errorOf, type JobQuestions } from './peer-questions.ts';
+import { errorOf, type PeerQuestions } from './peer-questions.ts';
 import { endOf } from './merge-lists.ts';
 import { errorAnswer } from './own-jobs.ts';
 import type { OwnSteering } from './own-steering.ts';
@@ -19,7 +19,7 @@ export interface JobSteeringOptions {
   readonly self: () => NodeId;
   readonly own: OwnSteering;
   readonly directory: JobDirectory;
-  readonly questions: JobQuestions;
+  readonly questions: PeerQuestions;
   /** Null without a link. */
   readonly protocolOf: (node: NodeId) => number | null;
 }
@@ -32,7 +32,7 @@ interface Place {
   readonly name: string;
 }
 
-/** Brings what a front asks of a running job to its executor, wherever the job was submitted. */
+/** Brings what a client asks of a running job to its executor, wherever the job was submitted. */
 export class JobSteering {
   readonly #options: JobSteeringOptions;
   /** Where jobs run is remembered, so that typed keys neither wait for a search of the mesh nor need the origin. */

@@ -8,7 +8,7 @@ import { fileFault } from '../../platform/file-fault.ts';
 import { chainedLine, checkAudit, hashOf } from './audit-chain.ts';
 import { type Gap, gapEntry } from './audit-gap.ts';
 import { requireFile } from './audit-segments.ts';
-import { BoundedFile } from '../../platform/storage/rotating-file.ts';
+import { RotatingFile } from '../../platform/storage/rotating-file.ts';
 
 const COMMAND_CHARS_MAX = 4000;
 
@@ -63,7 +63,7 @@ class ChainedLog implements OpenAuditLog {
   readonly notice: string | null;
   readonly #path: string;
   readonly #log: Logger;
-  readonly #file: BoundedFile;
+  readonly #file: RotatingFile;
   #previous: string;
   /** What no line tells of yet. */
   #gap: Gap | null = null;
@@ -74,7 +74,7 @@ class ChainedLog implements OpenAuditLog {
   constructor(path: string, options: AuditLogOptions, log: Logger) {
     this.#path = path;
     this.#log = log;
-    this.#file = new BoundedFile(path, options);
+    this.#file = new RotatingFile(path, options);
     const found = checkAudit(path, { newestOnly: true });
     const [fault] = found.faults;
     if (fault !== undefined) log.error('the audit log is not whole', { path, found: fault.found });

@@ -32,7 +32,7 @@ export class DatagramGate {
   }
 
   /** Decides whether the library may decode a packet. Packets that concern this node count towards the limits. */
-  judge(datagram: Buffer, source: string, nowMs: number): Verdict {
+  check(datagram: Buffer, source: string, nowMs: number): Verdict {
     if (datagram.byteLength < HEADER_BYTES) return { kind: 'irrelevant' };
     const isResponse = ((datagram[2] ?? 0) & RESPONSE_BIT) !== 0;
     const text = datagram.toString('latin1', 0, DATAGRAM_BYTES_MAX).toLowerCase();

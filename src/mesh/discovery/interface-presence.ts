@@ -200,7 +200,7 @@ export class InterfacePresence {
       this.#hasHeard = true;
       this.#options.onChange();
     }
-    const verdict = gate.judge(datagram, source, performance.now());
+    const verdict = gate.check(datagram, source, performance.now());
     switch (verdict.kind) {
       case 'irrelevant':
         return false;

@@ -68,16 +68,16 @@ export class AdmissionGate {
   admit(host: string, nowMs: number, evict: () => void): Ticket | null {
     const entry = this.#entry(addressGroup(host), nowMs);
     if (entry === null || !entry.failures.has(nowMs)) return null;
-    if (!makeRoom(entry.pending, PENDING_PER_ADDRESS_MAX, nowMs)) return null;
-    if (!makeRoom(this.#pending, PENDING_MAX, nowMs)) return null;
+    if (!makeSpace(entry.pending, PENDING_PER_ADDRESS_MAX, nowMs)) return null;
+    if (!makeSpace(this.#pending, PENDING_MAX, nowMs)) return null;
     return countPending(entry, [entry.pending, this.#pending], nowMs, evict);
   }
 
   /** For a connection that `admit` refused and that then knocked. @returns null if refused again */
   admitMember(host: string, nowMs: number, evict: () => void): Ticket | null {
     const entry = this.#entry(addressGroup(host), nowMs);
-    if (entry === null || !makeRoom(entry.memberPending, MEMBER_PENDING_PER_ADDRESS_MAX, nowMs)) return null;
-    if (!makeRoom(this.#memberPending, MEMBER_PENDING_MAX, nowMs) || !entry.members.take(nowMs)) return null;
+    if (entry === null || !makeSpace(entry.memberPending, MEMBER_PENDING_PER_ADDRESS_MAX, nowMs)) return null;
+    if (!makeSpace(this.#memberPending, MEMBER_PENDING_MAX, nowMs) || !entry.members.take(nowMs)) return null;
     return countPending(entry, [entry.memberPending, this.#memberPending], nowMs, evict);
   }
 
@@ -108,14 +108,14 @@ export class AdmissionGate {
       if (entry.pending.size > 0 || entry.memberPending.size > 0) continue;
       if (entry.failures.isFull(nowMs) && entry.members.isFull(nowMs)) return this.#addresses.delete(group);
       fallback ??= group;
-      if (++looked >= FORGET_LOOKS_MAX) break;
+      if (++looked >= FORGET_CHECKS_MAX) break;
     }
     return fallback !== null && this.#addresses.delete(fallback);
   }
 }
 
 /** Number of addresses that are looked at to find one to remove. It limits the work for each new connection. */
-const FORGET_LOOKS_MAX = 64;
+const FORGET_CHECKS_MAX = 64;
 
 /** Counts a connection as pending until its ticket is used. */
 function countPending(
@@ -136,7 +136,7 @@ function countPending(
 }
 
 /** If the set is full, closes its oldest connection. @returns false if even that one is too young to give way */
-function makeRoom(pending: ReadonlySet<Pending>, max: number, nowMs: number): boolean {
+function makeSpace(pending: ReadonlySet<Pending>, max: number, nowMs: number): boolean {
   if (pending.size < max) return true;
   const [oldest] = pending;
   if (oldest === undefined || nowMs - oldest.sinceMs < PENDING_YIELDS_AFTER_MS) return false;

@@ -21,10 +21,10 @@ export interface Dial extends Address {
 
 /** Calls `tell` with the reason when the dial has to end. @returns a function that prevents that */
 export function onDue({ due }: Dial, tell: (failure: DialFailure) => void): () => void {
-  const told = (): void => queueMicrotask(() => tell(due.reason as DialFailure));
-  if (due.aborted) told();
-  due.addEventListener('abort', told, { once: true });
-  return () => due.removeEventListener('abort', told);
+  const report = (): void => queueMicrotask(() => tell(due.reason as DialFailure));
+  if (due.aborted) report();
+  due.addEventListener('abort', report, { once: true });
+  return () => due.removeEventListener('abort', report);
 }
 
 /** The other end of a connection: `host:port`, or the ssh URL that leads to it. */
@@ -40,7 +40,7 @@ export interface SecureConnection {
 export type ClassifierKey = (key: PeerKey) => DialFailure | null;
 
 /** The rule for links: the key must be trusted, not our own, and the expected one if there is one. */
-export function judgeForLink({ local, at }: Dial, expectedPeer: NodeId | null): ClassifierKey {
+export function classifierForLink({ local, at }: Dial, expectedPeer: NodeId | null): ClassifierKey {
   return (key) => {
     if (expectedPeer !== null && key.peer !== expectedPeer) return wrongKey(expectedPeer, key.peer, at);
     if (key.peer === local.nodeId) return { kind: 'other', message: `${at} is this node itself` };
@@ -51,7 +51,7 @@ export function judgeForLink({ local, at }: Dial, expectedPeer: NodeId | null): 
 }
 
 /** The rule for pairings and for a link's second socket: exactly this key. */
-export function judgeForKey({ at }: Dial, expected: NodeId): ClassifierKey {
+export function classifierForKey({ at }: Dial, expected: NodeId): ClassifierKey {
   return (key) => (key.peer === expected ? null : wrongKey(expected, key.peer, at));
 }
 
@@ -69,10 +69,10 @@ const SSH_HANDSHAKE_MS = 15_000;
 export async function connectSecure(
   dial: Dial,
   knock: string,
-  judge: ClassifierKey,
+  classifier: ClassifierKey,
 ): Promise<Result<SecureConnection, DialFailure>> {
   for (;;) {
-    const outcome = await tryConnect(dial, knock, judge);
+    const outcome = await tryConnect(dial, knock, classifier);
     if (outcome !== 'cut') return outcome;
     await pause(RETRY_MIN_MS + Math.random() * RETRY_SPREAD_MS, dial.due);
     if (!dial.due.aborted) continue;
@@ -86,7 +86,7 @@ export async function connectSecure(
 async function tryConnect(
   dial: Dial,
   knock: string,
-  judge: ClassifierKey,
+  classifier: ClassifierKey,
 ): Promise<Result<SecureConnection, DialFailure> | 'cut'> {
   const { local, host, port, at } = dial;
   const handshakeMs = dial.ssh === true ? SSH_HANDSHAKE_MS : HANDSHAKE_MS;
@@ -113,7 +113,7 @@ async function tryConnect(
     socket.once('secureConnect', () => {
       const key = peerKeyOf(socket, local.nodeIdOf);
       if (key === null) return fail({ kind: 'wrong_key', message: `${at} shows no key of a kind that nodes have` });
-      const failure = judge(key);
+      const failure = classifier(key);
       settle(failure === null ? ok({ socket, key }) : err(failure));
     });
     const forget = onDue(dial, fail);

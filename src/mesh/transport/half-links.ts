@@ -22,7 +22,7 @@ const LINK_UP_MS = 5_000;
 
 export interface HalfLinksOptions extends Pick<ListenOptions, 'onLink' | 'onRefused'> {
   readonly local: LocalPeer;
-  readonly books: LinkState;
+  readonly linkState: LinkState;
   readonly bounds: PeerBounds;
   readonly refusals: RefusalLog;
 }
@@ -102,7 +102,7 @@ export class HalfLinks {
 
   /** Answers a good hello. The link then waits for its bulk socket. */
   #makeHalf(socket: WebSocket, key: PeerKey, inbound: InboundConnection, hello: Hello, stopTimer: () => void): void {
-    const { bounds, local, books, refusals } = this.#options;
+    const { bounds, local, linkState, refusals } = this.#options;
     const id = halfLinkKey(key.peer, hello.link_id);
     if (this.#half.has(id) || !bounds.canLink(key.peer)) {
       refusals.note('peer_limit', { peer: key.peer, address: inbound.remoteAddress });
@@ -114,7 +114,7 @@ export class HalfLinks {
       hello,
       dialledByUs: false,
       remoteAddress: inbound.remoteAddress,
-      books,
+      linkState,
       onClosed: () => {
         if (isUp) bounds.linkDown(key.peer);
         else this.#half.delete(id);

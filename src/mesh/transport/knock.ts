@@ -15,7 +15,7 @@ export function knockOf(mesh: MeshId): string {
 }
 
 /** Connections that were refused and may still knock. Their number and time are limited. */
-export class KnockRoom {
+export class KnockWaiters {
   readonly #waiting = new Set<Socket>();
 
   /** Tells `onDone` whether the first bytes, which stay unread, are a knock. If too many wait, the oldest is closed. */

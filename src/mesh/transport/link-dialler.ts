@@ -27,8 +27,8 @@ import {
   failureOfHello,
   failureOfProtocol,
   failureOfStatus,
-  judgeForKey,
-  judgeForLink,
+  classifierForKey,
+  classifierForLink,
   type ClassifierKey,
   onDue,
   remoteOf,
@@ -45,40 +45,40 @@ type Connecting = Promise<Result<SecureConnection, DialFailure>>;
 export async function dialLink(
   dial: Dial,
   expectedPeer: PeerLink['peer'] | null,
-  books: LinkState,
+  linkState: LinkState,
 ): Promise<Result<PeerLink, DialFailure>> {
   const knock = knockOf(dial.local.hello().mesh);
-  const connect = (judge: ClassifierKey): Connecting => connectSecure(dial, knock, judge);
-  const judge = judgeForLink(dial, expectedPeer);
+  const connect = (classifier: ClassifierKey): Connecting => connectSecure(dial, knock, classifier);
+  const classifier = classifierForLink(dial, expectedPeer);
   if (dial.ssh !== true) {
-    const first = await connect(judge);
-    return first.ok ? linkOver(dial, books, first.value, (peer) => connect(judgeForKey(dial, peer))) : first;
+    const first = await connect(classifier);
+    return first.ok ? linkOver(dial, linkState, first.value, (peer) => connect(classifierForKey(dial, peer))) : first;
   }
   // ssh takes its time, and a peer does not wait long for the second socket once it has the first.
-  const [first, second] = await Promise.all([connect(judge), connect(judge)]);
+  const [first, second] = await Promise.all([connect(classifier), connect(classifier)]);
   const end = <T extends Result<unknown, DialFailure>>(failure: T): T => {
     for (const one of [first, second]) if (one.ok) one.value.socket.destroy();
     return failure;
   };
   if (!first.ok) return end(first);
   if (!second.ok) return end(second);
-  const wrong = judgeForKey(dial, first.value.key.peer)(second.value.key);
+  const wrong = classifierForKey(dial, first.value.key.peer)(second.value.key);
   if (wrong !== null) return end(err(wrong));
-  const link = await linkOver(dial, books, first.value, () => Promise.resolve(second));
+  const link = await linkOver(dial, linkState, first.value, () => Promise.resolve(second));
   return link.ok ? link : end(link);
 }
 
 /** Makes the link over a first connection, and calls `connectSecond` once the peer has answered the hello. */
 async function linkOver(
   dial: Dial,
-  books: LinkState,
+  linkState: LinkState,
   first: SecureConnection,
   connectSecond: (peer: PeerLink['peer']) => Connecting,
 ): Promise<Result<PeerLink, DialFailure>> {
   const control = await openSocket(dial, first, CONTROL_SUBPROTOCOL);
   if (!control.ok) return control;
   const linkId = base32(randomBytes(16));
-  const half = await exchangeHello(dial, control.value, first, linkId, books);
+  const half = await exchangeHello(dial, control.value, first, linkId, linkState);
   if (!half.ok) return half;
   const link = half.value;
   const second = await connectSecond(link.peer);
@@ -157,7 +157,7 @@ async function exchangeHello(
   { socket: control, protocol }: OpenedSocket,
   connection: SecureConnection,
   linkId: string,
-  books: LinkState,
+  linkState: LinkState,
 ): Promise<Result<PeerSocketLink, DialFailure>> {
   const { local, at } = dial;
   const { mesh } = local.hello();
@@ -183,7 +183,7 @@ async function exchangeHello(
         hello: hello.value,
         dialledByUs: true,
         remoteAddress,
-        books,
+        linkState,
       });
       settle(ok(link), 0);
     });

@@ -23,7 +23,7 @@ import { formatAddress } from './address-text.ts';
 import type { AdmissionGate, Ticket } from './admission-gate.ts';
 import { HalfLinks, type HalfLinksOptions } from './half-links.ts';
 import { InboundConnection } from './inbound-connection.ts';
-import { KnockRoom, knockOf } from './knock.ts';
+import { KnockWaiters, knockOf } from './knock.ts';
 import { servePairing } from './pairing.ts';
 import type { RefusalKind } from './refusal-log.ts';
 import { exporterOf, HANDSHAKE_MS, type LocalPeer, type PeerKey, peerKeyOf, tlsOptionsOf } from './tls-peer.ts';
@@ -39,7 +39,7 @@ export interface LinkListenerOptions extends HalfLinksOptions, Pick<ListenOption
 export class LinkListener {
   readonly #options: LinkListenerOptions;
   readonly #half: HalfLinks;
-  readonly #front = createNetServer({ noDelay: true }, (raw) => this.#accept(raw));
+  readonly #tcpServer = createNetServer({ noDelay: true }, (raw) => this.#accept(raw));
   readonly #tls;
   // Limits the size of headers, not their number (`maxHeadersCount`): Node.js would drop further ones unchecked.
   readonly #http = createHttpServer({ maxHeaderSize: UPGRADE_HEADER_BYTES_MAX });
@@ -51,7 +51,7 @@ export class LinkListener {
     clientTracking: false,
   });
   readonly #inbound = new Map<string, InboundConnection>();
-  readonly #knocks = new KnockRoom();
+  readonly #knocks = new KnockWaiters();
   readonly #secured = new WeakMap<Duplex, InboundConnection>();
 
   constructor(options: LinkListenerOptions) {
@@ -97,17 +97,17 @@ export class LinkListener {
         throw bindError(second, host, port);
       });
     }
-    const bound = this.#front.address() as AddressInfo;
+    const bound = this.#tcpServer.address() as AddressInfo;
     return { host: bound.address, port: bound.port, close: () => this.#close() };
   }
 
   async #bind(host: string, port: number): Promise<void> {
     await new Promise<void>((resolve, reject) => {
-      this.#front.once('error', reject);
-      this.#front.listen({ host, port }, () => {
-        this.#front.off('error', reject);
+      this.#tcpServer.once('error', reject);
+      this.#tcpServer.listen({ host, port }, () => {
+        this.#tcpServer.off('error', reject);
         // An error such as EMFILE on accept costs only that connection.
-        this.#front.on('error', (error) => this.#logRefusal('flood', undefined, { detail: messageOf(error) }));
+        this.#tcpServer.on('error', (error) => this.#logRefusal('flood', undefined, { detail: messageOf(error) }));
         resolve();
       });
     });
@@ -116,7 +116,7 @@ export class LinkListener {
   /** Frees the port. Links that are up stay. */
   async #close(): Promise<void> {
     // The port is free at once. The callback of `close` would wait for all links, which live on.
-    this.#front.close();
+    this.#tcpServer.close();
     this.#half.close('this node stops listening');
     this.#knocks.close();
     for (const inbound of this.#inbound.values()) inbound.drop();

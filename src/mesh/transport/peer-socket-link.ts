@@ -40,7 +40,7 @@ export interface LinkFacts {
   readonly hello: Hello;
   readonly dialledByUs: boolean;
   readonly remoteAddress: string;
-  readonly books: LinkState;
+  readonly linkState: LinkState;
   /** Called before the attached handlers. */
   readonly onClosed?: () => void;
 }
@@ -76,7 +76,7 @@ export class PeerSocketLink implements PeerLink {
   readonly #heardAtMs = new Map<WebSocket, number>();
   #lastHeardAtMs = performance.now();
   #tickedAtMs = performance.now();
-  readonly #stopLooking: () => void;
+  readonly #stopChecking: () => void;
 
   constructor(control: WebSocket, facts: LinkFacts) {
     this.#facts = facts;
@@ -89,9 +89,9 @@ export class PeerSocketLink implements PeerLink {
     this.dialledByUs = facts.dialledByUs;
     this.remoteAddress = facts.remoteAddress;
     this.#control = control;
-    this.#stopLooking = every(facts.books.keepalive.pingMs, () => this.#checkSilence());
+    this.#stopChecking = every(facts.linkState.keepalive.pingMs, () => this.#checkSilence());
     this.#watch(control, (data, isBinary) => this.#onControl(data, isBinary));
-    facts.books.links.add(this);
+    facts.linkState.links.add(this);
   }
 
   get endReason(): string | null {
@@ -208,7 +208,7 @@ export class PeerSocketLink implements PeerLink {
   /** Sends pings, and ends the link if a socket was silent for `silenceMs`. */
   #checkSilence(): void {
     const nowMs = performance.now();
-    const { pingMs, silenceMs } = this.#facts.books.keepalive;
+    const { pingMs, silenceMs } = this.#facts.linkState.keepalive;
     // This process was frozen, so messages of the peer may be waiting unread. The peer was not silent.
     const frozen = nowMs - this.#tickedAtMs > 2 * pingMs;
     this.#tickedAtMs = nowMs;
@@ -223,11 +223,11 @@ export class PeerSocketLink implements PeerLink {
   #end(code: number, reason: string): void {
     if (this.#endReason !== null) return;
     this.#endReason = reason;
-    this.#stopLooking();
+    this.#stopChecking();
     this.#writeBulk(Number.POSITIVE_INFINITY);
     closeSocket(this.#control, code, reason);
     if (this.#bulk !== null) closeSocket(this.#bulk, code, reason);
-    this.#facts.books.links.delete(this);
+    this.#facts.linkState.links.delete(this);
     this.#facts.onClosed?.();
     const handlers = this.#handlers;
     if (handlers !== null) queueMicrotask(() => handlers.onClose(reason));

@@ -39,7 +39,7 @@ const REFUSED_LOGINS_MAX = 256;
 /** Connects nodes by links over WebSockets in mutual TLS 1.3. The daemon has one transport for all peers. */
 export class WebSocketTransport implements PeerTransport {
   readonly #local: PeerTransportOptions;
-  readonly #books: LinkState;
+  readonly #linkState: LinkState;
   readonly #refusals: RefusalLog;
   readonly #gate = new AdmissionGate();
   readonly #bounds = new PeerBounds();
@@ -52,7 +52,7 @@ export class WebSocketTransport implements PeerTransport {
   constructor(options: PeerTransportOptions) {
     this.#local = options;
     const keepalive = options.keepalive ?? { pingMs: LINK_PING_MS, silenceMs: LINK_SILENCE_MS };
-    this.#books = { keepalive, links: new Set() };
+    this.#linkState = { keepalive, links: new Set() };
     this.#refusals = new RefusalLog(options.log, () => performance.now());
   }
 
@@ -60,7 +60,7 @@ export class WebSocketTransport implements PeerTransport {
     const listener = new LinkListener({
       ...options,
       local: this.#local,
-      books: this.#books,
+      linkState: this.#linkState,
       gate: this.#gate,
       bounds: this.#bounds,
       refusals: this.#refusals,
@@ -84,7 +84,7 @@ export class WebSocketTransport implements PeerTransport {
     const refused = options.ssh === true ? this.#refusedLogins.get(key) : undefined;
     if (refused !== undefined && performance.now() < refused.untilMs) return err(refused.failure);
     const link = await this.#withDeadline(options, DIAL_MS, (dial) =>
-      dialLink(dial, options.expectedPeer, this.#books),
+      dialLink(dial, options.expectedPeer, this.#linkState),
     );
     if (!link.ok && link.error.kind === 'refused_login') {
       this.#refusedLogins.set(key, { failure: link.error, untilMs: performance.now() + REFUSED_LOGIN_MS });
@@ -102,13 +102,13 @@ export class WebSocketTransport implements PeerTransport {
   }
 
   closePeer(peer: NodeId, reason: string): void {
-    for (const link of this.#books.links) if (link.peer === peer) link.close(reason);
+    for (const link of this.#linkState.links) if (link.peer === peer) link.close(reason);
   }
 
   async close(reason: string): Promise<void> {
     this.#closing.abort();
     await Promise.all([...this.#listenings].map(async (listening) => listening.close()));
-    for (const link of this.#books.links) link.close(reason);
+    for (const link of this.#linkState.links) link.close(reason);
     this.#refusals.flush();
   }
 

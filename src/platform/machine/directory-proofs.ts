@@ -45,7 +45,7 @@ class MachineDirectories implements LocalDirectories {
     if (typeof found === 'string') {
       throw new MeshError('cwd_missing', `The directory "${cwd}" ${found}; nothing was run. Give another with --cwd.`);
     }
-    const checkout = options.git ? await this.#checkouts.look(cwd) : null;
+    const checkout = options.git ? await this.#checkouts.inspect(cwd) : null;
     const clean = checkout !== null && checkout.commit !== null;
     return {
       path: cwd,
@@ -107,7 +107,7 @@ class MachineDirectories implements LocalDirectories {
 
   /** Null if the directory is the same part of a clean checkout of the same commit; else the difference, for people. */
   async #whyOtherFiles(candidate: string, evidence: CwdEvidence): Promise<string | null> {
-    const checkout: GitCheckout | null = await this.#checkouts.look(candidate);
+    const checkout: GitCheckout | null = await this.#checkouts.inspect(candidate);
     if (checkout === null) return `"${candidate}" is another directory on that node, in no git work tree`;
     if (checkout.commit === null) return `"${candidate}" is no clean git checkout on that node: ${checkout.why}`;
     if (checkout.commit !== evidence.clean_commit) {

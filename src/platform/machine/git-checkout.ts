@@ -15,7 +15,7 @@ export interface GitCheckout {
 
 export interface GitCheckouts {
   /** Null outside of projects' work trees. Blocks while it looks for `.git`, so only pass a directory just seen. */
-  look(directory: string): Promise<GitCheckout | null>;
+  inspect(directory: string): Promise<GitCheckout | null>;
 }
 
 export interface GitOptions {
@@ -41,14 +41,14 @@ export function createGitCheckouts(options: GitOptions): GitCheckouts {
   const running = new Map<string, Promise<TreeState>>();
   const next = new Map<string, Promise<TreeState>>();
 
-  const startLook = (top: string): Promise<TreeState> => {
-    const state = lookAtTree(top, options).finally(() => running.delete(top));
+  const startInspection = (top: string): Promise<TreeState> => {
+    const state = inspectTree(top, options).finally(() => running.delete(top));
     running.set(top, state);
     return state;
   };
-  const lookShared = (top: string): Promise<TreeState> => {
+  const inspectShared = (top: string): Promise<TreeState> => {
     const current = running.get(top);
-    if (current === undefined) return startLook(top);
+    if (current === undefined) return startInspection(top);
     const waiting = next.get(top);
     if (waiting !== undefined) return waiting;
     const queued = current.then(
@@ -57,20 +57,20 @@ export function createGitCheckouts(options: GitOptions): GitCheckouts {
     );
     const following = queued.then(() => {
       next.delete(top);
-      return startLook(top);
+      return startInspection(top);
     });
     next.set(top, following);
     return following;
   };
 
   return {
-    async look(directory: string): Promise<GitCheckout | null> {
+    async inspect(directory: string): Promise<GitCheckout | null> {
       const real = await userFiles.realpath(directory);
       const top = await findTop(real, (await whenThere(userFiles.realpath(options.home), UNSEEN)) ?? options.home);
       if (top === null) return null;
       const prefix = relative(top, real);
       if (prefix === '.git' || prefix.startsWith('.git/')) return null;
-      const state = await lookShared(top);
+      const state = await inspectShared(top);
       if (state.commit === null) return { top, prefix, commit: null, why: state.why };
       if (!state.holdsTracked(prefix)) {
         return { top, prefix, commit: null, why: 'git tracks no file in this directory' };
@@ -85,7 +85,7 @@ type TreeState =
   | { readonly commit: string; readonly holdsTracked: (prefix: string) => boolean };
 
 /** The commit of a work tree if no file is changed, new or hidden from `git status`; else why it does not count. */
-async function lookAtTree(top: string, options: GitOptions): Promise<TreeState> {
+async function inspectTree(top: string, options: GitOptions): Promise<TreeState> {
   const git = await findExecutable('git', options.env['PATH'] ?? '');
   if (git === null) return { commit: null, why: 'git is not on PATH here' };
   const env: Record<string, string> = { ...options.env, ...GIT_ENVIRONMENT };

@@ -6,7 +6,7 @@ import { outputOf } from '../run-program.ts';
 import { system } from '../system/this-system.ts';
 import { GPUS_MAX } from '../../protocol/facts.ts';
 
-const LOOK_TIMEOUT_MS = 3000;
+const PROBE_TIMEOUT_MS = 3000;
 const NAME_CHARS_MAX = 128;
 
 /** Display adapters that can't compute: screens of virtual machines and management chips. */
@@ -46,7 +46,7 @@ async function nvidiaGpus(options: HardwareOptions): Promise<readonly string[]> 
     file: options.nvidiaSmi,
     args: ['--query-gpu=name', '--format=csv,noheader'],
     env: options.env,
-    timeoutMs: options.timeoutMs ?? LOOK_TIMEOUT_MS,
+    timeoutMs: options.timeoutMs ?? PROBE_TIMEOUT_MS,
   });
   return (names ?? '').split('\n').filter((line) => line.trim() !== '');
 }
@@ -60,7 +60,7 @@ const ASKS_FOR_CARDS =
   'require(process.argv[1]).graphics().then((found) => console.log(JSON.stringify(found.controllers)))';
 
 /** `systeminformation` runs programs synchronously here, so it gets its own process instead of blocking the daemon. */
-async function graphicsCards({ env, timeoutMs = LOOK_TIMEOUT_MS }: HardwareOptions): Promise<readonly string[]> {
+async function graphicsCards({ env, timeoutMs = PROBE_TIMEOUT_MS }: HardwareOptions): Promise<readonly string[]> {
   const library = createRequire(import.meta.url).resolve('systeminformation');
   const args = ['-e', ASKS_FOR_CARDS, library];
   const text = await outputOf({ file: process.execPath, args, env, timeoutMs });

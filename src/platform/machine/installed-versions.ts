@@ -67,7 +67,7 @@ export class InstalledVersions {
   }
 
   /** Looks which versions are installed. @returns false if the managers' folders are as they were the last time */
-  async look(): Promise<boolean> {
+  async probe(): Promise<boolean> {
     const all = (await Promise.all(MANAGERS.map((manager) => this.#foldersOf(manager)))).flat();
     // With FNM_DIR, all three entries of fnm name one folder.
     const folders = [...new Map(all.map((one) => [one.folder, one])).values()];

@@ -66,4 +66,4 @@ async function isExecutable(path: string): Promise<boolean> {
   return (await orNull(userFiles.access(path, constants.X_OK).then(() => true))) ?? false;
 }
 
-const orNull = <T>(look: Promise<T>): Promise<T | null> => whenThere(look, UNREADABLE);
+const orNull = <T>(read: Promise<T>): Promise<T | null> => whenThere(read, UNREADABLE);

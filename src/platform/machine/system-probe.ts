@@ -17,8 +17,8 @@ import { InstalledVersions } from './installed-versions.ts';
 
 const START_WAIT_MS = 2000;
 const FACTS_FILE_POLL_MS = 1000;
-const LOOK_INTERVAL_MS = 60_000;
-const FULL_LOOKS_EVERY = 60;
+const PROBE_INTERVAL_MS = 60_000;
+const FULL_PROBE_EVERY = 60;
 const RETRIES_MAX = 3;
 /** Jobs that come sooner after a look at the version managers' folders cause no other. */
 const MANAGERS_AGE_MS_MAX = 3000;
@@ -38,7 +38,7 @@ export interface NodeProbe extends SystemProbe {
   readonly managers: InstalledVersions;
   facts(): DetectedFacts;
   /** Resolves after the first full check. From then on, versions are known, except of tools that told none. */
-  whenLooked(): Promise<void>;
+  whenProbed(): Promise<void>;
   /** Looks again which versions the managers have, unless that was just done. Call it before a job is given one. */
   refreshManagers(): Promise<void>;
   hasTool(name: string): Promise<boolean>;
@@ -71,12 +71,12 @@ class MachineProbe implements NodeProbe {
   #gpus: readonly string[] = [];
   #onBattery = false;
   #pathStamp: string | null = null;
-  #looks = 0;
+  #probes = 0;
   #managersSeenMs = Number.NEGATIVE_INFINITY;
   #retries = 0;
-  #looking = false;
-  #told = '';
-  #firstLook: Promise<void> = Promise.resolve();
+  #probing = false;
+  #reported = '';
+  #firstProbe: Promise<void> = Promise.resolve();
   #onFacts: (facts: DetectedFacts) => void = () => undefined;
 
   constructor(options: SystemProbeOptions) {
@@ -102,12 +102,12 @@ class MachineProbe implements NodeProbe {
   /** Resolves with the facts that are known after at most START_WAIT_MS. `onFacts` gets all later ones. */
   async start(onFacts: (facts: DetectedFacts) => void): Promise<DetectedFacts> {
     if (system.askMemory !== null) this.#every(MEMORY_INTERVAL_MS, () => this.#readMemory());
-    this.#firstLook = this.#detect();
-    await Promise.race([this.#firstLook, new Promise((resolve) => setTimeout(resolve, START_WAIT_MS).unref())]);
+    this.#firstProbe = this.#detect();
+    await Promise.race([this.#firstProbe, new Promise((resolve) => setTimeout(resolve, START_WAIT_MS).unref())]);
     this.#onFacts = onFacts;
     const facts = this.#facts();
-    this.#told = JSON.stringify(facts);
-    this.#every(LOOK_INTERVAL_MS, () => this.#detect());
+    this.#reported = JSON.stringify(facts);
+    this.#every(PROBE_INTERVAL_MS, () => this.#detect());
     const factsFile = this.#factsFile;
     if (factsFile !== null) {
       this.#every(FACTS_FILE_POLL_MS, () => {
@@ -127,8 +127,8 @@ class MachineProbe implements NodeProbe {
     return this.#facts();
   }
 
-  whenLooked(): Promise<void> {
-    return this.#firstLook;
+  whenProbed(): Promise<void> {
+    return this.#firstProbe;
   }
 
   async refreshManagers(): Promise<void> {
@@ -196,11 +196,11 @@ class MachineProbe implements NodeProbe {
 
   /** Checks some things every minute, all every hour, and reports changes. Does nothing while the last call runs. */
   async #detect(): Promise<void> {
-    if (this.#looking) return;
-    this.#looking = true;
+    if (this.#probing) return;
+    this.#probing = true;
     try {
-      const full = this.#looks % FULL_LOOKS_EVERY === 0;
-      this.#looks += 1;
+      const full = this.#probes % FULL_PROBE_EVERY === 0;
+      this.#probes += 1;
       if (full) this.#versions.forget();
       this.#sampler.refreshLimits();
       this.managers.forget();
@@ -212,7 +212,7 @@ class MachineProbe implements NodeProbe {
       ]);
       this.#reportChangedFacts();
     } finally {
-      this.#looking = false;
+      this.#probing = false;
     }
   }
 
@@ -239,7 +239,7 @@ class MachineProbe implements NodeProbe {
 
   async #detectInstalled(): Promise<void> {
     this.#managersSeenMs = performance.now();
-    if (await this.managers.look()) this.#reportChangedFacts();
+    if (await this.managers.probe()) this.#reportChangedFacts();
   }
 
   async #detectBatteryAndGpus(withGpus: boolean): Promise<void> {
@@ -269,8 +269,8 @@ class MachineProbe implements NodeProbe {
   #reportChangedFacts(): void {
     const facts = this.#facts();
     const text = JSON.stringify(facts);
-    if (text === this.#told) return;
-    this.#told = text;
+    if (text === this.#reported) return;
+    this.#reported = text;
     this.#onFacts(facts);
   }
 }

@@ -21,7 +21,7 @@ export class WakeLock {
   readonly #options: WakeLockOptions;
   #child: ChildProcessByStdio<Writable, null, Readable> | null = null;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
-  #isTold = false;
+  #isReported = false;
 
   constructor(options: WakeLockOptions) {
     this.#options = options;
@@ -54,8 +54,8 @@ export class WakeLock {
       if (this.#child !== child) return;
       this.#child = null;
       this.#notBeforeMs = this.#nowMs() + RETRY_MS;
-      if (this.#isTold) return;
-      this.#isTold = true;
+      if (this.#isReported) return;
+      this.#isReported = true;
       this.#options.log.warn('this machine may fall asleep while it runs jobs of other nodes', { program, why });
     };
     child.stderr.on('data', (chunk: Buffer) => (said = `${said}${chunk}`.slice(0, REASON_CHARS_MAX)));

@@ -17,7 +17,7 @@ import {
 
 /** `bootout` returns before the service has ended. A daemon takes up to 12 s for that. */
 const GONE_MS_MAX = 30_000;
-const LOOK_AGAIN_MS = 100;
+const RECHECK_MS = 100;
 
 /** A node's service at launchd. The caller writes `file`, `remove` deletes it. `ServiceHost` explains the methods. */
 export class Launchd implements ServiceHost {
@@ -69,7 +69,7 @@ export class Launchd implements ServiceHost {
   async stop(): Promise<void> {
     await this.#launchctl('bootout', this.#target);
     const deadlineMs = performance.now() + GONE_MS_MAX;
-    while ((await this.#isLoaded()) && performance.now() < deadlineMs) await pause(LOOK_AGAIN_MS);
+    while ((await this.#isLoaded()) && performance.now() < deadlineMs) await pause(RECHECK_MS);
   }
 
   async remove(): Promise<void> {

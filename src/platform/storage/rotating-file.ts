@@ -13,7 +13,7 @@ import {
 const NEWLINE = 0x0a;
 
 /** A file of lines whose size is bounded: a full one becomes `<path>.1`, and older ones move up to `<path>.N`. */
-export class BoundedFile {
+export class RotatingFile {
   readonly #path: string;
   readonly #bytesMax: number;
   readonly #segmentsMax: number;

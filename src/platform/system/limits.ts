@@ -3,7 +3,7 @@ import { type Limits, LIMITS, limitsToCarry, UNLIMITED } from '../../util/ulimit
 import { ifThere, UNSEEN } from '../if-there.ts';
 import { system } from './this-system.ts';
 
-const amountOf = (told: unknown): number => (Number.isSafeInteger(Number(told)) ? Number(told) : UNLIMITED);
+const amountOf = (text: unknown): number => (Number.isSafeInteger(Number(text)) ? Number(text) : UNLIMITED);
 
 /** The limits of a process by /proc; null if the system does not tell them. */
 export function limitsOf(pid: number | 'self'): Limits | null {
@@ -25,8 +25,8 @@ function reportedLimits(): Limits {
   const { userLimits = {} } = process.report.getReport() as { userLimits?: Record<string, Limits[string]> };
   return Object.fromEntries(
     Object.entries(LIMITS).map(([option, { reported }]) => {
-      const told = Object.entries(userLimits).find(([key]) => key.startsWith(reported))?.[1];
-      return [option, { soft: amountOf(told?.soft), hard: amountOf(told?.hard) }];
+      const text = Object.entries(userLimits).find(([key]) => key.startsWith(reported))?.[1];
+      return [option, { soft: amountOf(text?.soft), hard: amountOf(text?.hard) }];
     }),
   );
 }

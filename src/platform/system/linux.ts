@@ -148,12 +148,12 @@ export class Linux implements System {
   async isOnBattery(folder = '/sys/class/power_supply'): Promise<boolean> {
     let isDischarging = false;
     for (const supply of (await whenThere(promises.readdir(folder), UNREADABLE)) ?? []) {
-      const told = (name: string): Promise<string> => textOf(join(folder, supply, name));
-      const type = await told('type');
-      if (type === 'Mains' && (await told('online')) === '1') return false;
+      const readSupply = (name: string): Promise<string> => textOf(join(folder, supply, name));
+      const type = await readSupply('type');
+      if (type === 'Mains' && (await readSupply('online')) === '1') return false;
       // Batteries of mice and the like have the scope `Device`.
-      if (type === 'Battery' && (await told('scope')) !== 'Device')
-        isDischarging ||= (await told('status')) === 'Discharging';
+      if (type === 'Battery' && (await readSupply('scope')) !== 'Device')
+        isDischarging ||= (await readSupply('status')) === 'Discharging';
     }
     return isDischarging;
   }

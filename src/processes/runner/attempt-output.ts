@@ -23,7 +23,7 @@ interface Holder {
 
 export interface OutputHandlers {
   /** A holding reader has taken bytes or has gone, so that the command may write more. */
-  readonly onRoom: () => void;
+  readonly onCapacity: () => void;
   /** The holding reader of that stream closed it, which the command learns by SIGPIPE. */
   readonly onReaderGone: (stream: LogStream) => void;
 }
@@ -66,7 +66,7 @@ export class AttemptOutput {
     return this.#ahead(stream) > 1;
   }
 
-  hasRoom(stream: OutputStream): boolean {
+  hasCapacity(stream: OutputStream): boolean {
     return this.#ahead(stream) <= 0.5;
   }
 
@@ -83,7 +83,7 @@ export class AttemptOutput {
     const reader = new LogReader(this.log, mux, order, {
       onProgress: () => {
         holder.offset = reader.sent;
-        this.#handlers.onRoom();
+        this.#handlers.onCapacity();
       },
       onEnd: (end, cutBy) => {
         this.#onHolderEnd(stream, holder, reader, cutBy);
@@ -103,14 +103,14 @@ export class AttemptOutput {
       holder.reader = null;
       reader?.abort();
     }
-    this.#handlers.onRoom();
+    this.#handlers.onCapacity();
   }
 
   /** Moves the command to the background: from now on, it waits for no reader. */
   detach(): void {
     this.#durable = true;
     this.#holders.clear();
-    this.#handlers.onRoom();
+    this.#handlers.onCapacity();
   }
 
   /** Cuts off the readers that have not taken everything, and drops their places. */
@@ -127,11 +127,11 @@ export class AttemptOutput {
   #onHolderEnd(stream: LogStream, holder: Holder, reader: LogReader, cutBy: CutBy): void {
     if (holder.reader !== reader) return;
     holder.reader = null;
-    if (cutBy === 'link') this.#handlers.onRoom();
+    if (cutBy === 'link') this.#handlers.onCapacity();
     if (this.#durable || cutBy !== 'reader') return;
     this.#holders.delete(stream);
     this.#handlers.onReaderGone(stream);
-    this.#handlers.onRoom();
+    this.#handlers.onCapacity();
   }
 
   /** How far the command is ahead of its slowest holding reader, as a share of what is allowed: above 1 it waits. */

@@ -11,7 +11,7 @@ import {
   LEFTOVER_GRACE_MS,
   LEFTOVER_SETTLE_MS,
   leftBehind,
-  TreeHunt,
+  ProcessTree,
 } from '../process-tree.ts';
 import { spawnTerminal } from '../terminal.ts';
 import { pause } from '../../platform/pause.ts';
@@ -53,7 +53,7 @@ export interface AttemptHost {
 
 interface RunningCommand {
   readonly pid: number;
-  readonly hunt: TreeHunt;
+  readonly hunt: ProcessTree;
   readonly exited: Promise<Exit>;
   readonly steering: CommandSteering;
 }
@@ -98,7 +98,7 @@ export class Attempt {
     this.#items = order.items === undefined ? null : new GroupRun(order.job, order.items, onLastRuns);
     const { window_bytes: windowBytes } = order;
     const handlers = {
-      onRoom: () => this.#pumps.forEach((pump) => pump.onRoom()),
+      onCapacity: () => this.#pumps.forEach((pump) => pump.onCapacity()),
       onReaderGone: (stream: LogStream) => this.#onReaderGone(stream),
     };
     this.output = new AttemptOutput(host.folder, order, handlers, log);
@@ -234,16 +234,16 @@ export class Attempt {
       await Promise.race([exited, pause(graceMs)]);
       graceMs = Math.max(LEFTOVER_GRACE_MS, graceMs - (performance.now() - startMs));
     }
-    await hunt.end(await hunt.look(), graceMs);
+    await hunt.end(await hunt.scan(), graceMs);
   }
 
   /** Ends whatever there is of a command that maybe never started. */
   async #endBlindly(): Promise<void> {
     const { job, attempt } = this.#order;
     const { log, stopGraceMs } = this.#host;
-    const hunt = this.#command?.hunt ?? new TreeHunt({ job, attempt, leaderPid: null }, this.#group, log);
+    const hunt = this.#command?.hunt ?? new ProcessTree({ job, attempt, leaderPid: null }, this.#group, log);
     try {
-      await hunt.end(await hunt.look(), stopGraceMs);
+      await hunt.end(await hunt.scan(), stopGraceMs);
     } catch (error) {
       log.error('cannot look for the processes of an attempt', { job, error: messageOf(error) });
       hunt.signalGroup('SIGKILL');
@@ -311,7 +311,7 @@ export class Attempt {
   async #followCommand(spawned: Extract<Spawned, { kind: 'spawned' }>): Promise<RunResult> {
     const { job, attempt, timeout_ms: timeoutMs } = this.#order;
     const { pid, exited } = spawned;
-    const hunt = new TreeHunt({ job, attempt, leaderPid: pid }, this.#group, this.#host.log);
+    const hunt = new ProcessTree({ job, attempt, leaderPid: pid }, this.#group, this.#host.log);
     const steering = new CommandSteering(spawned, hunt, this.#host.log);
     this.#command = { pid, hunt, exited, steering };
     // The terminal's size may have changed since the start.
@@ -358,7 +358,7 @@ export class Attempt {
    * Ends processes that the command left, once the job's output rests and none works on what a pipe gave it, as in
    * `> >(sort)`. @returns how many it ended
    */
-  async #endLeftovers(hunt: TreeHunt, found: readonly ProcessRow[], mayWait: () => boolean): Promise<number> {
+  async #endLeftovers(hunt: ProcessTree, found: readonly ProcessRow[], mayWait: () => boolean): Promise<number> {
     let left = found;
     let isAtWork = true;
     let wroteAtMs = performance.now();

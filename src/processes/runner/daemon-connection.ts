@@ -27,7 +27,7 @@ export interface ServiceOptions extends Omit<AttemptsOptions, 'tell' | 'onIdle'>
  * The runner's side of the connection to a daemon; it also decides how long the runner lives. It does not listen while
  * a daemon is connected, so no command finds the socket then. Losing the connection ends no attempt by itself.
  */
-export class Service {
+export class DaemonConnection {
   readonly #options: ServiceOptions;
   readonly #attempts: Attempts;
   #server: Server | null = null;

@@ -4,7 +4,7 @@ import type { JobId } from '../../util/ids.ts';
 import type { Command, Group } from '../../protocol/job-spec.ts';
 import type { ItemEnd, RunResult } from '../../protocol/jobs.ts';
 
-/** With more output than this an item is the last one, since a front keeps output until it knows whose it is. */
+/** With more output than this an item is the last one, since a client keeps output until it knows whose it is. */
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 /** While the last item runs, the daemon is told so this often: a link or a daemon may have lost the message. */
 const TELL_AGAIN_MS = 1000;
@@ -22,7 +22,7 @@ export class GroupRun {
   #timer: NodeJS.Timeout | undefined;
   #bytes = 0;
   #isClosed = false;
-  #hasTold = false;
+  #hasReported = false;
   #last: RunResult | null = null;
 
   /** @param onLastRuns the item after these ones is the last of the group, and it is not over yet */
@@ -45,7 +45,7 @@ export class GroupRun {
 
   onOutput(bytes: number): void {
     this.#bytes += bytes;
-    if (!this.#hasTold && this.#bytes > OUTPUT_BYTES_MAX) this.#tellOfLast();
+    if (!this.#hasReported && this.#bytes > OUTPUT_BYTES_MAX) this.#tellOfLast();
   }
 
   /** Call this when an item's processes are gone, and all its output has been read. */
@@ -74,7 +74,7 @@ export class GroupRun {
   }
 
   #tellOfLast(): void {
-    this.#hasTold = true;
+    this.#hasReported = true;
     this.close();
     this.#onLastRuns(this.#ended);
     clearTimeout(this.#timer);

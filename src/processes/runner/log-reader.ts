@@ -143,9 +143,9 @@ export class LogReader implements LogFollower {
 
   /** Sends one block, or ends the stream at its limit, the end of the log, or a gap. */
   #sendNext(): void {
-    const room = this.#limit - this.#cursor.offset;
-    if (room <= 0) return this.#endStream(this.#cursor.offset);
-    const read = this.#cursor.read(room);
+    const bytesLeft = this.#limit - this.#cursor.offset;
+    if (bytesLeft <= 0) return this.#endStream(this.#cursor.offset);
+    const read = this.#cursor.read(bytesLeft);
     switch (read.kind) {
       case 'bytes':
         this.#outgoing.write(read.bytes);

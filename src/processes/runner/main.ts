@@ -10,7 +10,7 @@ import type { LogFields, Logger } from '../../util/log.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { DEFAULT_PATIENCE } from '../../protocol/timings.ts';
 import { dieIfBlocked } from '../../platform/user-files.ts';
-import { Service } from './daemon-connection.ts';
+import { DaemonConnection } from './daemon-connection.ts';
 
 /** An earlier runner may still be ending its process trees (SIGTERM, 5 s, SIGKILL). */
 const LOCK_DEADLINE_MS = 8000;
@@ -91,7 +91,7 @@ async function main(log: Logger): Promise<void> {
   const pool = new PipePool(log);
   pool.fill();
   const groups = new ControlGroups(home, log);
-  const service = new Service({
+  const service = new DaemonConnection({
     socketPath,
     key: makeKey(keyFile),
     instance: randomBytes(16).toString('hex'),

@@ -3,7 +3,7 @@ import path from 'node:path';
 import { assert } from '../../util/assert.ts';
 import { messageOf } from '../../util/errors.ts';
 import type { Logger } from '../../util/log.ts';
-import { roomOnDisk } from '../../platform/disk-room.ts';
+import { freeDiskSpace } from '../../platform/disk-space.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { LogStream } from '../../protocol/job-query.ts';
 import {
@@ -205,7 +205,7 @@ export class OutputLog {
     let segment = this.#segments.at(-1);
     let sizeBefore: number | null = null;
     try {
-      if (kind !== RECORD_RESULT) this.#checkRoom(payload.byteLength);
+      if (kind !== RECORD_RESULT) this.#checkDiskSpace(payload.byteLength);
       if (segment === undefined || this.#fd === null || segment.bytes >= this.#segmentBytes) {
         segment = this.#startSegment();
       }
@@ -225,14 +225,14 @@ export class OutputLog {
   }
 
   /** Throws if the disk has only its reserve left. Looks only now and then, and not at all for a log's first bytes. */
-  #checkRoom(bytes: number): void {
+  #checkDiskSpace(bytes: number): void {
     if (this.#bytes + bytes <= UNRESERVED_BYTES) return;
     this.#uncheckedBytes += bytes;
     if (this.#uncheckedBytes < this.#checkEveryBytes) return;
     this.#uncheckedBytes = bytes;
-    const room = roomOnDisk(path.dirname(this.folder));
-    this.#checkEveryBytes = Math.min(CHECK_EVERY_BYTES_MAX, room.reserveBytes / 2);
-    if (room.bytes < bytes) throw new Error('the disk has only its reserve left');
+    const space = freeDiskSpace(path.dirname(this.folder));
+    this.#checkEveryBytes = Math.min(CHECK_EVERY_BYTES_MAX, space.reserveBytes / 2);
+    if (space.bytes < bytes) throw new Error('the disk has only its reserve left');
   }
 
   /** Begins a file. If the log then exceeds its bound, earlier ones are dropped. */

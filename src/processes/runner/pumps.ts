@@ -76,8 +76,8 @@ export class OutputPump {
     this.#endOnceSilent();
   }
 
-  onRoom(): void {
-    if (this.#source?.isPaused() === true && this.#output.hasRoom(this.stream)) this.#source.resume();
+  onCapacity(): void {
+    if (this.#source?.isPaused() === true && this.#output.hasCapacity(this.stream)) this.#source.resume();
   }
 
   /** Called when the pipe has ended or nobody wants more. Closes it: a command that still writes gets SIGPIPE. */
@@ -103,10 +103,11 @@ export class OutputPump {
   #onData(chunk: Uint8Array): void {
     if (this.#sourceEnded) return;
     if (this.#onDropped !== null) return this.#onDropped();
-    const room = Math.max(0, this.#bytesMax - this.#bytes);
+    const bytesLeft = Math.max(0, this.#bytesMax - this.#bytes);
     this.#bytes += chunk.byteLength;
-    if (chunk.byteLength > room) this.#truncated = true;
-    if (room > 0) this.#output.append(this.stream, chunk.byteLength > room ? chunk.subarray(0, room) : chunk);
+    if (chunk.byteLength > bytesLeft) this.#truncated = true;
+    if (bytesLeft > 0)
+      this.#output.append(this.stream, chunk.byteLength > bytesLeft ? chunk.subarray(0, bytesLeft) : chunk);
     if (this.#drainedBytes === null) {
       if (this.#output.isAhead(this.stream)) this.#source?.pause();
       return;

@@ -1,6 +1,6 @@
 import type { Spawned } from '../spawn.ts';
 import { suspendKeyOf } from '../suspend-key.ts';
-import type { TreeHunt } from '../process-tree.ts';
+import type { ProcessTree } from '../process-tree.ts';
 import { unreachable } from '../../util/assert.ts';
 import { messageOf } from '../../util/errors.ts';
 import type { Logger } from '../../util/log.ts';
@@ -24,7 +24,7 @@ type Command = Extract<Spawned, { kind: 'spawned' }>;
 /** Carries out what `attach` and Ctrl-Z ask of a running command: types, resizes, stops and continues. */
 export class CommandSteering {
   readonly #command: Command;
-  readonly #hunt: TreeHunt;
+  readonly #hunt: ProcessTree;
   readonly #log: Logger;
   readonly #modes: TerminalModes | null;
   readonly #typists = new RecentMap<string, { readonly count: number; readonly typed: Promise<void> }>(TYPISTS_MAX);
@@ -34,7 +34,7 @@ export class CommandSteering {
   /** How often the program had left the alternate screen when Ctrl-Z was last typed. */
   #screensLeftAtKey = 0;
 
-  constructor(command: Command, hunt: TreeHunt, log: Logger) {
+  constructor(command: Command, hunt: ProcessTree, log: Logger) {
     this.#command = command;
     this.#hunt = hunt;
     this.#log = log;
@@ -111,7 +111,7 @@ export class CommandSteering {
     const { pid, device } = this.#command;
     if (device === undefined) return false;
     try {
-      for (let looks = 0; looks < REACTIONS_MAX; looks++) {
+      for (let checks = 0; checks < REACTIONS_MAX; checks++) {
         await pause(REACTION_MS);
         const key = await suspendKeyOf(pid, device);
         if (key !== 'is_read') return key === 'stops';

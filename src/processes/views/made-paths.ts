@@ -10,7 +10,7 @@ import { userFiles } from '../../platform/user-files.ts';
 export class MadePaths {
   readonly #list: string;
   /** By path, since two commands may ask for the same link at once. */
-  readonly #turns = new KeyedQueue();
+  readonly #queue = new KeyedQueue();
   #isWanted = false;
 
   /** @param list a file with one line for each path: the topmost folder or link made for it, a tab, the path */
@@ -26,7 +26,7 @@ export class MadePaths {
   /** Makes a link from `path` to a tree if nothing is there. @returns true if the path leads to the tree now */
   link(tree: string, path: string): Promise<boolean> {
     this.#isWanted = true;
-    return this.#turns.take(path, () => this.#link(tree, path));
+    return this.#queue.take(path, () => this.#link(tree, path));
   }
 
   async #link(tree: string, path: string): Promise<boolean> {
@@ -54,7 +54,7 @@ export class MadePaths {
   async tidy(): Promise<void> {
     const remove = async (line: string): Promise<void> => {
       const [top = '', path = ''] = line.split('\t');
-      await this.#turns.take(path, async () => {
+      await this.#queue.take(path, async () => {
         if (!(await tryRemove(top, path))) return;
         const kept = this.#read().filter((other) => other !== line);
         replaceFile(this.#list, kept.map((other) => `${other}\n`).join(''));

@@ -37,7 +37,7 @@ const READY_MS_MAX = 10_000;
 const IDLE_MAX = 16;
 const IDLE_MS_MAX = 30 * 60_000;
 /** How often unused views are checked for their age, and for a tree that was removed. */
-const IDLE_LOOK_MS = 2000;
+const IDLE_CHECK_MS = 2000;
 const ERROR_CHARS_MAX = 300;
 /** The script that makes a view prints this before each topmost folder or link that it makes on the disk. */
 const MADE = 'made ';
@@ -93,7 +93,7 @@ export class PathViews {
   readonly #options: PathViewsOptions;
   readonly #made: MadePaths;
   readonly #known = new Map<string, Promise<Known>>();
-  #idleLook: NodeJS.Timeout | undefined;
+  #idleCheck: NodeJS.Timeout | undefined;
   #trouble: string | null = 'nobody has looked yet';
   #usedAtMs = -Infinity;
 
@@ -111,7 +111,7 @@ export class PathViews {
   }
 
   /** Finds out whether this machine allows views, and sets `trouble`. Until then `open` makes none. Never rejects. */
-  async look(): Promise<void> {
+  async probe(): Promise<void> {
     if (!system.hasNamespaces) {
       this.#trouble = 'only Linux has them';
       return;
@@ -225,7 +225,7 @@ export class PathViews {
       if (known.view !== view) return;
       known.users -= 1;
       known.usedAtMs = performance.now();
-      this.#idleLook ??= setTimeout(() => void this.#closeIdle(), IDLE_LOOK_MS).unref();
+      this.#idleCheck ??= setTimeout(() => void this.#closeIdle(), IDLE_CHECK_MS).unref();
     });
   }
 
@@ -270,7 +270,7 @@ export class PathViews {
       if (hasTree && performance.now() - known.usedAtMs < IDLE_MS_MAX && keptCount < IDLE_MAX) keptCount += 1;
       else if (this.#known.delete(name)) known.view.close();
     }
-    this.#idleLook = this.#known.size === 0 ? undefined : this.#idleLook?.refresh();
+    this.#idleCheck = this.#known.size === 0 ? undefined : this.#idleCheck?.refresh();
   }
 
   /** Starts the process that makes a view and keeps it. */

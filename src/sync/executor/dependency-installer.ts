@@ -12,7 +12,7 @@ import { isBroughtBy } from '../../util/managed-tools.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import { KeyedQueue } from '../../util/keyed-queue.ts';
 import { formatDuration } from '../../util/units.ts';
-import { judge } from '../../commands/rules/exec-policy.ts';
+import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
 import { makersOf, recipeOf } from '../rules/dependency-recipes.ts';
 import {
   amendingLine,
@@ -55,7 +55,7 @@ const UNATTENDED = { CI: 'true', HUSKY: '0', COREPACK_ENABLE_DOWNLOAD_PROMPT: '0
 export interface DependencyInstallerOptions {
   readonly runner: () => Runner | null;
   readonly files: Pick<ExecutorFiles, 'digest' | 'readNote' | 'writeNote' | 'siblings' | 'readInstall'>;
-  readonly probe: Pick<NodeProbe, 'facts' | 'whenLooked' | 'hasTool'> & Partial<Pick<NodeProbe, 'managers'>>;
+  readonly probe: Pick<NodeProbe, 'facts' | 'whenProbed' | 'hasTool'> & Partial<Pick<NodeProbe, 'managers'>>;
   readonly exec: Pick<Config['exec'], 'mode' | 'allow' | 'deny' | 'env_allow' | 'timeout_max_s'>;
   readonly login: LoginEnvironment;
   readonly user: RunRequest['user'];
@@ -223,7 +223,7 @@ class Preparation {
   /** Runs what a fresh install still lacks. If that fails, the comparison says what differs. @returns notices */
   async #amend(step: PrepareStep): Promise<readonly string[]> {
     const line = amendingLine(step, step.here?.packages ?? [], await this.#readInstalled(step));
-    if (line === null || !judge({ kind: 'line', line }, this.#context.exec).ok) return [];
+    if (line === null || !checkExecPolicy({ kind: 'line', line }, this.#context.exec).ok) return [];
     const ran = await this.#run(step, line);
     await this.#readInstalled(step);
     return ran.ok ? [] : [`${labelOf({ ...step, run: line })} ${ran.error}`];
@@ -240,7 +240,7 @@ class Preparation {
     const known = entryOf(this.#note, step);
     const isMade = known?.stamp === stamp && known.made.every(this.#has);
     if (isMade && !(await this.#isOutdated(step, known))) return ok([]);
-    const checked = judge({ kind: 'line', line: step.run }, exec);
+    const checked = checkExecPolicy({ kind: 'line', line: step.run }, exec);
     if (!checked.ok) return err({ code: 'needs_prepare', message: `is not run here: ${checked.error.text}` });
     if (step.tool !== '' && !isBroughtBy(installed, step.tool) && !(await probe.hasTool(step.tool)))
       return err({ code: 'needs_prepare', message: `needs ${step.tool}, which this node has not` });

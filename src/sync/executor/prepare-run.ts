@@ -1,6 +1,6 @@
 import { unreachable } from '../../util/assert.ts';
 import { escapeControls } from '../../util/escape.ts';
-import { HeadTail } from '../../util/head-and-tail.ts';
+import { HeadAndTail } from '../../util/head-and-tail.ts';
 import { formatDuration, KIB, MS_PER_SECOND } from '../../util/units.ts';
 import type { Runner, RunRequest } from '../../processes/runner-interface.ts';
 import type { RunResult } from '../../protocol/jobs.ts';
@@ -82,8 +82,8 @@ function failureText({ outcome, duration_ms: durationMs }: RunResult, timeoutMs:
   }
 }
 
-function readOutput(runner: Runner, streamId: number, onProgress: (line: string) => void): Promise<HeadTail> {
-  const output = new HeadTail(HEAD_BYTES_MAX, TAIL_BYTES_MAX);
+function readOutput(runner: Runner, streamId: number, onProgress: (line: string) => void): Promise<HeadAndTail> {
+  const output = new HeadAndTail(HEAD_BYTES_MAX, TAIL_BYTES_MAX);
   let reportedMs = -Infinity;
   return new Promise((resolve) => {
     const stream = runner.mux.openIncoming(streamId, STREAM_WINDOW_BYTES, {
@@ -107,7 +107,7 @@ function readOutput(runner: Runner, streamId: number, onProgress: (line: string)
 const SEQUENCES = /\u001b(?:\[[0-?]*[ -/]*[@-~]|\][^\u0007\u001b]*(?:\u0007|\u001b\\))/g;
 
 /** The kept lines without control sequences of terminals. Empty lines are left out. */
-function plainLinesOf(output: HeadTail): string[] {
+function plainLinesOf(output: HeadAndTail): string[] {
   const { head, tail } = output.parts();
   return [head, tail]
     .flatMap((bytes) =>
@@ -124,7 +124,7 @@ function plainLinesOf(output: HeadTail): string[] {
 const WARNING = /^(?:npm |\[?)warn(?:ing)?\b/i;
 
 /** Picks the first and the last lines. */
-function shownLines(output: HeadTail): string[] {
+function shownLines(output: HeadAndTail): string[] {
   const all = plainLinesOf(output).map((line) => line.slice(0, LINE_CHARS_MAX));
   const telling = all.filter((line) => !WARNING.test(line));
   const lines = telling.length > 0 ? telling : all;

@@ -62,7 +62,7 @@ interface StampContext {
   /** The PATH of the step. */
   readonly path: string;
   readonly digests: readonly (string | null)[];
-  readonly probe: Pick<NodeProbe, 'facts' | 'whenLooked'>;
+  readonly probe: Pick<NodeProbe, 'facts' | 'whenProbed'>;
   /** The versions that managers give to the job, such as `node@22.1.0`. */
   readonly installed: readonly string[];
 }
@@ -73,7 +73,7 @@ export async function stampOf(
   { root, path, digests, probe, installed }: StampContext,
 ): Promise<string> {
   // Tool versions are read after the node has started. Without them the same tools would give another stamp.
-  await probe.whenLooked();
+  await probe.whenProbed();
   const { os, arch, tools } = probe.facts();
   const recipe = recipeOf(step);
   const versionOf = async (tool: string): Promise<string> =>

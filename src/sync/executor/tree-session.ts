@@ -13,7 +13,7 @@ import type { OldJob, OpenedTree, ExecutorFiles, TreeRefusal } from '../thread/e
 import { REASON_CHARS_MAX } from '../../protocol/jobs.ts';
 import type { TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import type { Config } from '../../settings/config-schema.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import { type AskedPlace, folderWithin, placeOf, type ProjectPlace, whatShunsView } from './project-path.ts';
 import { type DependencyInstaller, wrongStepPath } from './dependency-installer.ts';
 import type { TreeLink } from '../thread/tree-channel.ts';

@@ -10,7 +10,7 @@ import type { Survey } from '../thread/origin-interface.ts';
 import type { Project, ReadInstall, ExecutorFiles } from '../thread/executor-interface.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import { InstallReader } from '../executor/install-reader.ts';
 import { PROJECTS_MAX } from './project-registry.ts';
 import { sendCommand } from './consented-paths.ts';

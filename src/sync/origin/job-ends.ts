@@ -7,7 +7,7 @@ import { pause } from '../../platform/pause.ts';
 import { otherPlaceText, type RoundOutcome } from '../thread/origin-interface.ts';
 import { type Changes, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { type Ended, endedByItself, type Outcome } from '../../protocol/jobs.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import { sendCommand } from './consented-paths.ts';
 import { fromOwnFolder } from './project-parts.ts';
 import type { RoundQueue, Wish } from './round-queue.ts';

@@ -21,7 +21,7 @@ import {
   type TreeWish,
   type TreeMessageOf,
 } from '../../protocol/sync/tree-session.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import type { TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import { consentedPaths, withheldFrom } from './consented-paths.ts';

@@ -1,7 +1,7 @@
 import type { JobId } from '../../util/ids.ts';
 import type { TreeTerms } from '../thread/origin-interface.ts';
 import { isUnchanged } from '../../protocol/sync/changes.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import type { RoundQueue } from './round-queue.ts';
 import { treeIdOf, type TreeJobs } from './tree-jobs.ts';
 

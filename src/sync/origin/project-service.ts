@@ -44,7 +44,7 @@ import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './pr
 import { leadsUp, type ProjectSettings } from './project-settings.ts';
 import { uncarriedNotices, whyUncarried } from './unsent-paths.ts';
 import type { Config } from '../../settings/config-schema.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 
 /** If a scan is older than this, the project is scanned again before its files are sent, unless the scan itself was slow. */
 const SCAN_AGE_MS_MAX = 1000;

@@ -19,7 +19,7 @@ import type { Project, ScanRequest } from '../thread/executor-interface.ts';
 import { isUnchanged, joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { Config } from '../../settings/config-schema.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import { TreeChannel, type TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import { decisionsOf, goneBackText, isOldExecutor } from './project-parts.ts';

@@ -6,7 +6,7 @@ import type { ProjectFiles } from '../thread/origin-interface.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
 import { GONE_MAX } from '../../protocol/sync/tree-session.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 import type { TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import type { ProjectService } from './project-service.ts';

@@ -12,7 +12,7 @@ import {
 } from '../../protocol/stream-mux.ts';
 import { CALL_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import type { TreeMessage, TreeMessageOf } from '../../protocol/sync/tree-session.ts';
-import { nowMs } from '../../platform/core-loop.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
 
 /**
  * Two streams of a link that carry an origin's calls to an executor, and the answers back. Each frame is

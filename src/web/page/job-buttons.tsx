@@ -31,7 +31,7 @@ function Question({ record, run }: { readonly record: JobRecord; readonly run: (
 }
 
 interface ButtonsProps {
-  readonly told: Requests['job'][1];
+  readonly info: Requests['job'][1];
   readonly diff: DiffReport | null;
   /** The job was submitted at this node. */
   readonly isOwn: boolean;
@@ -39,7 +39,7 @@ interface ButtonsProps {
 }
 
 /** What can be done with a job, and what came of it. */
-export function Buttons({ told: { record, digest }, diff, isOwn, onDone }: ButtonsProps): JSX.Element {
+export function Buttons({ info: { record, digest }, diff, isOwn, onDone }: ButtonsProps): JSX.Element {
   // Null while the server is at work.
   const [said, setSaid] = useState<readonly string[] | null>([]);
   const [isAsking, setAsking] = useState(false);

@@ -186,7 +186,7 @@ function Changes({ record, diff }: { readonly record: JobRecord; readonly diff: 
 /** Shows one job in a dialog above the page. @param self the id of this node */
 export function Job({ id, self }: { readonly id: string; readonly self: string }): JSX.Element {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [told, setTold] = useState<Requests['job'][1] | null>(null);
+  const [info, setTold] = useState<Requests['job'][1] | null>(null);
   const [diff, setDiff] = useState<DiffReport | null>(null);
   const [round, setRound] = useState(0);
   useLayoutEffect(() => {
@@ -203,7 +203,7 @@ export function Job({ id, self }: { readonly id: string; readonly self: string }
     if (origin === self && node !== null && node !== self) setDiff(await ask('diff', { job: id }));
     return null;
   }, [round, self]);
-  const { record, row } = told ?? {};
+  const { record, row } = info ?? {};
   const close = (): void => dialog.current?.close();
   const onClose = (): void => {
     if (location.hash !== linkTo({ id })) return;
@@ -229,7 +229,7 @@ export function Job({ id, self }: { readonly id: string; readonly self: string }
             <Message text={fault} />
           </p>
         )}
-        {told !== null && record !== undefined && row !== undefined && (
+        {info !== null && record !== undefined && row !== undefined && (
           <>
             <p class={`verdict ${row.result}`}>
               <b>{row.result === 'ok' ? 'succeeded' : row.result}</b>
@@ -245,7 +245,7 @@ export function Job({ id, self }: { readonly id: string; readonly self: string }
                 <Message text={text} />
               </p>
             ))}
-            <Buttons told={told} diff={diff} isOwn={record.origin_id === self} onDone={() => setRound(round + 1)} />
+            <Buttons info={info} diff={diff} isOwn={record.origin_id === self} onDone={() => setRound(round + 1)} />
             {record.attempt > 0 && <Output key={record.attempt} job={record.job} />}
             <Changes record={record} diff={diff} />
             <Facts record={record} />

@@ -24,7 +24,7 @@ export const NO_MESH: Mesh = {
 
 const rankOf = ({ endMs, result }: Row): number => (endMs !== null ? 2 : result === 'waiting' ? 1 : 0);
 
-export function withChanges(mesh: Mesh, { rows: changed, gone, isNew, ...told }: Changes, nowMs: number): Mesh {
+export function withChanges(mesh: Mesh, { rows: changed, gone, isNew, ...reported }: Changes, nowMs: number): Mesh {
   const before = isNew ? NO_MESH : mesh;
   const replaced = new Set([...gone, ...changed.map(({ id }) => id)]);
   const rows =
@@ -33,7 +33,7 @@ export function withChanges(mesh: Mesh, { rows: changed, gone, isNew, ...told }:
       : [...changed, ...before.rows.filter(({ id }) => !replaced.has(id))]
           .sort((a, b) => rankOf(a) - rankOf(b) || (a.id < b.id ? 1 : -1))
           .slice(0, ROWS_MAX);
-  return { ...told, rows, samples: { ...before.samples, ...told.samples }, nowMs };
+  return { ...reported, rows, samples: { ...before.samples, ...reported.samples }, nowMs };
 }
 
 /** Whether all words of a search are in the job's command, project, node, id or result. */

@@ -55,15 +55,15 @@ function JobBar({
   const { result, command, text } = row;
   const isMark = result === 'failed' && width < LABEL_PX_MIN;
   const shownWidth = isMark ? Math.max(MARK_PX, width) : width;
-  const told = `${command}: ${text}, ${tookText(row, view.nowMs)}`;
+  const reported = `${command}: ${text}, ${tookText(row, view.nowMs)}`;
   const style = inPixels({ top, left: Math.min(left, view.widthPx - shownWidth), width: shownWidth });
   return (
     <a
       class={`bar ${result} ${isMark ? 'mark' : ''}`}
       href={linkTo(row)}
       style={style}
-      title={told}
-      aria-label={told}
+      title={reported}
+      aria-label={reported}
       draggable={false}
       tabIndex={-1}
     >

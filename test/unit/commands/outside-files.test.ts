@@ -20,16 +20,16 @@ function project(files: Readonly<Record<string, string>> = {}): string {
 
 async function reasonFor(root: string, line: string, cwd = root): Promise<string | null> {
   const classified = classify({ kind: 'line', line }, { lists: defaultClassLists, scripts: () => null });
-  const look = new SmallFileReader();
+  const reader = new SmallFileReader();
   const env = { HOME: join(root, '../home'), MAVEN_OPTS: `-Duser.home=${root}/../home`, SSH_AUTH_SOCK: '/agent' };
-  const calls = await callsOf(classified.invocations, cwd, look);
+  const calls = await callsOf(classified.invocations, cwd, reader);
   const changed = await whatItChanges({ roots: [root], cwd }, classified);
   if (changed !== null) return changed.reason.text;
   return (
     (
       await whatIsOutside({ roots: [root], cwd }, classified.files, {
         calls,
-        look,
+        reader,
         env,
         machine: { os: 'linux', arch: 'x64' },
       })
@@ -412,10 +412,12 @@ const FREE: readonly (readonly [line: string, why: string, files: Files])[] = [
 describe('what tools read besides the project', () => {
   it('counts no file of a folder that `--sync` sends along', async () => {
     const root = project(FLAGGED);
-    const [look, command] = [new SmallFileReader(), { kind: 'line', line: 'cargo build' } as const];
-    const calls = await callsOf(walkCommand(command, { scripts: () => null }).invocations, root, look);
+    const [reader, command] = [new SmallFileReader(), { kind: 'line', line: 'cargo build' } as const];
+    const calls = await callsOf(walkCommand(command, { scripts: () => null }).invocations, root, reader);
     const place = { roots: [root, join(root, '../.cargo')], cwd: root };
-    expect(await whatIsOutside(place, [], { calls, look, env: {}, machine: { os: 'linux', arch: 'x64' } })).toBeNull();
+    expect(
+      await whatIsOutside(place, [], { calls, reader, env: {}, machine: { os: 'linux', arch: 'x64' } }),
+    ).toBeNull();
   });
 
   it.each(TIED)('keeps `%s` here: %s', async (line, reason, files) => {

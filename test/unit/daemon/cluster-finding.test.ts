@@ -39,7 +39,7 @@ describe('a look at a cluster', () => {
 
   it('waits in the queue for as long as it takes', async () => {
     const client = clientWith('case "$*" in *--immediate*) exit 1;; esac; echo seen');
-    expect(await client.look('/', null)).toMatchObject({ ok: true });
+    expect(await client.probe('/', null)).toMatchObject({ ok: true });
   });
 
   it('finds a hidden partition of another cluster, which the login names', async () => {

@@ -13,7 +13,7 @@ const [SELF, DESK, TOWER, GONE] = ['s', 'd', 't', 'g'].map((char) => char.repeat
 const NAMES: Readonly<Record<string, string>> = { [DESK]: 'desk', [TOWER]: 'tower' };
 const ranOn = (node: NodeId) => jobRecord({ ...ended, mesh: MESH, origin_id: SELF, executed_on_id: node });
 
-function leavings(options: Partial<DataLeftBehindOptions> = {}) {
+function dataLeftBehind(options: Partial<DataLeftBehindOptions> = {}) {
   const asked: NodeId[] = [];
   const mesh = { id: MESH, trust: { members: new Map([SELF, DESK, TOWER].map((id) => [id, {}])) } };
   const settled = new DataLeftBehind({
@@ -35,7 +35,7 @@ function leavings(options: Partial<DataLeftBehindOptions> = {}) {
 }
 
 test('names what is here of others, and which members have something of this node', async () => {
-  const { settled, asked } = leavings();
+  const { settled, asked } = dataLeftBehind();
   expect(await settled.settle(false)).toEqual([
     'this node keeps files of a project of tower (2.0 KiB): `meshwork workspaces rm` removes them',
     'this node keeps the output of a command of others for 7 days at most (jobs.keep_days)',
@@ -45,7 +45,7 @@ test('names what is here of others, and which members have something of this nod
 });
 
 test('with --purge the others remove it, and who does not is named with the reason', async () => {
-  const { settled, asked } = leavings();
+  const { settled, asked } = dataLeftBehind();
   expect(await settled.settle(true)).toEqual([
     expect.stringMatching(/^removed from desk: /),
     expect.stringMatching(/^tower may keep .*: it is not reachable$/),
@@ -56,7 +56,9 @@ test('with --purge the others remove it, and who does not is named with the reas
 test('says nothing where nothing is left, and keeps nobody where the disk fails', async () => {
   const none = { submitted: () => [], sentTo: () => [], executor: { records: () => [] } };
   const empty = { list: async () => ({ workspaces: [] }) };
-  expect(await leavings({ ...none, files: empty }).settled.settle(false)).toEqual([]);
+  expect(await dataLeftBehind({ ...none, files: empty }).settled.settle(false)).toEqual([]);
   const broken = { list: () => Promise.reject(new Error('EIO')) };
-  expect(await leavings({ files: broken }).settled.settle(false)).toEqual([expect.stringMatching(/could not.*EIO/)]);
+  expect(await dataLeftBehind({ files: broken }).settled.settle(false)).toEqual([
+    expect.stringMatching(/could not.*EIO/),
+  ]);
 });

@@ -109,7 +109,7 @@ function newTable(self: NodeId, dial: Dial) {
     onControl: (from, json) => events.push(`${from.id.slice(0, 1)} said ${json}`),
     onRefused: (id) => events.push(`refused by ${id.slice(0, 1)}`),
     onMismatch: (id, text) => events.push(`${id.slice(0, 1)} ${text}`),
-    onAddressBook: () => undefined,
+    onAddressesChanged: () => undefined,
     onDialled: () => undefined,
   });
   return { table, events, dials, last: () => peer };

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { afterEach, expect, it } from 'vitest';
 import { system } from '../../../src/platform/system/this-system.ts';
-import { leftBehind, type TreeHunt } from '../../../src/processes/process-tree.ts';
+import { leftBehind, type ProcessTree } from '../../../src/processes/process-tree.ts';
 
 const started: ChildProcess[] = [];
 afterEach(() => {
@@ -14,12 +14,12 @@ it.skipIf(process.platform !== 'linux')(
   async () => {
     const { pid: leader } = spawnSync('true');
     spawnSync('true');
-    const look = async (from = 1, to = Number.POSITIVE_INFINITY) => {
+    const scan = async (from = 1, to = Number.POSITIVE_INFINITY) => {
       const found = started.flatMap(({ pid = 0 }) => (pid >= from && pid <= to ? [system.process(pid)] : []));
       if (started.length === 0) started.push(spawn('sleep', ['1000'], { stdio: 'ignore' }));
       return found.filter((row) => row !== null);
     };
-    const hunt: Pick<TreeHunt, 'look'> = { look };
+    const hunt: Pick<ProcessTree, 'scan'> = { scan };
     expect((await leftBehind(hunt, leader, 0)).map(({ pid }) => pid)).toEqual([started[0]?.pid]);
   },
 );

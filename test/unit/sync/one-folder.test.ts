@@ -406,7 +406,7 @@ const CASES: readonly (readonly [string, BuildProject, Sequence])[] = [
 ];
 
 const views = new PathViews({ user: null, madeList: '/dev/null', log: silentLogger });
-await views.look();
+await views.probe();
 const hasNoViews = lacksViews(views.trouble);
 const temporaryFolder = temporaryFolders();
 

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
-import { HeadTail } from '../../../src/util/head-and-tail.ts';
+import { HeadAndTail } from '../../../src/util/head-and-tail.ts';
 
 function joined(parts: readonly Uint8Array[]): Uint8Array {
   return Uint8Array.from(parts.flatMap((part) => [...part]));
@@ -14,7 +14,7 @@ describe('HeadTail', () => {
         fc.nat({ max: 40 }),
         fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 30 }),
         (headMax, tailMax, pieces) => {
-          const kept = new HeadTail(headMax, tailMax);
+          const kept = new HeadAndTail(headMax, tailMax);
           for (const piece of pieces) kept.push(piece);
           const whole = joined(pieces);
           const dropped = Math.max(0, whole.byteLength - headMax - tailMax);
@@ -32,7 +32,7 @@ describe('HeadTail', () => {
   });
 
   test('keeps copies, and gives copies', () => {
-    const kept = new HeadTail(2, 2);
+    const kept = new HeadAndTail(2, 2);
     const buffer = new Uint8Array([1, 2, 3]);
     kept.push(buffer);
     buffer.fill(9);
@@ -43,7 +43,7 @@ describe('HeadTail', () => {
   });
 
   test('copies in proportion to what is pushed, however small the pieces', () => {
-    const kept = new HeadTail(1000, 50_000);
+    const kept = new HeadAndTail(1000, 50_000);
     const copyWithin = vi.spyOn(Uint8Array.prototype, 'copyWithin');
     const one = new Uint8Array(1);
     for (let i = 0; i < 500_000; i++) kept.push(one);

@@ -3,7 +3,7 @@ import type { AttemptKey, NodeId } from '../../../util/ids.ts';
 import { RecentMap } from '../../../util/recent-map.ts';
 import type { AttemptTable } from './attempt-table.ts';
 import type { ExecutorInput, Grant } from './executor-state.ts';
-import { memoryRoom, shortOfMemory } from './available-memory.ts';
+import { usableMemory, shortOfMemory } from './available-memory.ts';
 import { grantOf, ownsSlot, Reservations } from './reservations.ts';
 import type { WaitsFor } from './waiting-origins.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
@@ -77,8 +77,8 @@ export class Admission {
     return (origin) => (origin === self ? own : others);
   }
 
-  memoryRoom(availableBytes: number): number | null {
-    return memoryRoom(availableBytes, this.#reservations.memoryUses(this.#options.memoryOf ?? (() => 0)));
+  usableMemory(availableBytes: number): number | null {
+    return usableMemory(availableBytes, this.#reservations.memoryUses(this.#options.memoryOf ?? (() => 0)));
   }
 
   wasted(origin: NodeId, nowMs: number): void {
@@ -96,7 +96,7 @@ export class Admission {
   }
 
   /** Decides whether a job gets a slot now, without taking it. `keptForOthers`: slots promised to other origins. */
-  judge(
+  decide(
     from: NodeId,
     reserve: JobMessageOf<'job.reserve'>,
     verdict: Verdict,
@@ -159,8 +159,8 @@ export class Admission {
   /** Why the command should wait for memory, for people. None for a nested job, whose parent may hold the memory. */
   #memoryShortage({ memory_peak_bytes: peakBytes, parent }: JobMessageOf<'job.reserve'>): string | null {
     if (peakBytes === undefined || parent !== null) return null;
-    const room = this.memoryRoom(this.#options.load().memory_available_bytes);
-    return room === null || room >= peakBytes ? null : shortOfMemory(peakBytes, room);
+    const usableBytes = this.usableMemory(this.#options.load().memory_available_bytes);
+    return usableBytes === null || usableBytes >= peakBytes ? null : shortOfMemory(peakBytes, usableBytes);
   }
 
   #whyNoSlot(from: NodeId, nowMs: number): string {

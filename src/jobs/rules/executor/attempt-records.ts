@@ -27,7 +27,7 @@ export interface KeepBounds {
   readonly logBytesMax: number;
 }
 
-/** An attempt that the runner kept while no daemon ran: the KeptAttempt of src/processes/runner-interface.ts. */
+/** An attempt that the runner kept while no daemon ran: the HeldAttempt of src/processes/runner-interface.ts. */
 export type RunnerHas = AttemptKey &
   ({ readonly kind: 'running' } | { readonly kind: 'ended'; readonly result: AttemptResult });
 

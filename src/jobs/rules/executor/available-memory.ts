@@ -11,7 +11,7 @@ export interface MemoryUse {
 const NOTED_SHARE = 1 / 8;
 
 /** What is available, less what the others are yet to take. Null if those take so little that any command may start. */
-export function memoryRoom(availableBytes: number, others: readonly MemoryUse[]): number | null {
+export function usableMemory(availableBytes: number, others: readonly MemoryUse[]): number | null {
   const most = others.map(({ nowBytes, peakBytes }) => Math.max(nowBytes, peakBytes));
   const all = most.reduce((sum, bytes) => sum + bytes, 0);
   if (most.every((bytes) => bytes < MEMORY_NOTED_BYTES_MIN) || all < availableBytes * NOTED_SHARE) return null;
@@ -19,5 +19,5 @@ export function memoryRoom(availableBytes: number, others: readonly MemoryUse[])
   return Math.max(0, availableBytes - yetToCome);
 }
 
-export const shortOfMemory = (neededBytes: number, roomBytes: number): string =>
-  `has ${formatSize(roomBytes)} of memory free, and the command needs about ${formatSize(neededBytes)}`;
+export const shortOfMemory = (neededBytes: number, usableBytes: number): string =>
+  `has ${formatSize(usableBytes)} of memory free, and the command needs about ${formatSize(neededBytes)}`;

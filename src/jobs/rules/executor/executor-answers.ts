@@ -41,7 +41,7 @@ export class ExecutorAnswers {
   }
 
   slotFree(to: NodeId, nowMs: number): void {
-    this.send(to, { t: 'job.slot_free', load: this.#loadToldTo(to, nowMs) });
+    this.send(to, { t: 'job.slot_free', load: this.#loadReportedTo(to, nowMs) });
   }
 
   reserved(leased: AttemptOf<'leased'>, nowMs: number): void {
@@ -65,7 +65,7 @@ export class ExecutorAnswers {
 
   /** @param full the node may have room later, and tells the origin then by `job.slot_free` */
   refused(to: NodeId, key: AttemptKey, reasons: readonly Reason[], full: boolean, nowMs: number): void {
-    const load = this.#loadToldTo(to, nowMs);
+    const load = this.#loadReportedTo(to, nowMs);
     this.send(to, { t: 'job.refused', ...attemptKey(key), reasons: boundedReasons(reasons), full, load });
   }
 
@@ -82,11 +82,11 @@ export class ExecutorAnswers {
   }
 
   #terms(to: NodeId, nowMs: number) {
-    return { instance: this.#options.instance(), ttl_ms: LEASE_TTL_MS, load: this.#loadToldTo(to, nowMs) };
+    return { instance: this.#options.instance(), ttl_ms: LEASE_TTL_MS, load: this.#loadReportedTo(to, nowMs) };
   }
 
   /** This node's load. Its free slots are those that this origin may have. */
-  #loadToldTo(origin: NodeId, nowMs: number): Load {
+  #loadReportedTo(origin: NodeId, nowMs: number): Load {
     const { jobsRunning, jobsSlotless } = this.#counts;
     const slotsFree = this.#counts.slotsFreeFor(origin, nowMs);
     return { ...this.#options.load(), jobs_running: jobsRunning, jobs_slotless: jobsSlotless, slots_free: slotsFree };

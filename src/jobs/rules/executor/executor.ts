@@ -6,7 +6,7 @@ import { ExecutorAnswers } from './executor-answers.ts';
 import type { AttemptResult, ExecutorEffect, ExecutorInput } from './executor-state.ts';
 import type { LeaseKey } from '../../../sync/rules/sync-events.ts';
 import { Leases } from './leases.ts';
-import { Waiters } from './waiting-origins.ts';
+import { WaitingOrigins } from './waiting-origins.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
 import { DEFAULT_TIMINGS, MEMBER_SILENCE_MS, silenceEndsAtMs } from '../../../protocol/timings.ts';
 import {
@@ -18,7 +18,7 @@ import {
 } from '../../../protocol/jobs.ts';
 
 /** How often free slots are counted again while origins wait for a busy owner: no input tells when the owner stops. */
-const OWNER_LOOK_MS = 1000;
+const OWNER_CHECK_MS = 1000;
 
 /**
  * Gives slots of this node to origins, itself included, and follows each attempt to its acknowledged end.
@@ -41,12 +41,12 @@ const OWNER_LOOK_MS = 1000;
 export class Executor {
   readonly #options: ExecutorOptions;
   readonly #attempts = new AttemptTable();
-  readonly #waiters = new Waiters();
+  readonly #waiters = new WaitingOrigins();
   readonly #admission: Admission;
   readonly #leases: Leases;
   readonly #answers: ExecutorAnswers;
   readonly #reconnectMs: number;
-  #ownerLookAtMs = Number.POSITIVE_INFINITY;
+  #ownerCheckAtMs = Number.POSITIVE_INFINITY;
 
   constructor(options: ExecutorOptions) {
     this.#options = options;
@@ -81,8 +81,8 @@ export class Executor {
     return this.#admission.slotsFreeFor(origin, nowMs);
   }
 
-  memoryRoom(availableBytes: number): number | null {
-    return this.#admission.memoryRoom(availableBytes);
+  usableMemory(availableBytes: number): number | null {
+    return this.#admission.usableMemory(availableBytes);
   }
 
   nestingOf(job: JobId): number | null {
@@ -95,7 +95,7 @@ export class Executor {
 
   /** When to call `step` with `timer`; null if nothing is due. */
   nextDeadlineMs(): number | null {
-    let deadlineMs = Math.min(this.#waiters.nextDeadlineMs(), this.#ownerLookAtMs);
+    let deadlineMs = Math.min(this.#waiters.nextDeadlineMs(), this.#ownerCheckAtMs);
     for (const attempt of this.#attempts.holding())
       deadlineMs = Math.min(deadlineMs, dueMs(attempt, this.#reconnectMs));
     return Number.isFinite(deadlineMs) ? deadlineMs : null;
@@ -253,8 +253,8 @@ export class Executor {
     if (checking?.kind !== 'checking' || checking.from !== from) return;
     const { reserve } = checking;
     this.#attempts.forgetChecked(checking);
-    const admitted = this.#admission.judge(from, reserve, verdict, this.#waiters.keptForOthers(from, nowMs), nowMs);
-    if (!reserve.dry_run) this.#waiters.onJudged(from);
+    const admitted = this.#admission.decide(from, reserve, verdict, this.#waiters.keptForOthers(from, nowMs), nowMs);
+    if (!reserve.dry_run) this.#waiters.onDecided(from);
     if (!admitted.ok || !verdict.ok) {
       const waitsFor = admitted.ok ? null : admitted.waitsFor;
       if (waitsFor !== null && !reserve.dry_run) this.#waiters.add(from, waitsFor);
@@ -419,12 +419,12 @@ export class Executor {
 
   /** Tells waiting origins of free slots. If only the owner's work keeps slots from them, looks again in a moment. */
   #tellWaiters(nowMs: number): void {
-    this.#ownerLookAtMs = Number.POSITIVE_INFINITY;
+    this.#ownerCheckAtMs = Number.POSITIVE_INFINITY;
     if (this.#waiters.isEmpty) return;
     const freeFor = this.#admission.slotsFreeByOrigin(nowMs);
     for (const origin of this.#waiters.tell(freeFor, nowMs)) this.#answers.slotFree(origin, nowMs);
     const isYielding = !this.#waiters.isEmpty && this.slotsFree > 0 && this.#admission.isYielding(nowMs);
-    if (isYielding) this.#ownerLookAtMs = nowMs + OWNER_LOOK_MS;
+    if (isYielding) this.#ownerCheckAtMs = nowMs + OWNER_CHECK_MS;
   }
 
   /** Ends every running attempt as `unknown`. */

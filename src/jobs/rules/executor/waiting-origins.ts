@@ -5,19 +5,19 @@ export const WAITERS_MAX = 1024;
 /** How long a free slot is kept for the origin that was told of it: a few round trips of a LAN. */
 export const HINT_HOLD_MS = 250;
 /** How long the slot is kept once that origin has asked for it, while the request is judged. */
-const JUDGE_HOLD_MS = 2000;
+const DECISION_HOLD_MS = 2000;
 
 export type WaitsFor = 'slot' | 'resources' | 'lent';
 
 /** Chooses one waiting origin to be told of each free slot, which is then kept for that origin for a moment. */
-export class Waiters {
+export class WaitingOrigins {
   readonly #waiting = new Set<NodeId>();
   /** Origins that wait for reserved cpus or memory, so that a free slot alone does not help them. */
   readonly #stalled = new Set<NodeId>();
   /** Origins of nested jobs whose parents have lent their slots. `#waiting` has them, too: a free slot also helps. */
   readonly #lent = new Set<NodeId>();
   /** Until when a free slot is kept for each origin that was told. */
-  readonly #toldUntilMs = new Map<NodeId, number>();
+  readonly #notifiedUntilMs = new Map<NodeId, number>();
 
   get isEmpty(): boolean {
     return this.#waiting.size === 0;
@@ -39,52 +39,52 @@ export class Waiters {
 
   /** A lent slot is back with its lender, who may lend it again. @returns the origins to tell, which wait no longer */
   onReturned(): NodeId[] {
-    const told = [...this.#lent];
-    for (const origin of told) this.#waiting.delete(origin);
+    const reported = [...this.#lent];
+    for (const origin of reported) this.#waiting.delete(origin);
     this.#lent.clear();
-    return told;
+    return reported;
   }
 
   drop(origin: NodeId): void {
     this.#waiting.delete(origin);
     this.#stalled.delete(origin);
     this.#lent.delete(origin);
-    this.#toldUntilMs.delete(origin);
+    this.#notifiedUntilMs.delete(origin);
   }
 
   onAsked(origin: NodeId, nowMs: number): void {
-    if (this.#toldUntilMs.has(origin)) this.#toldUntilMs.set(origin, nowMs + JUDGE_HOLD_MS);
+    if (this.#notifiedUntilMs.has(origin)) this.#notifiedUntilMs.set(origin, nowMs + DECISION_HOLD_MS);
   }
 
-  onJudged(origin: NodeId): void {
-    this.#toldUntilMs.delete(origin);
+  onDecided(origin: NodeId): void {
+    this.#notifiedUntilMs.delete(origin);
   }
 
   keptForOthers(origin: NodeId, nowMs: number): number {
     let count = 0;
-    for (const [other, untilMs] of this.#toldUntilMs) if (other !== origin && untilMs > nowMs) count++;
+    for (const [other, untilMs] of this.#notifiedUntilMs) if (other !== origin && untilMs > nowMs) count++;
     return count;
   }
 
   /** Chooses the origins to tell now, at most one for each free slot not kept for another. They wait no longer. */
   tell(slotsFreeFor: (origin: NodeId) => number, nowMs: number): NodeId[] {
-    for (const [origin, untilMs] of this.#toldUntilMs) {
-      if (untilMs <= nowMs) this.#toldUntilMs.delete(origin);
+    for (const [origin, untilMs] of this.#notifiedUntilMs) {
+      if (untilMs <= nowMs) this.#notifiedUntilMs.delete(origin);
     }
-    const told: NodeId[] = [];
+    const reported: NodeId[] = [];
     for (const origin of this.#waiting) {
       // An origin that was told before can be told again once its request was judged.
-      if (this.#toldUntilMs.has(origin) || this.#toldUntilMs.size >= slotsFreeFor(origin)) continue;
+      if (this.#notifiedUntilMs.has(origin) || this.#notifiedUntilMs.size >= slotsFreeFor(origin)) continue;
       this.#waiting.delete(origin);
       this.#lent.delete(origin);
-      this.#toldUntilMs.set(origin, nowMs + HINT_HOLD_MS);
-      told.push(origin);
+      this.#notifiedUntilMs.set(origin, nowMs + HINT_HOLD_MS);
+      reported.push(origin);
     }
-    return told;
+    return reported;
   }
 
   /** When a kept slot can go to another origin; infinite if none waits. */
   nextDeadlineMs(): number {
-    return this.#waiting.size === 0 ? Number.POSITIVE_INFINITY : Math.min(...this.#toldUntilMs.values());
+    return this.#waiting.size === 0 ? Number.POSITIVE_INFINITY : Math.min(...this.#notifiedUntilMs.values());
   }
 }

@@ -40,7 +40,7 @@ interface Key {
  * the output that was sent before.
  */
 export class AttemptWatch {
-  readonly #ledger: OriginState;
+  readonly #originState: OriginState;
   readonly #search: SlotSearch;
   readonly #loose = new UnresolvedAttempts();
   /** Nodes with a link. Some are not among `nodes()` yet, and restored jobs must not take them for unreachable. */
@@ -48,9 +48,9 @@ export class AttemptWatch {
   readonly #silentSinceMs: (node: NodeId) => number | null;
 
   /** @param silentSinceMs when a node that answers no probes was last heard; null for other nodes */
-  constructor(ledger: OriginState, search: SlotSearch, silentSinceMs: (node: NodeId) => number | null) {
+  constructor(originState: OriginState, search: SlotSearch, silentSinceMs: (node: NodeId) => number | null) {
     this.#silentSinceMs = silentSinceMs;
-    this.#ledger = ledger;
+    this.#originState = originState;
     this.#search = search;
   }
 
@@ -65,14 +65,14 @@ export class AttemptWatch {
       route: place?.route ?? '',
       submittedAtMs: nowMs - restored.queueMs,
     };
-    const patience = { patientUntilMs: nowMs + this.#ledger.timings.restoreMs, wasPlaceable: true };
+    const patience = { patientUntilMs: nowMs + this.#originState.timings.restoreMs, wasPlaceable: true };
     const job = this.#search.enter(submission, { ...known, ...patience }, nowMs);
     if (place === null) {
-      if (restored.cancelAsked) this.#ledger.finish(job, { kind: 'cancelled' }, nowMs);
-      else this.#ledger.announceWaiting(submission.job, nowMs);
+      if (restored.cancelAsked) this.#originState.finish(job, { kind: 'cancelled' }, nowMs);
+      else this.#originState.announceWaiting(submission.job, nowMs);
       return;
     }
-    const cancelDeadlineMs = restored.cancelAsked ? nowMs + this.#ledger.timings.reconnectMs : null;
+    const cancelDeadlineMs = restored.cancelAsked ? nowMs + this.#originState.timings.reconnectMs : null;
     this.#detach(job, { ...place, reservedAtMs: nowMs }, { startedAtMs: nowMs, cancelDeadlineMs }, nowMs);
     if (this.#isInReach(place.node)) this.#askAfter(submission.job, nowMs);
   }
@@ -87,9 +87,9 @@ export class AttemptWatch {
     const sent = this.#sent(from, message);
     if (sent?.state.kind === 'starting') {
       const { place: at } = sent.state;
-      this.#ledger.move(sent.job, { kind: 'running', place: at, startedAtMs: nowMs }, `runs on ${at.name}`);
+      this.#originState.move(sent.job, { kind: 'running', place: at, startedAtMs: nowMs }, `runs on ${at.name}`);
     } else if (sent?.state.kind === 'cancelling' || sent?.state.kind === 'detached') {
-      this.#ledger.table.put({ ...sent.job, state: { ...sent.state, startedAtMs: nowMs } });
+      this.#originState.table.put({ ...sent.job, state: { ...sent.state, startedAtMs: nowMs } });
     }
   }
 
@@ -102,7 +102,7 @@ export class AttemptWatch {
 
   /** The node never got `job.start`, so the job is queued again, unless it was cancelled. */
   onStartNotWritten(key: Key, text: string, nowMs: number): void {
-    const job = this.#ledger.table.get(key.job);
+    const job = this.#originState.table.get(key.job);
     if (job === undefined || job.attempt !== key.attempt) return;
     const { state } = job;
     if (!wasSent(state) || state.kind === 'running') return;
@@ -112,14 +112,14 @@ export class AttemptWatch {
   /** Finishes the job, or runs it again if its outcome is lost and it may. Of a loose attempt, only reports the end. */
   onEnded(from: NodeId, ended: JobMessageOf<'job.ended'>, nowMs: number): void {
     const loose = this.#loose.take(ended, from);
-    if (loose !== null) return this.#ledger.emit({ kind: 'late', loose, ended });
+    if (loose !== null) return this.#originState.emit({ kind: 'late', loose, ended });
     const sent = this.#sent(from, ended);
     if (sent === null || sent.state.kind === 'detached') return;
-    this.#ledger.book.noteEnded(from, sent.job.submission.placement.slotless);
+    this.#originState.replies.noteEnded(from, sent.job.submission.placement.slotless);
     const { place } = sent.state;
     const loss = lossOf(ended, sent.state);
     if (loss !== null && this.#runAgain(sent, loss, true, nowMs)) return;
-    this.#ledger.finish(sent.job, { kind: 'ended', place, ended }, nowMs);
+    this.#originState.finish(sent.job, { kind: 'ended', place, ended }, nowMs);
   }
 
   /** The node still has the attempt, so a detached job counts as running again, or as being cancelled. */
@@ -131,17 +131,21 @@ export class AttemptWatch {
     const startedAtMs = sent.state.startedAtMs ?? nowMs;
     if (cancelDeadlineMs === null) {
       const away = message.running ? {} : { hasEndedAway: true };
-      return this.#ledger.move(sent.job, { kind: 'running', place: at, startedAtMs, ...away }, `runs on ${at.name}`);
+      return this.#originState.move(
+        sent.job,
+        { kind: 'running', place: at, startedAtMs, ...away },
+        `runs on ${at.name}`,
+      );
     }
-    const deadlineMs = nowMs + this.#ledger.timings.cancelMs;
+    const deadlineMs = nowMs + this.#originState.timings.cancelMs;
     const detail = `is being ended on ${at.name}`;
-    this.#ledger.move(sent.job, { kind: 'cancelling', place: at, startedAtMs, deadlineMs }, detail);
+    this.#originState.move(sent.job, { kind: 'cancelling', place: at, startedAtMs, deadlineMs }, detail);
   }
 
   /** The node does not know the attempt. Queues the job again if certainly nothing ran, else gives the attempt up. */
   onGone(from: NodeId, message: JobMessageOf<'job.gone'>, nowMs: number): void {
     const loose = this.#loose.take(message, from);
-    if (loose !== null) return this.#ledger.emit({ kind: 'given_up', loose });
+    if (loose !== null) return this.#originState.emit({ kind: 'given_up', loose });
     const sent = this.#sent(from, message);
     if (sent?.state.kind !== 'detached' || !sent.state.asked) return;
     const { place: at } = sent.state;
@@ -154,7 +158,7 @@ export class AttemptWatch {
   /** Asks the node what became of all attempts there whose state is unknown. */
   onLinkUp(node: NodeId, nowMs: number): void {
     this.#linked.add(node);
-    for (const job of this.#ledger.table.at(node)) {
+    for (const job of this.#originState.table.at(node)) {
       if (job.state.kind === 'detached') this.#askAfter(job.submission.job, nowMs);
     }
     for (const loose of this.#loose.at(node)) this.#askAfterLoose(loose);
@@ -164,7 +168,7 @@ export class AttemptWatch {
     this.#linked.delete(node);
     for (const resumed of this.#loose.resumed) {
       if (resumed.loose.place.node !== node || resumed.away !== null) continue;
-      this.#loose.setAway(resumed, nowMs, nowMs + this.#ledger.timings.refusedMs);
+      this.#loose.setAway(resumed, nowMs, nowMs + this.#originState.timings.refusedMs);
     }
   }
 
@@ -175,12 +179,12 @@ export class AttemptWatch {
     const cancelDeadlineMs =
       state.kind === 'cancelling' ? state.deadlineMs : state.kind === 'detached' ? state.cancelDeadlineMs : null;
     this.#detach(job, at, { startedAtMs, cancelDeadlineMs }, nowMs);
-    this.#ledger.emit({ kind: 'detached', job: job.submission.job, attempt: job.attempt });
+    this.#originState.emit({ kind: 'detached', job: job.submission.job, attempt: job.attempt });
     this.#giveUpIfLost(job.submission.job, nowMs);
   }
 
   onNodesChanged(nowMs: number): void {
-    for (const job of this.#ledger.table.everyDetached()) this.#giveUpIfLost(job.submission.job, nowMs);
+    for (const job of this.#originState.table.everyDetached()) this.#giveUpIfLost(job.submission.job, nowMs);
     this.loseResumed(nowMs);
   }
 
@@ -196,20 +200,20 @@ export class AttemptWatch {
     const startedAtMs = state.kind === 'starting' ? silentMs : (state.startedAtMs ?? silentMs);
     const endsAtMs = state.kind === 'detached' ? state.endsAtMs : this.#endsAtMs(job, startedAtMs, silentMs, silentMs);
     const atMs = state.kind === 'detached' ? Math.min(endsAtMs, this.#earlierEndMs(state)) : endsAtMs;
-    if (this.#ledger.options.endsWithClient?.(job.submission.job) !== true) return { fate: 'unknown', atMs };
+    if (this.#originState.options.endsWithClient?.(job.submission.job) !== true) return { fate: 'unknown', atMs };
     return { fate: atMs < endsAtMs || atMs >= this.#overdueAtMs(job, startedAtMs) ? 'given_up' : 'ends', atMs };
   }
 
   /** When a detached job is given up because it was cancelled, or because nobody listens at its node; else infinity. */
   #earlierEndMs({ place, sinceMs, cancelDeadlineMs }: DetachedState): number {
     const refusedSinceMs = this.#view(place.node)?.refusedSinceMs ?? Number.POSITIVE_INFINITY;
-    const downMs = Math.max(sinceMs + this.#ledger.timings.refusedMs, refusedSinceMs + SUSPICION_MS);
+    const downMs = Math.max(sinceMs + this.#originState.timings.refusedMs, refusedSinceMs + SUSPICION_MS);
     return Math.min(downMs, cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
   }
 
   /** When the wait for a node ends. The wait begins at `silentMs` if the link fell silent, else at `closedMs`. */
   #endsAtMs(job: OriginJob, startedAtMs: number, silentMs: number | null, closedMs: number): number {
-    const { reconnectMs } = this.#ledger.timings;
+    const { reconnectMs } = this.#originState.timings;
     const overdueAtMs = this.#overdueAtMs(job, startedAtMs);
     if (silentMs === null) return Math.min(closedMs + reconnectMs, overdueAtMs);
     return silenceEndsAtMs(silentMs, Math.min(reconnectMs, overdueAtMs - silentMs));
@@ -230,11 +234,11 @@ export class AttemptWatch {
       const { loose, away } = resumed;
       if (away === null) continue;
       const known = { startedAtMs: null, cancelDeadlineMs: null, asked: false };
-      const endsAtMs = away.sinceMs + this.#ledger.timings.reconnectMs;
+      const endsAtMs = away.sinceMs + this.#originState.timings.reconnectMs;
       const state = { kind: 'detached', place: loose.place, endsAtMs, ...known, ...away } as const;
       if (this.#whyLost(loose.job, state, Number.POSITIVE_INFINITY, nowMs) !== null) {
         this.#loose.suspend(loose);
-        this.#ledger.emit({ kind: 'lost_again', loose });
+        this.#originState.emit({ kind: 'lost_again', loose });
       } else if (nowMs >= away.deadlineMs) {
         this.#loose.setAway(resumed, away.sinceMs, endsAtMs);
       }
@@ -258,17 +262,17 @@ export class AttemptWatch {
       case 'running': {
         this.#sendCancel({ job: id, attempt: job.attempt }, at.node);
         const startedAtMs = state.kind === 'running' ? state.startedAtMs : null;
-        const deadlineMs = nowMs + this.#ledger.timings.cancelMs;
+        const deadlineMs = nowMs + this.#originState.timings.cancelMs;
         const detail = `is being ended on ${at.name}`;
-        return this.#ledger.move(job, { kind: 'cancelling', place: at, startedAtMs, deadlineMs }, detail);
+        return this.#originState.move(job, { kind: 'cancelling', place: at, startedAtMs, deadlineMs }, detail);
       }
       case 'detached': {
         if (state.cancelDeadlineMs !== null) return;
         if (state.asked) this.#sendCancel({ job: id, attempt: job.attempt }, at.node);
-        const cancelDeadlineMs = nowMs + this.#ledger.timings.cancelAwayMs;
+        const cancelDeadlineMs = nowMs + this.#originState.timings.cancelAwayMs;
         const deadlineMs = Math.min(state.deadlineMs, cancelDeadlineMs);
         const detail = `is to be ended on ${at.name}, once it is in reach`;
-        return this.#ledger.move(job, { ...state, cancelDeadlineMs, deadlineMs }, detail);
+        return this.#originState.move(job, { ...state, cancelDeadlineMs, deadlineMs }, detail);
       }
       case 'cancelling':
         return;
@@ -298,7 +302,7 @@ export class AttemptWatch {
 
   /** The job that a message is about; null unless this attempt of it was sent to that node. */
   #sent(from: NodeId, key: Key): Sent | null {
-    const job = this.#ledger.table.get(key.job);
+    const job = this.#originState.table.get(key.job);
     if (job === undefined || job.attempt !== key.attempt) return null;
     const { state } = job;
     if (!wasSent(state) || state.place.node !== from) return null;
@@ -306,7 +310,7 @@ export class AttemptWatch {
   }
 
   #view(node: NodeId) {
-    return this.#ledger.options.nodes().find(({ id }) => id === node);
+    return this.#originState.options.nodes().find(({ id }) => id === node);
   }
 
   #isInReach(node: NodeId): boolean {
@@ -322,7 +326,7 @@ export class AttemptWatch {
   ): void {
     const endsAtMs = this.#endsAtMs(job, known.startedAtMs ?? nowMs, this.#silentSinceMs(at.node), nowMs);
     const deadlineMs = Math.min(
-      nowMs + this.#ledger.timings.refusedMs,
+      nowMs + this.#originState.timings.refusedMs,
       known.cancelDeadlineMs ?? Number.POSITIVE_INFINITY,
       endsAtMs,
     );
@@ -335,28 +339,28 @@ export class AttemptWatch {
       asked: false,
       deadlineMs,
     } as const;
-    this.#ledger.move(job, state, `ran on ${at.name}, which is out of reach now: waits for it to come back`);
+    this.#originState.move(job, state, `ran on ${at.name}, which is out of reach now: waits for it to come back`);
   }
 
   /** Asks a detached job's node what became of it, once for each link. If the job is cancelled, has the node end it. */
   #askAfter(id: JobId, nowMs: number): void {
-    const job = this.#ledger.table.get(id);
+    const job = this.#originState.table.get(id);
     if (job?.state.kind !== 'detached' || job.state.asked) return;
     const { state, attempt } = job;
     if (state.cancelDeadlineMs !== null) this.#sendCancel({ job: id, attempt }, state.place.node);
-    this.#ledger.table.put({ ...job, state: { ...state, asked: true, deadlineMs: nowMs + ATTACH_TIMEOUT_MS } });
-    this.#ledger.emit({ kind: 'attach', job: id, attempt, place: state.place, loose: false });
+    this.#originState.table.put({ ...job, state: { ...state, asked: true, deadlineMs: nowMs + ATTACH_TIMEOUT_MS } });
+    this.#originState.emit({ kind: 'attach', job: id, attempt, place: state.place, loose: false });
   }
 
   #askAfterLoose(loose: LooseAttempt): void {
     const { job, attempt, place } = loose;
     if (loose.unwanted) this.#sendCancel({ job, attempt }, place.node);
-    this.#ledger.emit({ kind: 'attach', job, attempt, place, loose: true });
+    this.#originState.emit({ kind: 'attach', job, attempt, place, loose: true });
   }
 
   /** Gives up a detached attempt if it is lost. Else notes when to look again. */
   #giveUpIfLost(id: JobId, nowMs: number): void {
-    const job = this.#ledger.table.get(id);
+    const job = this.#originState.table.get(id);
     if (job?.state.kind !== 'detached') return;
     const { state } = job;
     const overdueAtMs = this.#overdueAtMs(job, state.startedAtMs ?? state.sinceMs);
@@ -364,19 +368,19 @@ export class AttemptWatch {
     if (lost !== null) return this.#giveUp({ job, state }, lost, nowMs);
     if (nowMs < state.deadlineMs) return;
     const lastMs = Math.min(state.endsAtMs, state.cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
-    this.#ledger.table.put({ ...job, state: { ...state, deadlineMs: lastMs } });
+    this.#originState.table.put({ ...job, state: { ...state, deadlineMs: lastMs } });
   }
 
   #overdueAtMs(job: OriginJob, startedAtMs: number): number {
     // The time limit does not count while a command waits in a cluster, which may be for any time.
     const isOnCluster = wasSent(job.state) && this.#view(job.state.place.node)?.load?.cluster !== undefined;
     if (isOnCluster) return Number.POSITIVE_INFINITY;
-    return startedAtMs + (termsOf(job).timeoutMs ?? Number.POSITIVE_INFINITY) + this.#ledger.timings.cancelMs;
+    return startedAtMs + (termsOf(job).timeoutMs ?? Number.POSITIVE_INFINITY) + this.#originState.timings.cancelMs;
   }
 
   #whyLost(job: JobId, state: DetachedState, overdueAtMs: number, nowMs: number): string | null {
     const { place: at, cancelDeadlineMs } = state;
-    const { isMember } = this.#ledger.options;
+    const { isMember } = this.#originState.options;
     const view = this.#view(at.node);
     const awayMs = nowMs - state.sinceMs;
     const what = state.startedAtMs === null ? 'may have run' : 'had begun, and may have run to its end';
@@ -391,13 +395,15 @@ export class AttemptWatch {
       return `${at.name} does not say what became of the command: it may have run`;
     }
     const isRefused = view?.state === 'dead' && view.refusedSinceMs !== undefined;
-    if (isRefused && awayMs >= this.#ledger.timings.refusedMs) {
+    if (isRefused && awayMs >= this.#originState.timings.refusedMs) {
       return `${at.name} went down after the command was sent there: it ${what}`;
     }
     if (nowMs < state.endsAtMs) return null;
     if (nowMs >= overdueAtMs) return `${at.name} is out of reach, and the command's time is over: it ${what}`;
     const then =
-      this.#ledger.options.endsWithClient?.(job) === true ? 'if it still runs, that node ends it' : 'it may run still';
+      this.#originState.options.endsWithClient?.(job) === true
+        ? 'if it still runs, that node ends it'
+        : 'it may run still';
     return `${at.name} has stayed out of reach: the command ${what}; ${then}`;
   }
 
@@ -405,16 +411,16 @@ export class AttemptWatch {
   #requeueUnstarted({ job, state }: Sent, reason: Reason, nowMs: number): void {
     const { place: at } = state;
     const isUnwanted = state.kind === 'cancelling' || (state.kind === 'detached' && state.cancelDeadlineMs !== null);
-    if (isUnwanted) return this.#ledger.finish(job, { kind: 'cancelled' }, nowMs);
+    if (isUnwanted) return this.#originState.finish(job, { kind: 'cancelled' }, nowMs);
     if (job.attempt >= ATTEMPTS_MAX) {
       const rejected = [{ id: at.node, name: at.name, reasons: [reason], relaxable: false, passing: false }];
       const message = `it was not started in ${job.attempt} attempts, last on ${at.name}: ${reason.text}; nothing ran`;
-      return this.#ledger.refuse(job, 'refused', message, rejected, nowMs);
+      return this.#originState.refuse(job, 'refused', message, rejected, nowMs);
     }
-    const told = isFinal(reason) ? withRefusal(job, at.node, [reason]) : job;
-    this.#ledger.emit({ kind: 'requeued', job: job.submission.job, attempt: job.attempt });
+    const reported = isFinal(reason) ? withRefusal(job, at.node, [reason]) : job;
+    this.#originState.emit({ kind: 'requeued', job: job.submission.job, attempt: job.attempt });
     const detail = `was not started on ${at.name}: ${reason.text}`;
-    this.#ledger.move({ ...told, attempt: job.attempt + 1 }, { kind: 'queued' }, detail);
+    this.#originState.move({ ...reported, attempt: job.attempt + 1 }, { kind: 'queued' }, detail);
   }
 
   /** Runs the job again if that is allowed, else finishes it with an unknown outcome. The attempt may still run. */
@@ -424,8 +430,8 @@ export class AttemptWatch {
     const cancelled = state.kind === 'cancelling' || (state.kind === 'detached' && state.cancelDeadlineMs !== null);
     if (!cancelled && this.#runAgain(sent, message, false, nowMs)) return;
     // Asked first, because the job's client is forgotten once `finish` was reported.
-    const unwanted = cancelled || this.#ledger.options.endsWithClient?.(id) === true;
-    this.#ledger.finish(job, { kind: 'unknown', place: state.place, message }, nowMs);
+    const unwanted = cancelled || this.#originState.options.endsWithClient?.(id) === true;
+    this.#originState.finish(job, { kind: 'unknown', place: state.place, message }, nowMs);
     this.#addLoose({ job: id, attempt: job.attempt, place: state.place, unwanted });
   }
 
@@ -434,25 +440,25 @@ export class AttemptWatch {
     const { place: at } = state;
     const { job: id } = job.submission;
     if (job.reruns.length >= termsOf(job).retries || job.attempt >= ATTEMPTS_MAX) return false;
-    if ((this.#ledger.options.rerunObstacle?.(id) ?? null) !== null) return false;
+    if ((this.#originState.options.rerunObstacle?.(id) ?? null) !== null) return false;
     const text = `attempt ${job.attempt} on ${at.name}: ${message}`;
     const next = avoiding({ ...job, reruns: [...job.reruns, text], lostAt: at, attempt: job.attempt + 1 }, at.node);
     if (!this.#search.isPlaceable(next, nowMs)) return false;
     const loose = { job: id, attempt: job.attempt, place: at, unwanted: true };
     if (!over) this.#addLoose(loose);
-    this.#ledger.emit({ kind: 'rerun', loose, over, text });
-    this.#ledger.move({ ...next, impossibleSinceMs: null }, { kind: 'queued' }, `is run again: ${text}`);
-    this.#ledger.announceWaiting(id, nowMs);
+    this.#originState.emit({ kind: 'rerun', loose, over, text });
+    this.#originState.move({ ...next, impossibleSinceMs: null }, { kind: 'queued' }, `is run again: ${text}`);
+    this.#originState.announceWaiting(id, nowMs);
     return true;
   }
 
   #addLoose(loose: LooseAttempt): void {
     const dropped = this.#loose.add(loose);
-    if (dropped !== null) this.#ledger.emit({ kind: 'given_up', loose: dropped });
+    if (dropped !== null) this.#originState.emit({ kind: 'given_up', loose: dropped });
   }
 
   #sendCancel({ job, attempt }: Key, to: NodeId): void {
-    this.#ledger.emit({ kind: 'send', to, message: { t: 'job.cancel', job, attempt } });
+    this.#originState.emit({ kind: 'send', to, message: { t: 'job.cancel', job, attempt } });
   }
 }
 

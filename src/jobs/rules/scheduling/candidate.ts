@@ -62,13 +62,13 @@ export function committedSlots(node: Candidate): number {
 }
 
 /** Whether the node would now run one more job beside its slots, as far as we know. */
-export const hasRoomBesideSlots = ({ load, inFlight }: Candidate): boolean =>
+export const hasSlotlessCapacity = ({ load, inFlight }: Candidate): boolean =>
   load?.jobs_slotless !== undefined && load.jobs_slotless + inFlight < SLOTLESS_MAX;
 
 /** The node's memory for a further command, if that is less than `neededBytes`; null if it suffices or is unknown. */
 export function tightMemory({ load }: Candidate, neededBytes = 0): number | null {
-  const room = load?.memory_room_bytes;
-  return room === undefined || room >= neededBytes ? null : room;
+  const usableBytes = load?.memory_room_bytes;
+  return usableBytes === undefined || usableBytes >= neededBytes ? null : usableBytes;
 }
 
 /** Free slots as far as we know; may be negative where we ask more than there is. */

@@ -1,7 +1,7 @@
 import { formatDuration, MS_PER_SECOND } from '../../../util/units.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 import { freeSlots, type Candidate } from './candidate.ts';
-import { reasonsOf, type Judged } from './node-objections.ts';
+import { reasonsOf, type Assessment } from './node-objections.ts';
 import { isChosen, type PlacementRequest, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
 import { reasonOf, textOf } from '../../../protocol/refusal-reasons.ts';
 import type { Expectation } from './score.ts';
@@ -24,15 +24,15 @@ export interface Choice {
 
 /** Chooses the nodes that may get the job, by its class, the project's products and the time that it took before. */
 export function choose(
-  judged: readonly Judged[],
+  assessed: readonly Assessment[],
   self: Candidate,
   request: PlacementRequest,
   expected: Expectation,
 ): Choice {
   const label = request.classReason;
-  const here = judged.find((item) => item.node.isSelf);
+  const here = assessed.find((item) => item.node.isSelf);
   const hereMeets = here !== undefined && here.hard.length === 0;
-  const hasToolElsewhere = judged.some(
+  const hasToolElsewhere = assessed.some(
     ({ node, tools }) => !node.isSelf && node.state !== 'left' && tools.length === 0,
   );
   const leaves = request.mustLeave === 'containers' ? hasToolElsewhere : request.mustLeave !== undefined;
@@ -41,8 +41,8 @@ export function choose(
     const only = reasonOf('other', 'bound commands stay here unless a node is named');
     return { nodes: hereMeets ? [self] : [], why, othersStayOut: only };
   }
-  if (request.mustLeave !== undefined && request.usesContainers) return chooseForContainers(judged, self, request);
-  const products = followProducts(judged, request);
+  if (request.mustLeave !== undefined && request.usesContainers) return chooseForContainers(assessed, self, request);
+  const products = followProducts(assessed, request);
   if (products?.kind === 'there') return products.choice;
   const note = products?.note ?? '';
   const hereCapable = hereMeets && here.tools.length === 0;
@@ -61,12 +61,12 @@ export function choose(
     const only = reasonOf('other', `commands known to take less than ${limit} stay here`);
     return { nodes: [self], why, othersStayOut: only };
   }
-  return { ...chooseCapable(judged, self, request, took, note), othersStayOut: null };
+  return { ...chooseCapable(assessed, self, request, took, note), othersStayOut: null };
 }
 
 /** Chooses one node by what never changes, so that a project's first container commands meet even if they start at once. */
-function chooseForContainers(judged: readonly Judged[], self: Candidate, request: PlacementRequest): Choice {
-  const { nodes, why } = chooseCapable(judged, self, request, null, '');
+function chooseForContainers(assessed: readonly Assessment[], self: Candidate, request: PlacementRequest): Choice {
+  const { nodes, why } = chooseCapable(assessed, self, request, null, '');
   const [largest] = nodes.toSorted((one, other) => other.facts.cores - one.facts.cores || (one.id < other.id ? -1 : 1));
   if (largest === undefined || nodes.length === 1) return { nodes, why, othersStayOut: null };
   const text = `container commands of a project keep to one node, ${largest.name}`;
@@ -80,14 +80,14 @@ function labelOf({ classReason, jobClass, mustLeave }: PlacementRequest): string
 
 /** Chooses all capable nodes, or else this one if it lacks only programs: its shell then reports which are missing. */
 function chooseCapable(
-  judged: readonly Judged[],
+  assessed: readonly Assessment[],
   self: Candidate,
   request: PlacementRequest,
   took: string | null,
   note: string,
 ): Pick<Choice, 'nodes' | 'why'> {
   const label = labelOf(request);
-  const capable = judged.filter((item) => reasonsOf(item).length === 0).map((item) => item.node);
+  const capable = assessed.filter((item) => reasonsOf(item).length === 0).map((item) => item.node);
   const staysHere = isChosen(request) ? null : whatKeepsHere(request);
   if (staysHere !== null && capable.length > 0) {
     return { nodes: capable, why: `${label}${STAYS_HERE}${staysHere.text}${note}` };
@@ -97,7 +97,7 @@ function chooseCapable(
     const known = took === null || capable.length === 1 ? '' : ` (takes about ${took} here)`;
     return { nodes: capable, why: `${label}; ${among}${known}${note}` };
   }
-  const here = judged.find((item) => item.node.isSelf);
+  const here = assessed.find((item) => item.node.isSelf);
   // Here "command not found" would hide why a container command can't go to the node that has its tool.
   if (here === undefined || here.hard.length > 0 || request.mustLeave === 'containers')
     return { nodes: [], why: label };
@@ -112,13 +112,13 @@ type Products =
 
 /** Chooses the other node that has the newest products, or notes why not. Null for light commands, or if none exist. */
 function followProducts(
-  judged: readonly Judged[],
+  assessed: readonly Assessment[],
   { jobClass, classReason, workspace }: PlacementRequest,
 ): Products | null {
   const products = workspace?.productsAt ?? null;
   if (products === null || jobClass === 'light') return null;
   const named = `the project's newest products (${products.what})`;
-  const there = judged.find(({ node }) => node.id === products.node);
+  const there = assessed.find(({ node }) => node.id === products.node);
   if (there === undefined || there.node.isSelf) {
     const note = there === undefined ? `; ${named} are on a node that is not known here any more` : '';
     return { kind: 'out_of_reach', note };

@@ -46,8 +46,8 @@ export function fitVersions(request: PlacementRequest, here: Facts, there: Facts
       tools = { ...tools, ...Object.fromEntries([...same, ...beside]) };
     }
     const version = best ?? usual;
-    const isTold = isCalled && version !== '' && (MANAGED_TOOLS.has(family) || pin !== undefined);
-    if (isTold && pointsOf(version) < POINTS.both) differs.push(differenceText(tool, version, ours, pin));
+    const isReported = isCalled && version !== '' && (MANAGED_TOOLS.has(family) || pin !== undefined);
+    if (isReported && pointsOf(version) < POINTS.both) differs.push(differenceText(tool, version, ours, pin));
   }
   return { facts: tools === there.tools ? there : { ...there, tools }, installed, differs };
 }

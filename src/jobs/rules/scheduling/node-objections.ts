@@ -27,7 +27,7 @@ export interface PlacementContext {
   readonly backlog?: Backlog;
 }
 
-export interface Judged {
+export interface Assessment {
   readonly node: Candidate;
   /** State, link, roles, stated requirements, the project's files, earlier refusals. These always bind. */
   readonly hard: readonly Reason[];
@@ -38,7 +38,12 @@ export interface Judged {
 }
 
 /** Collects all reasons against running the job on a node. */
-export function judge(given: Candidate, self: Candidate, request: PlacementRequest, context: PlacementContext): Judged {
+export function assessNode(
+  given: Candidate,
+  self: Candidate,
+  request: PlacementRequest,
+  context: PlacementContext,
+): Assessment {
   const node = given.isSelf
     ? given
     : { ...given, facts: fitVersions(request, self.facts, given.facts, context.rules).facts };
@@ -127,7 +132,7 @@ function toolCheck(node: Candidate, request: PlacementRequest, context: Placemen
 
 const lists = (node: Candidate, tool: string): boolean => Object.hasOwn(node.facts.tools, tool);
 
-export const reasonsOf = (item: Judged): Reason[] => [...item.hard, ...item.tools, ...item.platform];
+export const reasonsOf = (item: Assessment): Reason[] => [...item.hard, ...item.tools, ...item.platform];
 
 const isAutomatic = ({ target }: PlacementRequest): boolean => target.kind === 'bash' || target.kind === 'any';
 

@@ -1,7 +1,7 @@
 import type { JobId, NodeId } from '../../../util/ids.ts';
 import { RecentMap } from '../../../util/recent-map.ts';
 import type { Load } from '../../../protocol/facts.ts';
-import { freeSlots, hasRoomBesideSlots, type Candidate, type NodeView } from './candidate.ts';
+import { freeSlots, hasSlotlessCapacity, type Candidate, type NodeView } from './candidate.ts';
 
 /** A node that refused is asked again once it reports a free slot at least this much later, or by `job.slot_free`. */
 const ASK_AGAIN_MS = 250;
@@ -107,7 +107,7 @@ export class NodeReplies {
   /** If no slot is known to be free, one request at a time. After a refusal, none until one is free or a retry due. */
   isWorthAsking(node: Candidate, slotless = false): boolean {
     if (node.facts.slots === 0 || !node.reachable || node.state !== 'alive') return false;
-    if (slotless && hasRoomBesideSlots(node) && !this.#fullForSlotless.has(node.id)) return true;
+    if (slotless && hasSlotlessCapacity(node) && !this.#fullForSlotless.has(node.id)) return true;
     const refusedAtMs = this.#waitingAt.get(node.id);
     if (refusedAtMs !== undefined) return node.loadAtMs > refusedAtMs + ASK_AGAIN_MS && freeSlots(node) > 0;
     return freeSlots(node) > 0 || node.inFlight === 0;

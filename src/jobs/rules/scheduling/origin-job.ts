@@ -95,7 +95,7 @@ export type OriginJobState =
 /** A state in which `job.start` was, or may have been, written. */
 export type SentState = Exclude<Extract<OriginJobState, { place: AttemptPlace }>, { kind: 'syncing' }>;
 
-export type ToldState = OriginJobState['kind'] | 'preparing';
+export type ReportedState = OriginJobState['kind'] | 'preparing';
 
 /** The job was sent to a node whose link is lost, so nobody knows now what became of it. */
 export interface DetachedState {
@@ -223,13 +223,13 @@ export type OriginEffect =
   | {
       readonly kind: 'state';
       readonly job: JobId;
-      readonly state: ToldState;
+      readonly state: ReportedState;
       readonly detail: string;
     }
   | { readonly kind: 'finish'; readonly job: JobId; readonly result: JobResult };
 
 export interface JobView {
-  readonly state: ToldState;
+  readonly state: ReportedState;
   readonly detail: string;
   readonly queuePosition: number | null;
   readonly attempt: number;

@@ -12,15 +12,15 @@ import type {
   OriginEffect,
   OriginJobState,
   Submission,
-  ToldState,
+  ReportedState,
   WatchedJob,
 } from './origin-job.ts';
 import type { JobHistory, ToolRules } from '../../../commands/rules/placement-request.ts';
 import { DEFAULT_TIMINGS, SYNC_SILENCE_MS, type Timings } from '../../../protocol/timings.ts';
 
 export const START_SILENCE_MS = 30_000;
-const PLACES_TOLD_MAX = 256;
-const PLACES_TOLD_AGAIN_MAX = 64;
+const PLACES_REPORTED_MAX = 256;
+const PLACES_REPORTED_AGAIN_MAX = 64;
 
 export interface OriginOptions {
   readonly nodes: () => readonly NodeView[];
@@ -54,9 +54,9 @@ export class OriginState {
   readonly options: OriginOptions;
   readonly timings: Timings;
   readonly table = new JobTable();
-  readonly book = new NodeReplies();
+  readonly replies = new NodeReplies();
   #effects: OriginEffect[] = [];
-  readonly #told = new Map<JobId, string>();
+  readonly #reported = new Map<JobId, string>();
   readonly #why = new Map<string, WhyWaiting>();
 
   constructor(options: OriginOptions) {
@@ -65,7 +65,7 @@ export class OriginState {
   }
 
   candidates(): Candidate[] {
-    return this.book.candidates(this.options.nodes(), this.table.reservations);
+    return this.replies.candidates(this.options.nodes(), this.table.reservations);
   }
 
   unheard(): readonly UnheardMember[] {
@@ -85,7 +85,7 @@ export class OriginState {
   /** Stores the job with its new state, and tells the user `detail`. */
   move(job: OriginJob, state: OriginJobState, detail: string): void {
     this.table.put({ ...job, state });
-    this.announce(job.submission.job, toldStateOf(state), detail);
+    this.announce(job.submission.job, reportedStateOf(state), detail);
   }
 
   beginSync(job: OriginJob, at: AttemptPlace, nowMs: number): void {
@@ -100,8 +100,8 @@ export class OriginState {
     this.emit({ kind: 'start', job: job.submission.job, attempt: job.attempt, place: at });
   }
 
-  announce(job: JobId, state: ToldState, detail: string): void {
-    this.#told.set(job, detail);
+  announce(job: JobId, state: ReportedState, detail: string): void {
+    this.#reported.set(job, detail);
     this.emit({ kind: 'state', job, state, detail });
   }
 
@@ -110,16 +110,16 @@ export class OriginState {
     const job = this.table.get(id);
     if (job?.state.kind !== 'queued') return;
     const detail = this.#waitingText(job, this.#positionOf(id, nowMs));
-    if (this.#told.get(id) !== detail) this.announce(id, 'queued', detail);
+    if (this.#reported.get(id) !== detail) this.announce(id, 'queued', detail);
   }
 
   /** Tells the users of the first jobs in the queue their new places. */
   announceProgress(nowMs: number): void {
-    const first = this.table.queued(nowMs, PLACES_TOLD_AGAIN_MAX);
+    const first = this.table.queued(nowMs, PLACES_REPORTED_AGAIN_MAX);
     for (const [index, job] of first.entries()) {
       const { job: id } = job.submission;
       const detail = this.#waitingText(job, index + 1);
-      if (this.#told.get(id) !== detail) this.announce(id, 'queued', detail);
+      if (this.#reported.get(id) !== detail) this.announce(id, 'queued', detail);
     }
   }
 
@@ -142,7 +142,7 @@ export class OriginState {
   /** Removes the job and reports its result. Throws if it was finished before. */
   finish(job: OriginJob, end: JobEnd, nowMs: number): void {
     this.table.remove(job);
-    this.#told.delete(job.submission.job);
+    this.#reported.delete(job.submission.job);
     this.emit({ kind: 'finish', job: job.submission.job, result: resultOf(job, end, nowMs) });
   }
 
@@ -151,8 +151,8 @@ export class OriginState {
     if (job === undefined) return null;
     const { state } = job;
     return {
-      state: toldStateOf(state),
-      detail: this.#told.get(id) ?? '',
+      state: reportedStateOf(state),
+      detail: this.#reported.get(id) ?? '',
       queuePosition: state.kind === 'queued' ? this.#positionOf(id, nowMs) : null,
       attempt: job.attempt,
       place: 'place' in state ? state.place : null,
@@ -168,17 +168,17 @@ export class OriginState {
   }
 
   #positionOf(job: JobId, nowMs: number): number | null {
-    return this.table.placeOf(job, nowMs, PLACES_TOLD_MAX);
+    return this.table.placeOf(job, nowMs, PLACES_REPORTED_MAX);
   }
 
   #waitingText(job: OriginJob, position: number | null): string {
-    const where = position === null ? `behind ${PLACES_TOLD_MAX} others` : ordinal(position);
+    const where = position === null ? `behind ${PLACES_REPORTED_MAX} others` : ordinal(position);
     const why = this.#why.get(job.signature)?.text;
     return `waits for a slot: ${where} of ${this.table.queuedCount}${why === undefined ? '' : `; ${why}`}`;
   }
 }
 
-const toldStateOf = (state: OriginJobState): ToldState => (state.kind === 'syncing' ? state.phase : state.kind);
+const reportedStateOf = (state: OriginJobState): ReportedState => (state.kind === 'syncing' ? state.phase : state.kind);
 
 type DistributiveOmit<T, K extends PropertyKey> = T extends unknown ? Omit<T, K> : never;
 

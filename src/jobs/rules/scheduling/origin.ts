@@ -25,34 +25,34 @@ import { SyncWatch } from './sync-watch.ts';
  *    `late` may follow.
  */
 export class Origin {
-  readonly #ledger: OriginState;
+  readonly #originState: OriginState;
   readonly #search: SlotSearch;
   readonly #sync: SyncWatch;
   readonly #watch: AttemptWatch;
   readonly #reach: ReachWatch;
 
   constructor(options: OriginOptions) {
-    this.#ledger = new OriginState(options);
-    this.#search = new SlotSearch(this.#ledger);
-    this.#sync = new SyncWatch(this.#ledger, this.#search);
-    this.#reach = new ReachWatch(this.#ledger, (job, silentMs) => this.#prospectOf(job, silentMs));
-    this.#watch = new AttemptWatch(this.#ledger, this.#search, (node) => this.#reach.silentSinceMs(node));
+    this.#originState = new OriginState(options);
+    this.#search = new SlotSearch(this.#originState);
+    this.#sync = new SyncWatch(this.#originState, this.#search);
+    this.#reach = new ReachWatch(this.#originState, (job, silentMs) => this.#prospectOf(job, silentMs));
+    this.#watch = new AttemptWatch(this.#originState, this.#search, (node) => this.#reach.silentSinceMs(node));
   }
 
   get jobsQueued(): number {
-    return this.#ledger.table.queuedCount;
+    return this.#originState.table.queuedCount;
   }
 
   get jobsKept(): number {
-    return this.#ledger.table.size;
+    return this.#originState.table.size;
   }
 
   candidates(): Candidate[] {
-    return this.#ledger.candidates();
+    return this.#originState.candidates();
   }
 
   unheard(): readonly UnheardMember[] {
-    return this.#ledger.unheard();
+    return this.#originState.unheard();
   }
 
   mayChangeWithLinks(placement: Impossible, nowMs: number): boolean {
@@ -64,7 +64,7 @@ export class Origin {
   }
 
   view(job: JobId, nowMs: number): JobView | null {
-    return this.#ledger.view(job, nowMs);
+    return this.#originState.view(job, nowMs);
   }
 
   /** What becomes of the job if its node stays out of reach; null if the node is in reach. */
@@ -78,7 +78,7 @@ export class Origin {
   }
 
   nodeNameOf(job: JobId): string | null {
-    const state = this.#ledger.table.get(job)?.state;
+    const state = this.#originState.table.get(job)?.state;
     return state !== undefined && 'place' in state ? state.place.name : null;
   }
 
@@ -90,7 +90,7 @@ export class Origin {
   /** When to call `step` with `timer`; null if nothing is due. */
   nextDeadlineMs(): number | null {
     const deadlineMs = Math.min(
-      this.#ledger.table.nextDeadlineMs(),
+      this.#originState.table.nextDeadlineMs(),
       this.#search.retryAtMs ?? Number.POSITIVE_INFINITY,
       this.#watch.nextDeadlineMs(),
       this.#reach.nextDeadlineMs(),
@@ -102,9 +102,9 @@ export class Origin {
   step(input: OriginInput, nowMs: number): OriginEffect[] {
     this.#handle(input, nowMs);
     this.#search.pump(nowMs);
-    if (input.kind === 'submit') this.#ledger.announceWaiting(input.submission.job, nowMs);
+    if (input.kind === 'submit') this.#originState.announceWaiting(input.submission.job, nowMs);
     this.#search.arm(nowMs);
-    const effects = this.#ledger.takeEffects();
+    const effects = this.#originState.takeEffects();
     if (effects.some(({ kind }) => kind === 'state')) this.#reach.begin(nowMs);
     return effects;
   }
@@ -112,7 +112,7 @@ export class Origin {
   /** A transfer of files fails at the latest when the link is closed, so the times of transfers are upper bounds. */
   #prospectOf(id: JobId, silentSinceMs: number): Prospect | null {
     const closedAtMs = silentSinceMs + LINK_CLOSED_MS_MAX;
-    const job = this.#ledger.table.get(id);
+    const job = this.#originState.table.get(id);
     if (job === undefined) return { fate: 'changes_wait', atMs: closedAtMs + CHANGES_PATIENCE_MS };
     return job.state.kind === 'syncing' ? { fate: 'not_begun', atMs: closedAtMs } : this.#watch.prospectOf(job);
   }
@@ -122,7 +122,7 @@ export class Origin {
       case 'submit':
         return this.#search.onSubmit(input.submission, nowMs);
       case 'restore':
-        assert(this.#ledger.table.get(input.job.submission.job) === undefined, 'a job was restored twice');
+        assert(this.#originState.table.get(input.job.submission.job) === undefined, 'a job was restored twice');
         return this.#watch.onRestore(input.job, nowMs);
       case 'restore_loose':
         return this.#watch.onRestoreLoose(input.loose);
@@ -170,7 +170,7 @@ export class Origin {
       case 'job.gone':
         return this.#watch.onGone(from, message, nowMs);
       case 'job.slot_free':
-        return this.#ledger.book.noteSlotFree(from, message.load, nowMs);
+        return this.#originState.replies.noteSlotFree(from, message.load, nowMs);
       case 'job.items':
       case 'job.reserve':
       case 'job.release':
@@ -188,10 +188,10 @@ export class Origin {
 
   /** Jobs that were not started there are placed again. Those that may run there become `detached`, or are given up. */
   #onLinkDown(node: NodeId, nowMs: number): void {
-    this.#ledger.book.forget(node);
+    this.#originState.replies.forget(node);
     this.#search.noteLinkLost(node, nowMs);
     this.#watch.forgetLink(node, nowMs);
-    for (const job of this.#ledger.table.at(node)) {
+    for (const job of this.#originState.table.at(node)) {
       const { state } = job;
       if (state.kind === 'reserving') this.#search.tryNext(job, state, nowMs);
       else if (state.kind === 'syncing') this.#sync.onLinkDown(job, state, nowMs);
@@ -201,17 +201,18 @@ export class Origin {
 
   /** Finishes a job that was not started. Else has its command ended, and waits some time for the node to say so. */
   #onCancel(id: JobId, nowMs: number): void {
-    const job = this.#ledger.table.get(id);
+    const job = this.#originState.table.get(id);
     if (job === undefined) return this.#watch.onCancelResumed(id);
     const { state } = job;
     // A grant that comes later finds no job and is released.
-    if (state.kind === 'queued' || state.kind === 'reserving') this.#ledger.finish(job, { kind: 'cancelled' }, nowMs);
+    if (state.kind === 'queued' || state.kind === 'reserving')
+      this.#originState.finish(job, { kind: 'cancelled' }, nowMs);
     else if (state.kind === 'syncing') this.#sync.onCancel(job, state, nowMs);
     else this.#watch.onCancel(job, state, nowMs);
   }
 
   #onTimer(nowMs: number): void {
-    for (const job of this.#ledger.table.due(nowMs)) {
+    for (const job of this.#originState.table.due(nowMs)) {
       const { state } = job;
       if (state.kind === 'reserving') this.#search.onReserveTimeout(job, state, nowMs);
       else if (state.kind === 'syncing') this.#sync.onDeadline(job, state, nowMs);

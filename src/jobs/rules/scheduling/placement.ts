@@ -5,7 +5,7 @@ import { formatDuration, MS_PER_SECOND } from '../../../util/units.ts';
 import { type Candidate, freeSlots, isDrained, type Rejection, type UnheardMember } from './candidate.ts';
 import { choose } from './eligible-nodes.ts';
 import { fitVersions } from './fitting-versions.ts';
-import { judge, type Judged, type PlacementContext, reasonsOf } from './node-objections.ts';
+import { assessNode, type Assessment, type PlacementContext, reasonsOf } from './node-objections.ts';
 import { lookupNode } from '../../../mesh/rules/node-lookup.ts';
 import {
   NO_HISTORY,
@@ -86,11 +86,11 @@ function placeOn(
   context: PlacementContext,
   why: string,
 ): Placement {
-  const judged = judge(node, self, request, context);
-  const reasons = node.isSelf ? judged.hard : [...judged.hard, ...judged.tools];
+  const assessed = assessNode(node, self, request, context);
+  const reasons = node.isSelf ? assessed.hard : [...assessed.hard, ...assessed.tools];
   const others = context.nodes
     .filter((other) => other.id !== node.id)
-    .map((other) => rejection(judge(other, self, request, context), reasonOf('other', why)));
+    .map((other) => rejection(assessNode(other, self, request, context), reasonOf('other', why)));
   if (reasons.length > 0) {
     const refused: Rejection = {
       id: node.id,
@@ -126,14 +126,14 @@ function placeOn(
 }
 
 function placeAutomatically(self: Candidate, request: PlacementRequest, context: PlacementContext): Placement {
-  const strict = context.nodes.map((node) => judge(node, self, request, context));
+  const strict = context.nodes.map((node) => assessNode(node, self, request, context));
   // A job that has to leave takes a node of another platform, unless one of this platform can run it.
   const isAnyPlatform = request.mustLeave !== undefined && strict.every((item) => reasonsOf(item).length > 0);
-  const judged = isAnyPlatform ? strict.map((item) => (isEquipped(item) ? { ...item, platform: [] } : item)) : strict;
+  const assessed = isAnyPlatform ? strict.map((item) => (isEquipped(item) ? { ...item, platform: [] } : item)) : strict;
   const expected = expectedOf(self, request, context);
-  const choice = choose(judged, self, request, expected);
+  const choice = choose(assessed, self, request, expected);
   const chosen = new Set(choice.nodes.map((node) => node.id));
-  const rejected = judged
+  const rejected = assessed
     .filter(({ node }) => !chosen.has(node.id))
     .map((item) => rejection(item, choice.othersStayOut))
     .concat((context.unheard ?? []).map(unheardRejection));
@@ -159,7 +159,7 @@ function placeAutomatically(self: Candidate, request: PlacementRequest, context:
   };
 }
 
-const isEquipped = ({ hard, tools }: Judged): boolean =>
+const isEquipped = ({ hard, tools }: Assessment): boolean =>
   tools.length === 0 && hard.every(({ code }) => code !== 'capability');
 
 const UNHEARD_REASONS: readonly Reason[] = [
@@ -189,7 +189,7 @@ function slowRejection({ node, faster, thereS, fasterS }: PassedOver): Rejection
 }
 
 /** Says why a node was not chosen. `othersStayOut`: why not even capable nodes were considered; null if they were. */
-function rejection(item: Judged, othersStayOut: Reason | null): Rejection {
+function rejection(item: Assessment, othersStayOut: Reason | null): Rejection {
   const reasons = reasonsOf(item);
   const relaxable = othersStayOut === null && reasons.length > 0 && reasons.length === item.platform.length;
   const all = othersStayOut === null ? reasons : [...reasons, othersStayOut];

@@ -6,7 +6,7 @@ import type { WatchedJob } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
 
 /** While a node has a job of this origin, its link is looked at this often, and probed if nothing came since. */
-export const LOOK_MS = 500;
+export const CHECK_MS = 500;
 /** A node is silent once so many probes in a row have had no answer: two seconds after the last byte. */
 const PROBES_MAX = 3;
 /** The daemon of a crowded machine may stand still for two seconds, so such a node gets five. */
@@ -14,9 +14,9 @@ const CROWDED_PROBES_MAX = 9;
 /** A machine is crowded if more processes than this want each of its cores. */
 const CROWDED_LOAD_PER_CORE = 3;
 /** If a look comes this late, this process has stood still, and answers may be waiting unread. */
-const LATE_MS = LOOK_MS / 2;
+const LATE_MS = CHECK_MS / 2;
 /** A node without a link is dialled once in so many looks, even if failed dials have made the pauses longer. */
-const LOOKS_A_DIAL = 8;
+const CHECKS_PER_DIAL = 8;
 /** A client is told a job's deadline again if the deadline moves by more than this. */
 const MOVED_MS_MIN = MS_PER_SECOND;
 
@@ -44,24 +44,25 @@ interface Contact {
  * deadline that a client is told is the deadline that `AttemptWatch` keeps.
  */
 export class ReachWatch {
-  readonly #ledger: OriginState;
+  readonly #originState: OriginState;
   readonly #prospectOf: ProspectOf;
   readonly #contacts = new Map<NodeId, Contact>();
-  #told = new Map<JobId, WatchedJob & Prospect>();
-  #lookAtMs = Number.POSITIVE_INFINITY;
+  #reported = new Map<JobId, WatchedJob & Prospect>();
+  #checkAtMs = Number.POSITIVE_INFINITY;
 
-  constructor(ledger: OriginState, prospectOf: ProspectOf) {
-    this.#ledger = ledger;
+  constructor(originState: OriginState, prospectOf: ProspectOf) {
+    this.#originState = originState;
     this.#prospectOf = prospectOf;
   }
 
   nextDeadlineMs(): number {
-    return this.#lookAtMs;
+    return this.#checkAtMs;
   }
 
   /** Call this when a job may have come to depend on another node. The looks end by themselves once no job does. */
   begin(nowMs: number): void {
-    if (this.#ledger.options.heardAtMs !== undefined) this.#lookAtMs = Math.min(this.#lookAtMs, nowMs + LOOK_MS);
+    if (this.#originState.options.heardAtMs !== undefined)
+      this.#checkAtMs = Math.min(this.#checkAtMs, nowMs + CHECK_MS);
   }
 
   /** When a silent node was last heard; null if it is not silent. */
@@ -71,15 +72,15 @@ export class ReachWatch {
   }
 
   awayOf(job: JobId, nowMs: number): Away | null {
-    const told = this.#told.get(job);
-    if (told === undefined || this.silentSinceMs(told.node) === null) return null;
-    const { name, fate, atMs } = told;
+    const reported = this.#reported.get(job);
+    if (reported === undefined || this.silentSinceMs(reported.node) === null) return null;
+    const { name, fate, atMs } = reported;
     return { node: name, fate, in_ms: Math.max(0, Math.round(atMs - nowMs)) };
   }
 
   awayNodes(nowMs: number): Map<NodeId, Away> {
     const nodes = new Map<NodeId, Away>();
-    for (const { job, node } of this.#told.values()) {
+    for (const { job, node } of this.#reported.values()) {
       const away = this.awayOf(job, nowMs);
       if (away !== null && nodes.get(node)?.fate !== 'ends') nodes.set(node, away);
     }
@@ -90,32 +91,32 @@ export class ReachWatch {
   onHeard(node: NodeId): void {
     if (this.silentSinceMs(node) === null) return;
     this.#contacts.delete(node);
-    for (const told of this.#told.values()) {
-      if (told.node !== node) continue;
-      this.#told.delete(told.job);
-      this.#ledger.emit({ kind: 'reach', job: told.job, name: told.name, away: null });
+    for (const reported of this.#reported.values()) {
+      if (reported.node !== node) continue;
+      this.#reported.delete(reported.job);
+      this.#originState.emit({ kind: 'reach', job: reported.job, name: reported.name, away: null });
     }
   }
 
   onTimer(nowMs: number): void {
-    if (nowMs < this.#lookAtMs) return;
-    const hasStoodStill = nowMs - this.#lookAtMs > LATE_MS;
-    const views = this.#ledger.options.nodes();
+    if (nowMs < this.#checkAtMs) return;
+    const hasStoodStill = nowMs - this.#checkAtMs > LATE_MS;
+    const views = this.#originState.options.nodes();
     const self = views.find(({ isSelf }) => isSelf)?.id;
-    const homeward = this.#ledger.options.homeward?.() ?? [];
-    const jobs = [...this.#ledger.table.placed(), ...homeward].filter(({ node }) => node !== self);
+    const homeward = this.#originState.options.homeward?.() ?? [];
+    const jobs = [...this.#originState.table.placed(), ...homeward].filter(({ node }) => node !== self);
     const nodes = new Set(jobs.map(({ node }) => node));
     for (const node of this.#contacts.keys()) if (!nodes.has(node)) this.#contacts.delete(node);
     for (const node of nodes) {
       const probesMax = isCrowded(views.find(({ id }) => id === node)) ? CROWDED_PROBES_MAX : PROBES_MAX;
-      this.#look(node, probesMax, hasStoodStill, nowMs);
+      this.#check(node, probesMax, hasStoodStill, nowMs);
     }
     this.#tell(jobs, nowMs);
-    this.#lookAtMs = jobs.length === 0 ? Number.POSITIVE_INFINITY : nowMs + LOOK_MS;
+    this.#checkAtMs = jobs.length === 0 ? Number.POSITIVE_INFINITY : nowMs + CHECK_MS;
   }
 
-  #look(node: NodeId, probesMax: number, hasStoodStill: boolean, nowMs: number): void {
-    const heardAtMs = this.#ledger.options.heardAtMs?.(node) ?? null;
+  #check(node: NodeId, probesMax: number, hasStoodStill: boolean, nowMs: number): void {
+    const heardAtMs = this.#originState.options.heardAtMs?.(node) ?? null;
     let contact = this.#contacts.get(node);
     if (contact === undefined || (heardAtMs !== null && heardAtMs !== contact.heardAtMs)) {
       this.onHeard(node);
@@ -123,26 +124,26 @@ export class ReachWatch {
       this.#contacts.set(node, contact);
     }
     if (hasStoodStill && !contact.isSilent) Object.assign(contact, { sinceMs: nowMs, probes: 0 });
-    else if (nowMs - contact.sinceMs < LOOK_MS / 2) return;
+    else if (nowMs - contact.sinceMs < CHECK_MS / 2) return;
     contact.isSilent ||= contact.probes >= probesMax;
     contact.probes += 1;
     // Further pings would only pile up behind those that are under way.
-    const isDue = heardAtMs === null ? contact.probes % LOOKS_A_DIAL === 0 : !contact.isSilent;
-    if (isDue) this.#ledger.emit({ kind: 'probe', node });
+    const isDue = heardAtMs === null ? contact.probes % CHECKS_PER_DIAL === 0 : !contact.isSilent;
+    if (isDue) this.#originState.emit({ kind: 'probe', node });
   }
 
   /** Tells the jobs on silent nodes what becomes of them, if that is news. */
   #tell(jobs: readonly WatchedJob[], nowMs: number): void {
-    const before = this.#told;
-    this.#told = new Map();
+    const before = this.#reported;
+    this.#reported = new Map();
     for (const one of jobs) {
       const sinceMs = this.silentSinceMs(one.node);
       const prospect = sinceMs === null ? null : this.#prospectOf(one.job, sinceMs);
       if (prospect === null) continue;
-      this.#told.set(one.job, { ...one, ...prospect });
+      this.#reported.set(one.job, { ...one, ...prospect });
       const was = before.get(one.job);
       if (was?.fate === prospect.fate && Math.abs(was.atMs - prospect.atMs) <= MOVED_MS_MIN) continue;
-      this.#ledger.emit({ kind: 'reach', job: one.job, name: one.name, away: this.awayOf(one.job, nowMs) });
+      this.#originState.emit({ kind: 'reach', job: one.job, name: one.name, away: this.awayOf(one.job, nowMs) });
     }
   }
 }

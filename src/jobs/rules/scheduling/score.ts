@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../util/ids.ts';
 import { MS_PER_SECOND } from '../../../util/units.ts';
-import { committedSlots, freeSlots, hasRoomBesideSlots, tightMemory, type Candidate } from './candidate.ts';
+import { committedSlots, freeSlots, hasSlotlessCapacity, tightMemory, type Candidate } from './candidate.ts';
 import type { JobHistory } from '../../../commands/rules/placement-request.ts';
 
 /** Estimated finish time of a job on a node, and its parts. Names that end in S are seconds. */
@@ -8,7 +8,7 @@ export interface ScoreTerms {
   readonly finishS: number;
   /** Slots that the job could have there now; may be negative. At most 0 if the job has to wait for memory. */
   readonly slots: number;
-  readonly memoryRoomBytes: number | null;
+  readonly usableMemoryBytes: number | null;
   readonly queueWaitS: number;
   readonly runS: number;
   readonly syncS: number;
@@ -48,7 +48,7 @@ const SYNC_BYTES_PER_S = 25e6;
 /** Open and base, manifest and wants, files and ready. */
 const SYNC_ROUND_TRIPS = 3;
 /** Time to look through an unchanged tree there, before and after the command. */
-const SYNC_LOOK_S = 0.3;
+const SYNC_SCAN_S = 0.3;
 
 /** What to expect of a job: from earlier runs (`known`), or else by its class. */
 export function expectationOf(
@@ -79,17 +79,17 @@ export function scoreOf(jobClass: keyof typeof PROFILES, node: Candidate, expect
   const slowness = known ?? speedup(expected.coresHere, parallelShare) / speedup(cores, parallelShare);
   const idleS = expected.hereS * slowness;
   const runS = (idleS * speedup(cores, parallelShare)) / speedup(idleCores, parallelShare);
-  const memoryRoomBytes = tightMemory(node, expected.memoryPeakBytes);
-  const free = expected.slotless && hasRoomBesideSlots(node) ? Math.max(1, freeSlots(node)) : freeSlots(node);
-  const slots = memoryRoomBytes === null ? free : Math.min(0, free);
+  const usableMemoryBytes = tightMemory(node, expected.memoryPeakBytes);
+  const free = expected.slotless && hasSlotlessCapacity(node) ? Math.max(1, freeSlots(node)) : freeSlots(node);
+  const slots = usableMemoryBytes === null ? free : Math.min(0, free);
   const queueWaitS = slots > 0 ? 0 : (idleS * (1 - slots)) / Math.max(1, node.facts.slots);
   const rttS = node.rttMs / MS_PER_SECOND;
   const syncBytes = node.isSelf || expected.bytesTo === null ? null : expected.bytesTo(node.id);
-  const syncS = syncBytes === null ? 0 : SYNC_LOOK_S + SYNC_ROUND_TRIPS * rttS + syncBytes / SYNC_BYTES_PER_S;
+  const syncS = syncBytes === null ? 0 : SYNC_SCAN_S + SYNC_ROUND_TRIPS * rttS + syncBytes / SYNC_BYTES_PER_S;
   const slownessSource = known === null ? 'cores' : 'history';
   const finishS = queueWaitS + runS + syncS + rttS;
   const terms = { queueWaitS, runS, syncS, syncBytes, rttS, idleCores, slowness, slownessSource } as const;
-  return { finishS, slots, memoryRoomBytes, ...terms };
+  return { finishS, slots, usableMemoryBytes, ...terms };
 }
 
 /** The speed relative to one core. With less than one core the job gets just that part of it. */

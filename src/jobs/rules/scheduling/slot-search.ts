@@ -40,13 +40,13 @@ type ReservingState = Extract<OriginJobState, { kind: 'reserving' }>;
  * O4 The queue's order holds among jobs that could take the same slot (`pump`).
  */
 export class SlotSearch {
-  readonly #ledger: OriginState;
+  readonly #originState: OriginState;
   readonly #linkLostAtMs = new RecentMap<NodeId, number>(LOST_LINKS_MAX);
   #sequence = 0;
   #retryAtMs: number | null = null;
 
-  constructor(ledger: OriginState) {
-    this.#ledger = ledger;
+  constructor(originState: OriginState) {
+    this.#originState = originState;
   }
 
   get retryAtMs(): number | null {
@@ -55,7 +55,7 @@ export class SlotSearch {
 
   /** If jobs wait, sets `retryAtMs` to about RETRY_MS from now, unless it is set. Called at the end of each step. */
   arm(nowMs: number): void {
-    const { table, options } = this.#ledger;
+    const { table, options } = this.#originState;
     if (table.queuedCount === 0) this.#retryAtMs = null;
     else this.#retryAtMs ??= nowMs + RETRY_MS * (0.75 + 0.5 * options.random.next());
   }
@@ -85,30 +85,30 @@ export class SlotSearch {
     });
     // The parent of a nested job waits for it, and may hold the memory.
     const entered = termsOf(job).parent === null ? job : withoutMemoryNeed(job);
-    this.#ledger.table.put(entered);
+    this.#originState.table.put(entered);
     return entered;
   }
 
   /** Queues a new job. Refuses it if the queue is full, or if no node can take it, unless links are still to come. */
   onSubmit(submission: Submission, nowMs: number): void {
-    const { table } = this.#ledger;
+    const { table } = this.#originState;
     assert(table.get(submission.job) === undefined, 'a job id was submitted twice');
     const isFull = table.queuedCount >= QUEUED_JOBS_MAX || table.size >= ORIGIN_JOBS_MAX;
     const job = this.enter(submission, {}, nowMs);
     if (isFull) {
       const message = `${table.queuedCount - 1} jobs wait for a slot already, more are not taken; nothing ran`;
-      return this.#ledger.refuse(job, 'queue_full', message, [], nowMs);
+      return this.#originState.refuse(job, 'queue_full', message, [], nowMs);
     }
-    const placement = this.#placementOf(job, this.#ledger.candidates(), nowMs);
+    const placement = this.#placementOf(job, this.#originState.candidates(), nowMs);
     if (placement.kind === 'candidates') return table.put({ ...job, wasPlaceable: true });
     if (this.#waitsForLinks(job, placement, nowMs)) return this.#noteWhy(job, placement);
-    this.#ledger.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
+    this.#originState.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
   }
 
   /** Uses a granted slot: starts its job, or first sends the files. If that job needs it no more, releases it. */
   onReserved(from: NodeId, message: JobMessageOf<'job.reserved'>, nowMs: number): void {
-    const { table, book } = this.#ledger;
-    book.noteLoad(from, message.load, nowMs);
+    const { table, replies } = this.#originState;
+    replies.noteLoad(from, message.load, nowMs);
     const { lease } = message;
     if (lease === null) return;
     const job = table.get(message.job);
@@ -117,68 +117,70 @@ export class SlotSearch {
       const { node, name, route, tools, isShipped, askedAtMs: reservedAtMs } = state;
       const { instance, cwd, other_directory: isOther = false } = message;
       const differs = [...state.differs, ...(message.differs ?? [])];
-      const told = { isOther, route, tools, ...(differs.length === 0 ? {} : { differs }) };
-      const at: AttemptPlace = { node, name, lease, instance, cwd, ...told, reservedAtMs, syncMs: 0 };
-      if (isShipped) this.#ledger.beginSync(job, at, nowMs);
-      else this.#ledger.start(job, at, nowMs);
+      const reported = { isOther, route, tools, ...(differs.length === 0 ? {} : { differs }) };
+      const at: AttemptPlace = { node, name, lease, instance, cwd, ...reported, reservedAtMs, syncMs: 0 };
+      if (isShipped) this.#originState.beginSync(job, at, nowMs);
+      else this.#originState.start(job, at, nowMs);
       return;
     }
     const inUse = state !== undefined && 'place' in state && state.place.node === from && state.place.lease === lease;
     if (inUse) return;
     const release = { t: 'job.release', job: message.job, attempt: message.attempt, lease } as const;
-    this.#ledger.emit({ kind: 'send', to: from, message: release });
+    this.#originState.emit({ kind: 'send', to: from, message: release });
   }
 
   /** Remembers a final refusal. If the job waited for this answer, asks the next node for a slot. */
   onRefused(from: NodeId, message: JobMessageOf<'job.refused'>, nowMs: number): void {
-    const { table, book } = this.#ledger;
+    const { table, replies } = this.#originState;
     // Memory becomes free, as slots do, and a drained node may be undrained. The node's later reports show that.
     // A node that goes down says `draining`, too.
     const job = table.get(message.job);
     const mayWait = message.load.draining === true || (job !== undefined && outlastsRestart(job));
     const passing = mayWait ? ['memory', 'draining'] : ['memory'];
     const isPassing = message.full || message.reasons.every(({ code }) => passing.includes(code));
-    book.noteLoad(from, message.load, nowMs);
-    if (isPassing) book.noteFull(from, nowMs, message.full ? textOf(message.reasons) : undefined);
+    replies.noteLoad(from, message.load, nowMs);
+    if (isPassing) replies.noteFull(from, nowMs, message.full ? textOf(message.reasons) : undefined);
     if (job === undefined || job.attempt !== message.attempt) return;
-    if (isPassing && job.submission.placement.slotless) book.noteFullForSlotless(from);
+    if (isPassing && job.submission.placement.slotless) replies.noteFullForSlotless(from);
     // A late refusal counts too: the node will say the same again.
-    const told = isPassing ? job : withRefusal(job, from, message.reasons);
-    table.put(told);
-    if (told.state.kind === 'reserving' && told.state.node === from) this.tryNext(told, told.state, nowMs);
+    const reported = isPassing ? job : withRefusal(job, from, message.reasons);
+    table.put(reported);
+    if (reported.state.kind === 'reserving' && reported.state.node === from)
+      this.tryNext(reported, reported.state, nowMs);
     else this.reconsider(message.job, nowMs);
   }
 
   /** Checks a queued job again after a change. Ends it if no node can take it any more, unless that may pass. */
   reconsider(id: JobId, nowMs: number): void {
-    const job = this.#ledger.table.get(id);
-    if (job?.state.kind === 'queued') this.#check(job, this.#placementOf(job, this.#ledger.candidates(), nowMs), nowMs);
+    const job = this.#originState.table.get(id);
+    if (job?.state.kind === 'queued')
+      this.#check(job, this.#placementOf(job, this.#originState.candidates(), nowMs), nowMs);
   }
 
   /** Once `retryAtMs` is over, checks all queued jobs again, and tells the first ones their places. */
   onTimer(nowMs: number): void {
     if (this.#retryAtMs === null || nowMs < this.#retryAtMs) return;
     this.#retryAtMs = null;
-    this.#ledger.book.stopWaitingAtOldest(TRIES_PER_ROUND_MAX);
-    const nodes = this.#ledger.candidates();
+    this.#originState.replies.stopWaitingAtOldest(TRIES_PER_ROUND_MAX);
+    const nodes = this.#originState.candidates();
     const placements = new Map<string, Placement>();
-    for (const job of this.#ledger.table.everyQueued()) {
+    for (const job of this.#originState.table.everyQueued()) {
       const placement = placements.get(job.signature) ?? this.#placementOf(job, nodes, nowMs);
       placements.set(job.signature, placement);
       if (!isBetterApart(job, placement, nowMs)) this.#check(job, placement, nowMs);
-      else this.#ledger.refuse(job, 'refused', 'no node that takes this group has a slot; nothing ran', [], nowMs);
+      else this.#originState.refuse(job, 'refused', 'no node that takes this group has a slot; nothing ran', [], nowMs);
     }
-    this.#ledger.announceProgress(nowMs);
+    this.#originState.announceProgress(nowMs);
   }
 
   /** Asks nodes to take the waiting jobs, in order. Jobs that need no slot come first. */
   pump(nowMs: number): void {
-    const { table, book } = this.#ledger;
+    const { table, replies } = this.#originState;
     if (table.queuedCount === 0) return;
-    let nodes = this.#askInOrder(() => table.slotlessQueued(), true, this.#ledger.candidates(), nowMs);
+    let nodes = this.#askInOrder(() => table.slotlessQueued(), true, this.#originState.candidates(), nowMs);
     for (const job of table.nestedQueued().slice(0, LOOK_AHEAD_JOBS_MAX)) {
-      if (book.mayAskToLend(job.submission.job, nowMs) && this.#askParentToLend(job, nodes, nowMs))
-        nodes = this.#ledger.candidates();
+      if (replies.mayAskToLend(job.submission.job, nowMs) && this.#askParentToLend(job, nodes, nowMs))
+        nodes = this.#originState.candidates();
     }
     this.#askInOrder(() => table.queued(nowMs, LOOK_AHEAD_JOBS_MAX), false, nodes, nowMs);
   }
@@ -186,12 +188,12 @@ export class SlotSearch {
   /** Asks nodes to take one job after the other while any node is worth asking. @returns the updated nodes */
   #askInOrder(jobs: () => OriginJob[], slotless: boolean, known: Candidate[], nowMs: number): Candidate[] {
     let nodes = known;
-    const hasHope = (): boolean => nodes.some((node) => this.#ledger.book.isWorthAsking(node, slotless));
+    const hasHope = (): boolean => nodes.some((node) => this.#originState.replies.isWorthAsking(node, slotless));
     const hopeless = new Set<string>();
     for (const job of hasHope() ? jobs() : []) {
       if (!hasHope() || hopeless.size >= LOOK_AHEAD_JOBS_MAX) break;
       if (hopeless.has(job.signature)) continue;
-      if (this.#ask(job, [], nodes, nowMs)) nodes = this.#ledger.candidates();
+      if (this.#ask(job, [], nodes, nowMs)) nodes = this.#originState.candidates();
       else hopeless.add(job.signature);
     }
     return nodes;
@@ -199,17 +201,18 @@ export class SlotSearch {
 
   /** Asks the best node not asked in this round. Without one, the job waits again, or ends if no node can take it. */
   tryNext(job: OriginJob, state: ReservingState, nowMs: number): void {
-    const { table } = this.#ledger;
+    const { table } = this.#originState;
     const tried = [...state.tried, state.node];
     table.put({ ...job, state: { kind: 'queued' } });
     const queued = table.get(job.submission.job) ?? job;
-    const isAsked = tried.length < TRIES_PER_ROUND_MAX && this.#ask(queued, tried, this.#ledger.candidates(), nowMs);
-    if (!isAsked) this.#ledger.announceWaiting(job.submission.job, nowMs);
+    const isAsked =
+      tried.length < TRIES_PER_ROUND_MAX && this.#ask(queued, tried, this.#originState.candidates(), nowMs);
+    if (!isAsked) this.#originState.announceWaiting(job.submission.job, nowMs);
   }
 
   onReserveTimeout(job: OriginJob, state: ReservingState, nowMs: number): void {
-    this.#ledger.book.noteFull(state.node, nowMs);
-    if (job.submission.placement.slotless) this.#ledger.book.noteFullForSlotless(state.node);
+    this.#originState.replies.noteFull(state.node, nowMs);
+    if (job.submission.placement.slotless) this.#originState.replies.noteFullForSlotless(state.node);
     this.tryNext(job, state, nowMs);
   }
 
@@ -222,22 +225,22 @@ export class SlotSearch {
     const own = nodes.find(({ isSelf }) => isSelf);
     const next = placement.ordered.find(({ id }) => id === own?.id);
     if (next === undefined) return false;
-    this.#ledger.book.noteLendAsked(job.submission.job, nowMs);
+    this.#originState.replies.noteLendAsked(job.submission.job, nowMs);
     this.#requestSlot(placeable, next, [], nowMs);
     return true;
   }
 
   isPlaceable(job: OriginJob, nowMs: number): boolean {
-    return this.#placementOf(job, this.#ledger.candidates(), nowMs).kind === 'candidates';
+    return this.#placementOf(job, this.#originState.candidates(), nowMs).kind === 'candidates';
   }
 
   /** How many queued jobs only that node could take, whether it is drained already or not. */
   strandedBy(id: NodeId, nowMs: number): number {
-    const nodes = this.#ledger.candidates().map((node) => {
+    const nodes = this.#originState.candidates().map((node) => {
       return node.id === id && node.load !== null ? { ...node, load: { ...node.load, draining: true } } : node;
     });
     const isStranded = new Map<string, boolean>();
-    return this.#ledger.table.everyQueued().filter((job) => {
+    return this.#originState.table.everyQueued().filter((job) => {
       const known = isStranded.get(job.signature) ?? waitsForUndrainOf(id, this.#placementOf(job, nodes, nowMs));
       isStranded.set(job.signature, known);
       return known;
@@ -249,9 +252,9 @@ export class SlotSearch {
     const placement = this.#placementOf(job, nodes, nowMs);
     const placeable = this.#check(job, placement, nowMs);
     if (placeable === null || placement.kind === 'impossible') return false;
-    const { book } = this.#ledger;
+    const { replies } = this.#originState;
     const { slotless } = job.submission.placement;
-    const worth = new Set(nodes.filter((node) => book.isWorthAsking(node, slotless)).map((node) => node.id));
+    const worth = new Set(nodes.filter((node) => replies.isWorthAsking(node, slotless)).map((node) => node.id));
     const fresh = placement.ordered.filter(({ id }) => !job.avoided.includes(id));
     // A nested job without a slot stays here if it can: only here can the jobs that it submits borrow its parent's
     // slot.
@@ -259,7 +262,7 @@ export class SlotSearch {
     const open = ([here, fresh].find(({ length }) => length > 0) ?? placement.ordered).filter(
       ({ id }) => worth.has(id) && !tried.includes(id),
     );
-    const next = open.find(({ score }) => score.memoryRoomBytes === null);
+    const next = open.find(({ score }) => score.usableMemoryBytes === null);
     if (next === undefined) {
       this.#noteWait(placeable, placement.passedOver.length > 0, open.length > 0, nowMs);
       return false;
@@ -274,9 +277,9 @@ export class SlotSearch {
     const lackedMemorySinceMs = job.lackedMemorySinceMs ?? (lacksMemory ? nowMs : null);
     const waiting = { ...job, passedOverSinceMs, lackedMemorySinceMs };
     if (lacksMemory && nowMs - (lackedMemorySinceMs ?? nowMs) >= MEMORY_WAIT_MS_MAX) {
-      this.#ledger.table.put(withoutMemoryNeed(waiting));
+      this.#originState.table.put(withoutMemoryNeed(waiting));
     } else if (passedOverSinceMs !== job.passedOverSinceMs || lackedMemorySinceMs !== job.lackedMemorySinceMs) {
-      this.#ledger.table.put(waiting);
+      this.#originState.table.put(waiting);
     }
   }
 
@@ -286,27 +289,27 @@ export class SlotSearch {
     const isShipped = sendsProject(submission, isSelf);
     const asked = { node, name, route, tools, differs, isShipped, tried, askedAtMs: nowMs };
     const deadlineMs = nowMs + RESERVE_TIMEOUT_MS;
-    this.#ledger.move({ ...job, route }, { kind: 'reserving', ...asked, deadlineMs }, `asks ${name} for a slot`);
+    this.#originState.move({ ...job, route }, { kind: 'reserving', ...asked, deadlineMs }, `asks ${name} for a slot`);
     const message = reserveMessage(submission, { attempt, dryRun: false, isSelf, installed, spared });
-    this.#ledger.emit({ kind: 'send', to: node, message });
+    this.#originState.emit({ kind: 'send', to: node, message });
   }
 
   #placementOf(job: OriginJob, nodes: readonly Candidate[], nowMs: number): Placement {
-    const { table, options } = this.#ledger;
+    const { table, options } = this.#originState;
     const { rules, random, historyOf } = options;
     const { submission, refusals, passedOverSinceMs: sinceMs } = job;
     const others = table.queuedCount - (table.get(submission.job)?.state.kind === 'queued' ? 1 : 0);
     const backlog = { jobs: Math.max(0, others), passedOverMs: sinceMs === null ? 0 : nowMs - sinceMs };
     const history = historyOf === undefined ? {} : { history: historyOf(submission) };
-    const unheard = this.#ledger.unheard();
+    const unheard = this.#originState.unheard();
     return place(submission.placement, { nodes, unheard, rules, random, refusals, backlog, ...history });
   }
 
   /** Whether a node may still turn up that can take the job, because this node has just started and lacks links. */
   mayChangeWithLinks({ code, rejected }: Impossible, nowMs: number): boolean {
-    const { settledAtMs } = this.#ledger.options;
+    const { settledAtMs } = this.#originState.options;
     if (settledAtMs === undefined || nowMs >= settledAtMs()) return false;
-    const unheard = new Set(this.#ledger.unheard().map(({ id }) => id));
+    const unheard = new Set(this.#originState.unheard().map(({ id }) => id));
     if (code === 'unknown_node') return unheard.size > 0;
     return rejected.some(({ id, passing }) => passing || unheard.has(id));
   }
@@ -317,7 +320,7 @@ export class SlotSearch {
 
   /** The wait for a node that may be restarting counts from the loss of its link, so a whole batch waits only once. */
   #waitsForLinks(job: OriginJob, placement: Impossible, nowMs: number): boolean {
-    const { timings, options } = this.#ledger;
+    const { timings, options } = this.#originState;
     const mayBeRestarting = ({ id, reasons }: Rejection): boolean => {
       const awayMs = nowMs - (this.#linkLostAtMs.get(id) ?? Number.NEGATIVE_INFINITY);
       if (awayMs >= timings.restoreMs || reasons.some(({ code }) => code !== 'state' && code !== 'unreachable'))
@@ -330,12 +333,12 @@ export class SlotSearch {
 
   #noteWhy(job: OriginJob, placement: Placement): void {
     const nodes = placement.kind === 'impossible' ? [] : placement.ordered.map(({ id }) => id);
-    this.#ledger.noteWhy(job, { text: whyWaitingText(placement, this.#ledger.book), nodes });
+    this.#originState.noteWhy(job, { text: whyWaitingText(placement, this.#originState.replies), nodes });
   }
 
   /** Ends a queued job that no node can take, unless that may pass. @returns the job as it is now, or null if ended */
   #check(job: OriginJob, placement: Placement, nowMs: number): OriginJob | null {
-    const { table } = this.#ledger;
+    const { table } = this.#originState;
     const { impossibleSinceMs: sinceMs } = job;
     this.#noteWhy(job, placement);
     if (placement.kind === 'candidates') {
@@ -353,12 +356,12 @@ export class SlotSearch {
     const mayPass = job.wasPlaceable && placement.rejected.some(({ passing }) => passing);
     const isAnswered = job.submission.placement.target.kind === 'node' && job.refusals.size > 0;
     const isPatient = (nowMs < job.patientUntilMs && !isAnswered) || this.#waitsForLinks(job, placement, nowMs);
-    if (isPatient || (mayPass && (sinceMs === null || nowMs - sinceMs < this.#ledger.timings.impossibleMs))) {
+    if (isPatient || (mayPass && (sinceMs === null || nowMs - sinceMs < this.#originState.timings.impossibleMs))) {
       const waiting = { ...job, impossibleSinceMs: sinceMs ?? nowMs };
       table.put(waiting);
       return waiting;
     }
-    this.#ledger.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
+    this.#originState.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
     return null;
   }
 }
@@ -369,7 +372,7 @@ const outlastsRestart = (job: OriginJob): boolean => termsOf(job).isOfBatch === 
 const waitsForUndrainOf = (id: NodeId, placement: Placement): boolean =>
   placement.kind === 'impossible' && placement.rejected.some((node) => node.id === id && node.drained === true);
 
-function whyWaitingText(placement: Placement, book: NodeReplies): string {
+function whyWaitingText(placement: Placement, replies: NodeReplies): string {
   if (placement.kind === 'impossible') {
     const drained = placement.rejected.find((node) => node.drained);
     if (drained === undefined) return 'no node that could take it is in reach now';
@@ -378,12 +381,12 @@ function whyWaitingText(placement: Placement, book: NodeReplies): string {
   const { ordered, expected } = placement;
   const { memoryPeakBytes: neededBytes = 0 } = expected;
   const [first, ...more] = ordered;
-  const roomBytes = first?.score.memoryRoomBytes ?? null;
+  const usableBytes = first?.score.usableMemoryBytes ?? null;
   if (more.length === 0) {
     if (first === undefined) return 'no node is free';
-    return `${first.name} ${roomBytes === null ? book.whyFull(first.id) : shortOfMemory(neededBytes, roomBytes)}`;
+    return `${first.name} ${usableBytes === null ? replies.whyFull(first.id) : shortOfMemory(neededBytes, usableBytes)}`;
   }
-  const isTight = ordered.some(({ score }) => score.memoryRoomBytes !== null);
+  const isTight = ordered.some(({ score }) => score.usableMemoryBytes !== null);
   const memory = isTight ? `, or lack the ${formatSize(neededBytes)} of memory that it needs` : '';
   return `all ${ordered.length} nodes that can run it are full${memory}`;
 }

@@ -125,7 +125,7 @@ export class MemberTable {
     const kept = view !== undefined && view.status.state === merged.state && sameSpell(view, record.incarnation);
     const status = kept ? view.status : statusFor(merged.state, { state, age_ms: item.age_ms }, nowMs);
     const signed = view === undefined || merged.takesRecord ? { record, sig: item.sig } : view.signed;
-    if (view === undefined && !this.#makeRoom(status)) return;
+    if (view === undefined && !this.#makeSpace(status)) return;
     this.#views.set(record.id, { signed, status, learnedMs: nowMs });
     this.#changed(record.id, view?.status.state ?? null, status.state, 'record');
     if (status.state === 'left') this.#emit({ kind: 'dial_unwanted', peer: record.id });
@@ -208,7 +208,7 @@ export class MemberTable {
   }
 
   /** If the table is full, forgets a dead or left member in favour of an alive one. @returns false if full */
-  #makeRoom(status: MemberStatus): boolean {
+  #makeSpace(status: MemberStatus): boolean {
     if (this.#views.size < MEMBERS_MAX - 1) return true;
     if (status.state !== 'alive') return false;
     const tombstones = [...this.#views].filter(([, view]) => isTombstone(view.status.state));

@@ -39,7 +39,7 @@ export interface Rulings {
  *    once revoked, can't take over the mesh.
  * 4. Every member may revoke itself (`leave`).
  */
-export function judgeStatements(statements: readonly VerifiedStatement[], meshId: MeshId): Rulings | null {
+export function evaluateStatements(statements: readonly VerifiedStatement[], meshId: MeshId): Rulings | null {
   const genesis = findGenesis(statements, meshId);
   if (genesis === null) return null;
   const grantsBy = new Map<NodeId, VerifiedStatement<Grant>[]>();

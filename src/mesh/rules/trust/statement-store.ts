@@ -1,6 +1,6 @@
 import type { MeshId, NodeId } from '../../../util/ids.ts';
 import type { Statement, StatementHash } from '../../../protocol/trust.ts';
-import { judgeStatements, type Rulings, type VerifiedStatement, relevantStatements } from './authority.ts';
+import { evaluateStatements, type Rulings, type VerifiedStatement, relevantStatements } from './authority.ts';
 import { EXPIRY_TOLERANCE_MS } from './trust-set.ts';
 
 /** Grants and revocations have separate limits, so that a flood of grants can't keep a revocation out. */
@@ -78,7 +78,7 @@ export class StatementStore {
     const outlived = this.all.filter(({ statement }) => this.isOutlived(statement, nowWallMs));
     if (outlived.length === 0) return;
     for (const { hash } of outlived) this.#remove(hash);
-    this.#rulings = judgeStatements(this.all, this.meshId);
+    this.#rulings = evaluateStatements(this.all, this.meshId);
     this.#relevant = this.#rulings === null ? [] : relevantStatements(this.#rulings);
   }
 
@@ -86,7 +86,7 @@ export class StatementStore {
   offer(candidates: readonly VerifiedStatement[]): OfferResult {
     const fresh = candidates.filter(({ hash }) => !this.#entries.has(hash));
     if (fresh.length === 0) return { stored: [], irrelevant: 0, refused: 0 };
-    const tentative = judgeStatements([...this.#entries.values(), ...fresh], this.meshId);
+    const tentative = evaluateStatements([...this.#entries.values(), ...fresh], this.meshId);
     const relevant = tentative === null ? [] : relevantStatements(tentative);
     const wanted = new Set(relevant.map(({ hash }) => hash));
     const stored: VerifiedStatement[] = [];
@@ -101,7 +101,7 @@ export class StatementStore {
     if (stored.length > 0) {
       // If all candidates were stored, the rulings made to judge them are still right.
       const isComplete = irrelevant + refused === 0;
-      this.#rulings = isComplete ? tentative : judgeStatements([...this.#entries.values()], this.meshId);
+      this.#rulings = isComplete ? tentative : evaluateStatements([...this.#entries.values()], this.meshId);
       this.#relevant = isComplete || this.#rulings === null ? relevant : relevantStatements(this.#rulings);
     }
     return { stored, irrelevant, refused };

@@ -150,7 +150,7 @@ export class TrustMachine {
     const chosen = new Set<StatementHash>();
     for (const needed of [true, false]) {
       for (const { statement, hash } of this.#store.relevant) {
-        if (chain.has(hash) === needed && budget.takeRoomFor(statement)) chosen.add(hash);
+        if (chain.has(hash) === needed && budget.reserveFor(statement)) chosen.add(hash);
       }
     }
     return this.#store.relevant.filter(({ hash }) => chosen.has(hash)).map(({ statement }) => statement);
@@ -293,9 +293,9 @@ export class TrustMachine {
       budget = new PageBudget();
     };
     for (const { statement } of entries) {
-      if (!budget.takeRoomFor(statement)) {
+      if (!budget.reserveFor(statement)) {
         close();
-        budget.takeRoomFor(statement);
+        budget.reserveFor(statement);
       }
       statements.push(statement);
     }
@@ -309,7 +309,7 @@ class PageBudget {
   #bytes = PAGE_BYTES_MAX - KIB;
   #statements = PAGE_STATEMENTS_MAX;
 
-  takeRoomFor(statement: Statement): boolean {
+  reserveFor(statement: Statement): boolean {
     const bytes = JSON.stringify(statement).length + 1;
     if (bytes > this.#bytes || this.#statements < 1) return false;
     this.#bytes -= bytes;

@@ -1,6 +1,6 @@
 import type { MeshId, NodeId } from '../../../util/ids.ts';
 import type { Grant, Role, StatementHash } from '../../../protocol/trust.ts';
-import { namedNodes, judgeStatements, type Rulings, type VerifiedStatement } from './authority.ts';
+import { namedNodes, evaluateStatements, type Rulings, type VerifiedStatement } from './authority.ts';
 
 /** How long a grant still counts after its end, because the signer's clock and ours may differ. */
 export const EXPIRY_TOLERANCE_MS = 86_400_000;
@@ -28,7 +28,7 @@ export interface TrustSet {
 
 /** Derives the trust set. Nodes with the same statements get the same set, in whatever order the statements came. */
 export function evaluate(statements: readonly VerifiedStatement[], meshId: MeshId, nowWallMs: number): TrustSet {
-  const rulings = judgeStatements(statements, meshId);
+  const rulings = evaluateStatements(statements, meshId);
   if (rulings === null) return { meshId, members: new Map(), revoked: new Set(), nextExpiryWallMs: null };
   return trustSetOf(rulings, meshId, nowWallMs);
 }

@@ -13,9 +13,9 @@ import { BEGUN, jobScript, SIGNAL_PREFIX } from './job-script.ts';
 import { type LaunchedEnd, launchedEnd } from './launched-end.ts';
 
 /** How often to look whether the command has begun: ever less often, since it may wait for days. */
-const LOOK_MS_MIN = 20;
-const LOOK_MS_MAX = 1000;
-const LOOK_GROWTH = 1.2;
+const POLL_MS_MIN = 20;
+const POLL_MS_MAX = 1000;
+const POLL_GROWTH = 1.2;
 
 type Launched = NonNullable<RunnerRun['launch']>;
 
@@ -51,7 +51,7 @@ export class Launch {
     const over = new AbortController();
     const stop = (): void => over.abort();
     exited.then(stop, stop);
-    for (let ms = LOOK_MS_MIN; !over.signal.aborted; ms = Math.min(LOOK_MS_MAX, ms * LOOK_GROWTH)) {
+    for (let ms = POLL_MS_MIN; !over.signal.aborted; ms = Math.min(POLL_MS_MAX, ms * POLL_GROWTH)) {
       await pause(ms, over.signal);
       // Listing the folder refreshes the cache of NFS. Asking for a single name does not.
       const names = await readdir(this.#launched.folder).catch((error: unknown) => this.#warn(error));

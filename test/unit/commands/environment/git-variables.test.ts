@@ -19,7 +19,7 @@ async function decidedBy(cwd: string, assignments: string, root = cwd.split('/')
   symlinkSync('app', join(base, 'link'));
   const pairs = assignments.replaceAll('@', base).matchAll(/(\w+)=(\S*)/g);
   const env = Object.fromEntries([...pairs].map(([, name = '', value = '']) => [name, value]));
-  const hook = { env, cwd: join(base, cwd), look: new SmallFileReader(), calls: [] };
+  const hook = { env, cwd: join(base, cwd), reader: new SmallFileReader(), calls: [] };
   return (await whatGitHolds(hook, [join(base, root)], env))?.text.split(' ')[0] ?? null;
 }
 
@@ -53,6 +53,6 @@ it('the usual index keeps a command here if its project goes without the reposit
 });
 
 it('a value that only --env gives is meant for the other node', async () => {
-  const hook = { env: { GIT_DIR: '/srv/app.git' }, cwd: folder(), look: new SmallFileReader(), calls: [] };
+  const hook = { env: { GIT_DIR: '/srv/app.git' }, cwd: folder(), reader: new SmallFileReader(), calls: [] };
   expect(await whatGitHolds(hook, null, {})).toBeNull();
 });

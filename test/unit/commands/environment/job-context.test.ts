@@ -17,7 +17,7 @@ const at = (line: string, exec: Partial<ContextTarget['exec']> = {}, env = {}) =
   command: { kind: 'line', line } as const,
   exec: { ...OPEN, ...exec },
   env,
-  look: new SmallFileReader(),
+  reader: new SmallFileReader(),
   job: 'unused' as JobId,
   identities: new IdentityFiles('/nowhere', false),
 });

@@ -1,15 +1,15 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { patternFaults } from '../../../../src/settings/rules/command-pattern.ts';
-import { judge, type ExecPolicy, whyNoInput } from '../../../../src/commands/rules/exec-policy.ts';
+import { checkExecPolicy, type ExecPolicy, whyNoInput } from '../../../../src/commands/rules/exec-policy.ts';
 import { anyCharacter } from '../../../fixtures/any-text.ts';
 
 const line = (text: string, policy: ExecPolicy): string => {
-  const result = judge({ kind: 'line', line: text }, policy);
+  const result = checkExecPolicy({ kind: 'line', line: text }, policy);
   return result.ok ? 'ok' : result.error.code;
 };
 const argv = (words: string[], policy: ExecPolicy): string => {
-  const result = judge({ kind: 'argv', argv: words }, policy);
+  const result = checkExecPolicy({ kind: 'argv', argv: words }, policy);
   return result.ok ? 'ok' : result.error.code;
 };
 
@@ -156,7 +156,7 @@ describe('exec.deny, a guard rail', () => {
   });
 
   it('names the pattern, and no pattern is never a match', () => {
-    const result = judge({ kind: 'line', line: 'git push' }, policy);
+    const result = checkExecPolicy({ kind: 'line', line: 'git push' }, policy);
     expect(result.ok ? '' : result.error.text).toContain('`git push`');
     expect(line('ls', { ...policy, deny: ['-x'] })).toBe('denied');
     expect(patternFaults(['ls', '-x', ''])).toHaveLength(2);

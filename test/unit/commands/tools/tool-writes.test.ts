@@ -20,9 +20,9 @@ async function callerOf(line: string, given: Given) {
   writeTree(base, { 'app/sub/a.c': '', ...Object.fromEntries(files.map(([name, text]) => [join('app', name), text])) });
   symlinkSync(base, join(root, 'up'));
   const env = { HOME: join(base, 'home'), ...Object.fromEntries(Object.entries(given).filter(isVariable)) };
-  const look = new SmallFileReader();
+  const reader = new SmallFileReader();
   const { invocations } = walkCommand({ kind: 'line', line }, { scripts: () => null, env });
-  return { base, root, env, look, calls: await callsOf(invocations, root, look, env) };
+  return { base, root, env, reader, calls: await callsOf(invocations, root, reader, env) };
 }
 
 async function outputsOf(line: string, given: Given): Promise<string> {

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/util/random.ts';
 import type { UnheardMember } from '../../../../src/jobs/rules/scheduling/candidate.ts';
 import { NO_HISTORY } from '../../../../src/commands/rules/placement-request.ts';
-import { nowMs } from '../../../../src/platform/core-loop.ts';
+import { nowMs } from '../../../../src/platform/machine-loop.ts';
 import { ExplainService } from '../../../../src/daemon/control/explain.ts';
 import type { JobMessage, Reason } from '../../../../src/protocol/jobs.ts';
 import { idOf, LOAD, RULES } from '../../jobs/rules/scheduling/nodes.ts';

@@ -31,7 +31,7 @@ describe('the journal of attempts', () => {
     await journal.close();
     const next = AttemptJournal.open(path, BOUNDS, silentLogger);
     expect(next.notice).toBeNull();
-    expect(next.book.find('').map(({ job, end }) => [job, end !== null])).toEqual([
+    expect(next.records.find('').map(({ job, end }) => [job, end !== null])).toEqual([
       [jobId(1), true],
       [jobId(2), false],
     ]);
@@ -50,14 +50,14 @@ describe('the journal of attempts', () => {
     const errors: string[] = [];
     const log = { ...silentLogger, error: (text: string) => void errors.push(text) };
     const next = AttemptJournal.open(path, BOUNDS, log);
-    expect(next.book.find('').map(({ job }) => job)).toEqual([jobId(1), jobId(3)]);
+    expect(next.records.find('').map(({ job }) => job)).toEqual([jobId(1), jobId(3)]);
     expect(next.knowsAllOf('runner')).toBe(false);
     expect(next.notice).toMatch(/executor\.journal was damaged: 1 line could not be read/);
     expect(errors).toEqual(['the journal of attempts is damaged']);
     await next.close();
     const last = AttemptJournal.open(path, BOUNDS, silentLogger);
     expect(last.notice).toBeNull();
-    expect(last.book.find('')).toHaveLength(2);
+    expect(last.records.find('')).toHaveLength(2);
     await last.close();
   });
 
@@ -68,11 +68,11 @@ describe('the journal of attempts', () => {
     journal.append(started(1));
     const read = new AttemptJournal(file.open(), BOUNDS, silentLogger, 'executor.journal');
     expect(read.notice).toMatch(/damaged/);
-    expect(read.book.find('')).toHaveLength(1);
+    expect(read.records.find('')).toHaveLength(1);
     const nowhere = AttemptJournal.open('/proc/none/executor.journal', BOUNDS, silentLogger);
     expect(nowhere.notice).toMatch(/cannot be opened/);
     expect(nowhere.record(started(1))).toBe(false);
-    expect(nowhere.book.find('')).toHaveLength(1);
+    expect(nowhere.records.find('')).toHaveLength(1);
   });
 
   test('on a full disk says once that it cannot be written; the book goes on', () => {
@@ -85,7 +85,7 @@ describe('the journal of attempts', () => {
     file.full = false;
     expect(journal.record(started(2))).toBe(true);
     expect(errors).toEqual(['the journal of attempts cannot be written']);
-    expect(journal.book.find('')).toHaveLength(2);
+    expect(journal.records.find('')).toHaveLength(2);
   });
 
   test('is written anew when it has grown far beyond what it tells', async () => {
@@ -95,13 +95,13 @@ describe('the journal of attempts', () => {
     for (let number = 1; number < 3000; number++) {
       journal.record(started(number, 'x'.repeat(1500)));
       journal.record(ended(number));
-      for (const { job, attempt } of journal.book.due(1)) journal.record({ e: 'dropped', job, attempt, at_ms: 1 });
+      for (const { job, attempt } of journal.records.due(1)) journal.record({ e: 'dropped', job, attempt, at_ms: 1 });
       // The next turn, in which a rewrite is done.
       await Promise.resolve();
       most = Math.max(most, file.bytes);
     }
     expect(most).toBeLessThan(2 * 1024 * 1024);
     const again = new AttemptJournal(file.open(), BOUNDS, silentLogger, 'executor.journal');
-    expect(again.book.entries()).toEqual(journal.book.entries());
+    expect(again.records.entries()).toEqual(journal.records.entries());
   });
 });

@@ -15,9 +15,9 @@ import { Executor } from '../../../../src/jobs/rules/executor/executor.ts';
 import { AttemptJournal } from '../../../../src/jobs/executor/attempt-journal.ts';
 import type { AttemptWorkspaces } from '../../../../src/sync/executor/tree-sessions.ts';
 import type { AuditEntry } from '../../../../src/mesh/audit/audit-log.ts';
-import { CoreLoop } from '../../../../src/platform/core-loop.ts';
+import { MachineLoop } from '../../../../src/platform/machine-loop.ts';
 import { ExecutorService } from '../../../../src/jobs/executor/executor-service.ts';
-import type { KeptAttempt, ReadRequest, RunHandlers, Runner } from '../../../../src/processes/runner-interface.ts';
+import type { HeldAttempt, ReadRequest, RunHandlers, Runner } from '../../../../src/processes/runner-interface.ts';
 import type { JobMessage, JobMessageOf, RunResult } from '../../../../src/protocol/jobs.ts';
 import { NO_CHANGE_PACK } from '../../../../src/protocol/sync/changes.ts';
 import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/stream-mux.ts';
@@ -49,10 +49,10 @@ class StubRunner implements Runner {
   readonly calls: string[] = [];
   readonly handlers = new Map<JobId, RunHandlers>();
   readonly reads: ReadRequest[] = [];
-  readonly kept: readonly KeptAttempt[];
+  readonly kept: readonly HeldAttempt[];
   readonly steer: Runner['steer'] = () => Promise.resolve('ended');
 
-  constructor(kept: readonly KeptAttempt[] = []) {
+  constructor(kept: readonly HeldAttempt[] = []) {
     this.kept = kept;
   }
 
@@ -109,7 +109,7 @@ const reserve: JobMessageOf<'job.reserve'> = {
 class Rig {
   readonly sent: JobMessage[] = [];
   readonly audited: AuditEntry['event'][] = [];
-  readonly loop = new CoreLoop((error) => {
+  readonly loop = new MachineLoop((error) => {
     throw error;
   });
   link: JoinedMuxes | null = new JoinedMuxes();
@@ -229,7 +229,7 @@ describe('the executor service', () => {
     expect(rig.told()).toEqual(['started', 'ended']);
     expect(rig.runner.calls).toEqual(['run durable unread', 'acknowledge']);
     rig.receive({ t: 'job.ack', ...key });
-    expect(rig.attempts.book.get(key)?.end?.acked).toBe(true);
+    expect(rig.attempts.records.get(key)?.end?.acked).toBe(true);
     expect(rig.executors.records(JOB)).toMatchObject([{ state: 'finished', return_code: 3, reason: 'exited' }]);
     expect(rig.audited).toEqual(['start', 'end']);
     await rig.die();
@@ -377,7 +377,7 @@ describe('a daemon that starts again', () => {
     await first.die();
     const calls: string[] = [];
     const changes = { ...NO_CHANGE_PACK, changed: 1 };
-    const ended = (): string => (second.attempts.book.get(key)?.end === null ? 'under way' : 'written down');
+    const ended = (): string => (second.attempts.records.get(key)?.end === null ? 'under way' : 'written down');
     const workspaces: AttemptWorkspaces = {
       leaseEnded: () => undefined,
       begin: () => false,

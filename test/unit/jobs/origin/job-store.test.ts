@@ -34,11 +34,11 @@ function bookOf(file: MemoryJournalFile, options: Partial<JobStoreOptions> = {})
 }
 
 /** What the book tells of itself, to be compared. */
-const contentOf = (book: JobStore) => ({
-  open: [...book.open],
-  finished: [...book.finished],
-  dropped: [...book.dropped],
-  loose: book.loose.map(({ job, attempt, unwanted }) => ({ job, attempt, unwanted })),
+const contentOf = (store: JobStore) => ({
+  open: [...store.open],
+  finished: [...store.finished],
+  dropped: [...store.dropped],
+  loose: store.loose.map(({ job, attempt, unwanted }) => ({ job, attempt, unwanted })),
 });
 
 const open = (number: number): OriginEntry => openEntryOf(jobId(number), specOf(), null, number);
@@ -62,15 +62,15 @@ const finished = (number: number): OriginEntry => ({ e: 'finished', record: reco
 
 test('what was noted is there after a crash', () => {
   const file = new MemoryJournalFile();
-  const book = bookOf(file);
+  const store = bookOf(file);
   for (const entry of [open(1), started(1), open(2), finished(2), open(3), started(3), rerun(3, false)])
-    book.note(entry);
-  book.note({ e: 'cancel', job: jobId(1) });
-  book.note({ e: 'detached', job: jobId(3) });
-  book.note({ e: 'stdin_ended', job: jobId(1), bytes: 12 });
+    store.note(entry);
+  store.note({ e: 'cancel', job: jobId(1) });
+  store.note({ e: 'detached', job: jobId(3) });
+  store.note({ e: 'stdin_ended', job: jobId(1), bytes: 12 });
   file.crash();
   const next = bookOf(file);
-  expect(contentOf(next)).toEqual(contentOf(book));
+  expect(contentOf(next)).toEqual(contentOf(store));
   expect(next.open.get(jobId(1))).toMatchObject({ place: PLACE, cancel_asked: true, stdin_bytes: 12, queue_ms: 5 });
   expect(next.open.get(jobId(3))).toMatchObject({
     attempt: 2,
@@ -104,18 +104,18 @@ test('finished jobs are kept so many and so long; dropped ones are remembered', 
   const file = new MemoryJournalFile();
   let nowMs = 0;
   const options = { keepMax: 3, keepDays: 1, wallMs: () => nowMs };
-  const book = bookOf(file, options);
+  const store = bookOf(file, options);
   for (let number = 1; number <= 5; number++) {
-    book.note({ e: 'finished', record: { ...recordFixture(jobId(number)), finished_ms: number } });
+    store.note({ e: 'finished', record: { ...recordFixture(jobId(number)), finished_ms: number } });
   }
-  expect([...book.finished.keys()]).toEqual([3, 4, 5].map(jobId));
-  expect(book.dropped.get(jobId(1))).toMatchObject({ at_ms: 0 });
+  expect([...store.finished.keys()]).toEqual([3, 4, 5].map(jobId));
+  expect(store.dropped.get(jobId(1))).toMatchObject({ at_ms: 0 });
   nowMs = DAY_MS + 5;
-  book.dropOld();
-  expect([...book.finished.keys()]).toEqual([5].map(jobId));
-  expect(book.dropped.get(jobId(4))).toMatchObject({ at_ms: nowMs });
+  store.dropOld();
+  expect([...store.finished.keys()]).toEqual([5].map(jobId));
+  expect(store.dropped.get(jobId(4))).toMatchObject({ at_ms: nowMs });
   file.crash();
-  expect(contentOf(bookOf(file, options))).toEqual(contentOf(book));
+  expect(contentOf(bookOf(file, options))).toEqual(contentOf(store));
 });
 
 test('jobs of the first release belong to the mesh in which they were found, others to their own', async () => {
@@ -126,17 +126,17 @@ test('jobs of the first release belong to the mesh in which they were found, oth
   first.note({ e: 'finished', record: { ...recordFixture(jobId(4)), mesh: other } });
   first.note({ e: 'dropped', job: jobId(3), at_ms: 1 });
   file.crash();
-  const book = bookOf(file);
+  const store = bookOf(file);
   const meshes = (of: JobStore) =>
     [of.open, of.finished, of.dropped].map((jobs) => [...jobs.values()].map((job) => job.mesh));
   if (found === undefined) throw new Error('no mesh');
-  book.compact(found);
-  expect(meshes(book)).toEqual([[found], [found, other], [found]]);
-  await book.close();
+  store.compact(found);
+  expect(meshes(store)).toEqual([[found], [found, other], [found]]);
+  await store.close();
   file.crash();
   const later = bookOf(file);
   later.compact('h'.repeat(52) as MeshId);
-  expect(meshes(later)).toEqual(meshes(book));
+  expect(meshes(later)).toEqual(meshes(store));
 });
 
 test('a compaction writes the journal anew, without what is too old to be kept', async () => {
@@ -146,10 +146,10 @@ test('a compaction writes the journal anew, without what is too old to be kept',
     first.note({ e: 'finished', record: { ...recordFixture(jobId(number)), finished_ms: number } });
   }
   file.crash();
-  const book = bookOf(file, { keepMax: 1000, keepDays: 1, wallMs: () => DAY_MS + 599 });
-  book.compact('f'.repeat(52) as MeshId);
-  await book.close();
-  expect([...book.finished.keys()]).toEqual([599, 600].map(jobId));
+  const store = bookOf(file, { keepMax: 1000, keepDays: 1, wallMs: () => DAY_MS + 599 });
+  store.compact('f'.repeat(52) as MeshId);
+  await store.close();
+  expect([...store.finished.keys()]).toEqual([599, 600].map(jobId));
   const left = file.open();
   expect(
     typeof left === 'string' ? [] : left.entries.filter((entry) => JSON.stringify(entry).includes('make')),
@@ -158,17 +158,17 @@ test('a compaction writes the journal anew, without what is too old to be kept',
 
 test('values of variables are kept for as long as their job needs them, and never in the journal', async () => {
   const file = new MemoryJournalFile();
-  const book = bookOf(file);
+  const store = bookOf(file);
   const spec = { ...specOf(), env: { LANG: 'C', TOKEN: 'hunter2' } };
   const of = (number: number) => ({
     ...openEntryOf(jobId(number), spec, null, number),
     environment: { KEY: 'hunter3' },
   });
-  await book.noteDurably(of(1));
-  book.note(openEntryOf(jobId(2), spec, null, 2));
-  await book.noteDurably({ e: 'detached', job: jobId(2), environment: { KEY: 'hunter3' } });
-  book.note(of(3));
-  const unfinished = [...book.open.values()];
+  await store.noteDurably(of(1));
+  store.note(openEntryOf(jobId(2), spec, null, 2));
+  await store.noteDurably({ e: 'detached', job: jobId(2), environment: { KEY: 'hunter3' } });
+  store.note(of(3));
+  const unfinished = [...store.open.values()];
   expect(unfinished.map(({ spec: { env }, environment }) => ({ ...env, ...environment }))).toEqual(
     Array.from({ length: 3 }, () => ({ LANG: 'C', TOKEN: 'hunter2', KEY: 'hunter3' })),
   );
@@ -191,9 +191,9 @@ test('of a job of the first release they leave the journal at the next start', a
   const spec = { ...specOf(), env: { TOKEN: 'hunter2' } };
   if (typeof opened !== 'string') opened.journal.append(openEntryOf(jobId(1), spec, null, 1));
   file.crash();
-  const book = bookOf(file);
-  book.compact('f'.repeat(52) as MeshId);
-  await book.close();
+  const store = bookOf(file);
+  store.compact('f'.repeat(52) as MeshId);
+  await store.close();
   expect(Buffer.from(file.content).toString()).not.toContain('hunter');
   file.crash();
   expect(bookOf(file).open.get(jobId(1))?.spec.env).toEqual({ TOKEN: 'hunter2' });
@@ -241,8 +241,8 @@ test('a state tells entries that add up to it', () => {
 
 test('damage is told and costs only what it hit', () => {
   const file = new MemoryJournalFile();
-  const book = bookOf(file);
-  for (let number = 1; number <= 50; number++) book.note(finished(number));
+  const store = bookOf(file);
+  for (let number = 1; number <= 50; number++) store.note(finished(number));
   const whole = file.content;
   assert(
     property(nat(whole.byteLength - 1), integer({ min: 0, max: 7 }), (at, bit) => {
@@ -266,28 +266,28 @@ test('an entry of another shape is damage too', () => {
 
 test('what a full disk refused is written once it has room', async () => {
   const file = new MemoryJournalFile();
-  const book = bookOf(file);
+  const store = bookOf(file);
   file.full = true;
-  expect(book.note(open(1))).toBe(false);
-  await expect(book.noteDurably(open(2))).rejects.toMatchObject({ code: 'io' });
-  expect(book.notices.join()).toContain('no space left');
+  expect(store.note(open(1))).toBe(false);
+  await expect(store.noteDurably(open(2))).rejects.toMatchObject({ code: 'io' });
+  expect(store.notices.join()).toContain('no space left');
   file.full = false;
-  expect(book.note(started(1))).toBe(true);
-  await expect.poll(() => book.notices).toEqual([]);
+  expect(store.note(started(1))).toBe(true);
+  await expect.poll(() => store.notices).toEqual([]);
   file.crash();
-  expect(contentOf(bookOf(file))).toEqual(contentOf(book));
+  expect(contentOf(bookOf(file))).toEqual(contentOf(store));
 });
 
 test('without a journal the book still knows, and says that it will forget', async () => {
-  const book = JobStore.open('/nonexistent/folder/origin.journal', {
+  const store = JobStore.open('/nonexistent/folder/origin.journal', {
     log: silent,
     keepMax: 10,
     keepDays: 1,
     wallMs: () => 0,
   });
-  expect(book.note(open(1))).toBe(false);
-  expect(book.open.size).toBe(1);
-  expect(book.notices).toHaveLength(1);
-  await expect(book.sync()).rejects.toMatchObject({ code: 'io' });
-  await book.close();
+  expect(store.note(open(1))).toBe(false);
+  expect(store.open.size).toBe(1);
+  expect(store.notices).toHaveLength(1);
+  await expect(store.sync()).rejects.toMatchObject({ code: 'io' });
+  await store.close();
 });

@@ -2,7 +2,7 @@ import type { JobId, LeaseId, MeshId } from '../../../../src/util/ids.ts';
 import { seededRandom } from '../../../../src/util/random.ts';
 import type { Candidate } from '../../../../src/jobs/rules/scheduling/candidate.ts';
 import { Origin } from '../../../../src/jobs/rules/scheduling/origin.ts';
-import { CoreLoop } from '../../../../src/platform/core-loop.ts';
+import { MachineLoop } from '../../../../src/platform/machine-loop.ts';
 import { JobStore } from '../../../../src/jobs/origin/job-store.ts';
 import { OriginService } from '../../../../src/jobs/origin/origin-service.ts';
 import type { ProjectCarrier } from '../../../../src/jobs/origin/active-job.ts';
@@ -60,7 +60,7 @@ export class Front {
 export class OriginRig {
   readonly service: OriginService;
   readonly origin: Origin;
-  readonly book: JobStore;
+  readonly store: JobStore;
   readonly sent: JobMessage[] = [];
   link: JoinedMuxes | null = new JoinedMuxes();
   readonly fronts: Front[] = [];
@@ -79,11 +79,11 @@ export class OriginRig {
       readonly preparing?: () => Promise<void>;
     } = {},
   ) {
-    const loop = new CoreLoop((error) => this.faults.push(error));
+    const loop = new MachineLoop((error) => this.faults.push(error));
     const log = { ...silent, warn: (text: string) => this.warnings.push(text) };
     if (options.linked === false) this.link = null;
     this.#beta = { ...this.#beta, reachable: this.link !== null };
-    this.book = new JobStore(file.open(), file.values, { log, keepMax: 100, keepDays: 7, wallMs: () => Date.now() });
+    this.store = new JobStore(file.open(), file.values, { log, keepMax: 100, keepDays: 7, wallMs: () => Date.now() });
     this.origin = new Origin({
       nodes: () => [self({ facts: { slots: 0 }, load: { slots_free: 0 } }), this.#beta],
       rules: RULES,
@@ -94,7 +94,7 @@ export class OriginRig {
       loop,
       log,
       origin: this.origin,
-      book: this.book,
+      store: this.store,
       self: () => ({ id: HERE, name: 'here', mesh: MESH }),
       executor: () => {
         const { link } = this;

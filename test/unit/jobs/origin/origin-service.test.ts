@@ -285,7 +285,7 @@ describe('a durable job', () => {
     expect(third.service.record(job)).toMatchObject({ reason: 'exited', return_code: 3, late: true, error: null });
     await third.settle();
     expect(third.count('job.ack')).toBe(1);
-    expect(third.book.loose).toEqual([]);
+    expect(third.store.loose).toEqual([]);
   });
 
   test('is told as running again once its node is back, after its outcome had been called unknown', async () => {
@@ -392,7 +392,7 @@ describe('a job whose project is looked through when its daemon is restarted', (
     await released;
     await rig.settle();
     expect(await peek(result)).toBeNull();
-    expect(successor(file, rig).book.open.has(job)).toBe(true);
+    expect(successor(file, rig).store.open.has(job)).toBe(true);
   });
 });
 

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { makeJobId } from '../../../../src/util/ids.ts';
-import { ValueFiles } from '../../../../src/jobs/origin/variable-files.ts';
+import { VariableFiles } from '../../../../src/jobs/origin/variable-files.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const newFolder = temporaryFolders();
@@ -11,11 +11,11 @@ const VALUES = { job: JOB, env: { TOKEN: 'hush' }, environment: { KEY: 'x\ny' } 
 
 test('values come back as they were, readable by their owner alone, until they are removed', async () => {
   const folder = join(newFolder(), 'values');
-  const files = new ValueFiles(folder);
+  const files = new VariableFiles(folder);
   expect([files.load(JOB), files.jobs()]).toEqual([null, []]);
   files.save({ job: JOB, env: { TOKEN: 'before' } });
   await files.saveDurably(VALUES);
-  expect(new ValueFiles(folder).load(JOB)).toEqual(VALUES);
+  expect(new VariableFiles(folder).load(JOB)).toEqual(VALUES);
   expect([folder, join(folder, `${JOB}.json`)].map((path) => statSync(path).mode & 0o777)).toEqual([0o700, 0o600]);
   // As a crash in the middle of `save` leaves it.
   writeFileSync(join(folder, `${JOB}.json.tmp`), 'hush');
@@ -26,7 +26,7 @@ test('values come back as they were, readable by their owner alone, until they a
 
 test('damaged ones are none', () => {
   const folder = newFolder();
-  const files = new ValueFiles(folder);
+  const files = new VariableFiles(folder);
   for (const text of ['', '{"env":', '{"env":{}}', '[]']) {
     writeFileSync(join(folder, `${JOB}.json`), text);
     expect(files.load(JOB)).toBeNull();

@@ -2,11 +2,11 @@ import { setMaxListeners } from 'node:events';
 import { describe, expect, test, vi } from 'vitest';
 import type { JobId, NodeId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
-import { JobAnswers } from '../../../../src/jobs/queries/peer-answers.ts';
+import { PeerAnswers } from '../../../../src/jobs/queries/peer-answers.ts';
 import { JobDirectory } from '../../../../src/jobs/queries/job-directory.ts';
 import { unknownEnds } from '../../../../src/jobs/queries/merge-lists.ts';
 import { JobOutput } from '../../../../src/jobs/queries/job-output.ts';
-import { JobQuestions } from '../../../../src/jobs/queries/peer-questions.ts';
+import { PeerQuestions } from '../../../../src/jobs/queries/peer-questions.ts';
 import type { ExecutorJobs } from '../../../../src/jobs/executor/executor-options.ts';
 import type { OriginJobs } from '../../../../src/jobs/origin/origin-service.ts';
 import { OutputSink } from '../../../../src/jobs/queries/output-sink.ts';
@@ -39,8 +39,8 @@ class FakeNode implements OriginJobs, ExecutorJobs, OwnOutput {
   readonly asked: string[] = [];
   readonly directory: JobDirectory;
   readonly output: JobOutput;
-  readonly questions: JobQuestions;
-  readonly answers: JobAnswers;
+  readonly questions: PeerQuestions;
+  readonly answers: PeerAnswers;
   asOrigin: JobRecord[] = [];
   asExecutor: JobRecord[] = [];
   dropped: number | null = null;
@@ -60,12 +60,12 @@ class FakeNode implements OriginJobs, ExecutorJobs, OwnOutput {
     const jobs = { records: (prefix: string) => this.asExecutor.filter(({ job }) => job.startsWith(prefix)) };
     const executor: ExecutorJobs = { ...jobs, droppedAt: () => null, cancel: (job) => this.#cancelAttempt(job) };
     const own = new OwnJobs({ self, nodeName: name, origin: this, executor, output: this, only: () => null });
-    this.questions = new JobQuestions({
+    this.questions = new PeerQuestions({
       send: (to, message) => net.send(this.id, to, message),
       nameOf: (node) => node.slice(0, 1),
       relinkMs: RELINK_MS,
     });
-    this.answers = new JobAnswers({
+    this.answers = new PeerAnswers({
       log: silentLogger,
       jobs: own,
       mayAsk: (node) => !net.unwelcome.has(node),

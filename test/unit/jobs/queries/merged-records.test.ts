@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { mergeTold } from '../../../../src/jobs/queries/merge-lists.ts';
+import { mergeReported } from '../../../../src/jobs/queries/merge-lists.ts';
 import type { JobRecord } from '../../../../src/protocol/job-record.ts';
 import { idOf } from '../rules/scheduling/nodes.ts';
 
@@ -13,6 +13,6 @@ it.each([
   ['tower', 1, {}],
   ['laptop', 2, {}],
 ])('only the executor of the newest attempt says how it waits: %s, attempt %i', (by, attempt, added) => {
-  const merged = mergeTold([told('desk'), told(by, { attempt, cluster_wait: 'in the queue', stopped: true })]);
+  const merged = mergeReported([told('desk'), told(by, { attempt, cluster_wait: 'in the queue', stopped: true })]);
   expect(merged).toEqual([told('desk', added)]);
 });

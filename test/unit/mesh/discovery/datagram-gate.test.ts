@@ -34,23 +34,23 @@ describe('DatagramGate', () => {
     ['too many records', datagram('response', TYPE, 65), 'excess'],
     ['too large', Buffer.concat([datagram('response', TYPE), Buffer.alloc(DATAGRAM_BYTES_MAX)]), 'excess'],
   ])('judges %s', (_what, bytes, verdict) => {
-    expect(new DatagramGate(OWN, 0).judge(bytes, '10.0.0.2', 0).kind).toBe(verdict);
+    expect(new DatagramGate(OWN, 0).check(bytes, '10.0.0.2', 0).kind).toBe(verdict);
   });
 
   it('holds a flooding source back, and not the others', () => {
     const gate = new DatagramGate(OWN, 0);
     const answer = datagram('response', [PEER, ...TYPE]);
-    const verdicts = Array.from({ length: 10_000 }, () => gate.judge(answer, '10.0.0.66', 0).kind);
+    const verdicts = Array.from({ length: 10_000 }, () => gate.check(answer, '10.0.0.66', 0).kind);
     expect(verdicts.filter((kind) => kind === 'response')).toHaveLength(SOURCE_BURST_MAX);
-    expect(gate.judge(answer, '10.0.0.2', 0).kind).toBe('response');
-    expect(gate.judge(answer, '10.0.0.66', 60_000).kind).toBe('response');
+    expect(gate.check(answer, '10.0.0.2', 0).kind).toBe('response');
+    expect(gate.check(answer, '10.0.0.66', 60_000).kind).toBe('response');
   });
 
   it('holds all back when the sources are forged', () => {
     const gate = new DatagramGate(OWN, 0);
     const answer = datagram('response', [PEER, ...TYPE]);
-    const verdicts = Array.from({ length: 10_000 }, (_, n) => gate.judge(answer, `10.3.${n >> 8}.${n & 255}`, 0).kind);
+    const verdicts = Array.from({ length: 10_000 }, (_, n) => gate.check(answer, `10.3.${n >> 8}.${n & 255}`, 0).kind);
     expect(verdicts.filter((kind) => kind === 'response')).toHaveLength(ALL_BURST_MAX);
-    expect(gate.judge(answer, '10.0.0.2', 60_000).kind).toBe('response');
+    expect(gate.check(answer, '10.0.0.2', 60_000).kind).toBe('response');
   });
 });

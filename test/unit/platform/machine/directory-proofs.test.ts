@@ -128,7 +128,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     const repo = join(folder(), 'repo');
     repository(repo);
     spoil(repo);
-    const checkout = await createGitCheckouts({ env, home: '/nonexistent', timeoutMs }).look(repo);
+    const checkout = await createGitCheckouts({ env, home: '/nonexistent', timeoutMs }).inspect(repo);
     expect(checkout).toMatchObject({ commit: null, why: expect.stringContaining(named) });
   });
 
@@ -137,9 +137,9 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     const commit = repository(repo);
     writeTree(repo, { 'build/out.o': 'x' });
     const checkouts = createGitCheckouts({ env, home: '/nonexistent', timeoutMs });
-    expect(await checkouts.look(repo)).toMatchObject({ commit });
-    expect(await checkouts.look(join(repo, 'build'))).toMatchObject({ commit: null, prefix: 'build' });
-    expect(await checkouts.look(join(repo, '.git'))).toBeNull();
+    expect(await checkouts.inspect(repo)).toMatchObject({ commit });
+    expect(await checkouts.inspect(join(repo, 'build'))).toMatchObject({ commit: null, prefix: 'build' });
+    expect(await checkouts.inspect(join(repo, '.git'))).toBeNull();
   });
 
   it('linked worktrees count; a submodule that changed spoils what holds it', async () => {
@@ -152,19 +152,21 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     git(repo, 'config', 'submodule.lib.ignore', 'all');
     const head = git(repo, 'rev-parse', 'HEAD').trim();
     const checkouts = createGitCheckouts({ env, home: '/nonexistent', timeoutMs });
-    expect(await checkouts.look(repo)).toMatchObject({ commit: head });
+    expect(await checkouts.inspect(repo)).toMatchObject({ commit: head });
     git(repo, 'worktree', 'add', '-q', join(root, 'linked'));
-    expect(await checkouts.look(join(root, 'linked/src'))).toMatchObject({ commit: head, prefix: 'src' });
+    expect(await checkouts.inspect(join(root, 'linked/src'))).toMatchObject({ commit: head, prefix: 'src' });
     writeFileSync(join(repo, 'lib/README'), 'changed');
-    expect(await checkouts.look(repo)).toMatchObject({ commit: null });
+    expect(await checkouts.inspect(repo)).toMatchObject({ commit: null });
   });
 
   it('a home, and what lies above one, is no project', async () => {
     const home = join(folder(), 'home');
     repository(home);
     mkdirSync(join(home, 'plain'));
-    expect(await createGitCheckouts({ env, home, timeoutMs }).look(join(home, 'src'))).toBeNull();
-    expect(await createGitCheckouts({ env, home: join(home, 'src'), timeoutMs }).look(join(home, 'plain'))).toBeNull();
+    expect(await createGitCheckouts({ env, home, timeoutMs }).inspect(join(home, 'src'))).toBeNull();
+    expect(
+      await createGitCheckouts({ env, home: join(home, 'src'), timeoutMs }).inspect(join(home, 'plain')),
+    ).toBeNull();
   });
 
   it('follows no redirection of the environment', async () => {
@@ -179,7 +181,7 @@ describe('a checkout is clean only if its files are those of the commit', () => 
       home: '/nonexistent',
       timeoutMs,
     });
-    expect(await checkouts.look(join(root, 'repo'))).toMatchObject({ commit });
+    expect(await checkouts.inspect(join(root, 'repo'))).toMatchObject({ commit });
   });
 
   it('gives up on a git that hangs or is missing', async () => {
@@ -187,9 +189,13 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     repository(join(root, 'repo'));
     writeScript(join(root, 'bin/git'), 'sleep 95');
     const slow = { env: { PATH: `${root}/bin:/usr/bin:/bin` }, home: '/nonexistent', timeoutMs: 200 };
-    expect(await createGitCheckouts(slow).look(join(root, 'repo'))).toMatchObject({ why: 'git status took too long' });
+    expect(await createGitCheckouts(slow).inspect(join(root, 'repo'))).toMatchObject({
+      why: 'git status took too long',
+    });
     const none = { env: { PATH: '/nowhere' }, home: '/nonexistent' };
-    expect(await createGitCheckouts(none).look(join(root, 'repo'))).toMatchObject({ why: 'git is not on PATH here' });
+    expect(await createGitCheckouts(none).inspect(join(root, 'repo'))).toMatchObject({
+      why: 'git is not on PATH here',
+    });
   });
 
   it('shares one look among many that ask at once, and never an earlier one', async () => {
@@ -202,11 +208,11 @@ describe('a checkout is clean only if its files are those of the commit', () => 
     symlinkSync(execFileSync('which', ['git'], { encoding: 'utf8' }).trim(), join(root, 'bin/git-real'));
     const ownEnv = { PATH: `${root}/bin:/usr/bin:/bin` };
     const checkouts = createGitCheckouts({ env: ownEnv, home: '/nonexistent', timeoutMs });
-    const first = checkouts.look(repo);
+    const first = checkouts.inspect(repo);
     await vi.waitUntil(() => existsSync(join(root, 'count')), { timeout: 60_000 });
     // The first look has begun: what changes now must be seen by those who ask from now on.
     writeFileSync(join(repo, 'new'), '');
-    const asked = Array.from({ length: 50 }, () => checkouts.look(repo));
+    const asked = Array.from({ length: 50 }, () => checkouts.inspect(repo));
     // Each goes through the same queue as theirs, who take fewer steps to where they wait for the first.
     for (let step = 0; step < 200; step++) await stat(repo);
     writeFileSync(go, '');

@@ -14,7 +14,7 @@ it.each(['.local/share/fnm', 'Library/Application Support/fnm', '.fnm'])(
     mkdirSync(programs, { recursive: true });
     writeScript(join(programs, 'node'), ':');
     const versions = new InstalledVersions({}, home, async () => '');
-    await versions.look();
+    await versions.probe();
     expect(versions.tools).toEqual({ 'node@22.1.0': '22.1.0' });
   },
 );

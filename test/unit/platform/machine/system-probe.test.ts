@@ -39,7 +39,7 @@ describe('the probe of this machine', () => {
       overridden: false,
     });
     // A busy machine takes longer to tell all versions than a start waits for, and what took too long is asked again.
-    await probe.whenLooked();
+    await probe.whenProbed();
     await expect.poll(() => probe.facts().tools['ninja'], { timeout: 80_000 }).toBe('1.99.0');
     const load = { ...probe.sampleLoad(), jobs_running: 0, jobs_queued: 0, slots_free: 1, overloaded: false };
     expect(loadSchema.parse(load)).toEqual(load);

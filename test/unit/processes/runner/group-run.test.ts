@@ -97,10 +97,10 @@ describe.each([
     ['SIGINT', 'INT'],
     ['SIGTERM', 'TERM'],
   ] as const)('says that a slow item is the last one, and ends it by %s', async (signal, name) => {
-    let isTold = false;
+    let isReported = false;
     const slow = `trap 'trap "" TERM; echo ${name}; exit 7' ${name}; echo on; while :; do sleep 0.05; done 2>/dev/null`;
-    const group = start([slow, 'echo next'], { onLastRuns: () => (isTold = true) });
-    await until('it is told', () => isTold && group.output() > 0);
+    const group = start([slow, 'echo next'], { onLastRuns: () => (isReported = true) });
+    await until('it is told', () => isReported && group.output() > 0);
     rig.runner.cancel(group.job, 1, signal);
     const { items, outcome, stdout } = await group.result;
     expect([outcome.kind, stdout]).toEqual(['cancelled', `on\n${name}\n`]);

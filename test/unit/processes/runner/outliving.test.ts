@@ -4,18 +4,18 @@ import { DEFAULT_PATIENCE } from '../../../../src/protocol/timings.ts';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { KeptAttempt, RunHandlers } from '../../../../src/processes/runner-interface.ts';
+import type { HeldAttempt, RunHandlers } from '../../../../src/processes/runner-interface.ts';
 import type { RunResult } from '../../../../src/protocol/jobs.ts';
 import type { RunnerProcess } from '../../../../src/processes/runner-client.ts';
 import { alive, isAlive, makeDaemon, makeRig, newJob, read, run, until } from './rig.ts';
 
-const first = (job: KeptAttempt['job']) => ({ job, attempt: 1 });
-const adopted = (runner: RunnerProcess, name: KeptAttempt): Promise<RunResult> =>
+const first = (job: HeldAttempt['job']) => ({ job, attempt: 1 });
+const adopted = (runner: RunnerProcess, name: HeldAttempt): Promise<RunResult> =>
   new Promise((onEnded) => {
     const handlers: RunHandlers = { onStarted: () => undefined, onEnded };
     runner.adopt(name, handlers);
   });
-const kept = (runner: RunnerProcess): KeptAttempt => {
+const kept = (runner: RunnerProcess): HeldAttempt => {
   const [one, ...more] = runner.kept;
   if (one === undefined || more.length > 0) throw new Error(`${runner.kept.length} attempts were kept`);
   return one;

@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
 import type { ProcessRow } from '../../../../src/platform/system/system-interface.ts';
 import { system } from '../../../../src/platform/system/this-system.ts';
-import { membersOf, TreeHunt } from '../../../../src/processes/process-tree.ts';
+import { membersOf, ProcessTree } from '../../../../src/processes/process-tree.ts';
 import { startFailure } from '../../../../src/processes/spawn.ts';
 import { newJob } from './rig.ts';
 
@@ -59,8 +59,8 @@ it('who may still end by itself has the time for it, also where this process was
   onTestFinished(() => void vi.useRealTimers());
   const child = spawn('sleep', ['98765'], { stdio: 'ignore', detached: true });
   const pid = child.pid ?? 0;
-  const hunt = new TreeHunt({ job: newJob(), attempt: 1, leaderPid: pid }, null, silentLogger);
-  const waiting = hunt.waitUntilGone(await hunt.look(), 200, []);
+  const hunt = new ProcessTree({ job: newJob(), attempt: 1, leaderPid: pid }, null, silentLogger);
+  const waiting = hunt.waitUntilGone(await hunt.scan(), 200, []);
   // The clock goes on, and nobody gets to run.
   const heldUp = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000);
   await vi.advanceTimersByTimeAsync(5);

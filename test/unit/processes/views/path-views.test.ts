@@ -20,7 +20,7 @@ const NOBODY = { uid: 65_534, gid: 65_534 };
 
 async function madeFor(user: typeof NOBODY | null): Promise<PathViews> {
   const views = new PathViews({ user, madeList: '/dev/null', log: silentLogger });
-  await views.look();
+  await views.probe();
   return views;
 }
 
@@ -57,7 +57,7 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
     const folder = temporaryFolder();
     const options = { user: null, madeList: join(folder, 'list'), elsewhere, log: silentLogger };
     const views = new PathViews(options);
-    await views.look();
+    await views.probe();
     const path = join(folder, 'made/app');
     const view = await views.open(temporaryTree(), [{ folder: '', path }]);
     expect(saidIn(view, line('pwd -P'), path)).toBe(`${path}\n`);
@@ -151,7 +151,7 @@ describe.skipIf(isSkipped)('a view for an account that may not make the path of 
   it('can be made by the command itself, as on a cluster, which then has no more rights than before', async () => {
     const elsewhere = { whyNoViews: () => null, onViews: () => undefined };
     const views = new PathViews({ user: NOBODY, madeList: '/dev/null', elsewhere, log: silentLogger });
-    await views.look();
+    await views.probe();
     const [tree, path] = [temporaryTree(), "/Users/it's me/app"];
     chmodSync(tree, 0o755);
     mkdirSync(join(tree, 'src'));

@@ -48,7 +48,7 @@ let note: string | null;
 let siblings: readonly SiblingTree[];
 let audited: AuditEntry[];
 let hasTool: boolean;
-let whenLooked: () => Promise<void>;
+let whenProbed: () => Promise<void>;
 /** The running steps of the last call of `run`. */
 let running: ReadonlySet<string>;
 
@@ -73,7 +73,7 @@ beforeEach(() => {
   siblings = [];
   audited = [];
   hasTool = true;
-  whenLooked = () => Promise.resolve();
+  whenProbed = () => Promise.resolve();
 });
 
 function tool(name: string, text: string): void {
@@ -115,7 +115,7 @@ function run(steps: readonly PrepareStep[] = [STEP], asked: Asked = {}, deny: st
       },
       siblings: () => Promise.resolve(siblings),
     },
-    probe: { facts: () => facts, whenLooked: () => whenLooked(), hasTool: () => Promise.resolve(hasTool) },
+    probe: { facts: () => facts, whenProbed: () => whenProbed(), hasTool: () => Promise.resolve(hasTool) },
     exec: { mode: 'shell', allow: [], deny, env_allow: ['*'], timeout_max_s: 0 },
     login: { env: loginEnv, home: tree, user: 'me', warning: null },
     user: null,
@@ -186,7 +186,7 @@ describe('a step', () => {
   it('is not run again for a version that became known only after the node had started', async () => {
     const known = facts;
     facts = { ...facts, tools: { npm: '', node: '' } };
-    whenLooked = () => {
+    whenProbed = () => {
       facts = known;
       return Promise.resolve();
     };

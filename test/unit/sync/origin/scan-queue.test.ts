@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { ok } from '../../../../src/util/result.ts';
 import type { SurveyRequest } from '../../../../src/sync/thread/origin-interface.ts';
 import { ScanQueue } from '../../../../src/sync/origin/project-service.ts';
-import { nowMs } from '../../../../src/platform/core-loop.ts';
+import { nowMs } from '../../../../src/platform/machine-loop.ts';
 import { SURVEY } from './plain-survey.ts';
 
 const request = (root: string): SurveyRequest => ({

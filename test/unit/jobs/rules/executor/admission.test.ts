@@ -192,9 +192,9 @@ describe('a command whose earlier runs took much memory', () => {
     world.load = { ...LOAD, memory_available_bytes: 1 };
     world.run(1);
     world.memory.set(1, GIB / 100);
-    expect(world.executor.memoryRoom(1)).toBeNull();
+    expect(world.executor.usableMemory(1)).toBeNull();
     expect(world.ask(2, hungry)).toBe('yes');
-    expect(world.executor.memoryRoom(1)).toBe(0);
+    expect(world.executor.usableMemory(1)).toBe(0);
   });
 
   test('does not wait for the end of one that takes little of what is free, which may run for days', () => {

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { base32, makeJobId, type LeaseId, type NodeId } from '../../../../../src/util/ids.ts';
 import { CHECKS_MAX, CHECKS_PER_ORIGIN_MAX, Executor } from '../../../../../src/jobs/rules/executor/executor.ts';
 import type { ExecutorEffect, ExecutorInput } from '../../../../../src/jobs/rules/executor/executor-state.ts';
-import { HINT_HOLD_MS, Waiters, WAITERS_MAX } from '../../../../../src/jobs/rules/executor/waiting-origins.ts';
+import { HINT_HOLD_MS, WaitingOrigins, WAITERS_MAX } from '../../../../../src/jobs/rules/executor/waiting-origins.ts';
 import type { Requirements } from '../../../../../src/protocol/job-spec.ts';
 import type { JobMessageOf } from '../../../../../src/protocol/jobs.ts';
 import { FACTS, LOAD, NO_REQUIREMENTS } from '../scheduling/nodes.ts';
@@ -204,7 +204,7 @@ describe('who waits for a slot', () => {
   });
 
   test('is one of a bounded number', () => {
-    const waiters = new Waiters();
+    const waiters = new WaitingOrigins();
     for (let number = 0; number < WAITERS_MAX + 5; number++) waiters.add(nodeId(number), 'slot');
     expect(waiters.tell(() => 10_000, 0)).toHaveLength(WAITERS_MAX);
   });

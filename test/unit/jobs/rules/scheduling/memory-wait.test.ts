@@ -17,13 +17,13 @@ describe('placement of a command whose earlier runs took 6 GB', () => {
     const fast = { facts: { cores: 64, slots: 64 }, load: { ...tight.load, slots_free: 64 } };
     const placement = decide(self({ load: { cpu_percent: 80 } }), candidate('beta', fast));
     expect(placement).toMatchObject({
-      ordered: [{ name: 'here' }, { name: 'beta', score: { slots: 0, memoryRoomBytes: 4 * GIB } }],
+      ordered: [{ name: 'here' }, { name: 'beta', score: { slots: 0, usableMemoryBytes: 4 * GIB } }],
     });
   });
 
   test('takes a node on which nothing else needs memory, however little it has', () => {
     const small = { load: { memory_available_bytes: GIB } };
-    expect(decide(self(small))).toMatchObject({ ordered: [{ score: { memoryRoomBytes: null } }] });
+    expect(decide(self(small))).toMatchObject({ ordered: [{ score: { usableMemoryBytes: null } }] });
     const slow = { load: { cpu_percent: 80 } };
     expect(decide(self(small), candidate('beta', slow))).toMatchObject({
       ordered: [{ name: 'beta' }, { name: 'here' }],

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { JobTerms } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
-import { LOOK_MS } from '../../../../../src/jobs/rules/scheduling/reach-watch.ts';
+import { CHECK_MS } from '../../../../../src/jobs/rules/scheduling/reach-watch.ts';
 import { DEFAULT_PATIENCE, LINK_SILENCE_MS, SUSPICION_MS, timingsOf } from '../../../../../src/protocol/timings.ts';
 import { idOf, type Overrides } from './nodes.ts';
 import { jobId, one, OriginWorld, slotless } from './origin-world.ts';
@@ -130,7 +130,7 @@ describe('nothing is told', () => {
     const { world, link } = running();
     link.isCut = true;
     for (let round = 0; round < 20; round += 1) {
-      world.waitFor(world.nowMs + 2 * LOOK_MS);
+      world.waitFor(world.nowMs + 2 * CHECK_MS);
       world.nowMs += 3000;
       world.step({ kind: 'timer' });
     }

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../../../src/util/ids.ts';
 import {
-  judgeStatements,
+  evaluateStatements,
   type VerifiedStatement,
   chainsOf,
   relevantStatements,
@@ -164,7 +164,7 @@ describe('two admins that revoke each other', () => {
 describe('keptGrants', () => {
   it('lists what would be lost with an issuer', () => {
     const [toB, toC, toD] = [grant(A, B), grant(A, C), grant(A, D)];
-    const rulings = judgeStatements([genesis, grant(G, A, ADMIN), toB, toC, toD, revoke(G, C)], mesh);
+    const rulings = evaluateStatements([genesis, grant(G, A, ADMIN), toB, toC, toD, revoke(G, C)], mesh);
     const kept = rulings === null ? [] : keptGrants(rulings, A);
     expect(kept).toEqual([toB.hash, toD.hash].toSorted());
     expectMembers([grant(G, A, ADMIN), toB, toC, toD, revoke(G, C), makeRevoke(mesh, G, A, kept)], G, B, D);
@@ -224,7 +224,7 @@ describe('for any set of statements', () => {
   it('statements of strangers and of members without admin change nothing', () => {
     fc.assert(
       fc.property(statements, node, node, fc.boolean(), (list, by, about, admin) => {
-        const rulings = judgeStatements(list, mesh);
+        const rulings = evaluateStatements(list, mesh);
         fc.pre(rulings !== null && !rulings.authorities.has(by) && by !== about);
         const added = [grant(by, about, admin ? ADMIN : {}), revoke(by, about)];
         expect(summary(evaluated([...list, ...added]))).toEqual(summary(evaluated(list)));
@@ -263,7 +263,7 @@ describe('for any set of statements', () => {
   it('the chain of a member proves its membership alone', () => {
     fc.assert(
       fc.property(statements, (list) => {
-        const rulings = judgeStatements(list, mesh);
+        const rulings = evaluateStatements(list, mesh);
         if (rulings === null) return;
         for (const member of evaluated(list).members.keys()) {
           const chain = chainsOf(rulings, [member]);
@@ -277,6 +277,6 @@ describe('for any set of statements', () => {
 });
 
 function relevantOf(entries: readonly VerifiedStatement[]): VerifiedStatement[] {
-  const rulings = judgeStatements(entries, mesh);
+  const rulings = evaluateStatements(entries, mesh);
   return rulings === null ? [] : relevantStatements(rulings);
 }

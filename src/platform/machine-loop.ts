@@ -34,7 +34,7 @@ export const nowMs = (): number => performance.now();
  * together with its effects, so no machine is ever re-entered. If a step or an effect throws, that is a bug. It ends
  * only that input and is reported, so that one broken job does not end the others.
  */
-export class CoreLoop {
+export class MachineLoop {
   readonly #machines: Registered[] = [];
   #inbox: (() => void)[] = [];
   #draining = false;

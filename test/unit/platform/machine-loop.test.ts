@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { CoreLoop, type Machine } from '../../../src/platform/core-loop.ts';
+import { MachineLoop, type Machine } from '../../../src/platform/machine-loop.ts';
 import type { TrustInput, TrustMachine } from '../../../src/mesh/rules/trust/trust-machine.ts';
 import { onMonotonicClock } from '../../../src/mesh/trust-service.ts';
 
@@ -32,7 +32,7 @@ class Recorder implements Machine<string, string> {
 
 function newLoop() {
   const faults: unknown[] = [];
-  return { loop: new CoreLoop((error) => faults.push(error)), faults };
+  return { loop: new MachineLoop((error) => faults.push(error)), faults };
 }
 
 describe('the core loop', () => {

@@ -6,7 +6,7 @@ const RESERVE_BYTES_MAX = 16 * MIB;
 const RESERVE_SHARE = 1 / 16;
 
 /** @returns free bytes beyond the reserve, negative if that is in use, and the reserve @throws the system's error */
-export function roomOnDisk(folder: string): { readonly bytes: number; readonly reserveBytes: number } {
+export function freeDiskSpace(folder: string): { readonly bytes: number; readonly reserveBytes: number } {
   const { bavail, blocks, bsize } = statfsSync(folder);
   const reserveBytes = Math.min(RESERVE_BYTES_MAX, blocks * bsize * RESERVE_SHARE);
   return { bytes: bavail * bsize - reserveBytes, reserveBytes };
