@@ -6,7 +6,8 @@ import {
   CHANNEL_DATA,
   encodeFramePrefix,
   FRAME_BYTES_MAX,
-  FrameDecoder,
+  FrameReader,
+  SOCKET_FRAMES,
   type SocketFrame,
 } from '../protocol/framing.ts';
 import { StreamMux } from '../protocol/stream-mux.ts';
@@ -23,7 +24,7 @@ export class FrameSocket {
   readonly mux: StreamMux;
   readonly #socket: Socket;
   readonly #handlers: FrameSocketHandlers;
-  readonly #decoder = new FrameDecoder();
+  readonly #reader = new FrameReader(SOCKET_FRAMES);
   #closeReason: string | null = null;
   #closed = false;
 
@@ -78,8 +79,9 @@ export class FrameSocket {
   }
 
   #receive(chunk: Uint8Array): void {
-    const frames = this.#decoder.push(chunk);
-    if (typeof frames === 'string') return this.close(`it sent ${frames}`);
+    const frames: SocketFrame[] = [];
+    const malformed = this.#reader.push(chunk, ({ channel }, body) => frames.push({ channel, body }));
+    if (malformed !== null) return this.close(`it sent ${malformed}`);
     for (const frame of frames) {
       if (this.#closed || this.#socket.destroyed) return;
       const wrong = this.#dispatch(frame);

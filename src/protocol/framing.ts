@@ -22,47 +22,61 @@ export function encodeFramePrefix(channel: Channel, bodyBytes: number): Uint8Arr
   return prefix;
 }
 
-/** Cuts a byte stream into frames. After a malformed one, close the socket. A body may be a view of its chunk. */
-export class FrameDecoder {
-  readonly #prefix = new Uint8Array(FRAME_PREFIX_BYTES);
-  #prefixBytes = 0;
-  /** The frame whose prefix has come, and how much of its body. */
-  #open: SocketFrame | null = null;
-  #bodyBytes = 0;
+/** How the frames of one kind of stream begin. */
+export interface FrameFormat<Head> {
+  readonly headBytes: number;
+  /** @returns what a frame's head says, or what is wrong with it. No memory is taken for a body before this check. */
+  readonly readHead: (head: DataView) => (Head & { readonly bodyBytes: number }) | string;
+  /** Whether a body may be a view of its chunk. If not, it has a buffer of its own, which another thread can be given. */
+  readonly mayShareChunk?: boolean;
+}
 
-  /** @returns the frames that `chunk` completed, or what is malformed */
-  push(chunk: Uint8Array): SocketFrame[] | string {
-    const frames: SocketFrame[] = [];
-    let at = 0;
-    for (;;) {
-      if (this.#open === null) {
-        const part = chunk.subarray(at, at + FRAME_PREFIX_BYTES - this.#prefixBytes);
-        this.#prefix.set(part, this.#prefixBytes);
-        this.#prefixBytes += part.byteLength;
-        at += part.byteLength;
-        if (this.#prefixBytes < FRAME_PREFIX_BYTES) return frames;
-        const length = new DataView(this.#prefix.buffer).getUint32(0);
-        const channel = this.#prefix[4];
-        if (length < 1 || length > FRAME_BYTES_MAX) return `a frame of ${length} bytes`;
-        if (channel !== CHANNEL_CONTROL && channel !== CHANNEL_DATA) return `a frame on channel ${channel}`;
-        this.#prefixBytes = 0;
-        const bodyBytes = length - 1;
-        if (chunk.byteLength - at >= bodyBytes) {
-          frames.push({ channel, body: chunk.subarray(at, at + bodyBytes) });
-          at += bodyBytes;
-          continue;
-        }
-        this.#open = { channel, body: new Uint8Array(bodyBytes) };
-        this.#bodyBytes = 0;
+/** Cuts a byte stream into frames, each a head of fixed size and a body whose size the head names. */
+export class FrameReader<Head> {
+  readonly #format: FrameFormat<Head>;
+  readonly #head: Uint8Array;
+  /** The frame whose head has come. */
+  #open: { readonly head: Head; readonly body: Uint8Array } | null = null;
+  /** How much of the head, or of the open frame's body, has come. */
+  #filled = 0;
+
+  constructor(format: FrameFormat<Head>) {
+    this.#format = format;
+    this.#head = new Uint8Array(format.headBytes);
+  }
+
+  /** @returns what is malformed, or null. After a malformed head the stream must be closed. */
+  push(chunk: Uint8Array, onFrame: (head: Head, body: Uint8Array) => void): string | null {
+    for (let at = 0; ;) {
+      const open = this.#open;
+      const into = open?.body ?? this.#head;
+      const part = chunk.subarray(at, at + into.length - this.#filled);
+      into.set(part, this.#filled);
+      at += part.length;
+      this.#filled += part.length;
+      if (this.#filled < into.length) return null;
+      [this.#open, this.#filled] = [null, 0];
+      if (open !== null) {
+        onFrame(open.head, open.body);
+        continue;
       }
-      const { body } = this.#open;
-      const part = chunk.subarray(at, at + body.byteLength - this.#bodyBytes);
-      body.set(part, this.#bodyBytes);
-      this.#bodyBytes += part.byteLength;
-      at += part.byteLength;
-      if (this.#bodyBytes < body.byteLength) return frames;
-      frames.push(this.#open);
-      this.#open = null;
+      const head = this.#format.readHead(new DataView(this.#head.buffer));
+      if (typeof head === 'string') return head;
+      if (this.#format.mayShareChunk === true && chunk.length - at >= head.bodyBytes) {
+        onFrame(head, chunk.subarray(at, at + head.bodyBytes));
+        at += head.bodyBytes;
+      } else this.#open = { head, body: new Uint8Array(head.bodyBytes) };
     }
   }
 }
+
+export const SOCKET_FRAMES: FrameFormat<{ readonly channel: Channel }> = {
+  headBytes: FRAME_PREFIX_BYTES,
+  mayShareChunk: true,
+  readHead(head) {
+    const [length, channel] = [head.getUint32(0), head.getUint8(4)];
+    if (length < 1 || length > FRAME_BYTES_MAX) return `a frame of ${length} bytes`;
+    if (channel !== CHANNEL_CONTROL && channel !== CHANNEL_DATA) return `a frame on channel ${channel}`;
+    return { channel, bodyBytes: length - 1 };
+  },
+};

@@ -13,6 +13,7 @@ import {
 import { CALL_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import type { TreeMessage, TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
+import { type FrameFormat, FrameReader } from '../../protocol/framing.ts';
 
 /**
  * Two streams of a link that carry an origin's calls to an executor, and the answers back. Each frame is
@@ -46,32 +47,13 @@ function writeFrame(stream: OutgoingStream, number: number, bytes: Uint8Array): 
   stream.write(bytes);
 }
 
-/** Puts frames together as bytes arrive. Each gets a buffer of its own, which can be handed to another thread. */
-class FrameReader {
-  readonly #head = Buffer.alloc(HEAD_BYTES);
-  #frame: Buffer | null = null;
-  #filled = 0;
-
-  /** @returns false if a frame is too large; nothing can be read after that */
-  push(chunk: Uint8Array, onFrame: (number: number, bytes: Uint8Array) => void): boolean {
-    for (let at = 0; at < chunk.length;) {
-      const into = this.#frame ?? this.#head;
-      const part = chunk.subarray(at, at + into.length - this.#filled);
-      into.set(part, this.#filled);
-      at += part.length;
-      this.#filled += part.length;
-      if (this.#filled < into.length) break;
-      this.#filled = 0;
-      const length = this.#head.readUInt32BE(4);
-      if (length > CALL_BYTES_MAX) return false;
-      const isWhole = this.#frame !== null || length === 0;
-      const frame = this.#frame ?? Buffer.allocUnsafeSlow(length);
-      this.#frame = isWhole ? null : frame;
-      if (isWhole) onFrame(this.#head.readUInt32BE(0), frame);
-    }
-    return true;
-  }
-}
+const CALL_FRAMES: FrameFormat<{ readonly number: number }> = {
+  headBytes: HEAD_BYTES,
+  readHead(head) {
+    const bodyBytes = head.getUint32(4);
+    return bodyBytes > CALL_BYTES_MAX ? 'too large' : { number: head.getUint32(0), bodyBytes };
+  },
+};
 
 interface OpenCall {
   readonly sentAtMs: number;
@@ -95,14 +77,15 @@ export class TreeChannel {
 
   constructor(link: TreeLink) {
     const { mux } = link;
-    const reader = new FrameReader();
+    const reader = new FrameReader(CALL_FRAMES);
     // A stream of a closed link is aborted while it is opened.
     const onAbort = (): void => queueMicrotask(() => this.#close());
     this.#up = mux.openOutgoing(mux.nextId(), 0, { onAbort, onSent: () => (this.#heardAtMs = nowMs()) });
     this.#down = mux.openIncoming(mux.nextId(), STREAM_CREDIT_BYTES_MAX, {
       onData: (chunk) => {
         [this.#heardAtMs, this.#isSilent] = [nowMs(), false];
-        if (reader.push(chunk, (number, bytes) => this.#onAnswer(number, bytes))) this.#down.consumed(chunk.length);
+        const malformed = reader.push(chunk, ({ number }, bytes) => this.#onAnswer(number, bytes));
+        if (malformed === null) this.#down.consumed(chunk.length);
         else this.#close();
       },
       onEnd: onAbort,
@@ -165,7 +148,7 @@ export function serveChannel(
   serve: (call: Uint8Array) => Promise<Uint8Array>,
   log: Logger,
 ): () => void {
-  const reader = new FrameReader();
+  const reader = new FrameReader(CALL_FRAMES);
   const open = { calls: 0, bytes: 0, unconsumed: 0 };
   let sign: NodeJS.Timeout | undefined;
   const close = (): void => {
@@ -197,12 +180,12 @@ export function serveChannel(
   const incoming = mux.openIncoming(up, 0, {
     onData: (chunk) => {
       open.unconsumed += chunk.length;
-      const isSound = reader.push(chunk, (number, call) => {
+      const malformed = reader.push(chunk, ({ number }, call) => {
         // Tiny calls cost no credit to speak of, so their number is bounded, too.
         if (open.calls < OPEN_CALLS_MAX * OPEN_CALLS_MAX) void answer(number, call);
         else close();
       });
-      if (isSound) readOn();
+      if (malformed === null) readOn();
       else close();
     },
     onEnd: onAbort,

@@ -1,12 +1,13 @@
 import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import {
+  type Channel,
   CHANNEL_CONTROL,
   CHANNEL_DATA,
-  type Channel,
   encodeFramePrefix,
   FRAME_BYTES_MAX,
-  FrameDecoder,
+  FrameReader,
+  SOCKET_FRAMES,
   type SocketFrame,
 } from '../../../src/protocol/framing.ts';
 import { numbered } from './joined-muxes.ts';
@@ -26,12 +27,11 @@ function* cut(bytes: Uint8Array, sizes: readonly number[]): Generator<Uint8Array
 }
 
 function decoded(chunks: Iterable<Uint8Array>): SocketFrame[] | string {
-  const decoder = new FrameDecoder();
+  const reader = new FrameReader(SOCKET_FRAMES);
   const frames: SocketFrame[] = [];
   for (const chunk of chunks) {
-    const some = decoder.push(chunk);
-    if (typeof some === 'string') return some;
-    frames.push(...some.map(({ channel, body }) => ({ channel, body: Uint8Array.from(body) })));
+    const wrong = reader.push(chunk, ({ channel }, body) => frames.push({ channel, body: Uint8Array.from(body) }));
+    if (wrong !== null) return wrong;
   }
   return frames;
 }
@@ -70,7 +70,7 @@ describe('the frame decoder', () => {
     // Vitest compares a megabyte number by number, in ten seconds.
     expect(taken).toHaveLength(1);
     expect(Buffer.compare(Buffer.from((taken[0] as typeof largest).body), Buffer.from(largest.body))).toBe(0);
-    expect(new FrameDecoder().push(encodeFramePrefix(CHANNEL_DATA, FRAME_BYTES_MAX))).toMatch(/a frame of 1048577/);
+    expect(decoded([encodeFramePrefix(CHANNEL_DATA, FRAME_BYTES_MAX)])).toMatch(/a frame of 1048577/);
   });
 
   test.each([
@@ -87,10 +87,10 @@ describe('the frame decoder', () => {
     const body = numbered(0, FRAME_BYTES_MAX - 1);
     const bytes = encoded([{ channel: CHANNEL_DATA, body }]);
     const set = vi.spyOn(Uint8Array.prototype, 'set');
-    const decoder = new FrameDecoder();
+    const reader = new FrameReader(SOCKET_FRAMES);
     let frames = 0;
     for (let round = 0; round < 2; round++) {
-      for (const chunk of cut(bytes, [64])) frames += decoder.push(chunk).length;
+      for (const chunk of cut(bytes, [64])) reader.push(chunk, () => frames++);
     }
     const copied = set.mock.calls.reduce((sum, [source]) => sum + source.length, 0);
     set.mockRestore();

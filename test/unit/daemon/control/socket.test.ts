@@ -7,7 +7,7 @@ import { silentLogger } from '../../../../src/util/log.ts';
 import { connectDaemon, type ApiClient } from '../../../../src/client/api-client.ts';
 import { serveControl, type ControlServer } from '../../../../src/daemon/control/server.ts';
 import type { JobEvent, RunObject, StatusReport } from '../../../../src/protocol/control-socket.ts';
-import { CHANNEL_CONTROL, encodeFramePrefix, FrameDecoder } from '../../../../src/protocol/framing.ts';
+import { CHANNEL_CONTROL, encodeFramePrefix, FrameReader, SOCKET_FRAMES } from '../../../../src/protocol/framing.ts';
 import { PROTOCOL_VERSION } from '../../../../src/protocol/version.ts';
 import { FakeDaemon, JOB } from '../../../fixtures/fake-daemon.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
@@ -52,11 +52,10 @@ class RawClient {
   constructor() {
     this.#socket = connect(path);
     sockets.push(this.#socket);
-    const decoder = new FrameDecoder();
+    const reader = new FrameReader(SOCKET_FRAMES);
     this.#socket.on('data', (chunk: Buffer) => {
-      const frames = decoder.push(chunk);
-      if (typeof frames === 'string') throw new Error(frames);
-      for (const { body } of frames) this.received.push(JSON.parse(Buffer.from(body).toString('utf8')));
+      const wrong = reader.push(chunk, (_, body) => this.received.push(JSON.parse(Buffer.from(body).toString('utf8'))));
+      if (wrong !== null) throw new Error(wrong);
     });
     this.#socket.on('error', () => undefined);
     // Not `once` of node:events: what the server had not read when it closed comes as an error first.
