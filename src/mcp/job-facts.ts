@@ -1,5 +1,6 @@
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import type { JobRecord } from '../client/types.ts';
+import { pickFields, RESULT_FIELDS } from '../protocol/result-fields.ts';
 import { brief, briefChanges, briefNotices } from './run-report.ts';
 import { inToolWords, shown, shownDeep } from './shown-text.ts';
 import type { JsonDocument } from './tool.ts';
@@ -22,31 +23,19 @@ const briefOrNull = (text: string | null, charsMax = LINE_CHARS_MAX): string | n
 /** The state of any job of the mesh: the fields of the run object, without output. */
 export function jobFacts(record: JobRecord): JsonDocument {
   const isFinished = record.state === 'finished';
+  const { notices: _notices, changes, ...fields } = pickFields(RESULT_FIELDS, record);
   return {
-    state: record.state,
+    ...shownDeep(fields),
     return_code: isFinished ? record.return_code : null,
     success: isFinished ? hasSucceeded(record) : null,
-    signal: record.signal,
     reason: isFinished ? record.reason : null,
     job_id: record.job,
     command: brief(record.command, COMMAND_CHARS_MAX),
-    executed_on: briefOrNull(record.executed_on),
-    executed_on_id: record.executed_on_id,
     submitted_at: shown(record.origin),
     cwd: briefOrNull(record.cwd, 2 * LINE_CHARS_MAX),
     ...(isFinished ? {} : { detail: brief(record.detail, LINE_CHARS_MAX), queue_position: record.queue_position }),
-    tools: shownDeep(record.tools),
     route: brief(inToolWords(record.route), LINE_CHARS_MAX),
-    attempts: record.attempts,
-    stdout_bytes: record.stdout_bytes,
-    stderr_bytes: record.stderr_bytes,
-    truncated: record.truncated,
-    queue_ms: record.queue_ms,
-    dispatch_ms: record.dispatch_ms,
-    sync_ms: record.sync_ms,
-    duration_ms: record.duration_ms,
-    ...(record.changes === null ? {} : { changes: briefChanges(record.changes) }),
-    ...(record.ports === undefined ? {} : { ports: shownDeep(record.ports) }),
+    ...(changes === null ? {} : { changes: briefChanges(changes) }),
     ...(record.late ? { late: true } : {}),
     ...(record.error === null
       ? {}

@@ -1,12 +1,13 @@
 import { z } from 'zod';
 import { REPORTED_LOAD_NAMES } from '../client/types.ts';
+import { fieldSchema } from '../protocol/job-record.ts';
+import { JOB_REASONS, JOB_STATES, mapFields, RESULT_FIELDS, type ResultType } from '../protocol/result-fields.ts';
 import { jsonSchemaOf } from './tool-arguments.ts';
 
 /** Schemas of the tools' results, which clients check. Unknown fields are allowed: later versions may add some. */
 const count = z.number();
 const text = z.string();
 const errorShape = z.looseObject({ code: text, message: text });
-const toolVersions = z.looseObject({ here: text, there: text });
 
 const changes = z
   .looseObject({
@@ -25,41 +26,33 @@ const changes = z
   })
   .describe("What changed in the project's files here, paths relative to its root.");
 
-const ports = z
-  .array(z.looseObject({ port: count, port_there: count, node: text, leads: z.enum(['there', 'here']) }))
-  .describe(
-    'While it runs elsewhere: localhost:port on this machine reaches its server (there), or it reaches yours (here).',
-  );
+/** The schemas that the rows of RESULT_FIELDS name. Unlike the record's they have no bounds: escapes lengthen texts. */
+const TYPES: Partial<Record<ResultType, z.ZodType>> = {
+  flag: z.boolean(),
+  integer: count,
+  count,
+  bytes: count,
+  ms: count,
+  notices: z.array(text),
+  state: z.enum(JOB_STATES),
+  reason: z.enum(JOB_REASONS),
+  changes,
+  ports: z.array(z.looseObject({ port: count, port_there: count, node: text, leads: z.enum(['there', 'here']) })),
+  tools: z.record(text, z.looseObject({ here: text, there: text })),
+};
 
 const runShape = {
-  notices: z.array(text).describe('What could mislead: read these first.'),
-  state: z.enum(['queued', 'preparing', 'syncing', 'running', 'finished']),
-  return_code: count.nullable().describe("The command's own exit code; 128+n after signal n, 124 after timeout_s."),
-  executed_on: text.nullable(),
-  cwd: text.nullable(),
+  ...mapFields(RESULT_FIELDS, (field) => {
+    // All other types are texts.
+    const schema = fieldSchema(field, TYPES[field.type] ?? text);
+    return field.about === undefined ? schema : schema.describe(field.about);
+  }),
   stdout: text,
   stderr: text,
   changes,
   success: z.boolean().nullable(),
-  signal: text.nullable(),
-  reason: z.enum(['exited', 'signaled', 'timeout', 'cancelled', 'refused', 'lost', 'unknown']).nullable(),
   job_id: text.nullable(),
-  executed_on_id: text.nullable(),
-  os: text.nullable(),
-  arch: text.nullable(),
-  tools: z.record(text, toolVersions).describe('Tools of the command whose versions differ there.'),
-  route: text.describe('Why it ran there.'),
-  auto_routed: z.boolean(),
-  attempts: count,
-  stdout_bytes: count,
-  stderr_bytes: count,
-  truncated: z.boolean(),
-  queue_ms: count,
-  dispatch_ms: count,
-  sync_ms: count,
-  duration_ms: count,
   error: errorShape.optional().describe('Why meshwork did not run it, or cannot know how it ended.'),
-  ports: ports.optional(),
   next: text.optional().describe('Of a job that goes on: what to call. Do not start the command again.'),
 };
 
@@ -91,7 +84,7 @@ export const batchSchema = jsonSchemaOf(
 );
 
 const jobShape = {
-  notices: z.array(text).describe('What could mislead: read these first.'),
+  notices: runShape.notices,
   state: runShape.state.nullable(),
   return_code: runShape.return_code,
   success: z.boolean().nullable(),
@@ -102,7 +95,7 @@ const jobShape = {
   detail: text.optional().describe('Of an unfinished job: why it waits, or what it does.'),
   queue_position: count.nullable().optional(),
   changes: changes.optional(),
-  ports: ports.optional(),
+  ports: runShape.ports,
   error: errorShape.optional(),
 };
 

@@ -52,11 +52,10 @@ export function briefNotices(notices: readonly string[]): string[] {
 export function boundedRun(run: RunReport): RunReport {
   const { error } = run;
   return {
-    ...run,
+    ...shownDeep(run),
     notices: briefNotices([...run.notices, ...leftNotice(run.changes, run.executed_on)]),
-    executed_on: run.executed_on === null ? null : shown(run.executed_on),
     cwd: run.cwd === null ? null : brief(run.cwd, PATH_CHARS_MAX),
-    tools: shownDeep(Object.fromEntries(Object.entries(run.tools).slice(0, TOOLS_MAX))) as RunReport['tools'],
+    tools: shownDeep(Object.fromEntries(Object.entries(run.tools).slice(0, TOOLS_MAX))),
     route: brief(inToolWords(run.route), LINE_CHARS_MAX),
     changes: briefChanges(run.changes),
     ...(error === undefined

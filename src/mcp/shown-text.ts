@@ -26,11 +26,11 @@ export const textCharsUpTo = (text: string, enough: number): number =>
   text.length > enough ? text.length : textChars(text);
 
 /** Escapes control characters in every string of a document, keys too, as `shown` does. */
-export function shownDeep(value: unknown): unknown {
-  if (typeof value === 'string') return shown(value);
-  if (Array.isArray(value)) return value.map(shownDeep);
+export function shownDeep<T>(value: T): T {
+  if (typeof value === 'string') return shown(value) as T;
+  if (Array.isArray(value)) return value.map(shownDeep) as T;
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [shown(key), shownDeep(item)]));
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [shown(key), shownDeep(item)])) as T;
 }
 
 export function clip(text: string, charsMax: number): string {

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import type { ResultName } from './result-fields.ts';
 import type { ArchName, OsName } from './facts.ts';
 import type { Changes } from './sync/changes.ts';
 import type { DoctorReport } from './doctor.ts';
@@ -216,43 +217,19 @@ export type GroupEvent =
     }
   | { readonly kind: 'item'; readonly index: number; readonly run: RunObject };
 
-export type JobReason = 'exited' | 'signaled' | 'timeout' | 'cancelled' | 'refused' | 'lost' | 'unknown';
-
-/** The run object (docs/cli.md), with its keys in this order. The client fills in `stdout` and `stderr`. */
-export interface RunObject {
+/** The run object (docs/cli.md): the fields of result-fields.ts, and these. The client fills in `stdout` and `stderr`. */
+export interface RunObject extends Readonly<Pick<JobRecord, Exclude<ResultName, 'notices' | 'changes'>>> {
   readonly notices: readonly string[];
-  readonly state: 'queued' | 'preparing' | 'syncing' | 'running' | 'finished';
-  readonly return_code: number | null;
-  readonly executed_on: string | null;
-  readonly cwd: string | null;
   readonly stdout: string;
   readonly stderr: string;
   readonly changes: Changes;
   readonly success: boolean | null;
-  readonly signal: string | null;
-  readonly reason: JobReason | null;
   readonly job_id: string;
-  readonly executed_on_id: string | null;
-  readonly os: OsName | null;
-  readonly arch: ArchName | null;
-  readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;
-  readonly route: string;
-  readonly auto_routed: boolean;
-  readonly attempts: number;
-  readonly stdout_bytes: number;
-  readonly stderr_bytes: number;
-  readonly truncated: boolean;
-  readonly queue_ms: number;
-  readonly dispatch_ms: number;
-  readonly sync_ms: number;
-  readonly duration_ms: number;
   readonly error?: ApiErrorBody;
   /** For an unfinished job: what to call next. */
   readonly next?: string;
   /** The outcome was first reported as unknown and came later. */
   readonly late?: true;
-  /** The ports that are open for an unfinished job, if it has any. */
-  readonly ports?: readonly JobPort[];
   /** How long the same work took in earlier runs on this node. Absent if it ran here, or if no runs show that. */
   readonly here_ms?: number;
 }

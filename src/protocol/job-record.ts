@@ -1,4 +1,13 @@
 import { z } from 'zod';
+import {
+  JOB_REASONS,
+  JOB_STATES,
+  mapFields,
+  RESULT_FIELDS,
+  type ResultField,
+  type ResultFields,
+  type ResultName,
+} from './result-fields.ts';
 import { ARCH_NAMES, OS_NAMES } from './facts.ts';
 import { changesSchema } from './sync/changes.ts';
 import { ATTEMPTS_MAX, jobIdSchema, REASON_CHARS_MAX } from './jobs.ts';
@@ -14,9 +23,6 @@ export const TOOLS_MAX = 64;
 export const WAITS_AT_MAX = 16;
 /** The last moment that a Date can hold (ECMA-262 §21.4.1.1). */
 const WALL_MS_MAX = 8.64e15;
-
-export const JOB_STATES = ['queued', 'preparing', 'syncing', 'running', 'finished'] as const;
-export const JOB_REASONS = ['exited', 'signaled', 'timeout', 'cancelled', 'refused', 'lost', 'unknown'] as const;
 
 const text = z.string().max(NOTICE_CHARS_MAX);
 const count = z.int().nonnegative();
@@ -70,6 +76,44 @@ const awaySchema = z.object({
 });
 export type Away = z.infer<typeof awaySchema>;
 
+/** The schemas that the rows of RESULT_FIELDS name. */
+const TYPES = {
+  flag: z.boolean(),
+  integer: z.int(),
+  count,
+  bytes: z.number().nonnegative(),
+  ms,
+  message: z.string().max(ROUTE_CHARS_MAX),
+  path: z.string().max(PATH_CHARS_MAX),
+  notices: z.array(text).max(NOTICES_MAX),
+  state: z.enum(JOB_STATES),
+  reason: z.enum(JOB_REASONS),
+  signal: z.string().max(32),
+  nodeName: z.string().max(63),
+  nodeId: nodeIdSchema,
+  os: z.enum(OS_NAMES),
+  arch: z.enum(ARCH_NAMES),
+  changes: changesSchema,
+  ports: z.array(jobPortSchema).max(2 * PORTS_MAX),
+  tools: z
+    .record(z.string().max(255), z.object({ here: z.string().max(200), there: z.string().max(200) }))
+    .refine((tools) => Object.keys(tools).length <= TOOLS_MAX, { message: `more than ${TOOLS_MAX} tools` }),
+};
+
+type SchemaOf<Field, Schema extends z.ZodType> = Field extends { initial: infer Initial }
+  ? Initial extends null
+    ? z.ZodNullable<Schema>
+    : Schema
+  : z.ZodOptional<Schema>;
+
+/** The schema of a field of a result, given that of its type. */
+export const fieldSchema = ({ initial }: ResultField, type: z.ZodType): z.ZodType =>
+  initial === undefined ? type.optional() : initial === null ? type.nullable() : type;
+
+const resultShape = mapFields(RESULT_FIELDS, (field) => fieldSchema(field, TYPES[field.type])) as {
+  [Name in ResultName]: SchemaOf<ResultFields[Name], (typeof TYPES)[ResultFields[Name]['type']]>;
+};
+
 /** What a node tells of a job: the run object without output. If the origin can't be reached, the executor answers. */
 export const jobRecordSchema = z.object({
   job: jobIdSchema,
@@ -80,38 +124,13 @@ export const jobRecordSchema = z.object({
   /** Milliseconds since 1970 on the origin's clock, for display only. */
   submitted_ms: wallMsSchema,
   finished_ms: wallMsSchema.nullable(),
-  state: z.enum(JOB_STATES),
+  ...resultShape,
   detail: text,
   /** Place in the origin's queue, from 1; null if the job doesn't wait. */
   queue_position: z.int().positive().nullable(),
-  return_code: z.int().nullable(),
-  signal: z.string().max(32).nullable(),
-  reason: z.enum(JOB_REASONS).nullable(),
   late: z.boolean(),
   error: z.object({ code: z.string().max(64), message: z.string().max(ERROR_CHARS_MAX) }).nullable(),
-  notices: z.array(text).max(NOTICES_MAX),
-  executed_on: z.string().max(63).nullable(),
-  executed_on_id: nodeIdSchema.nullable(),
-  os: z.enum(OS_NAMES).nullable(),
-  arch: z.enum(ARCH_NAMES).nullable(),
-  tools: z
-    .record(z.string().max(255), z.object({ here: z.string().max(200), there: z.string().max(200) }))
-    .refine((tools) => Object.keys(tools).length <= TOOLS_MAX, { message: `more than ${TOOLS_MAX} tools` }),
   attempt: z.int().min(0).max(ATTEMPTS_MAX),
-  attempts: count,
-  cwd: z.string().max(PATH_CHARS_MAX).nullable(),
-  route: z.string().max(ROUTE_CHARS_MAX),
-  auto_routed: z.boolean(),
-  stdout_bytes: count,
-  stderr_bytes: count,
-  truncated: z.boolean(),
-  changes: changesSchema.nullable(),
-  queue_ms: ms,
-  dispatch_ms: ms,
-  sync_ms: ms,
-  duration_ms: ms,
-  /** See `attemptResultSchema`. The first release did not tell this, nor what follows. */
-  memory_peak_bytes: z.number().nonnegative().optional(),
   /** Who submitted it: a coding agent's session, a terminal or a process. */
   session: z.string().max(SUBMITTER_CHARS_MAX).optional(),
   /** The work tree, or the directory, in which it was submitted. */
@@ -131,11 +150,6 @@ export const jobRecordSchema = z.object({
   /** What is needed to repeat `command`. Absent if the job had input, or options that the record does not keep. */
   again: z
     .object({ cwd: z.string().max(PATH_CHARS_MAX), node: z.string().max(256).nullable(), timeout_ms: ms.nullable() })
-    .optional(),
-  /** The job's open ports. Absent if there are none. */
-  ports: z
-    .array(jobPortSchema)
-    .max(2 * PORTS_MAX)
     .optional(),
   /** Ctrl-Z has stopped its command. Only its executor knows that. */
   stopped: z.literal(true).optional(),

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { GROUP_ITEMS_MAX } from './groups.ts';
 import { isJobId, isLeaseId, type JobId, type LeaseId } from '../util/ids.ts';
+import { mapFields, MEASURED_FIELDS } from './result-fields.ts';
 import { loadSchema } from './facts.ts';
 import {
   attemptSpecSchema,
@@ -133,8 +134,7 @@ export const emptyResult = (outcome: Outcome): RunResult => ({
 export const attemptResultSchema = runResultSchema.extend({
   /** What the attempt changed in its tree; null if no project was sent. */
   changes: changePackSchema.nullable(),
-  /** The most memory that its processes took together. Absent if that was not measured, as for short commands. */
-  memory_peak_bytes: z.number().nonnegative().optional(),
+  ...mapFields(MEASURED_FIELDS, () => z.number().nonnegative().optional()),
   /** For people: what it changed in dependencies that the executor made itself, and that so don't go home. */
   changed_dependencies: z.string().max(REASON_CHARS_MAX).optional(),
 });

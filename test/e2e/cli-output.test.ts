@@ -147,7 +147,8 @@ describe('run --json', () => {
     expect(ran.code).toBe(3);
     expect(ran.stderr.toString()).toBe('');
     const result = JSON.parse(ran.stdout.toString()) as Record<string, unknown>;
-    expect(Object.keys(result)).toEqual([...RUN_KEYS]);
+    // On a slow machine even this command lasts long enough for its memory to be measured.
+    expect(Object.keys(result).filter((key) => key !== 'memory_peak_bytes')).toEqual([...RUN_KEYS]);
     const { nodes } = await mesh.node('origin').status();
     expect(result).toMatchObject({
       notices: [],

@@ -4,7 +4,7 @@ import type { NodeId } from '../../util/ids.ts';
 import type { AttemptFacts } from '../rules/executor/attempt-records.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
 import type { Launcher } from '../../processes/launcher-interface.ts';
-import type { JobReason } from '../../protocol/control-socket.ts';
+import type { JobReason } from '../../protocol/result-fields.ts';
 import type { Facts } from '../../protocol/facts.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { Outcome } from '../../protocol/jobs.ts';

@@ -27,6 +27,7 @@ import { NO_RECORD } from '../rules/run-object.ts';
 import { CANCELLED_CODE, endOfOutcome, type JobEnd } from '../executor/job-end.ts';
 import type { OutputBytes } from './origin-streams.ts';
 import { isAboutWayBack } from '../../commands/environment/job-context.ts';
+import { MEASURED_FIELDS, pickFields } from '../../protocol/result-fields.ts';
 
 /** What the daemon knows of a job besides its scheduler. */
 export interface JobFacts {
@@ -82,7 +83,7 @@ export function recordOf(result: JobResult, context: RecordContext): JobRecord {
     dispatch_ms: Math.round(result.dispatchMs),
     sync_ms: Math.round(result.syncMs),
     duration_ms: Math.round(ended?.duration_ms ?? 0),
-    memory_peak_bytes: ended?.memory_peak_bytes,
+    ...pickFields(MEASURED_FIELDS, ended),
   };
 }
 

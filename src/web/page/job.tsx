@@ -1,8 +1,10 @@
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { formatDuration } from '../../util/units.ts';
+import { formatDuration, formatSize } from '../../util/units.ts';
 import type { DiffFile, DiffReport, JobRecord } from '../../client/types.ts';
 import type { Requests } from '../api-types.ts';
+import type { JobPort } from '../../protocol/job-record.ts';
+import { mapFields, RESULT_FIELDS, type ResultType } from '../../protocol/result-fields.ts';
 import { Buttons } from './job-buttons.tsx';
 import { Output } from './output.tsx';
 import { clockText, linkTo, Message, Sign, tookText } from './parts.tsx';
@@ -48,22 +50,24 @@ function stepsOf({
   return steps.flatMap(([what, ms = 0]) => (ms >= 1 ? [[what, ms] as const] : []));
 }
 
+const portText = ({ port, node, leads }: JobPort): string =>
+  leads === 'there' ? `localhost:${port} leads to ${node}` : `${node}:${port} leads back`;
+
+function factText(type: ResultType, value: unknown): string {
+  if (value === undefined || value === null) return '';
+  if (type === 'ports') return (value as JobPort[]).map(portText).join(', ');
+  return type === 'bytes' ? formatSize(Number(value)) : type === 'ms' ? formatDuration(Number(value)) : String(value);
+}
+
 function Facts({ record }: { readonly record: JobRecord }): JSX.Element {
   const steps = stepsOf(record);
   const wholeMs = steps.reduce((sum, [, ms]) => sum + ms, 0);
   const facts = [
     ['Project', record.project ?? record.cwd],
     ['Asked by', `${askerOf(record)}, ${clockText(record.submitted_ms, Date.now())}`],
-    ['Machine', record.executed_on],
-    ['Why there', record.route],
-    [
-      'Ports',
-      record.ports
-        ?.map(({ port, node, leads }) =>
-          leads === 'there' ? `localhost:${port} leads to ${node}` : `${node}:${port} leads back`,
-        )
-        .join(', '),
-    ],
+    ...Object.values(
+      mapFields(RESULT_FIELDS, ({ label, type }, name) => [label, factText(type, record[name])] as const),
+    ),
     ['Job', record.job],
   ] as const;
   return (
@@ -71,6 +75,7 @@ function Facts({ record }: { readonly record: JobRecord }): JSX.Element {
       <dl>
         {facts.map(
           ([name, text]) =>
+            name &&
             text && (
               <>
                 <dt>{name}</dt>
