@@ -43,24 +43,24 @@ import { Receipts } from './receipts.ts';
 import { InPlaceWriter } from './in-place-writer.ts';
 
 const READ_BYTES = MIB;
-/** Asking whether the turn is over costs as much as a system call, so it is done once for this many files. */
+/** Checking the time slice costs as much as a system call, so it is done once for this many files. */
 const FILES_PER_SLICE_CHECK = 32;
 const COUNTED_MAX = 20_000;
-/** A staged file whose name begins so is named after its content. A round that was cut off leaves it for the next one. */
+/** The prefix of staged files that are named after their content. The next round resumes them after an interruption. */
 const RESUMABLE = 'part-';
 const RESUMABLE_MS_MAX = 3_600_000;
-/** Every reader uses up these bytes before it pauses, so one buffer serves all. */
+/** Every reader consumes these bytes before it yields, so one buffer serves all. */
 const reading = Buffer.allocUnsafeSlow(READ_BYTES);
 
-/** What a round does with the files of one side. The other side is reached through `TreeClient`. */
+/** The file operations of a round on one copy of a project. `FolderEndpoint` is local, and `TreeClient` remote. */
 export interface Endpoint {
-  /** Null for a file that is gone, shorter than it was, or can't be read. */
+  /** Gives null for a file that is gone, shorter than it was, or unreadable. */
   hash(files: readonly ToHash[]): Promise<readonly (Hashed | null)[]>;
   /** Those of the files that a process has open for writing. */
   writing(paths: readonly string[]): Promise<readonly string[]>;
-  /** Null for a piece that the file does not have any more. Together at most BODY_BYTES_MAX. */
+  /** Gives null for a piece that the file no longer has. The pieces may total BODY_BYTES_MAX. */
   read(pieces: readonly Piece[]): Promise<readonly (Uint8Array | null)[]>;
-  /** The parts into which its content cuts a large file; none if it can't be read. */
+  /** The content-defined chunks of a large file; none if it can't be read. */
   chunks(path: string): Promise<readonly Chunk[]>;
   /** Writes into a staged file from `offset` on: bytes of `body`, or pieces of own files. False if such a piece is gone. */
   stage(name: string, offset: number, parts: readonly (number | Piece)[], body: Uint8Array): Promise<boolean>;
@@ -78,15 +78,14 @@ export interface Endpoint {
 export interface FolderEndpointOptions {
   readonly side: 'here' | 'there';
   readonly root: string;
-  /** A folder in MESHWORK_HOME for this side alone. */
+  /** A folder in MESHWORK_HOME for this endpoint alone. */
   readonly own: string;
   readonly memory: Memory;
   readonly owner: TreeOwner;
-  /** Whether no job runs in the folder. Here somebody may always be at work. */
+  /** Whether nothing else touches the folder. For the user's own folder that is never certain. */
   readonly isQuiet: () => boolean;
 }
 
-/** An open regular file of the project. */
 export interface OpenFile {
   readonly fd: number;
   readonly stat: Stats;
@@ -142,7 +141,7 @@ export class FolderEndpoint implements Endpoint {
     );
   }
 
-  /** What lies at these paths now, whether or not a look lists them. No file is hashed. */
+  /** What lies at these paths now, whether or not a scan lists them. No file is hashed. */
   async entriesAt(paths: Iterable<string>): Promise<Map<string, Entry>> {
     return this.#withFolders((folders) => {
       const entries = new Map<string, Entry>();
@@ -259,7 +258,7 @@ export class FolderEndpoint implements Endpoint {
     return statSync(this.staged(name), { throwIfNoEntry: false })?.size ?? 0;
   }
 
-  /** The number and size of the files at and below each path that were written since then, of COUNTED_MAX in all. */
+  /** Counts the files at and below each path that were written since `sinceMs`. It visits COUNTED_MAX paths at most. */
   async written(paths: readonly string[], sinceMs: number): Promise<{ files: number; bytes: number }[]> {
     const slice = new TimeSlice();
     let counted = 0;
@@ -282,7 +281,6 @@ export class FolderEndpoint implements Endpoint {
     });
   }
 
-  /** The hash of a staged file. */
   async hashOfStaged(name: string): Promise<string> {
     const fd = openSync(this.staged(name), constants.O_RDONLY);
     try {
@@ -301,7 +299,7 @@ export class FolderEndpoint implements Endpoint {
         if (prefix === null) continue;
         folders.unlock();
         if (remover !== null) await remover.removeInSlices(prefix, [nameOf(path)], new TimeSlice());
-        // What can't be removed keeps its folder, which the round allows for.
+        // What can't be removed stays, and so does its folder. The round tolerates that.
         else ifThere(() => rmSync(at(prefix, nameOf(path)), { recursive: true, force: true }), UNSEEN);
       }
     });
@@ -335,7 +333,7 @@ export class FolderEndpoint implements Endpoint {
           const { content } = placing;
           const bytes = typeof content === 'number' ? body.subarray(used, (used += content)) : null;
           this.receipts.at = placed.length;
-          // For a file with content, the placer knows the moment from which that is so.
+          // A placing with content is marked by the placer, at the moment when it begins to change the project.
           if (content === undefined) this.receipts.mark('doubt');
           placed.push(
             placing.isUnchecked === true && !(await this.#hasItsHash(placing)) ? false : placer.place(placing, bytes),
@@ -353,8 +351,8 @@ export class FolderEndpoint implements Endpoint {
   }
 
   /**
-   * Tidies up after a round, and before the next one in case that was cut off. Returns once a new file would be no
-   * older than those that were placed. @param isWhole the round came to its end, so no large file is half carried
+   * Tidies up after a round, and before the next one in case of an interruption. It waits until the disk's clock has
+   * passed the times of the placed files. @param isWhole the round was completed, so partial transfers can be deleted
    */
   async finish(isWhole = false): Promise<void> {
     this.receipts.complete();
@@ -365,7 +363,7 @@ export class FolderEndpoint implements Endpoint {
     if (!this.#displaced.isEmpty) await this.#withFolders((folders) => this.#displaced.settle(folders));
   }
 
-  /** A staged file that has another content is removed. */
+  /** Checks a staged file against the placing's hash, and removes the file if they differ. */
   async #hasItsHash({ content, entry }: Placing): Promise<boolean> {
     const name = String(content);
     const isSound =
@@ -394,7 +392,7 @@ export class FolderEndpoint implements Endpoint {
   }
 }
 
-/** The name under which a large file is staged. @param facts all that tells this content at this path from any other */
+/** The name under which a large file is staged. @param facts values that identify this content at this path */
 export const resumableName = (...facts: readonly (string | number | null)[]): string =>
   RESUMABLE + createHash('sha256').update(JSON.stringify(facts)).digest('hex').slice(0, 40);
 

@@ -16,14 +16,14 @@ interface Note extends Pick<Stats, 'ino' | 'size'> {
   /** The staged file with the new content from `offset` on. */
   readonly fresh: string;
   readonly offset: number;
-  /** Where the blocks begin that are overwritten or cut off. The staged file `kept` has them at the same offsets. */
+  /** The offsets of the blocks that are overwritten or truncated. The staged file `kept` has them at the same offsets. */
   readonly blocks: readonly number[];
   readonly kept: string;
 }
 
 /**
- * Writes files in place, so that watchers and `tail -f` go on. As in a database's rollback journal, the blocks that
- * change are kept and noted first. A write that a full disk or a crash cuts off is taken back before the next look.
+ * Writes files in place, so that watchers and `tail -f` keep working. As in a database's rollback journal, the blocks
+ * that change are saved first. A write that a full disk or a crash interrupts is rolled back before the next scan.
  */
 export class InPlaceWriter {
   readonly #notes: StoredMap<Note>;
@@ -32,7 +32,7 @@ export class InPlaceWriter {
     this.#notes = new StoredMap(file);
   }
 
-  /** While this is false, the staged files are needed. */
+  /** Whether no write is unfinished. Until then, the staged files are needed for the rollback. */
   get isSettled(): boolean {
     return this.#notes.all.size === 0;
   }
@@ -82,7 +82,7 @@ export class InPlaceWriter {
     });
   }
 
-  /** Takes back the writes that were cut off. */
+  /** Rolls back the writes that were interrupted. */
   settle(folders: TreeFolders): void {
     for (const [path, note] of this.#notes.all) {
       const where = ifThere(() => folders.find(path), UNSEEN);
@@ -99,7 +99,7 @@ export class InPlaceWriter {
   }
 }
 
-/** @param end appends to the file. So no line is overwritten that somebody else appends in this instant */
+/** Writes the new content. `end` is opened for appending, so a line that another process appends now is not lost. */
 function change({ fd, end, fresh }: Record<'fd' | 'end' | 'fresh', number>, note: Note, size: number): void {
   const newAt = (at: number, bytes = BLOCK_BYTES): Buffer => readAt(fresh, at - note.offset, bytes);
   if (size < note.size) ftruncateSync(fd, size);
@@ -110,12 +110,12 @@ function change({ fd, end, fresh }: Record<'fd' | 'end' | 'fresh', number>, note
   }
   for (const at of note.blocks) writeWhole(fd, newAt(at, Math.min(BLOCK_BYTES, note.size - at)), at);
   if (note.blocks.length === 0 || fstatSync(fd).size === size) return;
-  // Such a line may lie in the middle of a new one, and belongs behind the new end.
+  // Another process has appended a line, maybe in the middle of the new content. Move it to the end.
   const [own, tail] = [newAt(note.size), readAt(fd, note.size, 2 * BLOCK_BYTES)];
   writeWhole(fd, Buffer.concat([own, tail.subarray(0, Math.max(0, tail.indexOf(own)))]), note.size);
 }
 
-/** A file with any byte that is neither the old nor the new one has been edited since, and stays as it is. */
+/** Rolls a write back, unless the file has a byte that is neither old nor new: then somebody has edited it since. */
 function takeBack(where: Buffer, note: Note): void {
   withOpen((open) => {
     const [fd, fresh, kept] = [open(where, WRITE), open(note.fresh, 'r'), open(note.kept, 'r')];

@@ -12,10 +12,10 @@ import type { FolderEndpoint } from './folder-endpoint.ts';
 import { clearOn, placeOn } from './only-copy.ts';
 
 /**
- * For a package that uv has built from the project, it records times that no copy can have: when `pyproject.toml` last
- * changed (its ctime), and when `src` was made. With others in that record, `uv run` builds the package again, which
- * needs a registry. So each side has its own record, and that of a tree is written from the one here. So is
- * pnpm's state where the real paths differ: with another path in it, pnpm installs anew before each script.
+ * Rewrites the records of uv and pnpm for a tree, so that these tools accept packages that were sent as up to date. uv
+ * records times that no copy can have: the ctime of `pyproject.toml`, and when `src` was made. If they differ, `uv run`
+ * builds the package again, which needs a registry. pnpm records the project's real path. If that differs, pnpm
+ * installs anew before each script.
  */
 
 const NS_PER_SECOND = 1_000_000_000n;
@@ -45,7 +45,7 @@ function timesOf(root: string, source: string): string[] {
   );
 }
 
-/** Reads those of these paths that are such records. A time in one that is outdated here stays so there. */
+/** Reads the uv records among these paths. A record that is outdated here will be outdated there, too. */
 export function readUvRecords(root: string, paths: readonly string[]): UvRecord[] {
   return paths.filter(isUvRecord).flatMap((path) => {
     const text = readByteText(`${root}/${path}`);
@@ -71,7 +71,7 @@ function ownTextOf(root: string, { text, source, times, ofPnpm }: UvRecord): str
     return text.replaceAll(`${ofPnpm.root}/`, '\0/').replaceAll(`${ofPnpm.root}"`, '\0"').split('\0').join(real);
   }
   const [changed = '', made = ''] = timesOf(root, source);
-  // The two times may be equal on one side only.
+  // The two times may be equal on the origin alone, so each is replaced under its own key.
   return text
     .replace(`"timestamp":${times[0]}`, `"timestamp":${changed}`)
     .replace(`"src":${times[1]}`, `"src":${made}`);

@@ -4,15 +4,15 @@ import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
 import type { Endpoint } from './folder-endpoint.ts';
 
 /**
- * The only copy of something is never destroyed. Whatever removes or overwrites a project's files, here or in a tree,
- * passes `mayGo`. `test/architecture/only-copy.test.ts` keeps other code from calling `Endpoint.place` and `Endpoint.clear`.
+ * Guards against destroying the only copy of a file: whatever removes or overwrites a project's files passes `mayGo`.
+ * `test/architecture/only-copy.test.ts` keeps other code from calling `Endpoint.place` and `Endpoint.clear`.
  */
 
-/** Why nothing is lost if a content goes. */
+/** The reasons why a content may be destroyed without loss. */
 export type Spare =
   /** Both sides had it, and one of them has changed or deleted it since. */
   | 'agreed'
-  /** The text that takes its place has its changes. */
+  /** The merged text that replaces it contains its changes. */
   | 'merged'
   | 'on the shelf'
   /** A tool makes it again from what stays. */
@@ -20,13 +20,13 @@ export type Spare =
   /** The user has asked for it to go, as by `--clean`. */
   | 'unwanted';
 
-/** Null: it may be the only copy. @param seen is absent for a path that is removed with all in it, unread */
+/** Gives null if this may be the only copy. @param seen is absent for a path that is removed unread, with all below it */
 export type WhySpare = (path: string, seen?: Entry) => Spare | null;
 
-/** Stands in the place of the system's code where a path was left as it is. */
+/** The result of a refused placing, in place of a system error code. */
 const ONLY_COPY = 'it would destroy an only copy';
 
-/** A placing removes a folder only if it is empty. @param change without `seen`, all at and below the path goes */
+/** Folders may always go, since a placing removes only empty ones. Without `seen`, all at and below the path goes. */
 function mayGo({ path, seen, entry }: Placing, whySpare: WhySpare): boolean {
   return (
     seen?.kind === 'folder' || (seen !== undefined && hasSameContent(seen, entry)) || whySpare(path, seen) !== null

@@ -40,9 +40,9 @@ import type { InPlaceWriter } from './in-place-writer.ts';
 const US_PER_SECOND = 1_000_000;
 const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
 const SET_GROUP_ID = 0o2000;
-/** Somebody was quicker: the path is not as the round saw it. */
+/** Error codes that mean that somebody changed the path after the scan. */
 const RACED: readonly string[] = ['EEXIST', 'ENOENT', 'ENOTDIR', 'EISDIR', 'ELOOP'];
-/** A program that runs, a read-only file, and one for whose second copy there is no room are replaced instead. */
+/** After these errors a file is replaced, not written in place: it runs, is read-only, or its backup finds no room. */
 const NOT_IN_PLACE: readonly string[] = ['ETXTBSY', 'EACCES', 'EPERM', 'ENOSPC', 'EDQUOT'];
 
 export type Memory = Pick<Scanner<never, never>, 'known' | 'note' | 'noteFolder'>;
@@ -59,7 +59,7 @@ export interface PlacerOptions {
   readonly staged: (name?: string) => string;
   /** No job runs in the tree, so nobody reads or writes what is placed. */
   readonly isQuiet: boolean;
-  /** A later time comes from a clock that is far ahead, and is replaced by this one. */
+  /** A later time comes from a clock that is far ahead, and is clamped to this one. */
   readonly latestUs: number;
 }
 
@@ -71,7 +71,7 @@ interface Spot {
   readonly seen: Entry | undefined;
 }
 
-/** Puts single entries in place on one side, each whole or not at all, and only where the path is still as seen. */
+/** Writes or deletes single paths of an endpoint, atomically, and only if the path is still as the scan saw it. */
 export class Placer {
   /** The latest time that a placed file has on the disk, in ms. */
   newestMs = 0;
@@ -104,7 +104,7 @@ export class Placer {
     if (prefix === null) return entry === undefined;
     if (unlocks) folders.unlock();
     const where = at(prefix, nameOf(path));
-    // Making a file fails by itself if there is one.
+    // No `lstat` is needed then, since creating the file fails if one exists.
     const isSurelyNew = isQuiet && seen === undefined && bytes !== null;
     const spot = { path, where, seen, stat: isSurelyNew ? undefined : freshStat(where) };
     if (entry === undefined && spot.stat === undefined) return true;
@@ -112,7 +112,7 @@ export class Placer {
     if (!this.#isAsSeen(spot, entry)) return false;
     if (entry?.kind === 'file') return this.#placeFile(spot, entry, placing, bytes, twin);
     if (seen?.kind === 'folder' && entry === undefined) {
-      // What is left in the folder is out of the look, or new: either way the folder is no longer agreed.
+      // What is left in the folder is new or left out of scans. Either way the folder is no longer agreed.
       ifThere(() => rmdirSync(where), ['ENOTEMPTY', 'EEXIST']);
       return true;
     }
@@ -147,7 +147,7 @@ export class Placer {
     return timeUs === seen.timeUs || (stat.nlink > 1 && wanted?.kind === 'file' && timeUs === wanted.timeUs);
   }
 
-  /** Removes what lies at the spot. @returns what to call once something else is there */
+  /** Removes what lies at the spot. @returns a function to call once its replacement is in place */
   #makeRoom({ path, where, stat, seen }: Spot, isReplaced: boolean): () => void {
     const { displaced, isQuiet } = this.#options;
     if (stat?.isDirectory() === true) rmdirSync(where);
@@ -180,7 +180,7 @@ export class Placer {
       try {
         return this.#note(spot.path, entry, this.#finish(fd, spot, entry, bytes));
       } catch (error) {
-        // Half a file would count as a job's change.
+        // A half-written file would count as a job's change.
         unlinkSync(spot.where);
         throw error;
       }
@@ -188,7 +188,7 @@ export class Placer {
     let ready = twin ?? staged(typeof content === 'string' ? content : undefined);
     if (content === undefined && twin === null) {
       if (spot.seen?.kind !== 'file' || spot.seen.hash !== entry.hash) return false;
-      // New bits would also reach the file's other names, of which one may be held back.
+      // A new mode would also apply to the file's other hard links, one of which may be held back.
       const isShared = this.#options.side === 'here' && (spot.stat?.nlink ?? 1) > 1 && spot.seen.mode !== entry.mode;
       const isParted = isShared
         ? ((spot.stat?.mode ?? 0) & 0o777) !== entry.mode
@@ -209,10 +209,10 @@ export class Placer {
     return isUntouched ? this.#note(spot.path, entry, stat) : true;
   }
 
-  /** Moves a finished file to the spot. @returns how it was before anybody could write to it; null after a race */
+  /** Moves a finished file to the spot. @returns its `stat` from before anybody could write to it; null after a race */
   #moveIn(ready: string, spot: Spot, entry: FileEntry, made: Stats): Stats | null {
     const swapIn = (): void => this.#swapInWitnessed(ready, spot, entry);
-    // Where another disk shows beforehand, the file's place is not left empty while the new one is copied.
+    // Check for another disk first, so that the path is not left empty while the new file is copied.
     const isSameDisk = spot.stat === undefined || spot.stat.dev === made.dev;
     if (isSameDisk && ifThere(swapIn, [OTHER_DISK]) !== null) return made;
     const near = this.#options.displaced.temporaryBeside(spot.path, spot.where);
@@ -226,7 +226,7 @@ export class Placer {
     return copied;
   }
 
-  /** A temporary file in the project is no witness, since people may move or remove it. */
+  /** Swaps the file in, with a receipt. A temporary file in the project can't be the witness, since people may move it. */
   #swapInWitnessed(ready: string | Buffer, spot: Spot, entry: FileEntry): void {
     const { receipts } = this.#options;
     if (!isTemporary(String(ready))) return receipts.witnessed(String(ready), () => this.#swapIn(ready, spot, entry));
@@ -235,9 +235,9 @@ export class Placer {
   }
 
   /**
-   * Each way has a flaw for an instant. Where people edit, the old file is moved away and the new one linked in: a
-   * reader may find no file, but a save by rename is never lost. Elsewhere the new file is renamed over the old one,
-   * so that a running build always finds a file.
+   * Replaces the file. Where people edit, the old file is moved away and the new one linked in: a reader may briefly
+   * find no file, but an editor's save by rename is never lost. Elsewhere the new file is renamed over the old one, so
+   * that a running build always finds a file.
    */
   #swapIn(ready: string | Buffer, spot: Spot, entry: FileEntry): void {
     const { side, displaced, isQuiet } = this.#options;
@@ -262,7 +262,8 @@ export class Placer {
     const finish = (fd: number): void => {
       receipts.mark('placed');
       const stat = this.#stamp(fd, entry);
-      // What somebody wrote in the same instant must show as an edit. Of a log, only the end has been seen.
+      // The hash is cached only if it is verified, so that a concurrent write shows as an edit. An append is not
+      // verified.
       if (appends !== true && runAtOnce(hashing(fd)).hash === entry.hash) this.#note(spot.path, entry, stat);
     };
     return rewriter.write(
@@ -284,7 +285,7 @@ export class Placer {
     }
   }
 
-  /** A job of another account must not get this process to change a file that it only has a hard link to. */
+  /** Whether the open file is the expected one. A job of another account could hard-link a file that it may not change. */
   #isOwn(now: Stats, { stat }: Spot): boolean {
     const { owner } = this.#options;
     const isUnchanged = now.ino === stat?.ino && now.size === stat.size && now.mtimeMs === stat.mtimeMs;
@@ -305,7 +306,7 @@ export class Placer {
     return ifThere(() => this.#options.folders.lstat(path), UNSEEN)?.ino;
   }
 
-  /** Gives the entry's twin a name among the staged files. Null if there is none, or the path is that file already. */
+  /** Makes a staged hard link to the entry's twin. Null if there is no twin, or the path is linked to it already. */
   #secondNameOfTwin(path: string, entry: FileEntry): string | null {
     const { folders, memory, staged, owner, displaced } = this.#options;
     const where = entry.twin === undefined ? null : folders.find(entry.twin);
@@ -341,7 +342,7 @@ export class Placer {
     }
   }
 
-  /** Whom a new file belongs to, as if a command had made it in that folder; null if it is this process's own. */
+  /** The owner that a new file would get if a command made it in that folder; null if that is this process. */
   #ownerIn(prefix: string, replaced?: Stats): TreeOwner {
     if (this.#options.side === 'there') return this.#options.owner;
     const folder = statSync(pathOf(prefix));
@@ -374,7 +375,7 @@ export class Placer {
   }
 }
 
-/** Times of folders don't travel. An ignored one may be a target of `make`, so it gets as new as what is written into it. */
+/** Times of folders don't travel. But an ignored folder may be a target of `make`, so a write in it updates its time. */
 function touchFolderOf(where: Buffer): void {
   const now = new Date();
   ifThere(() => utimesSync(where.subarray(0, where.lastIndexOf('/') + 1), now, now), UNSEEN);

@@ -18,27 +18,26 @@ import { writeWhole } from '../files/file-content.ts';
 import { identityOf } from '../scan/disk-facts.ts';
 
 /**
- * A side's record of which placings of a call it has carried out. A receipt is a file with one character for each
- * placing, at first `unplaced`. They are overwritten in place, so that a full disk does not keep them from being true.
- *
- * A process can die between a placing and its character. So a placing is marked `doubt` before it changes anything,
- * unless it links or renames a staged file into the project. The receipt's second line names that file as a witness,
- * which is as it was only if that has not happened. What people do to the project's file afterwards does not matter.
+ * An endpoint's record of which placings of a call it has carried out. A receipt is a file with one character for each
+ * placing, at first `unplaced`. The characters are overwritten in place, so this works on a full disk. A process can
+ * die between a placing and its character. So a placing is marked `doubt` before it changes anything, unless it links
+ * or renames a staged file into the project. Then the receipt's second line names the staged file as a "witness": if
+ * that file is unchanged, the placing did not happen, whatever people did to the project since.
  */
 
 const WITNESS = /^(\d+) (\S+) (".*")$/;
 
-/** A link and a rename both change this. A copy from a backup has another part before the first slash. */
+/** A fingerprint that a link or a rename changes. For a copy from a backup, the part before the first slash differs. */
 function stateOf(path: string): string {
   const stat = lstatOrNull(bytesOfText(path));
   return stat === null ? 'gone' : `${identityOf(stat)}/${stat.nlink}/${stat.ctimeMs}`;
 }
 
 export class Receipts {
-  /** The index of the placing that the call is at. */
+  /** The index of the current placing. */
   at = 0;
   readonly #folder: string;
-  /** A call may have been cut off while it had a witness. */
+  /** A call may have been interrupted while it had a witness. */
   #mayBeCut = true;
   #open: { readonly fd: number; readonly count: number } | null = null;
 
@@ -66,7 +65,7 @@ export class Receipts {
     }
   }
 
-  /** Says what holds for the present placing from now on. */
+  /** Records the state of the current placing. */
   mark(state: keyof typeof RECEIPT): void {
     if (this.#open !== null) writeSync(this.#open.fd, RECEIPT[state], this.at);
   }
@@ -85,7 +84,7 @@ export class Receipts {
     }
   }
 
-  /** Writes down what the witnesses of calls that were cut off show. Call it before any is tidied away. */
+  /** Completes the receipts of interrupted calls from their witnesses. Call it before staged files are removed. */
   complete(): void {
     for (const id of this.#mayBeCut ? this.#ids() : []) {
       const [marks = '', witness = ''] = this.#lines(id);

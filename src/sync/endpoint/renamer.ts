@@ -14,7 +14,7 @@ export function renameAll(
   scanner: { rest(): void },
   renames: readonly Rename[],
 ): boolean[] {
-  // Reports of changes may come late, and a look that still showed the old names would take the renames back.
+  // The file watcher may report late, and a scan that still showed the old names would make the round undo the renames.
   scanner.rest();
   return renames.map((rename) => {
     const [source, target] = [new TreeFolders(root, owner, whose), new TreeFolders(root, owner, whose)];
@@ -36,7 +36,7 @@ function renameOne(source: TreeFolders, target: TreeFolders, { from, to }: Renam
   try {
     const old = source.find(from);
     if (old === null || lstatSync(old, { throwIfNoEntry: false }) === undefined) return false;
-    // A file in the place of a folder stays, so that making the folder fails.
+    // If a file lies where a folder is needed, it stays, and making the folder fails.
     const prefix = target.make(folderOf(to), () => undefined);
     const where = at(prefix, nameOf(to));
     if (lstatSync(where, { throwIfNoEntry: false }) !== undefined) {

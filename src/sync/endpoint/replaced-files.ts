@@ -20,7 +20,7 @@ import { hashOf } from '../files/file-content.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { TreeFolders } from '../files/tree-folders.ts';
 
-/** A displaced file that is larger than this and has grown is put back beside the new one, not appended to it. */
+/** If a replaced file has grown and is larger than this, it is put back beside the new one, not appended to it. */
 const APPENDED_TO_BYTES_MAX = 64 * MIB;
 /** What link(2) and rename(2) answer if the two paths are on different file systems. */
 export const OTHER_DISK = 'EXDEV';
@@ -38,9 +38,9 @@ interface Note {
 }
 
 /**
- * Keeps the files that a round replaces or deletes until nobody can write to them any more. A process may have opened
- * one just before; what it still writes is a change. Files lie in the side's private folder, or in the project
- * if that is on another disk.
+ * Keeps the files that a round replaces or deletes until no process has them open for writing. A process may have
+ * opened one just before, and what it still writes must not be lost. The files lie in the endpoint's private folder, or
+ * in the project if that is on another disk.
  */
 export class ReplacedFiles {
   readonly #root: string;
@@ -89,7 +89,7 @@ export class ReplacedFiles {
     return beside(where, name);
   }
 
-  /** Lets go of the files that nobody has open. What was written to one meanwhile gets back into the project. */
+  /** Deletes the kept files that nobody has open. What was written to one meanwhile is put back into the project. */
   settle(folders: TreeFolders): void {
     // A file beside its old place may lie in a folder that is locked.
     const reach = (aside: string): string => {
@@ -108,9 +108,9 @@ export class ReplacedFiles {
       if (open.has(file) && !file.note.isUnreplaced) continue;
       const { path, size, mtimeMs, hash, isUnreplaced } = file.note;
       const stat = lstatOrNull(reach(file.path)) ?? file.stat;
-      // With another name, the file is still in the project or somebody else's, and what changed it is seen there.
+      // If the file has another hard link, it still exists elsewhere, and so does any change to it.
       const isTouched = stat.nlink === 1 && (stat.size !== size || stat.mtimeMs !== mtimeMs);
-      // A restored backup changes times, too.
+      // Compare the content, since restoring a backup changes times, too.
       const content = isTouched && stat.size === size ? readBytes(file.path, APPENDED_TO_BYTES_MAX) : null;
       const isChanged = isTouched && (content === null || hashOf(content) !== hash);
       if (path !== null && (isChanged || isUnreplaced))
@@ -159,7 +159,7 @@ export class ReplacedFiles {
       }
     };
     const own = `${bytesOfText(this.#folder)}/${name}`;
-    // In the project's own folder, the file keeps no other folder from being removed.
+    // The project's root is preferred: there the file keeps no subfolder from being removed.
     const [top, near] = [`${this.#root}/${name}`, `${this.#root}/${below(folderOf(path), name)}`];
     const aside = tryAt(own, pathOf(own), [OTHER_DISK]) ?? tryAt(top, pathOf(top), [OTHER_DISK, 'EACCES']);
     return aside ?? tryAt(near, beside(where, name), []) ?? near;

@@ -5,8 +5,8 @@ import { isAlike } from '../scan/snapshot-map.ts';
 export type Difference = readonly [path: string, entry: Entry | null][];
 
 /**
- * What an origin knows of a tree: its last look, and what was placed in it since. Both ends keep this list alike, so
- * that a look tells only the difference, and nothing comes back that the origin has just sent.
+ * What an origin knows of a tree: its last scan, and what was placed since. Both nodes keep the same list, so that a
+ * scan sends only the difference, and does not echo what the origin has just placed.
  */
 export class TreeList {
   readonly version: string;
@@ -34,7 +34,10 @@ export class TreeList {
     return difference;
   }
 
-  /** The very same map as the last look had, if nothing has changed. */
+  /**
+   * Applies a difference. If nothing has changed, it returns the last scan's own map, which callers compare by
+   * identity.
+   */
   changedBy(difference: Difference): Entries {
     if (this.#placed.size + difference.length === 0) return this.#seen;
     const entries = new Map(this.#seen);

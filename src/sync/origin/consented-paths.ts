@@ -25,8 +25,8 @@ interface ConsentedPaths {
 }
 
 /**
- * A command that names a path consents to its change, except for those that are always held back, such as `.vscode`.
- * @param commands how many commands `typed` has the words of: more than one for a group
+ * Finds the paths that a command names. Naming one consents to its change, except for paths such as `.vscode`. @param
+ * commands how many commands `typed` has the words of: more than one for a group
  */
 export function consentedPaths(typed: Typed, root: string, folderBytes: string, commands = 1): ConsentedPaths {
   const { touched, removals } = pathsInWords(typed, root, folderBytes);
@@ -39,8 +39,8 @@ export function consentedPaths(typed: Typed, root: string, folderBytes: string, 
 }
 
 /**
- * Secrets that are not sent although nobody decided so, for people. Those in ignored folders, such as `build/.env`, are among them only if the
- * command names them: it will miss them, while other commands mostly do without.
+ * Lists, for a notice, the secrets that are not sent because the user has not decided. One in an ignored folder, such
+ * as `build/.env`, is listed only if the command names it, since most commands do without.
  */
 export function withheldFrom(
   { undecided, withheldInside }: Pick<ProjectFacts, 'undecided' | 'withheldInside'>,

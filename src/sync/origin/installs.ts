@@ -33,10 +33,9 @@ interface Asking {
 }
 
 export interface Comparison {
-  /** The steps as the node is to run them. */
   readonly steps: readonly PrepareStep[];
   readonly notices: readonly string[];
-  /** Takes the node's answer: how its install differs or has failed, or null if it runs the job. */
+  /** Records the node's answer: how its install differs or has failed, or null if it runs the job. */
   readonly note: (difference: string | null) => void;
 }
 
@@ -50,7 +49,7 @@ interface Outcome {
   readonly atMs: number;
 }
 
-/** Tells nodes that make dependencies anew what is installed here, and remembers which of them got something else. */
+/** Tells nodes that install dependencies themselves what is installed here, and remembers whose install differed. */
 export class Installs {
   readonly #reader: InstallReader;
   readonly #outcomes = new RecentMap<string, Map<NodeId, Outcome>>(PROJECTS_MAX);
@@ -59,13 +58,13 @@ export class Installs {
     this.#reader = new InstallReader(files);
   }
 
-  /** Adds to steps what they have made here. @param env the submitter's whole environment */
+  /** Adds to each step the packages that it has installed here. @param env the submitter's whole environment */
   async compare(job: Asking, planned: readonly PrepareStep[], node: NodeId, env: Variables): Promise<Comparison> {
     const { project, settings, mustGo, item } = job;
     const outcomes = this.#outcomes.get(project.key) ?? new Map<NodeId, Outcome>();
     const last = outcomes.get(node);
     const isRepeated = item !== undefined && last?.batch === item.batch && last.difference === null;
-    // The items of a batch are too many for two looks each.
+    // Reading the install for each item of a batch would take too long.
     if (isRepeated && JSON.stringify(last.planned) === JSON.stringify(planned))
       return { steps: last.steps, notices: [], note: () => undefined };
     const read = await this.#read(project, planned, env);
@@ -83,7 +82,7 @@ export class Installs {
     };
   }
 
-  /** How the installs of nodes differ from the one here, as far as they have said so and nothing has changed since. */
+  /** How each node's install differs from the one here, if the node has reported that and nothing has changed since. */
   async differences({ project, settings, mustGo }: Asking): Promise<ReadonlyMap<NodeId, string>> {
     const found = new Map<NodeId, string>();
     if (mustGo || settings.prepare.run !== null) return found;

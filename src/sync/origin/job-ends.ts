@@ -16,15 +16,15 @@ import type { TreeJob, TreeJobs } from './tree-jobs.ts';
 /** `meshwork apply` waits less for a node than the end of a job does, since it can be repeated. */
 export const APPLY_PATIENCE_MS = 5000;
 export const LOOK_AGAIN_MS = 200;
-/** A round that went on for so long has had answers, so the patience begins anew. */
+/** A round that lasted this long has had answers from its node, so the timeout starts again. */
 const TALKING_MS_MIN = 5000;
-/** An item of a batch that has succeeded sooner than this after its start waits until then for the ends of others. */
+/** An item of a batch that succeeds sooner than this after its start waits, so that several items share one round. */
 const LINGERS_MS = 1000;
 const WITHHELD_NAMES_MAX = 4;
 /** The fault of a round that was given up. Such a round reports `away`, although its node may be well. */
 const GIVEN_UP = { code: 'busy', message: 'the job was cancelled on its way home' } as const;
 
-/** Only an executor that got the job's files as a manifest tells of `changes`. */
+/** `changes` is set only by executors of protocols 1 and 2, which got the job's files as a manifest. */
 export interface JobEnd extends Pick<Ended, 'job' | 'attempt' | 'outcome'>, Partial<Pick<Ended, 'changes'>> {
   /** The command was ended because a node was shut down. Its `outcome` says `cancelled` then. */
   readonly isNodeDown?: boolean;
@@ -38,7 +38,7 @@ export interface Returned {
   readonly advice?: RoundOutcome['advice'];
 }
 
-/** Has a round follow the end of each job in a tree, and says what came of it. */
+/** Runs a round after each job that ends in a tree, and reports which changes came home. */
 export class JobEnds {
   readonly #rounds: RoundQueue;
   readonly #jobs: TreeJobs;
@@ -74,7 +74,7 @@ export class JobEnds {
     const stage = !returns ? 'home' : isWhole ? 'done' : 'cut';
     if (!isOver) this.#jobs.update(key, { stage, whyCut: isWhole ? null : whyCut(outcome, isNodeDown) }, false);
     const why = terms.isSecondCopy && !isWhole ? 'discard' : 'end';
-    // A failure is told at once, since it may halt its batch.
+    // A failure is reported at once, since it may halt its batch.
     const mayLinger = terms.batch !== undefined && outcome.kind === 'exited' && outcome.code === 0;
     const lingersMs = mayLinger ? Math.min(LINGERS_MS, begun.sinceMs + LINGERS_MS - Date.now()) : 0;
     const round =
@@ -87,7 +87,7 @@ export class JobEnds {
     // Another round may have brought the changes since this one failed.
     if (round.fault === null || job.stage === 'home') return round.missing === null ? known : held(round.missing);
     const { code, message } = round.fault;
-    // How the job ended has to outlast a restart now, since its end is not told again.
+    // Write the job's end to disk now, since the executor does not report it again after a restart.
     this.#jobs.update(key, code === 'gone' ? { stage: 'home' } : {});
     if (code === 'gone') return { ...known, missing: `what it changed on ${nodeName} is lost: ${message}` };
     if (code === 'away') return { ...known, missing: awayNotice(job.job, nodeName) };
@@ -132,8 +132,8 @@ export class JobEnds {
   }
 
   /**
-   * Runs the round that a finished job still lacks, before its changes are applied or shown.
-   * @returns what came home by it; null if it lacks none @throws MeshError `job_unreachable`, `io`
+   * Runs the round that a finished job still needs, before its changes are applied or shown. @returns what that round
+   * brought; null if none was needed @throws MeshError `job_unreachable`, `io`
    */
   async catchUp(job: JobId): Promise<Returned | null> {
     const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage !== 'home');
@@ -152,7 +152,7 @@ export class JobEnds {
     );
   }
 
-  /** Says that a job ended by itself and has changes still on its node; else null. */
+  /** The notice that a job which ended by itself still has changes on its node; else null. */
   pendingNotice(job: JobId): string | null {
     const due = this.#jobs.attemptsOf(job).findLast(({ stage }) => stage === 'done' || stage === 'owed');
     if (due === undefined) return null;
@@ -162,7 +162,7 @@ export class JobEnds {
   /** Forgets jobs whose trees would be gone by now, and frees the trees of second copies that lost. */
   sweep(beforeMs: number): void {
     for (const job of this.#jobs.all) if (job.sinceMs < beforeMs && job.stage !== 'running') this.#jobs.forget(job);
-    // If the round at the end of such a copy failed, nothing else asks for another, and its node keeps the tree for ever.
+    // If the round after such a copy failed, nothing else asks for another, and its node would keep the tree for ever.
     for (const { job, stage, terms } of this.#jobs.all)
       if (stage === 'cut' && terms.isSecondCopy && !this.#waiting.has(job))
         void this.#rounds.run({ terms, why: 'discard' });

@@ -50,7 +50,7 @@ export type StartMessage = TreeMessageOf<'ws.taken' | 'ws.progress' | 'ws.ready'
 /** Files that the executor lacked, and their bytes. */
 export type SentFiles = RoundOutcome['sent'];
 
-/** A start on an executor that knows no rounds. */
+/** A start on an executor of protocol 1 or 2, which has no rounds. */
 export interface OldStart {
   readonly wish: TreeWish;
   readonly terms: TreeTerms;
@@ -60,7 +60,7 @@ export interface OldStart {
   readonly link: TreeLink;
   readonly signal: AbortSignal;
   readonly onProgress: (progress: RoundProgress | null) => void;
-  /** Called before the executor hears of the job. Unless the round has failed, `ws.ready` or `ws.failed` will follow. */
+  /** Called before the executor learns of the job. Unless the round has failed, `ws.ready` or `ws.failed` follows. */
   readonly onFilled: (outcome: RoundOutcome) => void;
   readonly onWanted: (sent: SentFiles) => void;
 }
@@ -89,7 +89,10 @@ export interface JobStartsOptions {
   readonly onStarted: () => void;
 }
 
-/** A job on its way: `looking` at its project, waiting for a tree to be `taken`, `filling` it, then waiting for `ready`. */
+/**
+ * A starting job. Its stages: `looking` (scan), `taken` (awaits a tree), `filling` (round), `ready` (awaits
+ * `ws.ready`).
+ */
 interface Start {
   readonly key: SyncKey;
   readonly spec: JobSpec;
@@ -102,12 +105,12 @@ interface Start {
   readonly over: AbortController;
   stage: 'looking' | 'taken' | 'filling' | 'ready';
   project: JobProject | null;
-  /** The steps that make what the node does not get of the dependencies. */
+  /** The steps that install the dependencies which are not sent. */
   prepare: readonly PrepareStep[];
   comparison: Comparison | null;
   notices: readonly string[];
   sent: SentFiles;
-  /** What was last passed on as progress, when, and since when it has been the same. */
+  /** The last progress that was reported, when, and since when it has been the same. */
   reported: { readonly detail: string; readonly atMs: number; readonly sinceMs: number };
 }
 
@@ -233,7 +236,7 @@ export class JobStarts {
     });
   }
 
-  /** Also decides what the start prepares. @returns null if the start has failed, since no recipe makes what is missing */
+  /** Sets the terms of the job's rounds and its preparation. @returns null after failing the start for lack of a recipe */
   #termsOf(start: Start, project: JobProject, tree: string, isOwnPath: boolean, to: Receiver | null): TreeTerms | null {
     const { node, name, spec } = start;
     const { names, staying, prepare } = dependenciesTo(to, project);
@@ -316,7 +319,7 @@ export class JobStarts {
     if (fault !== null && start.stage === 'filling') this.#fail(start, fault);
   }
 
-  /** @returns notices about nodes whose changes the job may lack */
+  /** Runs a round with each other node that works on the project. @returns notices about those that failed */
   async #roundsBeside(own: TreeTerms, item: Wish['item']): Promise<string[]> {
     const { rounds, jobs } = this.#options;
     const isBeside = ({ scan, node, tree }: TreeTerms): boolean =>
@@ -374,7 +377,7 @@ export class JobStarts {
     this.#options.onStarted();
   }
 
-  /** Passes progress on, at a limited rate. @param news is null if the executor has only said that it is still there */
+  /** Reports progress, at a limited rate. @param news is null for a mere sign of life from the executor */
   #progress(start: Start, phase: 'syncing' | 'preparing', news: RoundProgress | string | null): void {
     const { reported, startedAtMs } = start;
     const atMs = nowMs();
@@ -389,7 +392,7 @@ export class JobStarts {
     this.#options.post({ kind: 'sync_progress', ...start.key, phase, detail: detail || 'compares files' });
   }
 
-  /** Has a round put back the sources that a preparation changed. All jobs that shared the preparation wait for it. */
+  /** Runs a round that restores the sources a preparation changed. All jobs that shared the preparation wait for it. */
   async #onPrepared(start: Start, ready: TreeMessageOf<'ws.ready'>): Promise<void> {
     const { jobs, rounds } = this.#options;
     const job = jobs.get(start.key);
@@ -439,7 +442,7 @@ export class JobStarts {
     });
   }
 
-  /** Trees of work trees that were removed here can go there, too. */
+  /** Tells the node of git work trees that were removed here, so that it can delete their trees. */
   async #reportRemoved({ node, link }: Start): Promise<void> {
     const { registry } = this.#options;
     const projects = (await registry.removedWorkTreesAt(node)).slice(0, GONE_MAX);
@@ -484,7 +487,7 @@ const withheldOf = ({ survey, typed, project, folder }: JobProject): string[] =>
 const isSecondCopy = ({ idempotent, avoid }: JobSpec): boolean => idempotent && avoid.length > 0;
 const isPrivate = (spec: JobSpec, { sync }: JobProject): boolean => sync.clean || !sync.returns || isSecondCopy(spec);
 
-/** These failures may be gone at another try. */
+/** Failures that may be transient. */
 const PASSING = new Set<RoundFault['code']>(['busy', 'io', 'expired', 'unknown', 'away', 'gone', 'unstable']);
 
 const MEGABYTE = 1_000_000;

@@ -7,10 +7,10 @@ import { treeIdOf, type TreeJobs } from './tree-jobs.ts';
 
 const TICK_MS = 1000;
 const POLL_MS = 200;
-/** Where looks are slow, the pause between two rounds is this many times what a round without changes takes. */
+/** If scans are slow, the pause between two rounds is this many times what a round without changes takes. */
 const PAUSE_PER_DURATION = 30;
 const PAUSE_MS_MAX = 30_000;
-/** The quickest of so many rounds counts, since a busy machine or a thorough look makes single ones slow. */
+/** The quickest of so many rounds counts, since a busy machine or a thorough scan makes single ones slow. */
 const DURATIONS_KEPT = 3;
 
 export interface LiveRoundsOptions {
@@ -66,7 +66,7 @@ export class LiveRounds {
     for (const [name, terms] of wanted) {
       const ticked = this.#trees.get(name) ?? { dueAtMs: nowMs() + TICK_MS - POLL_MS, durationsMs: [] };
       this.#trees.set(name, ticked);
-      // The rounds of a batch do what this one would, and the batch is not over while ends wait for theirs.
+      // A batch's own rounds make a tick needless, and its closing round waits until all ended items have had theirs.
       const isNeedless = busy.has(name)
         ? nowMs() - rounds.servedAtMs(terms) < TICK_MS - POLL_MS
         : rounds.jobsIn(terms).some(({ job, stage }) => stage === 'done' && isOpen(job));

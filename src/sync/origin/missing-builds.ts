@@ -6,7 +6,7 @@ import { below, folderOf } from '../../protocol/sync/tree-path.ts';
 /** The tool whose build folder may come from another work tree: it checks itself what in it is up to date. */
 const TOOL = { name: 'cargo', lock: 'Cargo.lock', makes: 'target' } as const;
 
-/** A cargo command's build folder, if this work tree has none. The executor then copies another one's, if it can. */
+/** A cargo command's build folder, if this work tree has none. The executor may copy that of another work tree. */
 export function missingBuilds(
   { invocations }: Typed,
   folder: string,

@@ -86,7 +86,7 @@ export function preparationNotice(nodeName: string, steps: readonly PrepareStep[
   return `${nodeName} will first run ${namesOf(labels, labels.length, STEPS_NAMED_MAX)}, ${why}`;
 }
 
-/** Tells the user of a shell, which waits for no preparation, what has not been run on its node. */
+/** The notice for an interactive shell, which waits for no preparation, of what has not been run on its node. */
 export function unpreparedNotice(nodeName: string, steps: readonly PrepareStep[]): string {
   const labels = steps.map((step) => labelOf(step, STEP_CHARS_MAX));
   return `${nodeName} has not installed the project's dependencies yet, and a shell does not wait for that: if you need them, run ${namesOf(labels, labels.length, STEPS_NAMED_MAX)}`;
@@ -103,7 +103,7 @@ async function installedLists(root: string, folders: readonly string[]): Promise
   return lists;
 }
 
-/** By folder, which of the RIVALS is in use, if a file that it left there or the header of its lockfile tells. */
+/** By folder, which of the RIVALS is in use, if a file that it left there or its lockfile's header shows that. */
 async function packageManagersOf(
   root: string,
   files: readonly string[],

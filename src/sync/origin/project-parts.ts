@@ -7,7 +7,7 @@ import type { Project } from '../thread/executor-interface.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import { readProjectSettings, type ProjectSettings } from './project-settings.ts';
 
-/** `--sync` may join several folders. These functions make the settings of the command's own relative to the root. */
+/** `--sync` may join several folders into a project. These functions rebase one folder's settings on the common root. */
 
 /** The project's folders as absolute paths, the command's own first. Without `--sync` that is just the root. */
 export const rootsOf = ({ root, parts }: Project): readonly string[] =>
@@ -74,6 +74,6 @@ const FIRST_PROTOCOL_WITH_ROUNDS = 3;
 export const isOldExecutor = ({ protocol }: { readonly protocol: number }): boolean =>
   protocol < FIRST_PROTOCOL_WITH_ROUNDS;
 
-/** Says why what a job changed in a tree does not come home from a node that knows no rounds any more. */
+/** The message for a job whose changes can't come home, since its node was downgraded to a release without rounds. */
 export const goneBackText = (node: string): string =>
   `${node} has gone back to an earlier release, which keeps these files but can't send them; install the newest meshwork there first`;

@@ -81,14 +81,13 @@ export class ProjectRegistry {
     const there = [...this.#projects.values()].filter(({ warm }) => warm.some((one) => one.node === node));
     const removed: string[] = [];
     for (const { key, root, repository } of there) {
-      // Nothing waits for this answer, so a folder that hangs is not asked again and again.
+      // This check is optional, so a folder whose disk hangs is skipped.
       if (repository === undefined || blockedPaths().some((path) => path === root || path === repository)) continue;
       if (!(await userFiles.exists(root)) && (await userFiles.exists(repository))) removed.push(key);
     }
     return removed;
   }
 
-  /** Notes that the node has no trees of these projects any more. */
   treesRemoved(node: NodeId, keys: readonly string[]): void {
     for (const facts of [...this.#projects.values()].filter(({ key }) => keys.includes(key))) {
       this.#save({ ...facts, warm: facts.warm.filter((one) => one.node !== node) });
@@ -105,7 +104,7 @@ export class ProjectRegistry {
     return this.#projects.get(key)?.images_at ?? null;
   }
 
-  /** Notes that a container command runs on that node. Only one that makes images takes the project from another node. */
+  /** Notes that a container command runs on that node. Only one that builds images replaces a node noted earlier. */
   noteContainers(project: Named, node: NodeId, { makesImages }: { readonly makesImages: boolean }): void {
     const known = this.imagesAt(project);
     if (known === null || (makesImages && known !== node)) this.#save({ ...this.#factsOf(project), images_at: node });

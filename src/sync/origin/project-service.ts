@@ -46,7 +46,7 @@ import { uncarriedNotices, whyUncarried } from './unsent-paths.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 
-/** If a scan is older than this, the project is scanned again before its files are sent, unless the scan itself was slow. */
+/** An older scan is repeated before the project's files are sent, unless scanning is slow. */
 const SCAN_AGE_MS_MAX = 1000;
 /** A scan may be this many times as old as it took: on a slow disk, newer ones would outlast the slot's lease. */
 const SCAN_AGE_PER_DURATION = 2;
@@ -88,7 +88,7 @@ export interface JobProject extends Scanned {
   readonly isLive: boolean;
   /** Whether the command waits for these steps of a preparation, or runs without them. */
   readonly awaits: (steps: readonly PrepareStep[]) => boolean;
-  /** It goes although dependencies differ: the user has named a node or asked for new ones, or it can't run here. */
+  /** The job leaves even if dependencies differ: the user named a node or asked for new ones, or it can't run here. */
   readonly mustGo: boolean;
   readonly containers: Classification['containers'];
   readonly view?: ViewNeeds | undefined;
@@ -123,8 +123,8 @@ export class ProjectService {
   }
 
   /**
-   * Looks at a job's project if its files may have to be sent; null if no files are sent.
-   * @param outside finds what the job needs outside of these folders, for which automatic routing keeps it here
+   * Scans a job's project and gives the scheduler its terms for placement; null if no files would be sent. @param
+   * outside finds what the job needs outside of these folders, for which automatic routing keeps it here
    */
   async terms(
     job: JobId,
@@ -172,7 +172,8 @@ export class ProjectService {
     };
     const scanned = await this.#scanProject(asked, spec, submittedMs);
     if (!scanned.ok) return cannotBeSent(scanned.error);
-    // A job that a requirement sends away gets large folders from here. Else its large products stay there, as ever.
+    // A job that must leave is sent the large folders that it would miss. Otherwise the budget holds in both
+    // directions.
     const needsLarge = isNamed && scanned.value.survey.cold.alike.missed.length > 0;
     this.#jobs.set(job, needsLarge ? { ...scanned.value, budget: this.#budgetOf(sync, true) } : scanned.value);
     const terms = this.#termsOf(scanned.value, spec, classified.purpose, await this.installs.differences(asked));
@@ -265,7 +266,7 @@ export class ProjectService {
     if (areHere && registry.productsAt(project) === products) registry.setProductsAt(project, null);
   }
 
-  /** What to look for in a project, with the globs that the user typed. @throws MeshError `bad_config` */
+  /** Builds the request for a scan from the settings and the globs that the user typed. @throws MeshError `bad_config` */
   scanRequest(project: Project, { ship }: ProjectSettings, typed?: SyncSpec): ScanRequest {
     const { files_max: filesMax, project_bytes_max: bytesMax } = this.#options.config.workspaces;
     const typedInclude = typed?.include.map((glob) => patternOf(project, glob)) ?? [];
@@ -279,7 +280,7 @@ export class ProjectService {
     return { project, ship: joined, secrets, filesMax, bytesMax, typedInclude, typedExclude };
   }
 
-  /** A node that the user named gets ignored files whatever their size. With `--clean` none travel, which null says. */
+  /** The limit for ignored files: none for a node that the user named, and null (no such file travels) with `--clean`. */
   #budgetOf({ clean }: SyncSpec, isNamed: boolean): Budget | null {
     if (clean) return null;
     if (isNamed) return { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
@@ -334,7 +335,7 @@ export class ProjectService {
     const lackOf = (node: NodeId): Lacks['alike'] => lacksOf(node)[isAlike(node) ? 'alike' : 'unlike'];
     const isOnlyHere = [survey.cold.unlike, ...warm.map(lackOf)].every((lack) => lackedOf(lack) !== null);
     const large = isOnlyHere ? ({ code: 'products', text: lackedOf(survey.cold.alike) ?? '' } as const) : null;
-    // Who takes any platform is content with a build of that platform.
+    // A job that accepts any platform also accepts a build made there.
     const [build] = requires.os !== 'any' ? buildsNamedBy(scanned) : [];
     const unbuilt = (node: NodeId): string | null =>
       build === undefined || isAlike(node)
@@ -523,7 +524,7 @@ function undecidedText(files: readonly string[]): string {
 
 type ScanResult = Result<Scanned, ScanRefusal>;
 
-/** Runs one scan at a time for each request. All for whom a scan begins late enough share it. */
+/** Runs one scan at a time for each request. Callers share a scan if it began late enough for them. */
 export class ScanQueue {
   readonly #files: Pick<ProjectFiles, 'survey'>;
   readonly #queue = new KeyedQueue();
@@ -533,7 +534,7 @@ export class ScanQueue {
     this.#files = files;
   }
 
-  /** @param afterMs the scan has all that was written until this moment, in monotonic ms */
+  /** @param afterMs the scan must include all that was written until this moment, in monotonic ms */
   scan(request: SurveyRequest, afterMs: number): Promise<ScanResult> {
     const key = JSON.stringify(request);
     const last = this.#last.get(key);

@@ -6,11 +6,11 @@ import type { Command } from '../../protocol/job-spec.ts';
 const AGAIN_MS = 30 * 60_000;
 const KEPT_MAX = 256;
 
-/** Decides which notices a job repeats: a batch of a thousand jobs would say each a thousand times. */
+/** Limits how often a project's standing notices are shown: a batch of a thousand jobs would repeat each every time. */
 export class RepeatedNotices {
   readonly #reported = new RecentMap<string, { readonly job: JobId; readonly atMs: number }>(KEPT_MAX);
 
-  /** The notices to show now; they count as told. A command that names git gets all: they may explain its output. */
+  /** The notices to show now, noted as reported. A command that names git gets all: they may explain its output. */
   dueFor(job: JobId, command: Command, project: string, notices: readonly string[], atMs: number): string[] {
     const isGit = /\bgit\b/.test(command.kind === 'line' ? command.line : command.argv.join(' '));
     return notices.filter((text) => {

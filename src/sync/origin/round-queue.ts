@@ -29,7 +29,7 @@ import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 /** How long a node may be silent in the round before a start, and in others, which are tried again. */
 const PATIENCE_MS = 30_000;
 const SHORT_PATIENCE_MS = 2000;
-/** If a job's last round comes this soon after its start while others are under way, it relies on reports of changes. */
+/** The last round of a job shorter than this trusts the file watcher, if other jobs are under way. */
 const SHORT_JOB_MS = 2000;
 /** For so long, the round before one item of a batch also serves the items that were submitted before it began. */
 const SERVES_MS = 1000;
@@ -50,24 +50,24 @@ export interface RoundQueueOptions {
   readonly noteApplied: (project: Project) => void;
 }
 
-/** Somebody's wish for a round with a tree. All wishes that wait for the same tree share one round. */
+/** A request for a round with a tree. All requests that wait for the same tree share one round. */
 export interface Wish {
   readonly terms: TreeTerms;
   /**
    * `start`: a job is about to start. `end`: somebody waits for changes. `beside`: a job is about to start elsewhere.
-   * `tick`: jobs run. `closing`: the last round of a batch relied on reports of changes. `discard`: a second copy lost.
+   * `tick`: jobs run. `closing`: the last round of a batch trusted the file watcher. `discard`: a second copy lost.
    * `prepared`: a preparation has run, and its job is about to start.
    */
   readonly why: 'start' | 'end' | 'beside' | 'tick' | 'closing' | 'discard' | 'prepared';
   readonly starting?: {
     readonly job: JobId;
     readonly onProgress: (progress: RoundProgress) => void;
-    /** Called before the project's next round begins, so that this one knows of the job. */
+    /** Called before the project's next round begins, so that the next round knows of the job. */
     readonly onFilled: (outcome: RoundOutcome) => void;
   };
   /** For `start` and `beside`: the job that is about to start is an item of a batch. The time is monotonic. */
   readonly item?: { readonly batch: string; readonly submittedMs: number } | undefined;
-  /** For `end`: how long it may wait for a round that others ask for, as long as enough jobs wait for a slot. */
+  /** For `end`: how long the request may wait to share another's round, as long as enough jobs wait for a slot. */
   readonly lingersMs?: number;
   /** Ends the round if no other wish shares it. */
   readonly signal?: AbortSignal;
@@ -86,14 +86,14 @@ interface Serving extends Pick<Wish, 'why' | 'item'> {
 
 /** The queues of rounds, one for each project. No other code moves a project's files between nodes. */
 export class RoundQueue {
-  /** Trees that may hold more of a batch than its last round saw. */
+  /** Trees that still need a `closing` round, since their last one may have missed changes of a batch. */
   readonly unclosed = new Map<string, TreeTerms>();
   readonly #options: RoundQueueOptions;
   readonly #waiting = new Set<Waiting>();
   /** The keys of the projects that have a round now. */
   readonly #working = new Set<string>();
   readonly #serving = new RecentMap<string, Serving>(SERVING_MAX);
-  /** For each tree, the notices of rounds that had no job to tell. The next job that starts there gets them. */
+  /** For each tree, the notices of rounds that had no job to report to. The next job that starts there gets them. */
   readonly #untold = new RecentMap<string, readonly string[]>(SERVING_MAX);
   readonly #channels = new WeakMap<TreeLink['mux'], TreeChannel>();
 
@@ -142,12 +142,12 @@ export class RoundQueue {
     this.#working.delete(project.key);
   }
 
-  /** Takes the wishes for the project's next round out of the queue, after those that need no round were granted. */
+  /** Dequeues the requests for the project's next round, after granting those that need no round. */
   #takeDue(project: Project): Waiting[] {
     const all = [...this.#waiting].filter(
       (wish) => wish.terms.scan.project.key === project.key && !this.#grantIfServed(wish),
     );
-    // A batch submits an item for each that has returned. Ends that linger must not let its queue run dry.
+    // A batch submits a new item only when one returns, so ended items must not linger if its queue would run dry.
     const mayLinger = this.#underWay(project).waiting > all.length;
     const first = all.find(({ isLingering }) => !isLingering || !mayLinger);
     const due = first === undefined ? [] : all.filter(({ terms }) => treeIdOf(terms) === treeIdOf(first.terms));
@@ -163,14 +163,14 @@ export class RoundQueue {
     return { waiting: Math.max(0, jobsOf(project) - started.length), running };
   }
 
-  /** Lets an item of a batch start without a round of its own, if the last one before a start has served it, too. */
+  /** Lets an item of a batch start without a round of its own, if a recent round for another item covers it. */
   #grantIfServed(wish: Waiting): boolean {
     const { terms, why, item, starting, signal } = wish;
     const last = item === undefined ? undefined : this.#serving.get(treeIdOf(terms));
     if (item === undefined || last?.item?.batch !== item.batch || (why === 'start' && last.why !== 'start'))
       return false;
     if (last.beganMs <= Math.max(item.submittedMs, nowMs() - SERVES_MS)) return false;
-    // What a job left that was cut off must be held back before another one works on it.
+    // The changes of a job that was cut off must be held back before another job works on them.
     if (this.jobsIn(terms).some(({ stage }) => stage === 'cut' || stage === 'lost')) return false;
     const { atMs, startNotices, boundHere } = last.outcome;
     const outcome = { ...withoutRound(null), atMs: Math.max(atMs, Date.now() - 1), startNotices, boundHere };
@@ -217,7 +217,7 @@ export class RoundQueue {
     return outcome;
   }
 
-  /** A full round that had nothing to send shows that the last one before a start still holds. */
+  /** Remembers the last round before a start. A later round that sent nothing extends its validity. */
   #noteServing(request: RoundRequest, wishes: readonly Wish[], beganMs: number, outcome: RoundOutcome): void {
     const name = treeIdOf(request);
     const last = this.#serving.get(name);
@@ -271,7 +271,7 @@ export class RoundQueue {
     };
   }
 
-  /** Tells each job of the tree what the round has brought, and lets go of those that are home now. */
+  /** Adds the round's changes and notices to each job of the tree, and advances the stage of those that have ended. */
   #note(terms: TreeTerms, request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
     const { jobs: store, registry, noteApplied } = this.#options;
     const { changes, fault } = outcome;
@@ -282,7 +282,7 @@ export class RoundQueue {
     const hasNews = !isUnchanged(changes) || notices.length > 0;
     if (hasNews) noteApplied(terms.scan.project);
     for (const job of jobs) {
-      // The job may have ended during the round. A later one has to follow that.
+      // A job that ended during the round needs another round.
       const isOver = isFull && job.stage !== 'running' && !outcome.running.includes(job.job);
       const own = isOver ? changes : { ...changes, left_there: [] };
       const unmatched = isOver ? unmatchedNotices(job, outcome) : [];

@@ -70,7 +70,7 @@ export class SecretDecisions {
 
   #read(): z.infer<typeof fileSchema> {
     try {
-      // Most users have no such file, and an error for each item of a batch would cost more than this look.
+      // Most users have no such file, and throwing an error for each item of a batch would cost more than this check.
       if (statSync(this.#path, { throwIfNoEntry: false }) === undefined) return {};
       return fileSchema.parse(JSON.parse(readFileSync(this.#path, 'utf8')));
     } catch (error) {

@@ -16,7 +16,7 @@ const OPEN_MAX = 256;
 /** A cancelled job has 5 s before it is killed. */
 const JOBS_END_MS_MAX = 10_000;
 const LOOK_AGAIN_MS = 100;
-/** `ws.gone` has no answer, and a node keeps a tree that it has not let go of yet. So it is told after each of these times. */
+/** `ws.gone` has no answer, and a node ignores it for a tree still in use. So it is sent after each of these delays. */
 const NOTIFY_AFTER_MS = [0, 100, 1000, 5000, 20_000];
 const ANSWER_AFTER_MS = 250;
 
@@ -34,14 +34,17 @@ export class TemporaryProjects {
   readonly #options: TemporaryProjectsOptions;
   /** By the root that the client has named. */
   readonly #open = new Map<string, Project>();
-  /** The last projects that are over. A node that was out of reach then is told when it is back. */
+  /** The projects that ended last. A node that was unreachable then is notified when it is back. */
   #over: readonly { readonly key: string; readonly node: NodeId }[] = [];
 
   constructor(options: TemporaryProjectsOptions) {
     this.#options = options;
   }
 
-  /** Notes a project, or has it forgotten. @param clientGone has it forgotten, too @throws MeshError `no_project`, `limit` */
+  /**
+   * Registers a project, or forgets it: on `is_over`, or when the client is gone. @throws MeshError `no_project`,
+   * `limit`
+   */
   async note(params: ApiParams<'passing_project'>, clientGone: AbortSignal): Promise<ApiResults['passing_project']> {
     const { files, log } = this.#options;
     const { root, node } = params;

@@ -14,7 +14,7 @@ const JOBS_MAX = 10_000;
 /** An attempt that was started in a tree, with all that rounds need of it and have brought for it. */
 export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly terms: TreeTerms;
-  /** `home`: a full round has followed its end. `owed`: that round had to leave some of its changes for a later one. */
+  /** `home`: a full round has followed the job's end. `owed` (a stored name): some of its changes are still pending. */
   readonly stage: RoundJob['stage'] | 'home' | 'owed';
   /** This is false with `--no-return`. Then no round follows the job's start. */
   readonly returns: boolean;
@@ -25,15 +25,14 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly boundHere: readonly string[];
   /** Its command names one of those build folders. */
   readonly namesBuild: boolean;
-  /** All that came home while it ran, and what rounds had to say. */
+  /** The changes that came home while the job ran, and the notices of those rounds. */
   readonly changes: Changes;
   readonly notices: readonly string[];
 }
 
-/** Tells the trees of all projects and nodes apart. */
 export const treeIdOf = ({ scan, node, tree }: TreeTerms): string => `${scan.project.key} ${node} ${tree}`;
 
-/** Keeps a file in `MESHWORK_HOME/workspaces/jobs` for each attempt in a tree, from before its start until all of it is home. */
+/** Keeps a file in `MESHWORK_HOME/workspaces/jobs` for each attempt in a tree, until all its changes are home. */
 export class TreeJobs {
   readonly #folder: string;
   readonly #log: Logger;
@@ -75,7 +74,7 @@ export class TreeJobs {
     this.#jobs.set(attemptName(job), job);
   }
 
-  /** Adds a job that a daemon after a restart need not know. */
+  /** Adds a job that need not survive a restart of the daemon. */
   addInMemory(job: TreeJob): void {
     this.#jobs.set(attemptName(job), job);
   }

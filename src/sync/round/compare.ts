@@ -30,10 +30,7 @@ const COUNT_DIGITS = 12;
 export const SECRET_MODE = 0o600;
 const NO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
 
-/**
- * Caches each pair's last scope without differences, with its inputs, so that an idle round need not compare every
- * path.
- */
+/** Each pair's last scope without differences, with its inputs, so that an idle round need not compare every path. */
 const scopes = new WeakMap<Pair, { readonly inputs: readonly unknown[]; readonly scope: Scope }>();
 
 export interface RoundParts {

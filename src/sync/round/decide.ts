@@ -169,10 +169,7 @@ export function madeOf({ made }: ProjectStore, { here }: Compared, path: string)
   return known?.hash === fileOf(here.get(path))?.hash ? known : undefined;
 }
 
-/**
- * Picks the winners of conflicts. A local edit never loses. Of two nodes the later wins, but a second copy beats the
- * first.
- */
+/** Picks who wins a conflict. A local edit never loses. Of two nodes the later wins; a second copy beats the first. */
 function winnerOf({ request, store }: RoundParts, states: Compared): (path: string) => SideName | null {
   return (path) => {
     const made = madeOf(store, states, path);

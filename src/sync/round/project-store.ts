@@ -42,10 +42,7 @@ export interface Intent {
   readonly turns?: ShelfFile | undefined;
 }
 
-/**
- * A logged call that places files (`intentions.ts`). A call that places here names the tree or shelf set that it
- * serves.
- */
+/** A logged call that places files (`intentions.ts`). One that places here names the tree or shelf set it serves. */
 export interface Intention {
   readonly intents: readonly Intent[];
   readonly pair?: readonly [node: string, tree: string];

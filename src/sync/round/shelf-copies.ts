@@ -6,10 +6,7 @@ import type { RoundParts } from './compare.ts';
 import type { Decided } from './decide.ts';
 import type { ProjectStore } from './project-store.ts';
 
-/**
- * Proves that a file may be replaced (`endpoint/only-copy.ts`). It checks what is stored, so a faulty rule loses
- * nothing.
- */
+/** Proves that a file may be replaced (`only-copy.ts`). It checks what is stored, so a faulty rule loses nothing. */
 
 const keyOf = (path: string, entry: Entry | undefined): string =>
   `${path}\0${entry?.kind === 'link' ? `-> ${entry.target}` : fileOf(entry)?.hash}`;

@@ -163,10 +163,7 @@ export class ShelfWriter {
   }
 }
 
-/**
- * Removes a job's copies in `conflicts` with its last set of conflicts. Copies of earlier releases have no set, and
- * stay.
- */
+/** Removes a job's copies in `conflicts` with its last set of conflicts. Those of old releases have no set, and stay. */
 export function removeCopies(shelf: Shelf, { why, jobs: [job] }: ShelfSet, conflicts: string): void {
   if (why !== 'conflict' || job === undefined) return;
   if (shelf.of(job).every(([, set]) => set.why !== why || set.isGone))

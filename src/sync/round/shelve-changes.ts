@@ -35,10 +35,7 @@ import { keepHere } from './agreed-texts.ts';
 
 const LINK_MODE = 0o120_000;
 
-/**
- * Shelves held changes, losers of conflicts, and files about to be replaced here. A file that can't be stored is
- * postponed.
- */
+/** Shelves held changes, losers of conflicts, and files to be replaced here. What can't be stored is postponed. */
 export async function shelve(
   parts: RoundParts,
   situation: Situation,

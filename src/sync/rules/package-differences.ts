@@ -16,10 +16,7 @@ export interface Difference {
   readonly there: InstalledPackage | undefined;
 }
 
-/**
- * Install scripts write what suits their machine, so their packages are compared only by count of files or machine
- * code.
- */
+/** Install scripts write what suits their machine, so for their packages only the file count or machine code matters. */
 function isAlike(here: InstalledPackage, there: InstalledPackage): boolean {
   if (here.script === undefined && here.kind !== 'generated') return here.hash === there.hash;
   if (here.is_native || there.is_native) return here.is_native === there.is_native;

@@ -3,10 +3,7 @@ const INSTALL_SCRIPT = /^(?:pre|post)?(?:install|prepare|prepublish|dependencies
 /** An install script that runs other scripts of the package. */
 const RUNS_SCRIPTS = /\b(?:npm|pnpm|yarn|bun|run-[sp]|node --run)\b/;
 
-/**
- * The part of a package.json that affects an install: all but scripts that an install does not run. Bad JSON stays
- * whole.
- */
+/** The part of a package.json that affects an install: all but the scripts it does not run. Bad JSON stays whole. */
 export function installPartOf(text: string): string {
   try {
     const { scripts, ...rest } = JSON.parse(text) as { readonly scripts?: Readonly<Record<string, unknown>> };

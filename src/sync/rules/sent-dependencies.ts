@@ -26,15 +26,16 @@ export interface Receiver {
   readonly programs: Readonly<Record<string, string>> | null;
 }
 
-/** No node takes more than this one. */
+/** The most capable receiver. What it can't take, no node can. */
 export const BEST_RECEIVER: Receiver = { isOwnPath: true, toolsHere: {}, toolsThere: {}, programs: null };
 
+/** Which dependencies travel to one node. */
 export interface Passage {
   /** Folders of dependencies with these names travel, also those that a command makes there. */
   readonly names: readonly string[];
   /** The folders here that don't travel, whatever their names. */
   readonly staying: readonly string[];
-  /** Says for people why those of them would not work there that other nodes may get. */
+  /** Messages that say why folders which other nodes may get would not work on this one. */
   readonly reasons: readonly string[];
 }
 
@@ -64,7 +65,7 @@ export function passageOf(
   const remade = new Set(all.filter((folder) => !working.has(folder)).map((folder) => installOf(folder, locks)));
   const staying = all.filter((folder) => remade.has(installOf(folder, locks)));
   const sent = all.filter((folder) => !staying.includes(folder));
-  // Nobody knows beforehand what a new folder will hold, and a new environment would lack its interpreter here.
+  // A folder that a command makes there has unknown contents, and a new environment would lack its interpreter here.
   const isWelcome = (made: string): boolean =>
     !isBuildFolder(made) &&
     !isEnvironment(made) &&
@@ -92,7 +93,7 @@ function unlikeRuntime({ toolsHere, toolsThere }: Receiver, folder: string): str
   return runtimes.find((tool) => !offered(tool).some((version) => compatible(tool, toolsHere[tool] ?? '', version)));
 }
 
-/** Names the install that makes a folder. That of a workspace makes the folders of all its packages anew. */
+/** Names the install that makes a folder. One install of an npm-style workspace remakes the folders of all packages. */
 function installOf(folder: string, lockfiles: ReadonlySet<string>): string {
   const locks = makersOf(folder).flatMap((recipe) => (recipe.isForAllBelow ? recipe.locks : []));
   for (let at = folder; at !== '';) {

@@ -1,4 +1,4 @@
-// What the transfer of a project's files reports to the state machines of jobs, at the origin and at the executor.
+// The events that the transfer of a project's files sends to the state machines of jobs, at origin and executor.
 import type { Reason } from '../../protocol/jobs.ts';
 import type { AttemptKey, JobId, LeaseId } from '../../util/ids.ts';
 

@@ -1,8 +1,8 @@
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 
 /**
- * Tells apart what tools keep for themselves. A cache stays on its side only if it is known to be harmless there. All
- * else travels like any product, whatever it is called.
+ * Recognises the caches and records of build tools. Only a cache that is known to be safe to leave behind does not
+ * travel. All others travel like any product.
  */
 
 /** These check each entry against the files from which it was made, and say nothing of products outside of them. */

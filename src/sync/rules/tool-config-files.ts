@@ -1,6 +1,6 @@
 /**
- * Tools keep their settings under names that begin with a dot, and no list of those names stays complete. So every
- * source at or below such a name is suspected of steering a tool, and is judged by what it looks like.
+ * Decides whether a source with a dot name may configure ("steer") a tool, so that a job's change to it is held back.
+ * No list of such names stays complete, so each is suspected, and classified by its name or content.
  */
 
 const anyOf = (words: string): string => words.trim().split(/\s+/).join('|');
@@ -31,7 +31,7 @@ export function fromDotName(path: string): string | null {
   return first === -1 ? null : names.slice(first).join('/');
 }
 
-/** Judges a source by its path. With `content`, it has to be read: see `readsLikeSettings`. */
+/** Classifies a source by its path. `content` means that it has to be read: see `readsLikeSettings`. */
 export function classifyToolConfig(path: string): 'steers' | 'content' | 'plain' {
   const rest = fromDotName(path);
   if (rest === null || IN_DATA_FOLDER.test(rest)) return 'plain';

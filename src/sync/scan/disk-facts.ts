@@ -6,7 +6,7 @@ import { listNames, lstatOrNull, nativePath, temporaryName } from '../files/byte
 /** The bits of a double after its first one. */
 const MANTISSA_BITS = 52;
 
-/** What tells one state of a file or folder from the next. */
+/** The fields of `stat` by which a change of a file or folder is detected. */
 export type Stamp = Pick<Stats, 'ino' | 'size' | 'mtimeMs' | 'ctimeMs'>;
 
 export const isSameStamp = (one: Stamp | null | undefined, other: Stamp): boolean =>
@@ -29,11 +29,11 @@ export function timeUsOf(path: string | Buffer, { mtimeMs }: Pick<Stats, 'mtimeM
   return Math.abs(exactUs - timeUs) <= 1 ? Math.min(exactUs, Number.MAX_SAFE_INTEGER) : timeUs;
 }
 
-/** Names a file alike for all its hard links. Some file systems have numbers of inodes that a double can't hold. */
+/** An id that all hard links of a file share. Some file systems have inode numbers that a double can't hold. */
 export const inodeOf = (path: string, stat: Stats): string =>
   `${stat.dev}:${Number.isSafeInteger(stat.ino) ? stat.ino : (exactStat(path)?.ino ?? path)}`;
 
-/** It is read once, since a look at /proc lists all processes. */
+/** Cached, since a `stat` of /proc counts all processes. */
 let procStat: Stats | null = null;
 
 /** Tells a folder from another that takes its place. The device's number is left out: it may change at a restart. */
@@ -47,12 +47,12 @@ export function identityOf(stat: Stats): string {
 const otherSpelling = (name: string): string =>
   name.replaceAll(/[a-z]/gi, (letter) => (letter < 'a' ? letter.toLowerCase() : letter.toUpperCase()));
 
-/** Whether the disk folds names. It asks for a name by another spelling. Only if no name has a letter is a file made for that. */
+/** Whether the disk ignores case. It looks up an existing name in another case, or else makes a file to test with. */
 export function foldsNamesIn(folder: string): boolean {
   const names = listNames(folder);
   const probe = temporaryName('spelling', folder);
   const file = nativePath(`${folder}/${probe}`);
-  // A process that was killed has left it.
+  // A killed process may have left the probe behind.
   if (names.includes(probe)) ifThere(() => rmSync(file), [...UNREADABLE, 'EROFS']);
   const has = (name: string): boolean => lstatOrNull(`${folder}/${name}`) !== null;
   for (const name of names) {

@@ -15,7 +15,7 @@ const LIBRARY = /\.(?:node|so|so\.[\d.]+|dylib|bundle|dll|a|o)$/;
 const EXECUTABLE = 0o111;
 const head = Buffer.alloc(HEAD_BYTES);
 
-/** What the last look found at a path. `ctimeMs` is NaN while the stamp proves nothing. */
+/** What the last scan found at a path. `ctimeMs` is NaN if the stamp is too recent to be trusted. */
 export interface Seen extends Stamp {
   readonly path: string;
   entry: Entry | null;
@@ -24,7 +24,7 @@ export interface Seen extends Stamp {
 /** What an entry says besides the facts of the file itself. */
 type Marks = Pick<FileEntry, 'twin' | 'top' | 'isBuilt' | 'isRewritten'>;
 
-/** Makes the entries of files from what a walk saw and what is remembered of their contents. */
+/** Makes the entries of files from the walker's `stat` results and the cached hashes. */
 export class FileEntries {
   readonly entries = new SnapshotMap<Entry>();
   /** A file has got a second name, which the system does not report for its first one. */
@@ -39,7 +39,7 @@ export class FileEntries {
   /** The files whose last change was written in place. */
   readonly #rewritten = new Set<string>();
   #noted: string[] = [];
-  /** Hashes of files that were read in the tick of their last change. They hold only until the next look. */
+  /** Hashes of files that were read in the tick of their last change. They hold only until the next scan. */
   readonly #doubted = new Map<string, string>();
   #scanMs = Date.now();
   /** Files that were written in one tick share their time, so its microseconds are found out once. */
@@ -52,7 +52,7 @@ export class FileEntries {
     this.#memory = new HashCache(memory);
   }
 
-  /** Begins a look, and gives noted files their hashes. @returns the noted paths that the last look saw otherwise */
+  /** Begins a scan, and applies the hashes that rounds noted. @returns the noted paths that have to be checked again */
   begin(scanMs: number): string[] {
     const noted = this.#noted;
     this.#noted = [];
@@ -69,7 +69,7 @@ export class FileEntries {
     });
   }
 
-  /** @param isInstalled the file belongs to dependencies. Its other names are a package manager's way to save room */
+  /** Records a file. @param isInstalled it belongs to dependencies, whose hard links only save room and are ignored */
   see(seen: Seen, stat: Stats, top: string | undefined, isInstalled: boolean): void {
     const { path } = seen;
     const known = this.#memory.get(path);
@@ -100,7 +100,7 @@ export class FileEntries {
     seen.entry = null;
   }
 
-  /** Ends a look: marks hard links, and one built file of each top. */
+  /** Ends a scan: marks hard links, and one built file in each topmost ignored folder. */
   async finish(slice: TimeSlice): Promise<void> {
     const firsts = new Map<string, string>();
     for (const [{ path }, inode] of this.#linked) if (path <= (firsts.get(inode) ?? path)) firsts.set(inode, path);
@@ -116,7 +116,7 @@ export class FileEntries {
 
   note(path: string, { hash, timeUs }: { readonly hash: string; readonly timeUs: number }, stat: Stats): void {
     const { mtimeMs, ctimeMs } = stat;
-    // The file was read at some moment since the last look began. If its time is older, any write gives it a new one;
+    // The file was read at some moment since the last scan began. If its time is older, any write gives it a new one;
     // only on a disk that stores whole seconds is there time to write and to set that old time again.
     const isDoubted = mayBeSince(ctimeMs, this.#scanMs) && (mayBeSince(mtimeMs, this.#scanMs) || ctimeMs % 1000 === 0);
     if (isDoubted) this.#doubted.set(path, hash);
@@ -125,7 +125,7 @@ export class FileEntries {
     this.#noted.push(path);
   }
 
-  /** `Scanner.known`. It also answers in the middle of a look. @param topOf is asked about a file that no look has seen */
+  /** `Scanner.known`. It also answers in the middle of a scan. @param topOf is asked about a file that no scan has seen */
   known(path: string, stat: Stats, topOf: (path: string) => string | null): Entry | null {
     const seen = this.#all.get(path);
     const entry = seen?.entry ?? null;

@@ -81,7 +81,7 @@ export class FolderWatch {
     if (name !== null && IN_GIT.test(name)) return;
     reportsOfThread += 1;
     if (this.#reported.size > REPORTS_MAX) return;
-    // What happens to a watched folder itself is reported under its own name, or none. Only the root has no other watch.
+    // An event for the watched folder itself has its own name, or none. Only the root has no parent watch to report it.
     const isOwn = name === null || name === '' || (folder === '' && name === nameOf(this.#root));
     if (isOwn) this.#reported.add(folder);
     else if (!isTemporary(name)) this.#reported.add(below(folder, name));

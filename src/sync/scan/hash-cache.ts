@@ -20,9 +20,9 @@ export interface Remembered extends Stamp {
 }
 
 /**
- * Remembers what is known of files, by path, as a log of rows of which the newest one of a path holds. The file has the
- * same rows in blocks: the count of rows and of bytes of text, the numbers, and the texts with a NUL between them.
- * An object and a line of JSON for each file would cost ten times as much.
+ * Caches the hashes of files by path, as a log of rows in which the newest row of a path counts. The file has the same
+ * rows in blocks: the count of rows and of bytes of text, the numbers, and the texts with a NUL between them. An object
+ * and a line of JSON for each file would cost ten times as much.
  */
 export class HashCache {
   readonly #file: string;

@@ -41,9 +41,9 @@ export interface Verdict {
 }
 
 export interface FolderVerdict extends Verdict {
-  /** Something in the folder may be in the look, even if the folder is `out`. */
+  /** Something in the folder may be listed, even if the folder is `out`. */
   readonly isEntered: boolean;
-  /** These three become those of the scope within the folder. */
+  /** These three are passed on to the `Scope` within the folder. */
   readonly mayInclude: boolean;
   readonly isSent: boolean;
   readonly isInstalled: boolean;
@@ -51,7 +51,7 @@ export interface FolderVerdict extends Verdict {
   readonly overrules: boolean;
 }
 
-/** What a folder itself holds that bears on the rules in it. */
+/** The contents of a folder that affect the rules within it. */
 export interface OwnRules {
   readonly names: readonly string[];
   readonly gitignore: string;
@@ -63,7 +63,7 @@ export interface OwnRules {
 
 type ClassifierRules = Omit<TreeRules, 'repositories' | 'tracked'>;
 
-/** What is asked of a look at a tree, beside the rules. */
+/** What the origin asks of a scan of its tree, besides the rules. */
 export interface Asked {
   /** The globs of `--out`, from the root. What they match is listed even within dependencies and caches. */
   readonly outputs: readonly string[];
@@ -88,8 +88,8 @@ export const patternsOf = (lines: readonly string[]): Patterns | null =>
   lines.length === 0 ? null : new Patterns().add('', lines.join('\n'));
 
 /**
- * Classes paths, alike on both sides. Excluding options win over all, then come the user's decisions, including
- * options, `.meshworkignore`, git's index, and git's ignore files.
+ * Classifies paths as sources, ignored or left out, alike on both endpoints. Excluding options win over all; then come
+ * the user's decisions, including options, `.meshworkignore`, git's index, and git's ignore files.
  */
 export class PathClassifier {
   /** The scope in which the root lies. */
@@ -149,7 +149,7 @@ export class PathClassifier {
     return scope.meshworkignore?.match(dotGit, true) === true && !this.#isIncluded(scope, dotGit, true);
   }
 
-  /** Judges anything but a folder. */
+  /** Classifies anything but a folder. */
   file(scope: Scope, path: string, isLink: boolean): Verdict {
     if (scope.isAboveParts) return NO_PART;
     const tracked = isTracked(scope, path, false);
@@ -174,7 +174,7 @@ export class PathClassifier {
     return isOutput || isMadeAgain(out) ? verdict(isOutput ? null : out, ignored ?? path) : verdict(out);
   }
 
-  /** Judges a folder by its path and, once it has been listed, by what `#shownBy` found in it. */
+  /** Classifies a folder by its path and, once it has been listed, by what `#shownBy` found in it. */
   folder(scope: Scope, path: string, shown: 'ignored' | OutReason | null = null): FolderVerdict {
     if (scope.isAboveParts) {
       return path === '' || this.rules.parts.some(({ folder }) => `${folder}/`.startsWith(`${path}/`)) ? OPEN : NO_PART;
@@ -211,7 +211,7 @@ export class PathClassifier {
     return { out, top, ignored, isDependency, isEntered, mayInclude, isSent, isInstalled, overrules: isSent && isLeft };
   }
 
-  /** Judges a folder again by what it holds, and makes the scope within it. @param before that scope at the last look */
+  /** Classifies a folder again by its contents, and makes the scope within it. @param before that of the last scan */
   enter(
     scope: Scope,
     path: string,
@@ -221,7 +221,7 @@ export class PathClassifier {
   ): { readonly verdict: FolderVerdict; readonly inner: Scope } {
     const part = scope.isAboveParts ? this.kindOfPart(path) : undefined;
     if (scope.isAboveParts && part === undefined) return { verdict: first, inner: scope };
-    // The ignore files of packages are none of the project's.
+    // Ignore files within packages don't count.
     const ruled = first.isInstalled ? scope : withRules(scope, path, own, part === 'plain', before);
     const shown = part === undefined && first.ignored === null ? this.#shownBy(ruled, path, own) : null;
     const classified = shown === null ? first : this.folder(scope, path, shown);
@@ -339,7 +339,7 @@ function leavesOut(
 const ignoredTop = (scope: Scope, path: string, isFolder: boolean): string | null =>
   scope.ignored ?? (scope.gitignore?.match(path, isFolder) === true ? path : null);
 
-/** Whether the other side would not take a tracked path for a source unless it is told. */
+/** Whether a tracked path must be sent in `TreeRules.tracked`, since the executor would not take it for a source. */
 export const needsIndex = (scope: Scope, path: string, isFolder: boolean): boolean =>
   ignoredTop(scope, path, isFolder) !== null || FINDER_FILE.test(path) || isDependencyFolder(path);
 

@@ -2,7 +2,7 @@ import type { OutReason } from '../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf } from '../../protocol/sync/tree-path.ts';
 import type { Patterns } from '../patterns/ignore-matcher.ts';
 
-/** Paths of files, and of folders with a slash at their end. */
+/** A set of paths that can also tell which folders hold any of them. Paths of folders end with a slash. */
 export class PathSet {
   readonly paths: readonly string[];
   readonly #fold: (path: string) => string;
@@ -29,7 +29,7 @@ export class PathSet {
   }
 }
 
-/** A folder at which the rules of git begin anew. It is the same object as long as nothing of it changes. */
+/** A folder at which git's rules start afresh. The object is reused as long as nothing in it changes. */
 export interface Repository {
   readonly folder: string;
   /** Patterns that hold besides the .gitignore files, which win over them. */
@@ -44,12 +44,12 @@ export interface Repository {
   readonly standing: readonly string[];
 }
 
-/** What holds where git has nothing to say. */
+/** The defaults for a folder without a usable repository. */
 export const NO_GIT = { excludes: '', foldsCase: false, isCarried: false, notices: [], standing: [] } as const;
 
-/** All that decides about the names in one folder. While it is the same object, they need not be judged again. */
+/** The rules that hold in one folder. While this is the same object, the folder's names need not be classified again. */
 export interface Scope {
-  /** It stands for the options and settings under which the scope was made. */
+  /** Identifies the options and settings under which the scope was made. */
   readonly request: symbol;
   /** The folder only leads to the parts of the project. */
   readonly isAboveParts: boolean;
@@ -59,7 +59,7 @@ export interface Scope {
   readonly outer: Scope | null;
   readonly gitignore: Patterns | null;
   readonly meshworkignore: Patterns | null;
-  /** This says which `.meshworkignore` at or above the folder can't be understood. */
+  /** A message that names a `.meshworkignore` at or above the folder that can't be parsed. */
   readonly unclear: string | null;
   /** The topmost ignored folder at or above this one. */
   readonly ignored: string | null;

@@ -26,7 +26,7 @@ const TRUE = /^(?:true|yes|on|1)$/i;
 
 type Environment = Readonly<Record<string, string>>;
 
-/** The files from which something was read, to tell whether reading it again would give the same. */
+/** The stamps of the files that a result was read from. They show whether the result is still valid. */
 class Sources {
   readonly #stamps = new Map<string, Stamp | null>();
   readonly #beganMs = Date.now();
@@ -41,7 +41,7 @@ class Sources {
     return file;
   }
 
-  /** Has the reading tried again after a while, since it failed. */
+  /** Makes the result expire after a while, since reading it failed. */
   expire(): void {
     this.#untilMs = Math.min(this.#untilMs, Date.now() + RETRY_MS);
   }

@@ -5,16 +5,16 @@ import type { Entries, Entry, OutReason } from '../../protocol/sync/file-entry.t
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 
 /**
- * How much a look may take on trust. `thorough` asks the disk about every file. `watched` asks only about what the
- * system reported as changed since the last look, where such reports are known to be complete by now; else it is
- * thorough. `hinted` may also rely on reports that come late, as those of macOS do. Installed dependencies are many and
- * seldom change, so for them each depth relies on as much as the next one.
+ * How far a scan trusts the file watcher. `thorough` checks every file. `watched` checks only what the watcher has
+ * reported since the last scan, on systems that report at once; elsewhere it is thorough. `hinted` also trusts reports
+ * that may come late, as on macOS. Installed dependencies are many and seldom change, so for them each depth trusts as
+ * much as the next one.
  */
 export type ScanDepth = 'thorough' | 'watched' | 'hinted';
 
 /**
- * What a project's folder or a tree holds at one moment. No content is read for it. A look never changes; if nothing
- * changed on the disk and nothing was noted, the next look has the very same `entries` and `out`.
+ * A snapshot of a project's folder or a tree. No content is read for it. It is immutable; if nothing changed on the
+ * disk and nothing was noted, the next scan has the very same `entries` and `out`.
  */
 export interface Scan {
   /** Differs if another folder has taken the root's place. It stays the same when the machine is started again. */
@@ -24,40 +24,40 @@ export interface Scan {
   readonly out: ReadonlyMap<string, OutReason>;
   /** Folders with a `.git` that are not ignored or left out; '' is the root. None with `[ship] git = false`. */
   readonly repositories: readonly string[];
-  /** The disk takes names that differ only in case or in their Unicode form for one. */
+  /** The disk treats names that differ only in case or in their Unicode form as the same. */
   readonly foldsNames: boolean;
 }
 
-/** A look at the user's own folder, whose rules decide what is ignored. */
+/** A scan of the user's own folder, whose rules decide what is ignored. */
 export interface ScanHere extends Scan {
   readonly facts: ProjectFacts;
-  /** What a node needs to look at its tree by the same rules. It is the same object as long as they don't change. */
+  /** What a node needs to scan its tree by the same rules. It is the same object as long as they don't change. */
   readonly treeRules: TreeRules;
   /** The secrets among the entries, which are sent because the user said so. Paths are bytes. */
   readonly secrets: ReadonlySet<string>;
   /** `Entry.top` for a path that need not exist here; null for a source. */
   topOf(path: string, isFolder: boolean): string | null;
-  /** Whether a look here would leave such a path out by its name alone. Names of secrets don't count. */
+  /** Whether a scan here would leave such a path out by its name alone. Names of secrets don't count. */
   leavesOut(path: string, isFolder: boolean): boolean;
   /** Whether this `Entry.top`, which need not exist here, is a folder of dependencies whose files are listed. */
   isInstalled(top: string): boolean;
 }
 
-/** Looks at one folder again and again, and remembers the hashes of its files, also when the daemon is restarted. */
+/** Scans one folder repeatedly, and caches the hashes of its files across restarts of the daemon. */
 export interface Scanner<Rules, Seen extends Scan> {
   /** One look at a time; others wait. @returns `no_project` if the root is missing or can't be read */
   scan(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>>;
-  /** The entry of the last look or note if the file has not changed since, judged by `stat`; else null. */
+  /** The entry of the last scan or note, if `stat` shows that the file has not changed since; else null. */
   known(path: string, stat: Stats): Entry | null;
   /**
-   * Notes the content of a file that a round has just read or placed. Later looks give this hash and this time as long
+   * Notes the content of a file that a round has just read or placed. Later scans give this hash and this time as long
    * as `stat` stays the same, even if the disk stores a coarser time.
    */
   note(path: string, file: { readonly hash: string; readonly timeUs: number }, stat: Stats): void;
-  /** Notes the mode that a round gives a folder here. If that locks the owner out, later looks enter all the same. */
+  /** Notes the mode that a round gives a folder here. If that locks the owner out, later scans enter all the same. */
   noteFolder(path: string, mode: number): void;
   /** Writes what was noted to the disk. */
   flush(): void;
-  /** Ends the watching. The next look is thorough. */
+  /** Ends the watching. The next scan is thorough. */
   rest(): void;
 }

@@ -22,7 +22,7 @@ import { type ScanRules, type Walked, Walker } from './walker.ts';
 
 export { timeUsOf } from './disk-facts.ts';
 
-/** Reports miss some changes. So a look is thorough if the last such one is older than this many times its duration. */
+/** File watchers miss some changes. So a thorough scan is repeated after this many times its own duration. */
 const TRUSTED_FOR_DURATIONS = 100;
 const TRUSTED_MS_MIN = 5000;
 /** The same for installed dependencies. */
@@ -52,7 +52,7 @@ function lastOf<A extends readonly unknown[], R>(make: (...args: A) => R, isSame
   };
 }
 
-/** Makes a side's own kind of look. @param verdictOf judges any path, whether it exists or not */
+/** Adds what only one endpoint's scans have. @param verdictOf classifies any path, whether it exists or not */
 type Complete<Seen> = (
   scan: Scan,
   classifier: PathClassifier,
@@ -62,6 +62,7 @@ type Complete<Seen> = (
 ) => Result<Seen, ScanRefusal>;
 type VerdictOf = (path: string, isFolder: boolean) => Verdict & { readonly isEntered?: boolean };
 
+/** The scanner of both endpoints. It decides how far to trust the file watcher, and has the `Walker` list the folder. */
 class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
   readonly #root: string;
   readonly #scanRulesOf: (rules: Rules) => ScanRules;
@@ -82,7 +83,7 @@ class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
 
   constructor({ root, memory }: ScannerOptions, scanRulesOf: (rules: Rules) => ScanRules, complete: Complete<Seen>) {
     this.#root = bytesOfText(root);
-    // As long as the rules are equal, the side and its scopes stay the same objects, so nothing is judged again.
+    // While the rules are equal, the classifier and its scopes stay the same objects, so nothing is classified again.
     this.#scanRulesOf = lastOf(scanRulesOf, isDeepStrictEqual);
     this.#complete = complete;
     this.#walker = new Walker(this.#root, memory);
@@ -90,7 +91,7 @@ class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
 
   scan(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>> {
     const answer = this.#queue.then(() => this.#scanNow(rules, depth));
-    // A failure is told to the caller of that look.
+    // A failure goes to the caller of that scan, and must not block the queue.
     this.#queue = Promise.allSettled([answer]);
     return answer;
   }
@@ -164,7 +165,7 @@ const gone = (folder: string): ScanRefusal => ({
   message: `${textOfBytes(folder)} is not there any more; nothing was sent.`,
 });
 
-/** Looks at the user's own folder. @param options `env` is that in which git runs */
+/** Makes the scanner for the user's own folder. @param options `env` is the environment for git */
 export function scannerHere(
   options: ScannerOptions & { readonly env: Readonly<Record<string, string>> },
 ): Scanner<ScanRequest, ScanHere> {
@@ -247,7 +248,7 @@ function scanRulesHere(
   };
 }
 
-/** Looks at a tree on an executor. */
+/** Makes the scanner for a tree on an executor. */
 export function scannerThere(options: ScannerOptions): Scanner<RulesThere, Scan> {
   return new FolderScanner(options, (rules: RulesThere) => scanRulesThere(bytesOfText(options.root), rules), ok<Scan>);
 }

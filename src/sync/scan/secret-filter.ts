@@ -19,7 +19,7 @@ const INTERPRETER = /(?:^\/bin|\/node_gyp_bins)\/(?:python|pypy|graalpy)[^/]*$/;
 /** The files by which Python finds code that is installed as editable. */
 const LEADS_TO_CODE = /\/site-packages\/(?:[^/]+\.pth|[^/]+\.dist-info\/direct_url\.json)$/;
 
-/** What the user may have to be told about a path. With `decided`, it is tracked, so no decision keeps git's version of it here. */
+/** What a notice may have to say about a path. `decided`: it is tracked, so git's version travels despite the decision. */
 export type Remark =
   | ('dependency' | 'sent' | 'withheld' | 'undecided' | 'withheld_inside' | 'decided')
   | { readonly notice: string; readonly isOutward?: true };
@@ -28,7 +28,7 @@ export interface Outcome extends Pick<Verdict, 'out' | 'top'> {
   readonly remark?: Remark;
 }
 
-/** Keeps here what the rules would let go: secrets without the user's consent, and links that lead out of the project. */
+/** Keeps back what the ignore rules would send: secrets without the user's consent, and links out of the project. */
 export class SecretFilter {
   readonly #decided: DecidedSecrets;
   readonly #root: string;
@@ -51,7 +51,7 @@ export class SecretFilter {
     if (outcome.out !== null) return outcome;
     if (target === null)
       return scope.isInstalled && LEADS_TO_CODE.test(path) ? this.#checkEditable(path, outcome) : outcome;
-    // A package that is linked to another place of this machine is not the one at that place of a node.
+    // A package that is a link to elsewhere on this machine would lead to other files on a node.
     const works = scope.isInstalled
       ? !this.#leadsOut(path, target) || INTERPRETER.test(path.slice(scope.ignored?.length))
       : isPortableLink(path as TreePath, target) || meansTheSame(target, this.#root);

@@ -1,4 +1,4 @@
-/** Whether two values are the same, or objects whose fields are. */
+/** Shallow equality. */
 export function isAlike<V>(one: V, other: V): boolean {
   if (one === other) return true;
   if (typeof one !== 'object' || typeof other !== 'object' || one === null || other === null) return false;
@@ -6,7 +6,7 @@ export function isAlike<V>(one: V, other: V): boolean {
   return Object.keys(one).length === Object.keys(other).length;
 }
 
-/** Makes snapshots of a map by paths. A snapshot, and each value in it, is used again unless something differs. */
+/** A map by path that yields immutable snapshots. Unchanged snapshots and values are reused, so `===` detects changes. */
 export class SnapshotMap<V> {
   #last: ReadonlyMap<string, V> = new Map();
   #changed = new Map<string, V>();

@@ -66,7 +66,7 @@ export function factsOfEntries(entries: Entries, root: string, scopes: Scopes): 
   return { lockfiles: lockfiles.toSorted(), buildTree: bound.toSorted()[0] ?? null };
 }
 
-/** The tracked paths that the other side must be told about, and the notices about git that hold for every job. */
+/** The tracked paths that the executor needs to know of, and the notices about git that hold for every job. */
 function trackedIn(
   classifier: PathClassifier,
   repositories: readonly Repository[],
@@ -99,7 +99,7 @@ interface Summary {
   readonly secrets: ReadonlySet<string>;
 }
 
-/** What the user and the other side are told. It does not depend on the entries, so few looks have to make it anew. */
+/** Sums up a scan for the user and the executor. It does not depend on the entries, so it is seldom made anew. */
 export function summaryOf(classifier: PathClassifier, scopes: Scopes, remarks: Walked['remarks']): Summary {
   const found = repositoriesIn(scopes);
   const { tracked, standing } = trackedIn(classifier, found, classifier.scopeFinder(scopes));

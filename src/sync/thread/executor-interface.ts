@@ -4,8 +4,8 @@ import type { ChangePack } from '../../protocol/sync/changes.ts';
 import type { IgnoreRules, InstalledPackage, PrepareStep, WsFailure } from '../../protocol/sync/tree-session.ts';
 
 /**
- * File operations on project trees, in a thread of their own, because they would block the daemon. Every method may
- * reject with MeshError `io`, or `internal` if the thread ended. Expected refusals are returned.
+ * The executor's file operations on trees. They run in the sync thread, because they would block the daemon. Every
+ * method may reject with MeshError `io`, or `internal` if the thread ended. Expected refusals are returned.
  */
 
 export interface Project {
@@ -52,9 +52,9 @@ export interface FoundDependency {
   readonly folder: string;
 }
 
-/** What a look at a project tells beside its files. */
+/** What a scan finds out about a project besides its files. */
 export interface ProjectFacts {
-  /** Untracked secrets that are not sent, for people. Because of `undecided` ones automatic routing stays here. */
+  /** Untracked secrets that are not sent, for notices. If any is `undecided`, automatic routing keeps jobs here. */
   readonly withheld: readonly string[];
   readonly undecided: readonly string[];
   /** Secrets in ignored folders that travel without them. Nobody is asked about these. Paths are bytes. */
@@ -97,7 +97,7 @@ export interface OpenRequest extends AttemptKey {
 }
 
 export interface OpenedTree {
-  /** Names the workspace in the calls below until `close`, even after a restart of the daemon. */
+  /** Names this use of the tree in the calls below until `close`, even after a restart of the daemon. */
   readonly id: string;
   /** The tree's path, and its name among those of the project. */
   readonly tree: string;
@@ -176,7 +176,7 @@ export interface ExecutorFiles {
   collectOld(id: string, job: OldJob, isCut: boolean): Promise<ChangePack>;
   /** Notes that the command may run from now on. @param note for `reopen` @param returns its changes are to go home */
   begin(id: string, note: string, returns: boolean): Promise<void>;
-  /** Hashes what of files decides how dependencies are made; null for missing ones. Paths are relative to the root. */
+  /** Hashes the parts of these files that affect an install; null for missing ones. Paths are relative to the root. */
   digest(id: string, paths: readonly string[]): Promise<readonly (string | null)[]>;
   /** Lists what lies in the folders that a step makes. @param before the `memory` of the last answer for that step */
   readInstall(request: InstallRequest, before: PackageMemory): Promise<ReadInstall>;
@@ -185,11 +185,11 @@ export interface ExecutorFiles {
   writeNote(id: string, name: string, text: string): Promise<void>;
   /** Finds the trees of other work trees of the same repository, the last used first, each with its note of that name. */
   siblings(id: string, note: string): Promise<readonly SiblingTree[]>;
-  /** Frees the workspace, whose files stay. @param isUnused its command has never started */
+  /** Releases the tree, whose files stay. @param isUnused the command has never started */
   close(id: string, isUnused?: boolean): Promise<void>;
-  /** Finds the workspace of an attempt again after a restart of the daemon; null if there is none. */
+  /** Finds the tree of an attempt again after a restart of the daemon; null if there is none. */
   reopen(key: AttemptKey): Promise<(OpenedTree & { readonly note: string | null }) | null>;
-  /** Frees workspaces that an earlier daemon left open. Those of `attempts` go on. */
+  /** Releases the trees that an earlier daemon left open, except for those of `attempts`. */
   releaseAllBut(attempts: readonly AttemptKey[]): Promise<void>;
   list(): Promise<{ readonly workspaces: readonly KeptTree[] }>;
   /**
@@ -200,7 +200,7 @@ export interface ExecutorFiles {
     names: readonly string[] | null,
     of?: NodeId,
   ): Promise<{ readonly removed: readonly string[]; readonly bytes: number }>;
-  /** Removes the trees of these projects, which are gone at their origin. Those in use stay, and unless `isForGood` those with changes that it lacks. */
+  /** Removes the unused trees of projects that are gone at their origin; those with unsent changes only if `isForGood`. */
   removeGone(origin: NodeId, projects: readonly string[], isForGood?: boolean): Promise<void>;
   /** Removes trees that were unused for `keepDays`, and the oldest while a quota is exceeded. */
   sweep(keepDays: number): Promise<void>;

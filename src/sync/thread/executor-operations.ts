@@ -20,15 +20,15 @@ export const KEY_CHARS_SHOWN = 8;
 const IDLE_SERVED_MAX = 8;
 const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as const;
 
-/** Keeps the trees of other nodes' projects, see `WorkspaceFiles`. */
+/** Implements `ExecutorFiles` in the sync thread: it keeps the trees of other nodes' projects. */
 export class ExecutorOperations implements Omit<ExecutorFiles, 'collectOld'> {
   protected readonly settings: ThreadSettings;
   protected readonly trees: TreeRegistry;
   protected readonly room: TreeQuota;
   protected readonly earlier: EarlierUse = { newerIn: () => Promise.resolve(null), forget: () => undefined };
-  /** The one that was used last is at the end. */
+  /** The least recently used comes first. */
   readonly #served = new Map<Tree, TreeServer>();
-  /** Work on one tree goes in the order in which it came. */
+  /** Serialises the work on each tree. */
   protected readonly queue = new KeyedQueue();
 
   constructor(settings: ThreadSettings) {
@@ -85,7 +85,7 @@ export class ExecutorOperations implements Omit<ExecutorFiles, 'collectOld'> {
   }
 
   async begin(id: string, note: string, returns: boolean): Promise<void> {
-    // This waits for its turn, since files that are being placed count on no command running.
+    // This is queued, since a placing that is under way assumes that no command runs.
     await this.queue.take(this.treeOf(id).id, async () => this.treeOf(id).begin(attemptOf(id), note, returns));
   }
 
@@ -200,7 +200,7 @@ export class ExecutorOperations implements Omit<ExecutorFiles, 'collectOld'> {
   }
 }
 
-/** The id of a workspace is that of its tree, and the name of the attempt. */
+/** The id of an opened tree consists of the tree's id and the attempt's name. */
 const opened = ({ id, root, name }: Tree, attempt: string): OpenedTree => ({
   id: `${id}/${attempt}`,
   tree: root,

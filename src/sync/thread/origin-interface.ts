@@ -8,11 +8,11 @@ import type { Changes, LeftThere } from '../../protocol/sync/changes.ts';
 import type { WsFailure } from '../../protocol/sync/tree-session.ts';
 import type { Project, ProjectFacts, ScanRefusal, ScanRequest } from './executor-interface.ts';
 
-/** The work on this node's own projects, in the workspace thread. Methods reject as those of `WorkspaceFiles` do. */
+/** The origin's file operations on its own projects, in the sync thread. Methods reject as in `ExecutorFiles`. */
 export interface ProjectFiles {
   /** Finds the project that `--sync` names (`named`, absolute) or in which `cwd` lies. Null if there is none. */
   findProject(cwd: string, named: string | null): Promise<Result<Project | null, ScanRefusal>>;
-  /** Looks at a project, for the choice of a node. Nothing is read or sent. */
+  /** Scans a project, for the choice of a node. No content is read or sent. */
   survey(request: SurveyRequest): Promise<Result<Survey, ScanRefusal>>;
   /** Runs one round between a project and a tree. Rounds, `take` and `sweepProjects` of a project wait for each other. */
   round(request: RoundRequest, ask: Ask): Promise<RoundOutcome>;
@@ -28,17 +28,17 @@ export interface ProjectFiles {
   diff(shelved: ShelvedJob, offset: number): Promise<DiffReport>;
   /** What is stored for each of this node's own projects. */
   listStores(): Promise<readonly OwnProjectReport[]>;
-  /** Frees the room of the projects with these names. With null it frees that of all, but keeps what waits and what merges need. */
+  /** Empties the stores of these projects. With null it trims all, but keeps held changes and the texts for merges. */
   freeStores(names: readonly string[] | null, conflicts: string): Promise<ApiResults['workspaces_rm']>;
   /** Removes all that is stored about a project, its shelf and its mirrors included. */
   forgetProject(project: Project): Promise<void>;
-  /** Lets go of what is too old. @returns lines for the log about what was let go of the shelf */
+  /** Deletes what is too old. @returns lines for the log about what was dropped from the shelf */
   sweepProjects(shelfDays: number, stateDays: number, conflicts: string): Promise<readonly string[]>;
 }
 
 export interface SurveyRequest {
   readonly scan: ScanRequest;
-  /** Other jobs of the project are under way, so that the look may rely on what the system reports as changed. */
+  /** Other jobs of the project are under way, so the scan may trust the file watcher. */
   readonly isBusy: boolean;
   /** With null no ignored files travel. */
   readonly budget: Budget | null;
@@ -53,9 +53,9 @@ export interface Lack {
   readonly missed: readonly LeftThere[];
 }
 
-/** `alike` holds for a node of the same place, and `unlike` for one to which no build folder passes. */
+/** `alike` is for a node with this platform and path, and `unlike` for one that gets no build folders. */
 export interface Lacks extends Readonly<Record<'alike' | 'unlike', Lack>> {
-  /** What sending would cost beside that for each of the `installed` folders. */
+  /** The additional bytes to send for each of the `installed` folders. */
   readonly installedBytes: ReadonlyMap<string, number>;
   /** Why the node's tree takes no files now, for people; null if it does. */
   readonly rests: string | null;
@@ -70,7 +70,7 @@ export interface Survey extends ProjectFacts {
   readonly sharedGit?: { readonly folder: string; readonly isLinked: boolean } | undefined;
   /** The topmost ignored folders, as bytes. */
   readonly ignoredFolders: readonly string[];
-  /** The build folders, which pass to no other place, as text. */
+  /** The build folders, as text. They travel only to nodes with this platform and path. */
   readonly builds: readonly string[];
   /** The absolute paths of sent files that may hold addresses of servers: settings, then tests, the topmost first. */
   readonly settings: readonly string[];
@@ -123,7 +123,7 @@ export interface TreeTerms {
   /** The tree's name at its node. */
   readonly tree: string;
   readonly isSamePlace: boolean;
-  /** If the place is another one without this, only the project's path differs. */
+  /** If `isSamePlace` is false and this is not set, only the project's path differs. */
   readonly isOtherPlatform?: boolean;
   /** With null no ignored file travels, and `overwrite` removes all of them there. */
   readonly budget: Budget | null;
@@ -155,13 +155,13 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
   readonly protocol?: number;
   /** The node is another machine, so that compressing pays. */
   readonly isFar: boolean;
-  /** `overwrite` makes a private tree like here, and brings nothing home. */
+  /** `full` syncs both ways, `outward` brings only logs home, and `overwrite` makes a private tree a copy of here. */
   readonly kind: 'full' | 'outward' | 'overwrite';
-  /** Nobody waits for it, so it gives way to git and relies on what the systems report as changed. */
+  /** A periodic round that nobody waits for. It gives way to git and trusts the file watchers. */
   readonly isTick: boolean;
-  /** The tree is looked at file by file. */
+  /** The scan of the tree checks every file. */
   readonly isThorough: boolean;
-  /** `apply` asks for what an earlier round left. Its cause may be gone, so git is tried even if it has just failed. */
+  /** `apply` asks for what an earlier round postponed. The cause may be gone, so git is tried even if it just failed. */
   readonly isRetry?: boolean;
   readonly jobs: readonly RoundJob[];
   /** A preparation has run in the tree. The sources that it has changed are made like those here again. */
@@ -175,13 +175,13 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
 }
 
 export interface RoundFault {
-  /** `away`: the node is out of reach. `locked`: git is at work. `rests`: see the message. */
+  /** `away`: the node is unreachable. `locked`: git is busy. `rests`: rounds are paused, and the message says why. */
   readonly code: WsFailure | ScanRefusal['code'] | 'away' | 'locked' | 'rests' | 'gone';
   readonly message: string;
 }
 
 export interface RoundOutcome {
-  /** Why the round did not come to its end. What it had done until then holds, and is told below. */
+  /** Why the round was aborted. What it had done until then stays, and is reported in the other fields. */
   readonly fault: RoundFault | null;
   /** When it began, in ms since 1970. Later rounds of the tree have later times. */
   readonly atMs: number;
@@ -199,7 +199,7 @@ export interface RoundOutcome {
   readonly overBudget: readonly LeftThere[];
   /** Globs of the ended jobs' outputs that match no file. */
   readonly unmatched: readonly string[];
-  /** Changes of jobs are left there for a later round. */
+  /** Some changes of jobs remain there for a later round. */
   readonly hasPending: boolean;
   /** Those of the jobs that the round took for running. */
   readonly running: readonly JobId[];
@@ -218,9 +218,9 @@ export interface TakeRequest {
   readonly direction: 'apply' | 'undo';
   /** Files and folders below the root, as bytes. Null takes all but the losers of conflicts. */
   readonly paths: readonly string[] | null;
-  /** Files that run things and mass deletions that were shelved since then stay: nobody has been warned of them yet. */
+  /** Dangerous changes (`needsWarning`) shelved since then are not applied, since the user has not been warned yet. */
   readonly unwarnedSinceMs?: number | undefined;
-  /** A round has just brought changes of the job, so it is no news if nothing is left to take. */
+  /** A round has just brought changes of the job, so no notice is needed if nothing is left to apply. */
   readonly followsRound?: boolean;
 }
 

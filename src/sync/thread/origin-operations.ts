@@ -32,11 +32,11 @@ const IDLE_STORES_MAX = 8;
 /** Mirrors stand in for executors of protocols 1 and 2. They count as part of their project's store. */
 export const mirrorsIn = (workspaces: string): string => join(workspaces, 'mirrors');
 
-/** The work on projects of this node, see `ProjectFiles`. */
+/** Implements `ProjectFiles` in the sync thread: it opens each project's store, and serialises the work on it. */
 export class OriginOperations implements ProjectFiles {
   readonly #settings: ThreadSettings;
   readonly #folder: string;
-  /** The stores are listed by their project's key, and the one that was used last is at the end. */
+  /** By the project's key. The least recently used comes first. */
   readonly #stores = new Map<string, { readonly store: ProjectStore; users: number }>();
   readonly #queue = new KeyedQueue();
 
@@ -90,7 +90,7 @@ export class OriginOperations implements ProjectFiles {
       const root = identity.includes(':') && others.length === 0 ? roots.get(identity) : undefined;
       return root === undefined || identityAt(project.root) === identity ? [] : [{ ...project, root }];
     });
-    // Opening a store by another root writes that down.
+    // Opening the store with the new root saves that root.
     for (const project of renamed) await this.enqueue(project, () => undefined);
     return renamed;
   }

@@ -39,8 +39,8 @@ interface Running {
 }
 
 /**
- * Passes every call on to a worker thread. The first call starts it, and a minute without calls ends
- * it. If it crashes, open calls reject with MeshError `internal`, and the next call starts a new one.
+ * Runs the file operations of sync in a worker thread. The first call starts it, and a minute without calls ends it. If
+ * it crashes, open calls reject with MeshError `internal`, and the next call starts a new one.
  */
 export class SyncThread<MoreFiles = object> {
   /** Each method runs the thread's operation of the same name. */

@@ -19,11 +19,11 @@ export type ThreadMessage =
 type Post = (message: ThreadMessage, transfer: ArrayBuffer[]) => void;
 type Run = (op: string, args: readonly unknown[]) => Promise<unknown>;
 
-/** One end of the calls between the daemon and its workspace thread. A function among the arguments is called back. */
+/** One end of the calls between the daemon and its sync thread. A function among the arguments is called back. */
 export class ThreadCalls {
   readonly #post: Post;
   readonly #run: Run | undefined;
-  /** With each call, the function among its arguments is noted. */
+  /** Each open call keeps the callback among its arguments. */
   readonly #open = new Pending<number, Result<unknown, MeshError>, unknown>();
   #lastId = 0;
 
@@ -33,7 +33,6 @@ export class ThreadCalls {
     this.#run = run;
   }
 
-  /** How many calls of this end wait for their answer. */
   get size(): number {
     return this.#open.size;
   }
@@ -77,7 +76,10 @@ export class ThreadCalls {
 /** Byte arrays are found down to this depth in arguments and results: a Result, and its value. */
 const DEPTH_MAX = 2;
 
-/** Prepares `value` for sending, and adds the buffers to transfer. The caller loses byte arrays that have one to themselves. */
+/**
+ * Prepares `value` for sending, and collects buffers to transfer. A byte array that owns its buffer is lost to the
+ * caller.
+ */
 export function detachable(value: unknown, transfer: ArrayBuffer[], depth = 0): unknown {
   if (value instanceof Uint8Array) {
     const isOwn = value.byteLength === value.buffer.byteLength;

@@ -16,9 +16,9 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import { type FrameFormat, FrameReader } from '../../protocol/framing.ts';
 
 /**
- * Two streams of a link that carry an origin's calls to an executor, and the answers back. Each frame is
- * `u32 number | u32 length (big endian) | bytes`; the daemons pass the bytes to their workspace threads unread. While
- * calls are open, the executor sends empty frames with the number 0, so that slow work is not taken for silence.
+ * Two streams of a link that carry an origin's calls to an executor, and the answers back. Each frame is `u32 number |
+ * u32 length (big endian) | bytes`; the daemons pass the bytes to their sync threads unread. While calls are open, the
+ * executor sends empty frames with the number 0, so that slow work is not taken for silence.
  */
 
 export interface TreeLink {
@@ -32,7 +32,7 @@ export interface TreeLink {
 
 const HEAD_BYTES = 8;
 const SIGN_MS = 400;
-/** An executor that only says that it is at work is given up after this time. */
+/** A call fails after this time even if the executor keeps sending signs of life. */
 const CALL_MS_MAX = 10 * 60_000;
 /** An executor reads no further calls while so many are open, or while they and unsent answers have so many bytes. */
 const OPEN_CALLS_MAX = 64;
@@ -115,7 +115,7 @@ export class TreeChannel {
     return answer.value;
   }
 
-  /** The answer frees the call's buffer for other calls. A node that answered early would be sent their bytes. */
+  /** An answer frees the call's buffer for reuse. So an answer before the call was fully sent would leak other data. */
   #onAnswer(number: number, bytes: Uint8Array): void {
     if ((this.#calls.aboutOf(number)?.endsAt ?? 0) > this.#writtenBytes - this.#up.queuedBytes) this.#close();
     else this.#calls.settle(number, ok(bytes));
@@ -181,7 +181,7 @@ export function serveChannel(
     onData: (chunk) => {
       open.unconsumed += chunk.length;
       const malformed = reader.push(chunk, ({ number }, call) => {
-        // Tiny calls cost no credit to speak of, so their number is bounded, too.
+        // Tiny calls use almost no flow-control credit, so their number is bounded, too.
         if (open.calls < OPEN_CALLS_MAX * OPEN_CALLS_MAX) void answer(number, call);
         else close();
       });

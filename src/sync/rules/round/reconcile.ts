@@ -52,7 +52,7 @@ export interface ReconcileRules {
   readonly units: Units;
   /** The paths whose change there waits on the shelf, as `waitingChanges` finds them. */
   readonly waits: Pick<ReadonlySet<string>, 'has'>;
-  /** Says which side wins a conflict at this path whatever the times are. If none does, the later change wins. */
+  /** The side that wins a conflict at this path regardless of times. With null, the later change wins. */
   readonly winnerAt: (path: string) => SideName | null;
   /** The texts that have the changes of both sides. */
   readonly merged: ReadonlyMap<string, FileEntry>;
@@ -145,7 +145,7 @@ function buildsClash({ here, there }: States, mine: readonly string[], theirs: r
   return treesOf(mine).some((one) => others.some((other) => one.startsWith(other) || other.startsWith(one)));
 }
 
-/** No side wins unless the changes of both clash. The unit's paths are then decided one by one. */
+/** The side that wins a whole unit; null unless both changed it and clash. Its paths are then decided one by one. */
 function winnerOfUnit(states: States, { kind, members }: Unit, rules: ReconcileRules): SideName | null {
   const changedOn = (side: SideName): string[] =>
     members.filter((path) => states.changed.has(path) && !isSame(states[side].get(path), states.agreed.get(path)));

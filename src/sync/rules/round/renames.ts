@@ -3,8 +3,8 @@ import { foldedPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/t
 import { type At, fileOf, foldersAbove, isSame, pathsWhere, type SideName, type States } from './path-states.ts';
 
 /**
- * Finds renames. No look sees one happen, but a rename keeps the sizes and times of files, while a copy or a checkout
- * gives them new times. What is not found, or could mean two things, travels as a deletion and a new file.
+ * Detects renames. No scan sees one happen, but a rename keeps the sizes and times of files, while a copy or a checkout
+ * gives them new times. A rename that is missed or ambiguous travels as a deletion and a new file.
  */
 
 export interface Rename {
@@ -12,7 +12,7 @@ export interface Rename {
   readonly to: string;
 }
 
-/** A size and time that more files of one name share than this tell nothing, as after unpacking an archive. */
+/** If more files than this share a name, size and time, as after unpacking an archive, they prove no rename. */
 const LOOKALIKES_MAX = 16;
 
 export const otherSide = (side: SideName): SideName => (side === 'here' ? 'there' : 'here');
@@ -23,7 +23,7 @@ export interface Moved<V> extends Rename {
   readonly by: Rename;
 }
 
-/** Lists what these renames move of a map by paths. */
+/** Lists the items of a map by path that these renames move. */
 export function movedBy<V>(renames: readonly Rename[], map: Iterable<readonly [string, V]>): Moved<V>[] {
   const byOldName = new Map(renames.map((rename) => [rename.from, rename]));
   const moved: Moved<V>[] = [];
@@ -37,14 +37,13 @@ export function movedBy<V>(renames: readonly Rename[], map: Iterable<readonly [s
 export const renamedPath = (path: string, { from, to }: Rename): string =>
   `${path}/`.startsWith(`${from}/`) ? to + path.slice(from.length) : path;
 
-/** An entry names other paths, which may move with it. */
+/** Renames the paths that an entry refers to (`top`, `twin`), since they may move with it. */
 export function movedEntry({ value, by }: Moved<Entry>): Entry {
   const top = value.top === undefined ? {} : { top: renamedPath(value.top, by) };
   const twin = fileOf(value)?.twin;
   return { ...value, ...top, ...(twin === undefined ? {} : { twin: renamedPath(twin, by) }) };
 }
 
-/** What a side holds once these renames are made there. */
 export function afterRenames(entries: Entries, renames: readonly Rename[]): Entries {
   if (renames.length === 0) return entries;
   const after = new Map(entries);
@@ -67,9 +66,9 @@ function grouped(paths: Iterable<string>, keysOf: (path: string) => string | str
 export const stampOf = (entry: At): string => `${fileOf(entry)?.size} ${fileOf(entry)?.timeUs}`;
 
 /**
- * Finds the folders that one side has renamed, and that the other side still has by their old name. A new folder is a
- * vanished one if their names differ only in case, or if it has half of that one's files, and one of them untouched.
- * The renames don't lie within each other. @param markOf is alike for a file before and after
+ * Finds the folders that one side has renamed while the other still has the old name. A new folder counts as a vanished
+ * one if the names differ only in case, or if it has half of that one's files, at least one of them untouched. The
+ * renames don't lie within each other. @param markOf gives a fingerprint of a file that a rename keeps
  */
 export function renamedFolders(states: Omit<States, 'topOf' | 'builds'>, side: SideName, markOf = stampOf): Rename[] {
   const { agreed, changed } = states;

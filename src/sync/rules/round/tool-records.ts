@@ -24,13 +24,12 @@ import {
  * | may lie in dependencies that each side installs by itself | where products beside those are replaced       |
  */
 
-/** Which records stay on their sides in a round. */
 export interface HeldRecords {
   readonly clashing: ReadonlySet<string>;
   readonly holds: (path: string) => boolean;
 }
 
-/** @param staying the ignored paths that the round does not carry */
+/** Finds the records that do not travel in this round. @param staying the ignored paths that the round does not carry */
 export function heldRecords(states: States, staying: readonly string[]): HeldRecords {
   const { agreed, here, there, changed, topOf } = states;
   const written = { here: new Set<string>(), there: new Set<string>() };
@@ -54,7 +53,7 @@ export function heldRecords(states: States, staying: readonly string[]): HeldRec
   return { clashing, holds };
 }
 
-/** @param dependencies those of that side that don't travel @returns files of known records, and folders that may hold any */
+/** Finds the records to drop on one side, and folders that may hold some. @param dependencies those that don't travel */
 export function outdatedRecords(
   states: States & { readonly records: HeldRecords },
   plan: ReadonlyMap<string, At>,
