@@ -60,7 +60,10 @@ export class ExecutorPorts {
       const { config, user } = this.#options;
       // If commands are restricted, the daemon must not open a port that they might not be allowed to open.
       if (user !== null || config.exec.mode !== 'shell' || config.exec.deny.length > 0) return [...ports];
-      const taken = ports.every((port) => this.#back.has(port)) ? new Set() : await system.listeningPorts();
+      // A port that is open here now may be closed during the wait, and is then free again.
+      const others = ports.filter((port) => !this.#back.has(port));
+      const listening = others.length === 0 ? new Set() : await system.listeningPorts();
+      const taken = new Set(others.filter((port) => listening.has(port)));
       const failed: number[] = [];
       for (const port of ports) {
         const back = this.#back.get(port) ?? (taken.has(port) ? null : await this.#open(origin, port));
@@ -145,8 +148,9 @@ export class ExecutorPorts {
 
   /** Ports lead back only for commands that run as the daemon's account, so no other account may connect. */
   async #leadIfOwn(socket: Socket, node: NodeId, port: number, jobs: ReadonlySet<JobId>): Promise<void> {
-    const job = [...jobs].at(-1);
     const isOwn = await isOfOwnAccount(socket.on('error', () => socket.destroy())).catch(this.#warn);
+    // Origins of earlier releases refuse a job that has ended, as one may have during the wait above.
+    const job = [...jobs].at(-1);
     if (isOwn === true && job !== undefined && !socket.destroyed)
       return this.#tunnels.lead(socket, { node, job, port });
     socket.resetAndDestroy();

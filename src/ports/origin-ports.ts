@@ -87,12 +87,9 @@ export class OriginPorts {
     if (watched.back.length > 0) setTimeout(() => this.#cutBack(watched), LAST_BYTES_MS).unref();
   }
 
-  /**
-   * Resets an ended job's connections to servers here. The executor does so too, but the origin does not rely on it.
-   */
+  /** Resets an ended job's connections to servers here, without relying on the executor to do so. */
   #cutBack({ node, back }: JobThere): void {
-    const needed = [...this.#jobs.values()].filter((one) => one.node === node).flatMap(backOf);
-    for (const port of back) if (!needed.includes(port)) this.#tunnels.cut(node, port, false);
+    for (const port of back) if (this.admit({ node, port }) === null) this.#tunnels.cut(node, port, false);
   }
 
   stop(): void {
@@ -150,10 +147,9 @@ export class OriginPorts {
     }
   }
 
-  /** An executor may reach only the ports that were named for a job which it runs. */
-  admit({ node, job, port }: Destination): readonly LoopbackHost[] | null {
-    const watched = this.#jobs.get(job);
-    return watched?.node === node && backOf(watched).includes(port) ? LOCALHOST : null;
+  /** An executor may reach the ports that were named for any job which it runs. It can't tell which job connects. */
+  admit({ node, port }: Pick<Destination, 'node' | 'port'>): readonly LoopbackHost[] | null {
+    return [...this.#jobs.values()].some((one) => one.node === node && backOf(one).includes(port)) ? LOCALHOST : null;
   }
 
   /** Opens and closes ports here to match an executor's `port.list`. A job that is missing from that list has none. */

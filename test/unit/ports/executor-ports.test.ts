@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { JobId, NodeId } from '../../../src/util/ids.ts';
 import { silentLogger as log } from '../../../src/util/log.ts';
@@ -22,4 +24,39 @@ it('admits no connection to a port that the job has closed, even if its origin h
   expect(ports.admit(asked)).toEqual(['127.0.0.1']);
   listeners.mockResolvedValue([]);
   await expect.poll(() => ports.admit(asked), { timeout: 15_000 }).toBeNull();
+});
+
+it('leads a connection back for a job that still runs once its account is known', async () => {
+  const [node, first, last] = ['origin' as NodeId, 'first' as JobId, 'last' as JobId];
+  const tunnels = new Tunnels({ log, link: () => null, admit: () => null });
+  const lead = vi.spyOn(tunnels, 'lead').mockImplementation((socket) => void socket.destroy());
+  const ports = new ExecutorPorts(
+    { log, running: () => [], config: { exec: { mode: 'shell', deny: [] } }, user: null },
+    tunnels,
+  );
+  onTestFinished(() => {
+    ports.stop();
+    vi.restoreAllMocks();
+  });
+  let port = 0;
+  // Another process may take a free port before it is opened again here.
+  await expect
+    .poll(async () => {
+      const server = createServer().listen(0, '127.0.0.1');
+      await once(server, 'listening');
+      ({ port } = server.address() as AddressInfo);
+      await once(server.close(), 'close');
+      return ports.leadBack(node, first, [port]);
+    })
+    .toEqual([]);
+  await ports.leadBack(node, last, [port]);
+  const client = connect(port, '127.0.0.1');
+  const connected = once(client, 'connect');
+  vi.spyOn(system, 'ownConnections').mockImplementation(async () => {
+    await connected;
+    ports.ended(last);
+    return new Set([`127.0.0.1:${client.localPort}->127.0.0.1:${port}`]);
+  });
+  await once(client.resume(), 'close');
+  expect(lead.mock.calls.map(([, to]) => to)).toEqual([{ node, job: first, port }]);
 });

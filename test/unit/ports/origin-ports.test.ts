@@ -26,3 +26,18 @@ it.each([true, false])(
     expect(ports.leadsTo('another' as NodeId, port)).toBe(false);
   },
 );
+
+it('admits a node to a port that leads back while any of its jobs has that port, whichever job it names', () => {
+  const ports = new OriginPorts(new Tunnels({ log, link: () => null, admit: () => null }), log);
+  onTestFinished(() => ports.stop());
+  const [node, ended, running] = ['tower' as NodeId, 'ended' as JobId, 'running' as JobId];
+  for (const job of [running, ended])
+    ports.watch({ job, attempt: 1, node, name: 'tower', comeHere: true, back: [6000], tell: () => undefined });
+  ports.forget(ended);
+  const asked = { node, job: ended, port: 6000 };
+  expect(ports.admit(asked)).not.toBeNull();
+  expect(ports.admit({ ...asked, port: 6001 })).toBeNull();
+  expect(ports.admit({ ...asked, node: 'another' as NodeId })).toBeNull();
+  ports.forget(running);
+  expect(ports.admit(asked)).toBeNull();
+});
