@@ -21,6 +21,7 @@ import type { ClientEnvironment } from '../protocol/job-spec.ts';
 import type { StreamMux } from '../protocol/stream-mux.ts';
 import { PROTOCOL_VERSION } from '../protocol/version.ts';
 import { socketAddress } from '../settings/home-paths.ts';
+import { deadline } from '../platform/pause.ts';
 
 const HELLO_TIMEOUT_MS = 5000;
 /** Size as JSON. Environment and command line together must fit into one message to the runner. */
@@ -222,7 +223,7 @@ export function openConnection(controlSocket: string, client: ApiHello['client']
   const wire = new Wire();
   return new Promise((resolve, reject) => {
     const socket = connect(socketAddress(controlSocket));
-    const timer = setTimeout(() => {
+    const timer = deadline(() => {
       reject(new MeshError('timeout', noAnswerText()));
       channel.close('no hello');
     }, HELLO_TIMEOUT_MS);

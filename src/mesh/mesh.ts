@@ -28,6 +28,7 @@ import { TrustService } from './trust-service.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 import { nowMs, type MachineLoop } from '../platform/machine-loop.ts';
 import type { Home } from '../settings/home-paths.ts';
+import { within } from '../platform/pause.ts';
 
 const REFUSALS_SHOWN_MAX = 8;
 /** After a start, both ends dial at once: the first links mostly take less than a second. */
@@ -295,14 +296,9 @@ export class Mesh {
 
   /** Tells the linked peers that this node leaves the mesh. Waits for that LEAVE_MS_MAX at most. */
   async sayGoodbye(): Promise<void> {
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, LEAVE_MS_MAX);
-      this.#onLeft = () => {
-        clearTimeout(timer);
-        resolve();
-      };
-      this.#postMember({ kind: 'leave' });
-    });
+    const left = new Promise<void>((resolve) => (this.#onLeft = resolve));
+    this.#postMember({ kind: 'leave' });
+    await within(left, LEAVE_MS_MAX);
   }
 
   async stop(reason: string): Promise<void> {

@@ -12,12 +12,22 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
   });
 }
 
+const DEADLINE_STEPS = 10;
+
+/**
+ * A `setTimeout` for giving up on somebody else. It counts steps, so that a stall of this process is one step however
+ * long it was: the other side may have stood still as well, or its answer waits to be read. `clearTimeout` cancels it.
+ */
+export function deadline(onOver: () => void, ms: number): NodeJS.Timeout {
+  let stepsLeft = DEADLINE_STEPS;
+  const step = (): void => (--stepsLeft > 0 ? void timer.refresh() : onOver());
+  const timer = setTimeout(step, Math.ceil(ms / DEADLINE_STEPS));
+  return timer;
+}
+
 /** Waits for `done`, but not longer than `waitMsMax`. Leaves no timer, which would keep a daemon from ending. */
 export async function within(done: Promise<unknown>, waitMsMax: number): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
-  const waited = new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, waitMsMax);
-  });
-  await Promise.race([done, waited]);
-  clearTimeout(timer);
+  const waited = new Promise<void>((resolve) => (timer = deadline(resolve, waitMsMax)));
+  await Promise.race([done, waited]).finally(() => clearTimeout(timer));
 }

@@ -1,3 +1,5 @@
+import { deadline } from './pause.ts';
+
 /** When a request is given up, and what it is answered then. */
 interface Patience<Answer> {
   /** Null: no time limit. */
@@ -34,7 +36,7 @@ export class Pending<Key, Answer, About = null> {
     return new Promise((resolve) => {
       if (patience === undefined) return this.add(key, about, resolve);
       const { waitMs, signal, giveUp } = patience;
-      const timer = waitMs === null ? undefined : setTimeout(() => this.settle(key, giveUp('timeout')), waitMs);
+      const timer = waitMs === null ? undefined : deadline(() => this.settle(key, giveUp('timeout')), waitMs);
       const onAbort = (): void => this.settle(key, giveUp('abort'));
       this.add(key, about, (answer) => {
         clearTimeout(timer);

@@ -5,6 +5,7 @@ import { setPriority } from 'node:os';
 import type { Readable } from 'node:stream';
 import { messageOf, systemCodeOf } from '../util/errors.ts';
 import { signalGroup } from './signals.ts';
+import { deadline } from './pause.ts';
 
 /** A program that meshwork runs for itself: git, a tool that tells its version, a login shell. */
 export interface Program {
@@ -67,15 +68,14 @@ export async function runProgram(program: Program): Promise<ProgramEnd> {
       signalGroup(pid, 'SIGTERM');
       timer = setTimeout(resolve, TERM_GRACE_MS);
     };
-    // If this process was held up, the exit may have happened already. `setImmediate` lets it be seen first.
-    timer = setTimeout(() => setImmediate(stop, 'timeout'), program.timeoutMs);
     giveUp = () => stop('timeout');
+    timer = deadline(giveUp, program.timeoutMs);
     overflow = () => stop('too_much_output');
     child.on('close', () => resolve());
     child.on('exit', () => {
       if (overBound !== null) return;
       clearTimeout(timer);
-      timer = setTimeout(closePipes, DRAIN_MS);
+      timer = deadline(closePipes, DRAIN_MS);
     });
   });
   const bytesMax = program.outputBytesMax ?? OUTPUT_BYTES_MAX;

@@ -234,6 +234,8 @@ export async function whenAnswering(folder: string): Promise<void> {
 
 /** A job says that it waits for a path once a call on that has taken this long. */
 const TELL_AFTER_MS = 2000;
+/** The call must also be seen waiting so many times in a row, since its age grows while this process stands still. */
+const BLOCKED_LOOKS = 8;
 
 /** The paths on which a call has been waiting for `ms` or longer. */
 export const blockedPaths = (ms = TELL_AFTER_MS): string[] => [
@@ -274,13 +276,15 @@ export async function tellIfBlocked<T>(
   const startMs = performance.now();
   const watch = { near };
   watched.add(watch);
+  const lookMs = afterMs / BLOCKED_LOOKS;
+  let looks = 0;
   const timer = setInterval(() => {
-    if (performance.now() - startMs < afterMs) return;
-    const path = blockerOf(near, startMs, afterMs);
-    if (path === undefined) return;
+    const path = blockerOf(near, startMs, looks * lookMs);
+    looks = path === undefined ? 0 : looks + 1;
+    if (path === undefined || looks < BLOCKED_LOOKS) return;
     clearInterval(timer);
     tell(blockedText(path));
-  }, afterMs / 4).unref();
+  }, lookMs).unref();
   try {
     return await work();
   } finally {

@@ -17,7 +17,7 @@ export interface Pipe {
 
 const POOL_LOW_COUNT = 16;
 const BATCHES_AT_ONCE_MAX = 4;
-const BATCH_TIMEOUT_MS = 3000;
+const BATCH_TIMEOUT_MS = 15_000;
 const FAILURES_MAX = 3;
 
 interface Recipe {

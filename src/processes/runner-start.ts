@@ -4,7 +4,7 @@ import { connect, type Socket } from 'node:net';
 import path from 'node:path';
 import { MeshError, messageOf, systemCodeOf } from '../util/errors.ts';
 import type { Logger } from '../util/log.ts';
-import { pause, within } from '../platform/pause.ts';
+import { deadline, pause, within } from '../platform/pause.ts';
 import { DEFAULT_PATIENCE, type Patience } from '../protocol/timings.ts';
 import { groupsLeft } from './control-groups.ts';
 import { lockHolder } from '../platform/storage/instance-lock.ts';
@@ -113,20 +113,13 @@ async function reach(options: RunnerOptions, runner: WatchedProcess, withinMs: n
   const { socketPath, log, logBytesMax, contain = true } = options;
   const home = path.dirname(socketPath);
   const clientOptions = { log, logBytesMax, contain, groupsLeft: () => groupsLeft(home, log) };
-  const deadlineMs = performance.now() + withinMs;
-  const socket = await connectOnceReady(socketPath, runner, deadlineMs);
+  const socket = await connectOnceReady(socketPath, runner, withinMs);
   // The runner writes the key before it opens the socket.
   const key = readFileSync(path.join(home, 'runner.key'), 'utf8');
   return new Promise((resolve, reject) => {
-    let isLate = true;
-    const late = setTimeout(
-      // If this process was held up itself, the answer may be here already but not read yet.
-      () => setImmediate(() => isLate && client.refuse(`${withinMs / 1000} s passed without an answer`)),
-      Math.max(0, deadlineMs - performance.now()),
-    );
+    const late = deadline(() => client.refuse(`${withinMs / 1000} s passed without an answer`), withinMs);
     const client = new RunnerClient(socket, runner, clientOptions, (trouble) => {
       clearTimeout(late);
-      isLate = false;
       if (trouble === null) resolve(client);
       else reject(new Error(trouble));
     });
@@ -134,8 +127,9 @@ async function reach(options: RunnerOptions, runner: WatchedProcess, withinMs: n
   });
 }
 
-async function connectOnceReady(socketPath: string, runner: WatchedProcess, deadlineMs: number): Promise<Socket> {
-  for (;;) {
+async function connectOnceReady(socketPath: string, runner: WatchedProcess, withinMs: number): Promise<Socket> {
+  // Only the pauses count, not the time for which this process stood still.
+  for (let waitedMs = 0; waitedMs < withinMs; waitedMs += CONNECT_RETRY_MS) {
     const result = await tryConnect(socketPath);
     if (!(result instanceof Error)) return result;
     const exit = runner.exitMessage();
@@ -143,9 +137,9 @@ async function connectOnceReady(socketPath: string, runner: WatchedProcess, dead
     const code = systemCodeOf(result);
     // The socket does not exist yet, or was left by a killed runner.
     if (code !== 'ENOENT' && code !== 'ECONNREFUSED') throw result;
-    if (performance.now() >= deadlineMs) throw new Error('it does not answer in time');
     await pause(CONNECT_RETRY_MS);
   }
+  throw new Error('it does not answer in time');
 }
 
 function tryConnect(socketPath: string): Promise<Socket | Error> {

@@ -10,7 +10,7 @@ import { MS_PER_SECOND } from '../../util/units.ts';
 import { fitLimits } from '../../util/ulimits.ts';
 import { withoutJobServer, withoutWrappers } from '../../protocol/inherited-variables.ts';
 import { callersLimits, ownLimits } from '../../platform/system/limits.ts';
-import { pause } from '../../platform/pause.ts';
+import { deadline, pause } from '../../platform/pause.ts';
 import { printAside } from './changes-view.ts';
 import { withApi, type Connect } from '../connect.ts';
 import { onSignal, signalExitCode } from './exit-code.ts';
@@ -49,8 +49,8 @@ export async function whyInPlace(
 ): Promise<string | null> {
   const spec = jobSpecOf(words, options, false);
   if (process.env['MESHWORK'] === 'off') return '';
-  const over = new AbortController();
-  const late = pause(ANSWER_MS_MAX, over.signal).then(() => {
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<void>((resolve) => (timer = deadline(resolve, ANSWER_MS_MAX))).then(() => {
     throw new MeshError('timeout', `this machine's daemon did not answer within ${ANSWER_MS_MAX / MS_PER_SECOND} s`);
   });
   const asked = withApi(connect, (api) => Promise.race([needsNoSlot(api, spec), late]));
@@ -60,7 +60,7 @@ export async function whyInPlace(
     if (!(error instanceof MeshError)) throw error;
     return messageOf(error);
   } finally {
-    over.abort();
+    clearTimeout(timer);
   }
 }
 

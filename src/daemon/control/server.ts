@@ -30,6 +30,7 @@ import type { ParentJob } from '../../jobs/origin/active-job.ts';
 import type { SubmittedJob } from '../../jobs/origin/origin-service.ts';
 import type { ClientStreams } from '../../jobs/origin/origin-streams.ts';
 import { socketAddress } from '../../settings/home-paths.ts';
+import { deadline } from '../../platform/pause.ts';
 
 const CLIENTS_MAX = 256;
 const HELLO_TIMEOUT_MS = 5000;
@@ -162,7 +163,7 @@ class ControlSession {
         onGone();
       },
     });
-    this.#helloTimer = setTimeout(() => this.#channel.close('no hello'), HELLO_TIMEOUT_MS);
+    this.#helloTimer = deadline(() => this.#channel.close('no hello'), HELLO_TIMEOUT_MS);
     this.#send({ t: 'hello', protocol: PROTOCOL_VERSION, pid: process.pid, version: node.version, rounds: true });
   }
 

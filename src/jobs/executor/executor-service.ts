@@ -34,7 +34,8 @@ import type { AttemptWorkspaces } from '../../sync/executor/tree-sessions.ts';
 import { takeOverWorkspaces } from './take-over-trees.ts';
 import type { ProjectPlace } from '../../sync/executor/project-path.ts';
 
-const CHECK_BLOCKED_MS = RESERVE_TIMEOUT_MS / 2;
+/** Longer than a slow disk takes, since the refusal is final. The origin meanwhile asks other nodes, and asks again. */
+const CHECK_BLOCKED_MS = 10_000;
 /** How often attempts that are too old are dropped, besides at each attempt's end. */
 const RETENTION_MS = 600_000;
 /** An origin that comes back while the runner restarts waits in steps of this length, then does without the output. */
@@ -317,7 +318,7 @@ export class ExecutorService implements ExecutorJobs {
     try {
       const verify = async (): Promise<Verdict> =>
         this.#contexts.verify(await this.#options.check(from, reserve), reserve, from);
-      return await unlessBlocked(verify, reserve.cwd.path);
+      return await unlessBlocked(verify, reserve);
     } catch (error) {
       this.#options.log.error('a reservation could not be judged', { job: reserve.job, error: String(error) });
       return { ok: false, reasons: [{ code: 'other', text: 'could not judge the request (see its daemon.log)' }] };
@@ -542,11 +543,12 @@ export class ExecutorService implements ExecutorJobs {
   }
 }
 
-/** Refuses for now if a check waits for a path, before the origin gives up on the answer. It will ask again. */
-function unlessBlocked(check: () => Promise<Verdict>, cwd: string): Promise<Verdict> {
+/** Refuses if a check hangs at a path. A dry run is asked only once, so it is answered before its origin gives up. */
+function unlessBlocked(check: () => Promise<Verdict>, reserve: JobMessageOf<'job.reserve'>): Promise<Verdict> {
   return new Promise((resolve, reject) => {
     const refuse = (text: string): void => resolve({ ok: false, reasons: [reasonOf('full', text)] });
-    tellIfBlocked(check, cwd, refuse, CHECK_BLOCKED_MS).then(resolve, reject);
+    const afterMs = reserve.dry_run ? RESERVE_TIMEOUT_MS / 2 : CHECK_BLOCKED_MS;
+    tellIfBlocked(check, reserve.cwd.path, refuse, afterMs).then(resolve, reject);
   });
 }
 

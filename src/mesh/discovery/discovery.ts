@@ -6,6 +6,7 @@ import type { Logger } from '../../util/log.ts';
 import { MS_PER_SECOND } from '../../util/units.ts';
 import type { Announcement, Discovery, DiscoveryHandlers, DiscoveryState } from './discovery-interface.ts';
 import { fromThreadSchema, MESSAGE_CHARS_MAX, type ThreadSettings, type ToThread } from './worker-messages.ts';
+import { within } from '../../platform/pause.ts';
 
 export interface DiscoveryTiming {
   readonly pingMs: number;
@@ -79,14 +80,8 @@ class MdnsDiscovery implements Discovery {
     this.#clearTimer();
     const thread = this.#thread;
     if (thread !== null) {
-      await new Promise<void>((resolve) => {
-        const deadline = setTimeout(resolve, this.#timing.stopMsMax);
-        thread.once('exit', () => {
-          clearTimeout(deadline);
-          resolve();
-        });
-        this.#post({ t: 'stop' });
-      });
+      this.#post({ t: 'stop' });
+      await within(new Promise((resolve) => thread.once('exit', resolve)), this.#timing.stopMsMax);
       this.#thread = null;
       await thread.terminate();
     }

@@ -3,7 +3,7 @@ import { connect, type TLSSocket } from 'node:tls';
 import { messageOf, systemCodeOf } from '../../util/errors.ts';
 import type { NodeId } from '../../util/ids.ts';
 import { err, ok, type Result } from '../../util/result.ts';
-import { pause } from '../../platform/pause.ts';
+import { deadline, pause } from '../../platform/pause.ts';
 import type { Address, DialFailure } from './link-interface.ts';
 import { type HelloFault, type HelloRefusal, REVOKED_TEXT } from '../../protocol/hello.ts';
 import { mismatchText, type ProtocolRange } from '../../protocol/version.ts';
@@ -102,7 +102,7 @@ async function tryConnect(
     };
     const fail = (failure: DialFailure): void => settle(err(failure));
     const late = { kind: 'timeout', message: `${at} did not finish TLS within ${handshakeMs / 1000} s` } as const;
-    const timer = setTimeout(fail, handshakeMs, late);
+    const timer = deadline(() => fail(late), handshakeMs);
     // This listener stays for the socket's whole life: an error without a listener would end the process.
     socket.on('error', (error) => {
       // Where ssh has ended, it says why itself.

@@ -5,6 +5,7 @@ import { formatAddress, normaliseHost } from './address-text.ts';
 import type { PeerKey } from './tls-peer.ts';
 import { HANDSHAKE_MS } from './tls-peer.ts';
 import { LINGER_MS } from './web-socket.ts';
+import { deadline } from '../../platform/pause.ts';
 
 /** What TLS has proved about an incoming connection. `none`: nothing yet, or there is no usable certificate. */
 export type InboundKey =
@@ -28,7 +29,7 @@ export class InboundConnection {
     this.host = normaliseHost(raw.remoteAddress ?? '');
     this.remoteAddress = formatAddress(this.host, raw.remotePort ?? 0);
     this.#ticket = ticket;
-    this.#timer = setTimeout(() => {
+    this.#timer = deadline(() => {
       onTimeout();
       raw.destroy();
     }, HANDSHAKE_MS);

@@ -16,6 +16,7 @@ import {
   closeText,
   MESSAGE_BYTES_MAX,
 } from './web-socket.ts';
+import { deadline } from '../../platform/pause.ts';
 
 export const PAIR_MS = 10_000;
 
@@ -71,7 +72,7 @@ export function servePairing(socket: WebSocket, serving: PairServing): void {
     closeSocket(socket, code, reason);
   };
   const expire = (): void => close(CLOSE_TOO_LATE, 'too late');
-  let timer = setTimeout(expire, HANDSHAKE_MS);
+  let timer = deadline(expire, HANDSHAKE_MS);
   let asked = false;
   const answer = async (request: unknown): Promise<void> => {
     const reply = JSON.stringify(await serving.onPair(request, serving.context));
@@ -88,7 +89,7 @@ export function servePairing(socket: WebSocket, serving: PairServing): void {
     if (request === undefined) return close(CLOSE_VIOLATION, 'not one pairing request in JSON');
     asked = true;
     clearTimeout(timer);
-    timer = setTimeout(expire, PAIR_MS);
+    timer = deadline(expire, PAIR_MS);
     answer(request.json).catch((error: unknown) => close(CLOSE_INTERNAL, 'pairing failed', messageOf(error)));
   });
 }

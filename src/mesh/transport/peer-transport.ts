@@ -24,6 +24,7 @@ import { PAIR_MS, pairWith } from './pairing.ts';
 import type { KeepaliveTimes, LinkState } from './peer-socket-link.ts';
 import { RefusalLog } from './refusal-log.ts';
 import type { LocalPeer } from './tls-peer.ts';
+import { deadline } from '../../platform/pause.ts';
 
 export interface PeerTransportOptions extends LocalPeer {
   readonly log: Logger;
@@ -124,7 +125,7 @@ export class WebSocketTransport implements PeerTransport {
     const end = (failure: DialFailure): void => due.abort(failure);
     const callOff = (): void => end({ kind: 'other', message: 'the dial was called off' });
     const ms = ssh === true ? SSH_DIAL_MS : (timeoutMs ?? usualMs);
-    const timer = setTimeout(end, ms, { kind: 'timeout', message: `${at} did not answer within ${ms / 1000} s` });
+    const timer = deadline(() => end({ kind: 'timeout', message: `${at} did not answer within ${ms / 1000} s` }), ms);
     const sources: CancelSignal[] = [this.#closing.signal, ...(signal === undefined ? [] : [signal])];
     for (const source of sources) {
       if (source.aborted) callOff();

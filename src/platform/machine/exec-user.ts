@@ -16,7 +16,7 @@ export interface ExecUser {
   readonly own: boolean;
 }
 
-const LOOKUP_TIMEOUT_MS = 3000;
+const LOOKUP_TIMEOUT_MS = 15_000;
 /** Names that useradd(8) and directory services allow. None can be mistaken for an option of getent or id. */
 const USER_NAME = /^[A-Za-z_][A-Za-z0-9._@-]{0,255}$/;
 

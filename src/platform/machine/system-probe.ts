@@ -14,6 +14,7 @@ import { KNOWN_TOOLS } from './version-questions.ts';
 import { findExecutable, pathStamp, scanTools } from './path-scan.ts';
 import { createToolVersions, isShim, type ToolCaller } from './tool-versions.ts';
 import { InstalledVersions } from './installed-versions.ts';
+import { within } from '../pause.ts';
 
 const START_WAIT_MS = 2000;
 const FACTS_FILE_POLL_MS = 1000;
@@ -103,7 +104,7 @@ class MachineProbe implements NodeProbe {
   async start(onFacts: (facts: DetectedFacts) => void): Promise<DetectedFacts> {
     if (system.askMemory !== null) this.#every(MEMORY_INTERVAL_MS, () => this.#readMemory());
     this.#firstProbe = this.#detect();
-    await Promise.race([this.#firstProbe, new Promise((resolve) => setTimeout(resolve, START_WAIT_MS).unref())]);
+    await within(this.#firstProbe, START_WAIT_MS);
     this.#onFacts = onFacts;
     const facts = this.#facts();
     this.#reported = JSON.stringify(facts);

@@ -8,6 +8,7 @@ import type { ToRunner, ToRunnerOf } from '../../protocol/runner.ts';
 import { PROTOCOL_VERSION } from '../../protocol/version.ts';
 import { Attempts, type AttemptsOptions } from './attempts.ts';
 import { parseOrder } from './orders.ts';
+import { deadline } from '../../platform/pause.ts';
 
 /** A runner ends if no daemon connects within this time after its start. */
 const CONNECT_DEADLINE_MS = 10_000;
@@ -109,8 +110,8 @@ export class DaemonConnection {
       onControl: (json) => this.#onControl(frames, json),
       onClose: (reason) => this.#onClose(frames, reason),
     });
-    const deadline = setTimeout(() => frames.close('it did not show the key'), KEY_DEADLINE_MS);
-    this.#strangers.set(frames, deadline);
+    const late = deadline(() => frames.close('it did not show the key'), KEY_DEADLINE_MS);
+    this.#strangers.set(frames, late);
   }
 
   #removeFromStrangers(connection: FrameSocket): void {
@@ -222,7 +223,7 @@ export class DaemonConnection {
   /** If no daemon connects within this time, ends foreground attempts, or the runner if no attempt runs. */
   #limitTimeWithoutDaemon(forMs: number): void {
     clearTimeout(this.#withoutDaemon);
-    this.#withoutDaemon = setTimeout(() => {
+    this.#withoutDaemon = deadline(() => {
       if (this.#attempts.isIdle) this.stop();
       else this.#attempts.cancelAll('foreground');
     }, forMs);

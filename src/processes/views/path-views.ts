@@ -30,9 +30,10 @@ import {
   wordsInView,
   wordsWithOwnView,
 } from './view-making.ts';
+import { deadline } from '../../platform/pause.ts';
 
 /** A view is ready after some 20 ms if the machine is not busy. */
-const READY_MS_MAX = 10_000;
+const READY_MS_MAX = 30_000;
 /** Unused views that are kept. Each is a sleeping process, and maybe servers such as Gradle's. */
 const IDLE_MAX = 16;
 const IDLE_MS_MAX = 30 * 60_000;
@@ -311,7 +312,7 @@ function whenReady(holder: ChildProcess, onLine: (line: string) => void): Promis
   const { stdin, stdout, stderr } = holder;
   return new Promise((resolve, reject) => {
     let said = '';
-    const late = setTimeout(() => fail(`it was not made within ${READY_MS_MAX / 1000} s`), READY_MS_MAX);
+    const late = deadline(() => fail(`it was not made within ${READY_MS_MAX / 1000} s`), READY_MS_MAX);
     const fail = (why: string): void => {
       clearTimeout(late);
       stdin?.destroy();

@@ -4,6 +4,7 @@ import { messageOf, systemCodeOf } from '../../util/errors.ts';
 import { escapeControls } from '../../util/escape.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import { signalGroup } from '../../platform/signals.ts';
+import { deadline } from '../../platform/pause.ts';
 
 const GIT_TIMEOUT_MS = 60_000;
 /** This is enough for about five million paths. */
@@ -102,7 +103,7 @@ function runGit(
       signalGroup(child.pid, 'SIGKILL');
       settle(err(why));
     };
-    const late = setTimeout(stop, timeoutMs, `git did not end within ${timeoutMs / 1000} s`);
+    const late = deadline(() => stop(`git did not end within ${timeoutMs / 1000} s`), timeoutMs);
     // If git ends before it has read everything, its exit code and its words tell why.
     child.stdin?.on('error', (error) => (words += `\n${messageOf(error)}`));
     if (input instanceof Uint8Array) child.stdin?.end(input);

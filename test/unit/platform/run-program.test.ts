@@ -80,11 +80,9 @@ describe('runProgram', () => {
 
   it('takes what ended in time for that, also where this process was held up meanwhile', async () => {
     const marker = join(folder(), 'ended');
-    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-    const ending = sh(`echo done; echo $$ > ${marker}.new; mv ${marker}.new ${marker}; exit 4`);
-    while (!hasEnded(marker)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
-    vi.advanceTimersByTime(60_000);
-    vi.useRealTimers();
+    const ending = sh(`echo done; echo $$ > ${marker}.new; mv ${marker}.new ${marker}; exit 4`, { timeoutMs: 10 });
+    do Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+    while (!hasEnded(marker));
     expect(await ending).toMatchObject({ kind: 'exited', code: 4 });
   });
 

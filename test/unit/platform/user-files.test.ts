@@ -31,6 +31,16 @@ describe('work that hangs while a folder does not answer', () => {
     expect(told).toEqual([['/w/app/src'], []]);
   });
 
+  it('is told nothing if this process stood still, and the answer comes right after', async () => {
+    const told = begin('/w/app', '/w/app');
+    await vi.advanceTimersByTimeAsync(1);
+    vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000);
+    await vi.advanceTimersToNextTimerAsync();
+    answer();
+    await vi.advanceTimersByTimeAsync(5000);
+    expect(told).toEqual([]);
+  });
+
   it('is told of a path outside of its folder only if it may have asked for that', async () => {
     const first = begin('/w/a', '/mnt/tool');
     await vi.advanceTimersByTimeAsync(5000);

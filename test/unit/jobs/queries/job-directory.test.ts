@@ -343,8 +343,8 @@ describe('one job', () => {
         code: 'job_ambiguous',
         message: expect.stringMatching(/and 493 more/) as string,
       });
-      await vi.advanceTimersByTimeAsync(1000);
-      vi.useRealTimers();
+      // Messages need turns of the event loop, and each step gives one. The silent node would get 10 s.
+      for (let ms = 0; ms < 5000; ms += 100) await vi.advanceTimersByTimeAsync(100);
       await refusal;
     } finally {
       vi.useRealTimers();
