@@ -10,7 +10,7 @@ import { MS_PER_SECOND } from '../../util/units.ts';
 import { fitLimits } from '../../util/ulimits.ts';
 import { withoutJobServer, withoutWrappers } from '../../protocol/inherited-variables.ts';
 import { callersLimits, ownLimits } from '../../platform/system/limits.ts';
-import { deadline, pause } from '../../platform/pause.ts';
+import { deadline } from '../../platform/pause.ts';
 import { printAside } from './changes-view.ts';
 import { withApi, type Connect } from '../connect.ts';
 import { onSignal, signalExitCode } from './exit-code.ts';
