@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
+import { isTable, parseJson } from '../util/json.ts';
 import { withoutShims } from '../util/shim-folders.ts';
 import { environmentOf } from '../platform/system/linux.ts';
 import { MeshError, messageOf, type ErrorCode } from '../util/errors.ts';
@@ -187,17 +188,8 @@ function startDetached(home: Home, options: LaunchOptions): Starting {
 /** Reads why the daemon could not start from the last line of its report. @param exit how its process ended */
 function readFailure(reportPath: string, exit: string): StartFailure {
   const text = readFileSync(reportPath, 'utf8').slice(-START_REPORT_BYTES_MAX).trim();
-  const last = text.split('\n').at(-1) ?? '';
-  try {
-    const parsed: unknown = JSON.parse(last);
-    if (typeof parsed === 'object' && parsed !== null && 'code' in parsed && 'message' in parsed) {
-      return { code: String(parsed.code) as ErrorCode, message: String(parsed.message) };
-    }
-  } catch {
-    return {
-      code: 'daemon_start_failed',
-      message: `the daemon could not start (${exit}): ${text || 'it said nothing'}`,
-    };
-  }
-  return { code: 'daemon_start_failed', message: `the daemon could not start (${exit}): ${text}` };
+  const last = parseJson(text.split('\n').at(-1) ?? '');
+  if (isTable(last) && 'code' in last && 'message' in last)
+    return { code: String(last['code']) as ErrorCode, message: String(last['message']) };
+  return { code: 'daemon_start_failed', message: `the daemon could not start (${exit}): ${text || 'it said nothing'}` };
 }

@@ -16,6 +16,7 @@ import { replaceFile, temporaryOf, writeTemporary } from '../platform/replace-fi
 import { system } from '../platform/system/this-system.ts';
 import { daemonArguments, MALLOC_ARENAS } from '../settings/daemon-flags.ts';
 import { type Home, isUsualHome } from '../settings/home-paths.ts';
+import { writeJsonFile } from '../platform/json-file.ts';
 
 /** How long to wait until the manager sees that the daemon has ended. It would start no other before. */
 const SEEN_MS_MAX = 5000;
@@ -226,7 +227,7 @@ export class SystemService {
     // systemd warns of units that not everybody may read.
     chmodSync(this.file, 0o644);
     this.#record = record;
-    replaceFile(this.#home.service, `${JSON.stringify(record, null, 2)}\n`);
+    writeJsonFile(this.#home.service, record, { indent: 2 });
     await this.#host.enable();
   }
 

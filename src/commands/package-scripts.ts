@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { z } from 'zod';
+import { parseJson } from '../util/json.ts';
 import { PIN_FILES, type PinFile } from './rules/tools/compatible-versions.ts';
 import { withParents } from '../platform/with-parents.ts';
 import { SmallFileReader } from '../platform/small-file-reader.ts';
@@ -31,11 +32,6 @@ const manifestSchema = z.object({ scripts: z.record(z.string(), z.unknown()) });
 
 /** Empty if the text is no valid package.json. */
 function scriptsOf(manifest: string): Record<string, string> {
-  try {
-    const all = Object.entries(manifestSchema.safeParse(JSON.parse(manifest)).data?.scripts ?? {});
-    return Object.fromEntries(all.flatMap(([name, line]) => (typeof line === 'string' ? [[name, line]] : [])));
-  } catch (error) {
-    if (error instanceof SyntaxError) return {};
-    throw error;
-  }
+  const all = Object.entries(manifestSchema.safeParse(parseJson(manifest)).data?.scripts ?? {});
+  return Object.fromEntries(all.flatMap(([name, line]) => (typeof line === 'string' ? [[name, line]] : [])));
 }

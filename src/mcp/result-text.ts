@@ -1,3 +1,4 @@
+import { isTable } from '../util/json.ts';
 import type { JsonDocument } from './tool.ts';
 
 /** Shown characters of an id: enough to tell jobs of one millisecond apart, and tools accept them. */
@@ -40,20 +41,17 @@ function shown(document: JsonDocument): JsonDocument {
 
 /** Shortens ids, and applies `shown` to the documents within: those in lists, and a job's changes. */
 function shownValue(key: string, value: unknown): unknown {
-  if (key === 'changes' && isDocument(value)) return shown(value);
+  if (key === 'changes' && isTable(value)) return shown(value);
   if (key === 'job_id' && typeof value === 'string') return value.slice(0, JOB_ID_CHARS);
   if (key === 'local_node' || key === 'id') return String(value ?? '').slice(0, NODE_ID_CHARS);
   if (key === 'next' || key === 'notices') return shortIds(value);
   // All commands of a call run in the same directory.
   if (key === 'results' && Array.isArray(value)) return value.map((run: JsonDocument) => shown({ ...run, cwd: null }));
-  return Array.isArray(value) ? value.map((item: unknown) => (isDocument(item) ? shown(item) : item)) : value;
+  return Array.isArray(value) ? value.map((item: unknown) => (isTable(item) ? shown(item) : item)) : value;
 }
 
 const shortIds = (value: unknown): unknown =>
   Array.isArray(value) ? value.map(shortIds) : String(value).replaceAll(LONG_JOB_ID, (id) => id.slice(0, JOB_ID_CHARS));
-
-const isDocument = (value: unknown): value is JsonDocument =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 /** True for null, and for a text, list or object without content. 0 and false are not empty. */
 const isEmpty = (value: unknown): boolean =>

@@ -1,14 +1,12 @@
-import { readFileSync } from 'node:fs';
 import { z } from 'zod';
 import { messageOf } from '../util/errors.ts';
 import type { NodeId } from '../util/ids.ts';
 import type { Logger } from '../util/log.ts';
-import { ifThere } from '../platform/if-there.ts';
-import { replaceFile } from '../platform/replace-file.ts';
 import { formatSshUrl, parseSshDestination } from '../platform/ssh.ts';
 import type { Address } from './transport/link-interface.ts';
 import { INCARNATION_MAX, memberAddressSchema } from '../protocol/membership.ts';
 import { nodeIdSchema } from '../protocol/trust.ts';
+import { readJsonFile, writeJsonFile } from '../platform/json-file.ts';
 import { ADDRESSES_MAX } from './known-addresses.ts';
 
 /** Peers whose last addresses are kept: as many as a mesh has members. */
@@ -31,7 +29,7 @@ const membersSchema = z.strictObject({
 
 /** Stores and returns an incarnation above all earlier ones: after a damaged `state.json`, the seconds since 1970. */
 export function nextIncarnation(path: string, log: Logger): number {
-  const stored = readJson(path, stateSchema, log);
+  const stored = readOrLog(path, stateSchema, log);
   const incarnation =
     stored === 'absent' ? 1 : stored === 'damaged' ? Math.floor(Date.now() / 1000) : stored.incarnation + 1;
   saveIncarnation(path, incarnation);
@@ -40,12 +38,12 @@ export function nextIncarnation(path: string, log: Logger): number {
 
 /** On the disk when it returns. Throws the file system's error. */
 export function saveIncarnation(path: string, incarnation: number): void {
-  replaceFile(path, `${JSON.stringify({ version: 1, incarnation })}\n`, { flush: true });
+  writeJsonFile(path, { version: 1, incarnation }, { flush: true });
 }
 
 /** The last known addresses of peers. A damaged file counts as empty: peers are then only found later. */
 export function loadAddresses(path: string, log: Logger): ReadonlyMap<NodeId, readonly Address[]> {
-  const stored = readJson(path, membersSchema, log);
+  const stored = readOrLog(path, membersSchema, log);
   if (stored === 'absent' || stored === 'damaged') return new Map();
   return new Map(stored.peers.map(({ id, addresses }) => [id, addresses]));
 }
@@ -58,21 +56,17 @@ export function saveAddresses(
 ): void {
   const peers = [...addressesByNode].slice(0, PEERS_KEPT_MAX).map(([id, addresses]) => ({ id, addresses }));
   try {
-    replaceFile(path, `${JSON.stringify({ version: 1, peers }, null, 1)}\n`, { flush: true });
+    writeJsonFile(path, { version: 1, peers }, { indent: 1, flush: true });
   } catch (error) {
     log.warn('the last addresses of peers were not saved', { path, error: messageOf(error) });
   }
 }
 
-function readJson<T>(path: string, schema: z.ZodType<T>, log: Logger): T | 'absent' | 'damaged' {
-  try {
-    const text = ifThere(() => readFileSync(path, 'utf8'), ['ENOENT']);
-    if (text === null) return 'absent';
-    return schema.parse(JSON.parse(text));
-  } catch (error) {
-    log.warn('a damaged file is made anew', { path, error: messageOf(error) });
-    return 'damaged';
-  }
+function readOrLog<T>(path: string, schema: z.ZodType<T>, log: Logger): T | 'absent' | 'damaged' {
+  const read = readJsonFile(path, schema);
+  if (read.ok) return read.value ?? 'absent';
+  log.warn('a damaged file is made anew', { path, error: read.error.what });
+  return 'damaged';
 }
 
 /** Several links may come up at once, and one write is enough for all. */

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { parseJson } from '../util/json.ts';
 import { unreachable } from '../util/assert.ts';
 import { messageOf } from '../util/errors.ts';
 import { attemptKey, type AttemptKey, attemptName, type JobId } from '../util/ids.ts';
@@ -253,7 +254,7 @@ export class RunnerClient implements RunnerProcess {
   /** Like all handlers of messages, returns null, or why to close the connection. */
   #onControl(json: string): string | null {
     this.heardAtMs = performance.now();
-    const parsed = fromRunnerSchema.safeParse(jsonOrUndefined(json));
+    const parsed = fromRunnerSchema.safeParse(parseJson(json));
     if (!parsed.success) return `it sent a malformed message: ${parsed.error.issues[0]?.message ?? ''}`;
     const message = parsed.data;
     if (message.t === 'runner.hello') return this.#onHello(message);
@@ -408,12 +409,4 @@ function endUnstarted(mux: StreamMux, request: RunRequest, handlers: RunHandlers
     if (request.stdin_stream !== null) mux.receive(encodeStreamHeader(FRAME_ABORT, request.stdin_stream));
     handlers.onEnded(emptyResult({ kind: 'spawn_failed', message }));
   });
-}
-
-function jsonOrUndefined(json: string): unknown {
-  try {
-    return JSON.parse(json);
-  } catch {
-    return undefined;
-  }
 }

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { parseJson } from '../util/json.ts';
 import { isMeshId, type MeshId, NODE_NAME_CHARS_MAX } from '../util/ids.ts';
 import { err, ok, type Result } from '../util/result.ts';
 import type { ProtocolRange } from './version.ts';
@@ -59,7 +60,7 @@ export type HelloFault =
 
 /** Reads a peer's hello. `protocol` is the version on which both sides agreed by their headers. */
 export function readHello(text: string, mesh: MeshId, protocol: number): Result<Hello, HelloFault> {
-  const json = parseJson(text);
+  const json = boundedJson(text);
   if (json === undefined) return err({ code: 'bad_hello', detail: 'not JSON, or too long' });
   const version = versionSchema.safeParse(json);
   if (!version.success) return err({ code: 'bad_hello', detail: 'not a hello' });
@@ -79,18 +80,10 @@ export function readHelloAnswer(
   mesh: MeshId,
   protocol: number,
 ): Result<Hello, HelloFault | { readonly code: 'refused'; readonly refusal: HelloRefusal }> {
-  const refusal = helloRefusalSchema.safeParse(parseJson(text));
+  const refusal = helloRefusalSchema.safeParse(boundedJson(text));
   if (refusal.success) return err({ code: 'refused', refusal: refusal.data });
   return readHello(text, mesh, protocol);
 }
 
 /** Undefined if the text is too long or not JSON. */
-function parseJson(text: string): unknown {
-  if (text.length > HELLO_CHARS_MAX) return undefined;
-  try {
-    return JSON.parse(text);
-  } catch (error) {
-    if (error instanceof SyntaxError) return undefined;
-    throw error;
-  }
-}
+const boundedJson = (text: string): unknown => (text.length > HELLO_CHARS_MAX ? undefined : parseJson(text));

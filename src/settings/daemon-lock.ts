@@ -3,6 +3,7 @@ import { linkSync, readFileSync, rmSync, statfsSync, unlinkSync, writeFileSync }
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { z } from 'zod';
+import { parseJson } from '../util/json.ts';
 import { readPidNamespace } from '../platform/system/linux.ts';
 import { MeshError, messageOf, systemCodeOf } from '../util/errors.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
@@ -123,21 +124,12 @@ function createLockFile(path: string, own: Holder): boolean {
 function readHolder(path: string): Holder | null {
   const text = ifThere(() => readFileSync(path, 'utf8'));
   if (text === null) return null;
-  const parsed = holderSchema.safeParse(jsonOrNull(text));
+  const parsed = holderSchema.safeParse(parseJson(text));
   if (parsed.success) return parsed.data;
   throw new MeshError(
     'io',
     `${path} is not a lock file of meshwork. If no daemon runs there, remove it and try again.`,
   );
-}
-
-function jsonOrNull(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch (error) {
-    if (error instanceof SyntaxError) return null;
-    throw error;
-  }
 }
 
 function mayBeShared(path: string): boolean {

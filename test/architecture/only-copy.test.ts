@@ -24,7 +24,7 @@ const MAY_DESTROY: Record<string, string> = {
 };
 const DESTROYS = new RegExp(
   String.raw`import \{[^}]*\b((rm|unlink|rename|f?truncate|cp|copyFile|(write|append)File|writev?)(Sync)?|createWriteStream|` +
-    String.raw`replaceFile|Remover|writeWhole|write(File)?WithHoles|copyWithHoles)\b[^}]*\} from|O_TRUNC|` +
+    String.raw`replaceFile|writeJsonFile|Remover|writeWhole|write(File)?WithHoles|copyWithHoles)\b[^}]*\} from|O_TRUNC|` +
     String.raw`import (\* as )?\w+ from 'node:fs`,
 );
 /** `Map.clear` has no argument, and `Placer.place` is reached only through a side. */

@@ -13,7 +13,8 @@ const MAY_TOUCH: Record<string, string> = {
     compat/origins/change-packs client/api-client daemon/control/server daemon/daemon daemon/drain-control mesh/stored-state
     jobs/origin/history-store jobs/origin/variable-files sync/origin/project-registry sync/origin/secret-decisions
     sync/origin/tree-jobs platform/storage/instance-lock processes/runner-start processes/views/made-paths
-    sync/thread/sync-thread platform/disk-room platform/file-fault platform/plain-path platform/replace-file platform/ssh`,
+    sync/thread/sync-thread platform/disk-room platform/file-fault platform/plain-path platform/replace-file platform/ssh
+    platform/json-file`,
   'the trees in MESHWORK_HOME': `sync/files/* processes/views/path-views sync/executor/project-path
     sync/executor/prepare-stamps sync/executor/tree-sessions`,
   'descriptors, terminals and control groups': `processes/control-groups processes/pipe-pool
@@ -28,6 +29,8 @@ const MAY_TOUCH: Record<string, string> = {
 const LENT: Record<string, string> = {
   directoryAsShown: 'platform/current-folder',
   readSettingsFile: 'settings/*',
+  '(?:read|write)JsonFile': `platform/json-file mesh/identity/* mesh/stored-state jobs/origin/history-store jobs/origin/variable-files
+    sync/origin/project-registry sync/origin/secret-decisions sync/origin/tree-jobs compat/executors/* client/system-service`,
   'lstatOrNull|statOrNull|readBytes|readByteText|resolveLinks': 'sync/files/* sync/executor/dependency-installer',
 };
 

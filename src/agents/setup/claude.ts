@@ -8,7 +8,8 @@ import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { placesOf, realFolder } from '../claude-settings.ts';
 import { meetsShim } from './claude-session.ts';
 import type { AgentClient, Change } from './client.ts';
-import { isTable, readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
+import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
+import { isTable } from '../../util/json.ts';
 import { type Entry, fileChange, unreadable } from './settings-file.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;

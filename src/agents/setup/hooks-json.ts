@@ -1,6 +1,7 @@
 import type { JSONPath } from 'jsonc-parser';
 import { err, ok, type Result } from '../../util/result.ts';
-import { isTable, readObject, withoutValue, withValue } from './json-text.ts';
+import { readObject, withoutValue, withValue } from './json-text.ts';
+import { isTable } from '../../util/json.ts';
 import type { Entry } from './settings-file.ts';
 
 interface Handler {

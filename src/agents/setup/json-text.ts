@@ -10,14 +10,12 @@ import {
   parseTree,
   printParseErrorCode,
 } from 'jsonc-parser';
+import { isTable } from '../../util/json.ts';
 import { BYTE_ORDER_MARK } from '../../util/byte-order-mark.ts';
 import { messageOf } from '../../util/errors.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 
 const OPTIONS = { allowTrailingComma: true };
-
-export const isTable = (one: unknown): one is Readonly<Record<string, unknown>> =>
-  typeof one === 'object' && one !== null && !Array.isArray(one);
 
 /** Reads a JSON object that may have comments. An empty file is an empty object. */
 export function readObject(text: string): Result<Readonly<Record<string, unknown>>, string> {

@@ -1,5 +1,6 @@
 import { dirname, join } from 'node:path';
 import { execa } from 'execa';
+import { parseJson } from '../../util/json.ts';
 import { MeshError, type ErrorCode } from '../../util/errors.ts';
 import { filled } from '../../util/shell-text.ts';
 import type { StatusReport } from '../../client/types.ts';
@@ -83,7 +84,7 @@ export class RemoteNode {
       .map((word) => (word === 'exec' ? word : quote(word)))
       .join(' ');
     const { code, stdout, stderr } = await this.#ssh.run(script, { input });
-    const answer = jsonOrNull(stdout);
+    const answer = parseJson(stdout) ?? null;
     if (code === 0 && answer !== null) return answer;
     const error = (answer as { error?: { code: ErrorCode; message: string } } | null)?.error;
     const text = error?.message ?? (stderr.trim() || `meshwork ended with ${code}`);
@@ -104,13 +105,5 @@ export class RemoteNode {
       `exec "$node" ${quote(`${this.#lib}/dist/cli.js`)} "$@"`,
       '',
     ].join('\n');
-  }
-}
-
-function jsonOrNull(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return null;
   }
 }

@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { isTable, parseJson } from '../../util/json.ts';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { ifThere } from '../../platform/if-there.ts';
@@ -67,12 +68,8 @@ function lastStartFailure(home: Home): string | null {
     .split('\n')
     .at(-1);
   if (last === undefined || last === '') return null;
-  try {
-    const { message } = JSON.parse(last) as { readonly message?: unknown };
-    return typeof message === 'string' ? message : last;
-  } catch {
-    return last;
-  }
+  const entry = parseJson(last);
+  return isTable(entry) && typeof entry['message'] === 'string' ? entry['message'] : last;
 }
 
 export function nodeVersionFinding(version = process.versions.node): Finding {

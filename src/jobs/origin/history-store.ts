@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -28,6 +27,7 @@ import { userFiles } from '../../platform/user-files.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { Command, JobSpec } from '../../protocol/job-spec.ts';
 import { nodeIdSchema } from '../../protocol/trust.ts';
+import { readJsonFile } from '../../platform/json-file.ts';
 
 const WRITE_DELAY_MS = 20_000;
 const ESTIMATES_PER_TICK = 100;
@@ -61,7 +61,7 @@ export class HistoryStore {
 
   /** Begins anew if the file is unusable. @param self returns this node's id; not called before this resolves */
   static async open(path: string, self: () => NodeId, log: Logger): Promise<HistoryStore> {
-    const read = await readHistory(path);
+    const read = readHistory(path);
     if (!read.ok) log.warn('the history of durations cannot be used and begins anew', { path, error: read.error });
     return new HistoryStore(path, self, log, (read.ok ? read.value : null) ?? NOTHING_KEPT);
   }
@@ -205,23 +205,18 @@ interface KeptHistory {
 const NOTHING_KEPT: KeptHistory = { durations: { runs: [], nodes: [] }, memory: [] };
 
 /** @returns null if there is no file, or a message if it cannot be used */
-export async function readHistory(path: string): Promise<Result<KeptHistory | null, string>> {
-  try {
-    const text = await readFile(path, 'utf8');
-    if (text.length > FILE_BYTES_MAX) return err(`it is longer than ${FILE_BYTES_MAX} bytes`);
-    const parsed = historyFileSchema.safeParse(JSON.parse(text));
-    if (!parsed.success) return err(z.prettifyError(parsed.error).slice(0, 300));
-    const { ids, nodes, runs, memory = [] } = parsed.data;
-    return ok({
-      durations: {
-        nodes,
-        runs: runs.map(([key, figures]) => ({ key, samples: samplesOf(figures, ids) })).filter(hasSamples),
-      },
-      memory: memory.map(([key, peaks]) => ({ key, peaks })),
-    });
-  } catch (error) {
-    return systemCodeOf(error) === 'ENOENT' ? ok(null) : err(messageOf(error));
-  }
+export function readHistory(path: string): Result<KeptHistory | null, string> {
+  const read = readJsonFile(path, historyFileSchema, FILE_BYTES_MAX);
+  if (!read.ok) return err(`it ${read.error.what}`);
+  if (read.value === null) return ok(null);
+  const { ids, nodes, runs, memory = [] } = read.value;
+  return ok({
+    durations: {
+      nodes,
+      runs: runs.map(([key, figures]) => ({ key, samples: samplesOf(figures, ids) })).filter(hasSamples),
+    },
+    memory: memory.map(([key, peaks]) => ({ key, peaks })),
+  });
 }
 
 function samplesOf(nodeIndexesAndSeconds: readonly number[], ids: readonly NodeId[]): Sample[] {

@@ -1,14 +1,15 @@
-import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { isJobId, type JobId } from '../../util/ids.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
-import { replaceFile, replaceFileMeanwhile, temporaryOf } from '../../platform/replace-file.ts';
+import { replaceFileMeanwhile, temporaryOf } from '../../platform/replace-file.ts';
 import { clientEnvironmentSchema } from '../../protocol/job-spec.ts';
 import { jobIdSchema } from '../../protocol/jobs.ts';
 import type { OpenEntry, OriginEntry } from '../../protocol/journal-entries.ts';
+import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
 
 const valuesSchema = z.strictObject({
   job: jobIdSchema,
@@ -74,8 +75,7 @@ export class VariableFiles implements ValueStore {
   }
 
   save(values: JobValues): void {
-    mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    replaceFile(this.#pathOf(values.job), JSON.stringify(values));
+    writeJsonFile(this.#pathOf(values.job), values, { makesFolder: true });
   }
 
   async saveDurably(values: JobValues): Promise<void> {
@@ -90,14 +90,8 @@ export class VariableFiles implements ValueStore {
   }
 
   load(job: JobId): JobValues | null {
-    const text = ifThere(() => readFileSync(this.#pathOf(job), 'utf8'), UNREADABLE);
-    if (text === null) return null;
-    try {
-      return valuesSchema.parse(JSON.parse(text));
-    } catch (error) {
-      if (error instanceof SyntaxError || error instanceof z.ZodError) return null;
-      throw error;
-    }
+    const read = readJsonFile(this.#pathOf(job), valuesSchema);
+    return read.ok ? read.value : null;
   }
 
   remove(job: JobId): void {

@@ -1,10 +1,9 @@
-import { readFileSync, statSync } from 'node:fs';
 import { z } from 'zod';
-import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
 import type { MeshId } from '../../util/ids.ts';
 import { MIB } from '../../util/units.ts';
-import { replaceFile } from '../../platform/replace-file.ts';
 import { meshIdSchema, statementSchema, STATEMENTS_MAX, type Statement } from '../../protocol/trust.ts';
+import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
 import { type Genuine, verifySet } from './signatures.ts';
 
 /** The largest set of statements takes about 5 MiB. */
@@ -26,16 +25,10 @@ export interface Roster {
 
 /** Reads `trust.json` and checks every signature. Null if there is no such file. @throws MeshError `roster_corrupt` */
 export function loadRoster(path: string): Roster | null {
-  let text: string;
-  try {
-    if (statSync(path).size > ROSTER_BYTES_MAX) throw corrupt(path, `is larger than ${ROSTER_BYTES_MAX} bytes`);
-    text = readFileSync(path, 'utf8');
-  } catch (error) {
-    if (systemCodeOf(error) === 'ENOENT') return null;
-    if (error instanceof MeshError) throw error;
-    throw corrupt(path, `cannot be read (${messageOf(error)})`, error);
-  }
-  const roster = parseRoster(path, text);
+  const read = readJsonFile(path, rosterSchema, ROSTER_BYTES_MAX);
+  if (!read.ok) throw corrupt(path, read.error.what, read.error.cause);
+  const roster = read.value;
+  if (roster === null) return null;
   const statements = verifySet(roster.statements);
   if (statements.length !== roster.statements.length) {
     const wrong = roster.statements.length - statements.length;
@@ -47,26 +40,13 @@ export function loadRoster(path: string): Roster | null {
   return { meshId: roster.mesh_id, statements, submitOnly: roster.submit_only ?? null };
 }
 
-function parseRoster(path: string, text: string): z.infer<typeof rosterSchema> {
-  let json: unknown;
-  try {
-    json = JSON.parse(text);
-  } catch (error) {
-    throw corrupt(path, `is not JSON (${messageOf(error)})`, error);
-  }
-  const parsed = rosterSchema.safeParse(json);
-  if (parsed.success) return parsed.data;
-  const issue = parsed.error.issues[0];
-  throw corrupt(path, `is malformed at "${issue?.path.join('.') ?? ''}": ${issue?.message ?? 'unknown'}`, parsed.error);
-}
-
 /** Replaces the whole file or nothing. Then it is on the disk, readable by its owner alone. @throws MeshError `io` */
 export function saveRoster(path: string, meshId: MeshId, statements: readonly Statement[], submitOnly: boolean): void {
   try {
     // The first release reads no file with this field, and may have to run again.
     const later = submitOnly ? { submit_only: true } : {};
     const roster = { version: 1, mesh_id: meshId, ...later, statements };
-    replaceFile(path, `${JSON.stringify(roster, null, 1)}\n`, { flush: true });
+    writeJsonFile(path, roster, { indent: 1, flush: true });
   } catch (error) {
     const what = `cannot write ${path} (${messageOf(error)})`;
     throw new MeshError('io', `${what}. The old file is unchanged. Check its folder's owner and free space`, error);

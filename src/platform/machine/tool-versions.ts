@@ -1,5 +1,6 @@
 import { basename, dirname, join } from 'node:path';
 import { z } from 'zod';
+import { parseJson } from '../../util/json.ts';
 import { messageOf } from '../../util/errors.ts';
 import type { Logger } from '../../util/log.ts';
 import { RecentMap } from '../../util/recent-map.ts';
@@ -159,14 +160,7 @@ async function packageVersion(root: string, packageName: string): Promise<string
   if (basename(root) !== packageName) return null;
   const text = await smallFile(join(root, 'package.json'));
   if (text === null) return null;
-  let json: unknown;
-  try {
-    json = JSON.parse(text);
-  } catch (error) {
-    if (error instanceof SyntaxError) return null;
-    throw error;
-  }
-  const parsed = packageSchema.safeParse(json);
+  const parsed = packageSchema.safeParse(parseJson(text));
   return parsed.success && parsed.data.name === packageName ? parsed.data.version : null;
 }
 

@@ -1,3 +1,4 @@
+import { isTable, parseJson } from '../../util/json.ts';
 import { isJobId, type JobId } from '../../util/ids.ts';
 import type { ItemEnd, Outcome, RunResult } from '../../protocol/jobs.ts';
 import type { RunnerRefused, RunnerRun, ToRunner } from '../../protocol/runner.ts';
@@ -17,7 +18,7 @@ const check =
   (value): value is T =>
     test(value);
 
-const isFields = check<Fields>((value) => typeof value === 'object' && value !== null && !Array.isArray(value));
+const isFields = check<Fields>(isTable);
 const isText = check<string>((value) => typeof value === 'string' && !value.includes('\0'));
 const isNonEmptyText = check<string>((value) => isText(value) && value !== '');
 const isFlag = check<boolean>((value) => typeof value === 'boolean');
@@ -103,7 +104,7 @@ const isOrder = tagged<ToRunner, 't'>('t', {
 
 /** @returns the order; the refusal to answer with if it may be of a later version; or why it is no order at all */
 export function parseOrder(json: string): ToRunner | RunnerRefused | string {
-  const value = jsonOrUndefined(json);
+  const value = parseJson(json);
   if (isOrder(value)) return value;
   if (value === undefined) return 'it sent a control message that is not JSON';
   if (!isFields(value)) return 'it sent a control message that is no object';
@@ -142,14 +143,6 @@ const isResult = objectWith<RunResult>({
 
 /** Reads the result from the last record of an output log. @returns null if it is no result */
 export function parseResult(json: string): RunResult | null {
-  const value = jsonOrUndefined(json);
+  const value = parseJson(json);
   return isResult(value) ? value : null;
-}
-
-function jsonOrUndefined(json: string): unknown {
-  try {
-    return JSON.parse(json);
-  } catch {
-    return undefined;
-  }
 }

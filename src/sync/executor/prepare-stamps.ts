@@ -1,6 +1,7 @@
 import { hash as digest } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { z } from 'zod';
+import { parseJson } from '../../util/json.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { isBroughtBy } from '../../util/managed-tools.ts';
@@ -38,12 +39,7 @@ export const NO_NOTE: PrepareNote = { v: 1, begun: null, entries: [] };
 
 /** @returns null if the note is damaged */
 export function parseNote(text: string | null): PrepareNote | null {
-  try {
-    return text === null ? NO_NOTE : (noteSchema.safeParse(JSON.parse(text)).data ?? null);
-  } catch (error) {
-    if (error instanceof SyntaxError) return null;
-    throw error;
-  }
+  return text === null ? NO_NOTE : (noteSchema.safeParse(parseJson(text)).data ?? null);
 }
 
 /** Names a step in a note. */

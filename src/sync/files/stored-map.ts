@@ -1,5 +1,6 @@
 import { appendFileSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { parseJson } from '../../util/json.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 
@@ -94,11 +95,6 @@ function linesOf<V>(pairs: readonly Pair<V>[]): string {
 }
 
 function pairsOf<V>(line: string): Pair<V>[] | null {
-  try {
-    const pairs: unknown = JSON.parse(line);
-    return Array.isArray(pairs) && pairs.every(Array.isArray) ? (pairs as unknown as Pair<V>[]) : null;
-  } catch (error) {
-    if (error instanceof SyntaxError) return null;
-    throw error;
-  }
+  const pairs: unknown = parseJson(line);
+  return Array.isArray(pairs) && pairs.every(Array.isArray) ? (pairs as unknown as Pair<V>[]) : null;
 }

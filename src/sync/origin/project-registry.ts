@@ -1,19 +1,17 @@
-import { mkdirSync, readFileSync } from 'node:fs';
-import { dirname } from 'node:path';
 import { z } from 'zod';
-import { messageOf, systemCodeOf } from '../../util/errors.ts';
+import { messageOf } from '../../util/errors.ts';
 import type { NodeId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
 import { namesOf } from '../../util/name-list.ts';
 import { RecentMap } from '../../util/recent-map.ts';
 import { isAtOrBelow } from '../../util/path-below.ts';
-import { replaceFile } from '../../platform/replace-file.ts';
 import { blockedPaths, userFiles } from '../../platform/user-files.ts';
 import type { TreeTerms } from '../thread/origin-interface.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import { PATH_CHARS_MAX } from '../../protocol/job-spec.ts';
 import { nodeIdSchema } from '../../protocol/trust.ts';
 import { projectKeySchema } from '../../protocol/sync/tree-session.ts';
+import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
 
 export const PROJECTS_MAX = 256;
 const NODES_MAX = 32;
@@ -58,13 +56,9 @@ export class ProjectRegistry {
   constructor(path: string, log: Logger) {
     this.#path = path;
     this.#log = log;
-    try {
-      const parsed = fileSchema.safeParse(JSON.parse(readFileSync(path, 'utf8')));
-      if (parsed.success) for (const facts of parsed.data) this.#projects.set(facts.key, facts);
-      else log.warn('what was known of projects is not understood, and forgotten', { path });
-    } catch (error) {
-      if (systemCodeOf(error) !== 'ENOENT') log.warn('what was known of projects is lost', { error: messageOf(error) });
-    }
+    const read = readJsonFile(path, fileSchema);
+    if (read.ok) for (const facts of read.value ?? []) this.#projects.set(facts.key, facts);
+    else log.warn('what was known of projects is lost', { path, error: read.error.what });
   }
 
   warm({ key }: Named): readonly NodeId[] {
@@ -175,15 +169,9 @@ export class ProjectRegistry {
   /** If the disk refuses the facts, they are kept in memory, and the log says so. */
   #write(): void {
     try {
-      writeWhole(this.#path, [...this.#projects.values()]);
+      writeJsonFile(this.#path, [...this.#projects.values()], { indent: 1, makesFolder: true });
     } catch (error) {
       this.#log.warn('what is known of projects cannot be written', { error: messageOf(error) });
     }
   }
-}
-
-/** Replaces the file by `value` as JSON; makes its folder if there is none. @throws a system error */
-export function writeWhole(path: string, value: unknown): void {
-  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-  replaceFile(path, JSON.stringify(value, null, 1));
 }

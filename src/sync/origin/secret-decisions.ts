@@ -1,11 +1,10 @@
-import { readFileSync, statSync } from 'node:fs';
 import { z } from 'zod';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import { isAtOrBelow } from '../../util/path-below.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
-import { writeWhole } from './project-registry.ts';
+import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
 
 const ROOTS_MAX = 1024;
 const FILES_MAX = 1024;
@@ -61,7 +60,7 @@ export class SecretDecisions {
       throw new MeshError('limit', `more than ${ROOTS_MAX} projects in ${this.#path}: nothing was changed`);
     }
     try {
-      writeWhole(this.#path, next);
+      writeJsonFile(this.#path, next, { indent: 1, makesFolder: true });
     } catch (error) {
       const why = fileFault(error, this.#path)?.message ?? `${this.#path} cannot be written (${messageOf(error)})`;
       throw new MeshError('io', `${why}; nothing was changed`, error);
@@ -69,16 +68,10 @@ export class SecretDecisions {
   }
 
   #read(): z.infer<typeof fileSchema> {
-    try {
-      // Most users have no such file, and throwing an error for each item of a batch would cost more than this check.
-      if (statSync(this.#path, { throwIfNoEntry: false }) === undefined) return {};
-      return fileSchema.parse(JSON.parse(readFileSync(this.#path, 'utf8')));
-    } catch (error) {
-      throw new MeshError(
-        'bad_config',
-        `${this.#path} cannot be read (${messageOf(error).slice(0, 200)}): correct or remove it; nothing was sent or run`,
-        error,
-      );
-    }
+    const read = readJsonFile(this.#path, fileSchema);
+    if (read.ok) return read.value ?? {};
+    const { cause } = read.error;
+    const what = `${this.#path} cannot be read (${messageOf(cause).slice(0, 200)})`;
+    throw new MeshError('bad_config', `${what}: correct or remove it; nothing was sent or run`, cause);
   }
 }

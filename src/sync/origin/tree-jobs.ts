@@ -4,9 +4,9 @@ import { messageOf } from '../../util/errors.ts';
 import { type AttemptKey, attemptName, type JobId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
 import { fileFault } from '../../platform/file-fault.ts';
-import { replaceFile } from '../../platform/replace-file.ts';
 import type { RoundJob, TreeTerms } from '../thread/origin-interface.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
+import { writeJsonFile } from '../../platform/json-file.ts';
 
 /** How many files of the folder are read at a start: as many as jobs are kept (jobs.keep_max). */
 const JOBS_MAX = 10_000;
@@ -67,7 +67,7 @@ export class TreeJobs {
   /** @throws MeshError that names the file and the remedy, or else the system's error. The job is then not kept. */
   add(job: TreeJob, durably: boolean): void {
     try {
-      replaceFile(this.#pathOf(job), JSON.stringify(job), { flush: durably });
+      writeJsonFile(this.#pathOf(job), job, { flush: durably });
     } catch (error) {
       throw fileFault(error, this.#folder) ?? error;
     }
@@ -89,7 +89,7 @@ export class TreeJobs {
     const job = { ...known, ...change };
     this.#jobs.set(attemptName(key), job);
     try {
-      if (isWritten) replaceFile(this.#pathOf(key), JSON.stringify(job));
+      if (isWritten) writeJsonFile(this.#pathOf(key), job);
     } catch (error) {
       this.#log.warn('what is known of a job in a tree cannot be written', { job: key.job, error: messageOf(error) });
     }

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { closeSync, readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
 import { z } from 'zod';
+import { parseJson } from '../../util/json.ts';
 import { isAtOrBelow } from '../../util/path-below.ts';
 import { KIB, MIB } from '../../util/units.ts';
 import { HEAD_BYTES, isMachineCode } from '../rules/machine-code.ts';
@@ -37,13 +38,8 @@ const manifestSchema = z.looseObject({
 
 /** Reads a package.json, or npm's record of an install. @returns null if it is missing or broken */
 export function readManifest(file: string): z.infer<typeof manifestSchema> | null {
-  try {
-    const text = readBytes(file, MANIFEST_BYTES_MAX)?.toString('utf8').trimStart();
-    return manifestSchema.safeParse(JSON.parse(text ?? 'null')).data ?? null;
-  } catch (error) {
-    if (error instanceof SyntaxError) return null;
-    throw error;
-  }
+  const text = readBytes(file, MANIFEST_BYTES_MAX)?.toString('utf8').trimStart();
+  return manifestSchema.safeParse(parseJson(text ?? 'null')).data ?? null;
 }
 
 /** Finds what lies in folders named `node_modules`, in the layout of any package manager. It follows no link in them. */

@@ -1,5 +1,6 @@
 import { fstatSync, writeFileSync } from 'node:fs';
 import type { z } from 'zod';
+import { parseJson } from '../../util/json.ts';
 import { escapeControls } from '../../util/escape.ts';
 import { GIT_PIECE_BYTES, gitAnswerSchema, type GitRequest } from '../../protocol/sync/git-calls.ts';
 import { GitFailure } from './failure.ts';
@@ -30,7 +31,7 @@ export class GitLink {
   async ask<V>(request: GitRequest, sent: unknown, answer: z.ZodType<V>): Promise<V> {
     const pieces: Uint8Array[] = [];
     await this.#exchange(request, bodyOf(sent), JSON_BYTES_MAX, (piece) => pieces.push(Buffer.from(piece)));
-    return this.#parse(answer, jsonOf(Buffer.concat(pieces)));
+    return this.#parse(answer, parseJson(Buffer.concat(pieces).toString('utf8')));
   }
 
   sendFile(request: GitRequest, file: string | Buffer): Promise<void> {
@@ -81,12 +82,3 @@ export class GitLink {
 }
 
 const bodyOf = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
-
-function jsonOf(bytes: Buffer): unknown {
-  try {
-    return JSON.parse(bytes.toString('utf8'));
-  } catch (error) {
-    if (error instanceof SyntaxError) return undefined;
-    throw error;
-  }
-}

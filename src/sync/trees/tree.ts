@@ -2,6 +2,7 @@ import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
+import { parseJson } from '../../util/json.ts';
 import { attemptName, isJobId, type NodeId } from '../../util/ids.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
@@ -189,10 +190,5 @@ export function replaceRecord(path: string, content: string | Uint8Array): void 
 /** Null if the record is missing or damaged. After a crash in `replaceRecord`, only the temporary file is there. */
 export function readRecord<T>(path: string, schema: z.ZodType<T>): T | null {
   const read = (file: string): string | null => ifThere(() => readFileSync(file, 'utf8'), UNSEEN);
-  try {
-    return schema.safeParse(JSON.parse(read(path) ?? read(temporaryOf(path)) ?? 'null')).data ?? null;
-  } catch (error) {
-    if (error instanceof SyntaxError) return null;
-    throw error;
-  }
+  return schema.safeParse(parseJson(read(path) ?? read(temporaryOf(path)) ?? 'null')).data ?? null;
 }

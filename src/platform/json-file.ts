@@ -1,0 +1,50 @@
+import { mkdirSync, readFileSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import type { z } from 'zod';
+import { messageOf, systemCodeOf } from '../util/errors.ts';
+import { err, ok, type Result } from '../util/result.ts';
+import { replaceFile } from './replace-file.ts';
+
+/** Why a JSON file cannot be used. `what` is for people, and follows the file's path in a sentence. */
+interface JsonFault {
+  readonly what: string;
+  readonly cause?: unknown;
+}
+
+/** Reads a small JSON file of meshwork's own. The value is null if there is no such file. Never throws. */
+export function readJsonFile<T>(path: string, schema: z.ZodType<T>, bytesMax = Infinity): Result<T | null, JsonFault> {
+  try {
+    const stats = statSync(path, { throwIfNoEntry: false });
+    if (stats === undefined) return ok(null);
+    if (stats.size > bytesMax) return err({ what: `is larger than ${bytesMax} bytes` });
+    const parsed = schema.safeParse(JSON.parse(readFileSync(path, 'utf8')));
+    if (parsed.success) return ok(parsed.data);
+    const issue = parsed.error.issues[0];
+    const what = `is malformed at "${issue?.path.join('.') ?? ''}": ${issue?.message ?? 'unknown'}`;
+    return err({ what, cause: parsed.error });
+  } catch (cause) {
+    if (systemCodeOf(cause) === 'ENOENT') return ok(null);
+    return err({
+      what: `${cause instanceof SyntaxError ? 'is not JSON' : 'cannot be read'} (${messageOf(cause)})`,
+      cause,
+    });
+  }
+}
+
+interface WriteOptions {
+  /** Spaces for each level, in a file that people may read. */
+  readonly indent?: number;
+  /** See `replaceFile`. */
+  readonly flush?: boolean;
+  readonly makesFolder?: boolean;
+}
+
+/** Replaces the whole file or nothing, as `replaceFile` does. @throws the file system's error */
+export function writeJsonFile(
+  path: string,
+  value: unknown,
+  { indent, flush = false, makesFolder }: WriteOptions = {},
+): void {
+  if (makesFolder === true) mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  replaceFile(path, `${JSON.stringify(value, null, indent)}\n`, { flush });
+}

@@ -1,0 +1,13 @@
+/** @returns undefined if the text is no JSON. Every schema refuses that, so callers have one failure to handle. */
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+}
+
+/** Whether a value is an object with named fields, and neither null nor a list. */
+export const isTable = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
