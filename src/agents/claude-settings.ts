@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { withoutMark } from '../util/byte-order-mark.ts';
+import { withoutMark } from '../util/text.ts';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import type { ClaudeRules } from './claude-rules.ts';
 import type { SessionShell } from './rewrite-line.ts';

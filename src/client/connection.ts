@@ -1,7 +1,7 @@
 import { connect } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
-import { withoutShims } from '../util/shim-folders.ts';
+import { withoutShims } from '../util/paths.ts';
 import { FrameSocket } from '../processes/frame-socket.ts';
 import { MeshError, messageOf, systemCodeOf, type ErrorCode } from '../util/errors.ts';
 import { ownCommand } from '../util/meshwork-command.ts';

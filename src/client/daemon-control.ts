@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { isTable, parseJson } from '../util/json.ts';
-import { withoutShims } from '../util/shim-folders.ts';
+import { withoutShims } from '../util/paths.ts';
 import { environmentOf } from '../platform/system/linux.ts';
 import { MeshError, messageOf, type ErrorCode } from '../util/errors.ts';
 import { ownCommand } from '../util/meshwork-command.ts';

@@ -1,5 +1,5 @@
 import { availableParallelism } from 'node:os';
-import { withoutShims } from '../util/shim-folders.ts';
+import { withoutShims } from '../util/paths.ts';
 import { MeshError } from '../util/errors.ts';
 import {
   inheritedVariables,

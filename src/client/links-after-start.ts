@@ -1,5 +1,5 @@
 import { ownCommand } from '../util/meshwork-command.ts';
-import { namesOf } from '../util/name-list.ts';
+import { namesOf } from '../util/text.ts';
 import { pause } from '../platform/pause.ts';
 import type { PeerFindings } from '../protocol/doctor.ts';
 import { mayBeBarred } from '../platform/local-network-advice.ts';

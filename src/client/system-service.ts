@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { chmodSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { delimiter, dirname } from 'node:path';
-import { isShimFolder } from '../util/shim-folders.ts';
+import { isShimFolder } from '../util/paths.ts';
 import { isOfOneVersion, lastingPath } from '../platform/service/lasting-path.ts';
 import { Launchd } from '../platform/service/launchd.ts';
 import type { ServiceCommand, ServiceHost, ServiceScope, ServiceState } from '../platform/service/service-host.ts';

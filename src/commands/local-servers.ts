@@ -1,7 +1,7 @@
 import { relative, resolve } from 'node:path';
 import { escapeControls } from '../util/escape.ts';
 import type { JobId, NodeId } from '../util/ids.ts';
-import { isAtOrBelow } from '../util/path-below.ts';
+import { isAtOrBelow } from '../util/paths.ts';
 import { KIB } from '../util/units.ts';
 import {
   localPortsInFile,

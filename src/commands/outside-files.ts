@@ -1,8 +1,8 @@
 import { tmpdir } from 'node:os';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { escapeControls } from '../util/escape.ts';
-import { namesOf } from '../util/name-list.ts';
-import { isAtOrBelow } from '../util/path-below.ts';
+import { namesOf } from '../util/text.ts';
+import { isAtOrBelow } from '../util/paths.ts';
 import { isChange, type LineNeeds, type NamedFile } from './rules/line-needs.ts';
 import { isPackagedPath, isSystemPath } from './rules/system-paths.ts';
 import type { StaysHere } from './rules/placement-request.ts';

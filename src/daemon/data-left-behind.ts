@@ -4,7 +4,7 @@ import { ownCommand } from '../util/meshwork-command.ts';
 import { formatSize } from '../util/units.ts';
 import type { ExecutorFiles } from '../sync/thread/executor-interface.ts';
 import type { JobRecord } from '../protocol/job-record.ts';
-import { namesOf } from '../util/name-list.ts';
+import { namesOf } from '../util/text.ts';
 import type { ExecutorJobs } from '../jobs/executor/executor-options.ts';
 import type { Mesh } from '../mesh/mesh.ts';
 

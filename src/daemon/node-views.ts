@@ -1,5 +1,5 @@
 import type { NodeId } from '../util/ids.ts';
-import { namesOf } from '../util/name-list.ts';
+import { namesOf } from '../util/text.ts';
 import type { NodeView, UnheardMember } from '../jobs/rules/scheduling/candidate.ts';
 import type { TrustSet } from '../mesh/rules/trust/trust-set.ts';
 import { isSshUrl } from '../platform/ssh.ts';

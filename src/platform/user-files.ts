@@ -3,7 +3,7 @@ import fs, { type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../util/errors.ts';
 import { escapeControls } from '../util/escape.ts';
-import { isAtOrBelow } from '../util/path-below.ts';
+import { isAtOrBelow } from '../util/paths.ts';
 import { KeyedQueue } from '../util/keyed-queue.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
 import { workspaceTrail } from './thread-position.ts';

@@ -2,7 +2,7 @@ import { closeSync, constants, fstatSync, openSync, readFileSync } from 'node:fs
 import { parse as parseToml, TomlError } from 'smol-toml';
 import type { z } from 'zod';
 import { textOfBytes, unifiedText } from '../util/byte-text.ts';
-import { editDistance } from '../util/edit-distance.ts';
+import { editDistance } from '../util/text.ts';
 import { messageOf, systemCodeOf } from '../util/errors.ts';
 import { err, ok, type Result } from '../util/result.ts';
 import { MIB } from '../util/units.ts';

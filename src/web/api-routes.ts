@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
 import { MeshError } from '../util/errors.ts';
-import { namesOf } from '../util/name-list.ts';
+import { namesOf } from '../util/text.ts';
 import { KIB } from '../util/units.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import type { ApplyReport, Check, JobRecord } from '../client/types.ts';

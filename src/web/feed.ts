@@ -1,6 +1,6 @@
 import { MeshError, messageOf } from '../util/errors.ts';
 import { isListed } from '../protocol/groups.ts';
-import { namesOf } from '../util/name-list.ts';
+import { namesOf } from '../util/text.ts';
 import { MS_PER_SECOND } from '../util/units.ts';
 import { within } from '../platform/pause.ts';
 import type { ApiClient } from '../client/api-client.ts';

@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { execa } from 'execa';
 import { MeshError } from '../../util/errors.ts';
-import { isShimFolder } from '../../util/shim-folders.ts';
+import { isShimFolder } from '../../util/paths.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { ANSWER_MS_MAX } from './client.ts';
 

@@ -1,7 +1,7 @@
 import { lstatSync, mkdirSync, readFileSync, readlinkSync, renameSync, rmdirSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { withoutMark } from '../../util/byte-order-mark.ts';
+import { withoutMark } from '../../util/text.ts';
 import { MeshError } from '../../util/errors.ts';
 import { ok } from '../../util/result.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
-import { withoutMark } from '../../util/byte-order-mark.ts';
+import { withoutMark } from '../../util/text.ts';
 import { MeshError } from '../../util/errors.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';

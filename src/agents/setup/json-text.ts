@@ -11,7 +11,7 @@ import {
   printParseErrorCode,
 } from 'jsonc-parser';
 import { isTable } from '../../util/json.ts';
-import { BYTE_ORDER_MARK } from '../../util/byte-order-mark.ts';
+import { BYTE_ORDER_MARK } from '../../util/text.ts';
 import { messageOf } from '../../util/errors.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { basename, dirname, isAbsolute, join } from 'node:path';
 import { quoted } from '../../util/shell-text.ts';
-import { isShimFolder, SHIM_FOLDER_PREFIX } from '../../util/shim-folders.ts';
+import { isShimFolder, SHIM_FOLDER_PREFIX } from '../../util/paths.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { ensureHome, type Home } from '../../client/home-paths.ts';

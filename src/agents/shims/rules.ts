@@ -1,5 +1,5 @@
 import { type CommandPattern, parsePattern, SAME_AS, VERSIONED } from '../../settings/rules/command-pattern.ts';
-import { SHIM_FOLDER_PREFIX } from '../../util/shim-folders.ts';
+import { SHIM_FOLDER_PREFIX } from '../../util/paths.ts';
 import { defaultClassPatterns, smallSteps } from '../../commands/rules/default-class-patterns.ts';
 import { heavyWords } from '../../commands/rules/heavy-words.ts';
 import { projectLaunchers } from '../../commands/rules/wrappers.ts';

@@ -1,5 +1,5 @@
 import { filled, quoted } from '../../util/shell-text.ts';
-import { SHIM_FOLDER_PREFIX } from '../../util/shim-folders.ts';
+import { SHIM_FOLDER_PREFIX } from '../../util/paths.ts';
 import { system } from '../../platform/system/this-system.ts';
 import START_FISH from './start.fish' with { type: 'text' };
 import START from './start.sh' with { type: 'text' };

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import type { Writable } from 'node:stream';
 import { isatty } from 'node:tty';
-import { withoutShims } from '../../util/shim-folders.ts';
+import { withoutShims } from '../../util/paths.ts';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import type { ApiClient, JobHandle } from '../../client/api-client.ts';
 import type { JobSpec } from '../../client/types.ts';

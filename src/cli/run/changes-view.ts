@@ -1,7 +1,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { escapeControls } from '../../util/escape.ts';
-import { literalGlob } from '../../util/literal-glob.ts';
+import { literalGlob } from '../../util/paths.ts';
 import { formatSize } from '../../util/units.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { changeCounts } from '../../client/changes.ts';

@@ -1,6 +1,6 @@
 import { join, resolve } from 'node:path';
-import { namesOf } from '../../util/name-list.ts';
-import { isAtOrBelow } from '../../util/path-below.ts';
+import { namesOf } from '../../util/text.ts';
+import { isAtOrBelow } from '../../util/paths.ts';
 import { findOutsidePath } from '../rules/environment/named-paths.ts';
 import type { StaysHere } from '../rules/placement-request.ts';
 import { withParents } from '../../platform/with-parents.ts';

@@ -6,7 +6,7 @@
 import { MeshError } from '../../util/errors.ts';
 import type { JobId } from '../../util/ids.ts';
 import { fitLimits } from '../../util/ulimits.ts';
-import { namesOf } from '../../util/name-list.ts';
+import { namesOf } from '../../util/text.ts';
 import { exportedFunctions, type Functions, variableOfFunction } from '../../protocol/inherited-variables.ts';
 import { namedFunctions } from '../rules/environment/shell-functions.ts';
 import { ownLimits } from '../../platform/system/limits.ts';

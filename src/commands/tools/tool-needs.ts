@@ -1,7 +1,7 @@
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { escapeControls } from '../../util/escape.ts';
-import { namesOf } from '../../util/name-list.ts';
-import { isAtOrBelow } from '../../util/path-below.ts';
+import { namesOf } from '../../util/text.ts';
+import { isAtOrBelow } from '../../util/paths.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import {
   type Files,

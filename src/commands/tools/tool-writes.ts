@@ -1,6 +1,6 @@
 import { dirname, join, relative, resolve } from 'node:path';
-import { namesOf } from '../../util/name-list.ts';
-import { isAtOrBelow } from '../../util/path-below.ts';
+import { namesOf } from '../../util/text.ts';
+import { isAtOrBelow } from '../../util/paths.ts';
 import { fitsOnePlatform } from '../rules/environment/variable-tables.ts';
 import { walkCommand } from '../rules/command-walk.ts';
 import { toolsOf } from '../rules/tools/needed-tools.ts';

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { parse as parseToml, TomlError } from 'smol-toml';
-import { namesOf } from '../../util/name-list.ts';
+import { namesOf } from '../../util/text.ts';
 import { looksSecret } from '../rules/environment/variable-tables.ts';
 import { TOOL_READS } from '../rules/tools/tool-reads.ts';
 import type { UserSettings } from '../rules/tools/tool-settings.ts';

@@ -1,7 +1,7 @@
 import { relative } from 'node:path';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
-import { namesOf } from '../../util/name-list.ts';
+import { namesOf } from '../../util/text.ts';
 import type { NodeId } from '../../util/ids.ts';
 import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
 import { drainedReason, reasonOf } from '../../protocol/refusal-reasons.ts';

@@ -2,7 +2,7 @@ import { homedir } from 'node:os';
 import { unreachable } from '../../util/assert.ts';
 import { escapeControls } from '../../util/escape.ts';
 import type { JobId, MeshId, NodeId } from '../../util/ids.ts';
-import { isAtOrBelow } from '../../util/path-below.ts';
+import { isAtOrBelow } from '../../util/paths.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { staysBecause } from '../rules/scheduling/eligible-nodes.ts';
 import type { AttemptPlace, JobResult, JobView } from '../rules/scheduling/origin-job.ts';

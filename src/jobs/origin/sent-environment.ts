@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { MeshError } from '../../util/errors.ts';
 import type { JobId, NodeId } from '../../util/ids.ts';
-import { namesOf } from '../../util/name-list.ts';
+import { namesOf } from '../../util/text.ts';
 import { isLocaleVariable } from '../../commands/rules/environment/locales.ts';
 import {
   noticesOf,

@@ -1,4 +1,4 @@
-import { editDistance } from '../../util/edit-distance.ts';
+import { editDistance } from '../../util/text.ts';
 import type { ErrorCode } from '../../util/errors.ts';
 import { NODE_ID_PREFIX_CHARS_MIN, type NodeId } from '../../util/ids.ts';
 import { err, ok, type Result } from '../../util/result.ts';

@@ -7,7 +7,7 @@ import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
 import { escapeControls } from '../../util/escape.ts';
 import { makeJobId, type NodeId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
-import { namesOf } from '../../util/name-list.ts';
+import { namesOf } from '../../util/text.ts';
 import { isBroughtBy } from '../../util/managed-tools.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import { KeyedQueue } from '../../util/keyed-queue.ts';

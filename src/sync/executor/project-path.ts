@@ -4,7 +4,7 @@ import type { PathViews } from '../../processes/views/path-views.ts';
 import { TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { textOfBytes } from '../../util/byte-text.ts';
 import { messageOf } from '../../util/errors.ts';
-import { isAtOrBelow } from '../../util/path-below.ts';
+import { isAtOrBelow } from '../../util/paths.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import { belowHome, shownFolders, translated, whyNotShown, withHomeSpelledOut } from '../rules/own-path.ts';
 import type { ShownFolder } from '../../processes/rules/shown-folder.ts';

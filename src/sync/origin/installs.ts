@@ -1,6 +1,6 @@
 import { bytesOfText } from '../../util/byte-text.ts';
 import type { NodeId } from '../../util/ids.ts';
-import { namesOf } from '../../util/name-list.ts';
+import { namesOf } from '../../util/text.ts';
 import { RecentMap } from '../../util/recent-map.ts';
 import { MIB } from '../../util/units.ts';
 import { looksSecret } from '../../commands/rules/environment/variable-tables.ts';

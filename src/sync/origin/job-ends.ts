@@ -1,6 +1,6 @@
 import { MeshError } from '../../util/errors.ts';
 import type { AttemptKey, JobId, NodeId } from '../../util/ids.ts';
-import { namesOf } from '../../util/name-list.ts';
+import { namesOf } from '../../util/text.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { CHANGES_PATIENCE_MS } from '../../protocol/timings.ts';
 import { pause } from '../../platform/pause.ts';

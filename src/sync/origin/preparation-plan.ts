@@ -1,7 +1,7 @@
 import { hashOf } from '../files/file-content.ts';
 import { bytesOfText } from '../../util/byte-text.ts';
 import type { NodeId } from '../../util/ids.ts';
-import { namesOf } from '../../util/name-list.ts';
+import { namesOf } from '../../util/text.ts';
 import { ok, type Result } from '../../util/result.ts';
 import { MIB } from '../../util/units.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';

@@ -1,9 +1,9 @@
 import { join, posix, relative, resolve } from 'node:path';
-import { namesOf } from '../../util/name-list.ts';
+import { namesOf } from '../../util/text.ts';
 import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import type { JobId, NodeId } from '../../util/ids.ts';
-import { literalGlob } from '../../util/literal-glob.ts';
+import { literalGlob } from '../../util/paths.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { RecentMap } from '../../util/recent-map.ts';
 import { err, ok, type Result } from '../../util/result.ts';

@@ -2,7 +2,7 @@ import { bytesOfText } from '../../util/byte-text.ts';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import type { JobId, NodeId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
-import { namesOf } from '../../util/name-list.ts';
+import { namesOf } from '../../util/text.ts';
 import { RecentMap } from '../../util/recent-map.ts';
 import { bindsProject } from '../rules/newest-products.ts';
 import type {

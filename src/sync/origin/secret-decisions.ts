@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { MeshError, messageOf } from '../../util/errors.ts';
-import { isAtOrBelow } from '../../util/path-below.ts';
+import { isAtOrBelow } from '../../util/paths.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';

@@ -1,6 +1,6 @@
 import { join, relative, resolve, sep } from 'node:path';
 import { textOfBytes } from '../../util/byte-text.ts';
-import { isAtOrBelow } from '../../util/path-below.ts';
+import { isAtOrBelow } from '../../util/paths.ts';
 import type { NamedFile } from '../../commands/rules/line-needs.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { Survey } from '../thread/origin-interface.ts';

@@ -3,7 +3,7 @@ import { closeSync, readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
 import { z } from 'zod';
 import { parseJson } from '../../util/json.ts';
-import { isAtOrBelow } from '../../util/path-below.ts';
+import { isAtOrBelow } from '../../util/paths.ts';
 import { KIB, MIB } from '../../util/units.ts';
 import { HEAD_BYTES, isMachineCode } from '../rules/machine-code.ts';
 import { isCacheName } from '../rules/tool-caches.ts';

@@ -1,5 +1,5 @@
 import { textOfBytes } from '../../util/byte-text.ts';
-import { namesOf } from '../../util/name-list.ts';
+import { namesOf } from '../../util/text.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { type At, isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';

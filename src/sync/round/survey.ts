@@ -2,7 +2,7 @@ import { realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { posix } from 'node:path';
 import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
-import { isAtOrBelow } from '../../util/path-below.ts';
+import { isAtOrBelow } from '../../util/paths.ts';
 import { ok, type Result } from '../../util/result.ts';
 import { KIB } from '../../util/units.ts';
 import { isCompiledSource } from '../rules/machine-code.ts';

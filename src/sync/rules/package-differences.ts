@@ -1,5 +1,5 @@
 import { textOfBytes } from '../../util/byte-text.ts';
-import { namesOf } from '../../util/name-list.ts';
+import { namesOf } from '../../util/text.ts';
 import type { InstalledPackage, PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 

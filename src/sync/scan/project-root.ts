@@ -3,7 +3,7 @@ import { homedir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { bytesOfText, isUtf8, textOfBytes } from '../../util/byte-text.ts';
 import { err, ok, type Result } from '../../util/result.ts';
-import { isAtOrBelow } from '../../util/path-below.ts';
+import { isAtOrBelow } from '../../util/paths.ts';
 import type { Project, ScanRefusal } from '../thread/executor-interface.ts';
 import { lstatOrNull, statOrNull, readByteText, resolveLinks } from '../files/byte-files.ts';
 

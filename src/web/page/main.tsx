@@ -1,6 +1,6 @@
 import { type JSX, render } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { namesOf } from '../../util/name-list.ts';
+import { namesOf } from '../../util/text.ts';
 import type { Row } from '../api-types.ts';
 import { Job } from './job.tsx';
 import { type Filter, Gains, Health, Jobs, Queue } from './lists.tsx';

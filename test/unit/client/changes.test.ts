@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { namesOf } from '../../../src/util/name-list.ts';
+import { namesOf } from '../../../src/util/text.ts';
 import { changeCounts } from '../../../src/client/changes.ts';
 import { NO_CHANGES } from '../../../src/protocol/sync/changes.ts';
 

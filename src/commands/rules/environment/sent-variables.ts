@@ -1,4 +1,4 @@
-import { namesOf } from '../../../util/name-list.ts';
+import { namesOf } from '../../../util/text.ts';
 import { ownCommand } from '../../../util/meshwork-command.ts';
 import { functionIn } from '../../../protocol/inherited-variables.ts';
 import { withoutServers } from './server-tools.ts';

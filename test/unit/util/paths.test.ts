@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { OutputGlobs } from '../../../src/sync/patterns/output-globs.ts';
-import { literalGlob } from '../../../src/util/literal-glob.ts';
+import { literalGlob } from '../../../src/util/paths.ts';
 
 test.each(['a/b.o', 'app/[slug]/x', 's/a[1]*.o', '!x', String.raw`back\slash`, 'what?', 'b{1,2}/x', '[', 'ü'])(
   'the glob for %s fits it alone',

@@ -1,3 +1,13 @@
+/** Whether a path is the folder itself or lies below it. Both are absolute and normalised. Links are not followed. */
+export const isAtOrBelow = (folder: string, path: string): boolean =>
+  folder === '/' || path === folder || path.startsWith(`${folder}/`);
+
+/** Makes a glob for this path. Braces become `?`, as a `\` does not quote them, so other names may fit, too. */
+export function literalGlob(path: string): string {
+  const escaped = path.replaceAll(/[*?[\\]/g, String.raw`\$&`).replaceAll(/[{}]/g, '?');
+  return escaped.startsWith('!') ? `\\${escaped}` : escaped;
+}
+
 /** The start of the name of each folder of shims. By it they are known in any PATH, whichever node made them. */
 export const SHIM_FOLDER_PREFIX = 'meshwork-shims-';
 
