@@ -1,3 +1,4 @@
+// Runs commands through a launcher: a program such as `srun` or `qrsh` that starts them on a machine of a cluster.
 import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -51,7 +52,7 @@ export function launched<T extends Launchable>(
   };
 }
 
-/** A launcher such as `qrsh`, of which meshwork knows only how to call it. It can't be asked for the cluster's size. */
+/** A generic launcher such as `qrsh`. Only its command line is known, so the cluster's size is unknown. */
 export function launcherOfWords(words: readonly string[], home: Pick<Home, 'path'>, login: Variables): Launcher {
   return {
     ...AS_CHILD,

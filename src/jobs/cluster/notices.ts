@@ -1,7 +1,7 @@
 import { escapeControls } from '../../util/escape.ts';
 import type { NodeView } from '../rules/scheduling/candidate.ts';
 
-/** Makes a notice for `status` and `explain` of each reachable node that has something to say about its cluster. */
+/** Builds the notices for `status` and `explain`: one for each reachable node that reports on its cluster. */
 export const clusterNotices = (nodes: readonly Pick<NodeView, 'facts' | 'load' | 'reachable'>[]): string[] =>
   nodes.flatMap(({ facts, load, reachable }) =>
     reachable && load?.cluster !== undefined && load.cluster !== ''

@@ -9,7 +9,7 @@ import type { Home } from '../../settings/home-paths.ts';
 import { launcherOfWords, removeOldLaunches } from './launcher.ts';
 import { Slurm, withoutOwnLoad } from './slurm.ts';
 
-/** The launcher that the settings name, and the probe that tells the facts of its machines. @throws `bad_config` */
+/** Opens the configured launcher, with a probe that reports on the cluster's machines. @throws `bad_config` */
 export function openLauncher(
   { launcher: named, launcher_options: options, user }: Config['exec'],
   probe: NodeProbe,

@@ -1,3 +1,4 @@
+// Parses the output of Slurm's `sinfo` and `squeue`.
 import { MIB } from '../../util/units.ts';
 
 /** One line for each machine in each partition. Without `--all`, hidden partitions and their jobs are left out. */

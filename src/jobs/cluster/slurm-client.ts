@@ -26,14 +26,12 @@ interface MachineSurvey {
 const notStarted = (file: string): string =>
   `${file} cannot be started: put Slurm's programs into the PATH of a login shell, and restart meshwork`;
 
-/** Asks Slurm by its own programs. An error is a text for people. */
+/** Queries Slurm through its command-line programs. Errors are returned as messages for the user. */
 export class SlurmClient {
-  /** The options for srun that the login and the settings give. */
   readonly options: readonly string[];
   readonly #env: Readonly<Record<string, string>>;
   readonly #stopped = new AbortController();
 
-  /** @param options further options for srun */
   constructor(login: Readonly<Record<string, string>>, options: readonly string[]) {
     this.#env = withoutClusterVariables(login);
     this.options = withLoginOptions(login, options);
@@ -87,7 +85,7 @@ export class SlurmClient {
   }
 
   async #ask(file: string, args: readonly string[], timeoutMs = ANSWER_MS_MAX): Promise<Result<string, string>> {
-    // Many jobs may be cancelled at once, and also while the daemon ends.
+    // `scancel` is never aborted: many jobs may be cancelled at once, even while the daemon shuts down.
     const stops = file === 'scancel' ? {} : { signal: this.#stopped.signal };
     const bounds = { timeoutMs, outputBytesMax: ANSWER_BYTES_MAX, ...stops };
     const clusters = file === 'srun' ? null : optionIn(this.options, '--clusters', '-M');

@@ -27,13 +27,13 @@ const ASK_MS_MIN = 2000;
 const ASK_MS_MAX = 30_000;
 const TICK_MS = 500;
 const RECHECK_MS = 60_000;
-/** srun rejects a job at once. One that it has kept for so long was taken, whatever becomes of it. */
+/** srun rejects a job immediately. If srun is still running after this time, Slurm has accepted the job. */
 const TAKEN_AFTER_MS = 10_000;
 const START_WAIT_MS = 3000;
 const WISHES_MAX = 4 * SLOTS_MAX;
 const NAME_CHARS_MAX = 128;
 const NO_WISHES: Wishes = { cpus: null, memoryBytes: null, needsGpu: false, features: [] };
-/** Slurm does not list a job for which its queue has no room. srun tries again, and says so. */
+/** What srun prints while Slurm's queue is full. Slurm does not list such a job. */
 const QUEUE_FULL = /sleeping and retrying\.?\s*$/;
 /** What srun says of a job that was taken, and then cancelled by somebody. */
 const WITHDRAWN = /revoked|cancel/i;
@@ -43,7 +43,6 @@ type Reserve = JobMessageOf<'job.reserve'>;
 export interface SlurmOptions {
   readonly home: Pick<Home, 'path'>;
   readonly login: Readonly<Record<string, string>>;
-  /** Further options for srun. */
   readonly options: readonly string[];
   readonly log: Logger;
 }
@@ -63,7 +62,7 @@ export class Slurm implements Launcher {
   #waits = new Map<string, string>();
   #machines: readonly Machine[] = [];
   #trouble: string | null = 'Slurm has not answered yet';
-  /** Why srun has rejected the job that looks at a machine, as it would reject every command. */
+  /** Why srun rejected the probe job. It would reject every command for the same reason. */
   #rejection: string | null = null;
   #isShared: boolean | null = null;
   #whyNoViews: string | null = 'Slurm has not yet run the job that tries them';

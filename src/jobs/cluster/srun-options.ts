@@ -1,3 +1,4 @@
+// Reads and edits lists of command-line options for Slurm's `srun`.
 /** Variables of a login that srun takes for options. They become options, so that one list says what a job asks for. */
 const OF_VARIABLES = {
   SLURM_PARTITION: '--partition',

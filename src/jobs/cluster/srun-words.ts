@@ -1,3 +1,4 @@
+// Builds the `srun` command line for a job from the job's requirements and the cluster's settings.
 import { join } from 'node:path';
 import { LAUNCH_FILES } from '../../protocol/launch-files.ts';
 import { MIB } from '../../util/units.ts';
@@ -6,7 +7,7 @@ import { ONE_TASK } from './slurm-client.ts';
 import { optionIn, withoutOptions } from './srun-options.ts';
 
 const MS_PER_MINUTE = 60_000;
-/** The runner keeps a time limit exactly. Slurm's is in minutes, and must not come first. */
+/** The runner enforces time limits exactly. Slurm's limit is in whole minutes and must not expire first. */
 const SPARE_MINUTES = 1;
 const GPU_OPTION = /^(-G|--gpus|--tres-per-task=.*gpu)/;
 /** srun refuses these beside `--mem`. */
@@ -39,7 +40,7 @@ function gpuWords(options: readonly string[]): string[] {
   return hasGpus ? [] : [`--gres=${[...resources, 'gpu:1'].join(',')}`];
 }
 
-/** The words before a job's script. The job's own wishes come after the site's options, and so win. */
+/** The arguments before a job's script. The job's requirements follow the site's options, so they override them. */
 export function srunWords(
   request: Launchable,
   wishes: Wishes,

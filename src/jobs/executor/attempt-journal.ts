@@ -12,10 +12,10 @@ import {
 } from '../../protocol/journal-entries.ts';
 import { openOrWhy, StateJournal } from '../../platform/storage/state-journal.ts';
 
-/** The book of the attempts that ran here, and its file: `MESHWORK_HOME/jobs/executor.journal`. */
+/** Stores the records of the attempts that ran on this node in `MESHWORK_HOME/jobs/executor.journal`. */
 export class AttemptJournal {
   readonly records: AttemptRecords;
-  /** What of the journal could not be read, for `status`; null if it is whole. */
+  /** A notice for `status` if part of the journal could not be read; otherwise null. */
   readonly notice: string | null;
   readonly #journal: StateJournal<AttemptEntry | LackingEntry>;
   #lacking: LackingEntry | null = null;
@@ -43,7 +43,7 @@ export class AttemptJournal {
     if (unread > 0) this.#journal.rewrite();
   }
 
-  /** Whether all attempts of this runner (null: none runs) are in the journal. Notes there if damage lost some. */
+  /** Whether the journal has all attempts of this runner (null: no runner). Records it if damage has lost some. */
   knowsAllOf(instance: string | null): boolean {
     if (this.notice !== null && instance !== null) {
       this.#lacking = { e: 'lacking', instance };
@@ -53,13 +53,13 @@ export class AttemptJournal {
     return this.notice === null && this.#lacking === null;
   }
 
-  /** Rewrites the journal. Of dropped attempts a mark stays. @param mesh for attempts that name none (first release) */
+  /** Rewrites the journal, with a marker for each dropped attempt. @param mesh for old attempts that name none */
   compact(mesh: MeshId): void {
     this.records.adopt(mesh);
     this.#journal.rewrite();
   }
 
-  /** Adds an entry to the book, and to the file. @returns false if the disk refused it: a crash loses it then */
+  /** Applies an entry and writes it to the file. @returns false if the write failed, so a crash would lose it */
   record(entry: AttemptEntry): boolean {
     this.records.apply(entry);
     return this.#journal.append(entry);

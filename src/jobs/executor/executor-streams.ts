@@ -13,13 +13,14 @@ type OriginStreams = NonNullable<JobMessageOf<'job.start'>['streams']>;
 export type ResolvedRun = Omit<RunRequest, 'stdin_stream' | 'stdout_stream' | 'stderr_stream' | 'window_bytes'>;
 
 interface AttemptStreams {
-  /** Parts the attempt from its origin. Unless the attempt is durable, unread output waits for `attachAttempt`. */
+  /** Disconnects the attempt from its origin. Unless it is durable, unread output waits for `attachAttempt`. */
   close(): void;
 }
 
 /**
  * Runs an attempt and joins its streams to the origin's, if that reads now. `onEnded` waits until the last output byte
- * was handed to the link, so `job.ended` never overtakes it. One that stops reading blocks only its own job's slot.
+ * was handed to the link, so `job.ended` never overtakes it. An origin that stops reading blocks only its own job's
+ * slot.
  */
 export function runAttempt(
   origin: StreamMux,
@@ -141,7 +142,6 @@ class Joints implements AttemptStreams {
     return id;
   }
 
-  /** Closes a stream that the runner does not serve. */
   giveUp(runnerStream: number): void {
     for (const joint of this.#open) if (joint.runnerStream === runnerStream) this.#abort(joint);
   }
@@ -174,7 +174,7 @@ class Joints implements AttemptStreams {
         closed = true;
         this.#closed(joint);
       },
-      // A link that is lost says nothing about who reads and writes at its other end.
+      // A lost link does not mean that the reader or writer at its other end has gone.
       () => {
         if (this.#origin.isDead) this.#runner.park(this.#name);
       },
@@ -220,7 +220,7 @@ interface Joined {
 
 type Attach = Extract<ExecutorEffect, { kind: 'attach' }>;
 
-/** Joins each attempt that runs here, or has ended and is read, to its origin over one link at a time. */
+/** Connects the stdin and output of each attempt on this node with its origin, over one link at a time. */
 export class ExecutorStreams {
   readonly #log: Logger;
   readonly #joined = new Map<string, Joined>();
@@ -267,7 +267,7 @@ export class ExecutorStreams {
     return true;
   }
 
-  /** Parts an attempt from its origin. What was not read stays in the log. */
+  /** Disconnects an attempt from its origin. Unread output stays in the log. */
   close(key: AttemptKey): void {
     const joined = this.#joined.get(attemptName(key));
     this.#joined.delete(attemptName(key));
@@ -292,7 +292,6 @@ export class ExecutorStreams {
     for (const [name, { link }] of this.#joined) if (link.mux.isDead) this.#joined.delete(name);
   }
 
-  /** Called when earlier output was sent again: sends the `job.ended` that waited for it. */
   #earlierOutputSent(joined: Joined): void {
     joined.isDraining = false;
     if (joined.ended === null || joined.link.mux.isDead) return;

@@ -20,7 +20,7 @@ export interface ItemOutput {
   readonly until?: number;
 }
 
-/** Why this node takes no groups. Their items then come one by one. */
+/** The reasons why this node accepts no groups. The batch then sends their items one by one. */
 export function groupRefusals(exec: Pick<Config['exec'], 'output_max_bytes'>, launcher?: Pick<Launcher, 'elsewhere'>) {
   const obstacles = [
     (launcher?.elsewhere ?? null) === null ? [] : 'it has a launcher',
@@ -32,7 +32,7 @@ export function groupRefusals(exec: Pick<Config['exec'], 'output_max_bytes'>, la
 /** An order for the runner has at most 1 MiB, and also carries the environment. */
 const ITEMS_BYTES_MAX = 256 * 1024;
 
-/** The runner's order for a group. Items that don't fit into it go back to their batch, as all that have not begun. */
+/** Builds the runner's order for a group. Items that don't fit return to their batch, like all unstarted items. */
 export function groupOrder(group: Group, entered: (item: Command) => Command): { command: Command; items: Group } {
   const commands: Command[] = [];
   let bytes = 0;
@@ -57,7 +57,7 @@ const endEntry = (by: Ending, { outcome, duration_ms: ms }: ItemEnd): AuditEntry
   duration_ms: Math.round(ms),
 });
 
-/** What an executor knows of the items of groups. Its book and its journal have only the groups themselves. */
+/** Tracks the items of groups (batch commands that share one job). The journal records only the groups. */
 export class GroupItems {
   readonly #records: AttemptRecords;
   /** For each group that runs, how its items start. That is not known for the groups of an earlier daemon. */

@@ -7,7 +7,7 @@ import type { ProcessTable } from '../../platform/system/system-interface.ts';
 import { system } from '../../platform/system/this-system.ts';
 
 const SCAN_MS_MIN = 1000;
-/** Shorter commands are not worth a look at all processes. */
+/** Commands that run for less time are not worth a scan of all processes. */
 const AGE_MS_MIN = 250;
 /** Reading a large process table is slow, so at most a fiftieth of the time is spent on it. */
 const SCAN_COST_FACTOR = 50;
@@ -55,7 +55,7 @@ export class MemoryWatch {
     return this.#watched.get(attemptName(attempt));
   }
 
-  /** Ends the watch. @returns the peak in bytes; null if unknown, as of very short commands and an earlier daemon's */
+  /** Stops measuring. @returns the peak in bytes; null for very short commands and those of an earlier daemon */
   ended(attempt: AttemptKey): number | null {
     const name = attemptName(attempt);
     const peakBytes = this.#watched.get(name)?.peakBytes ?? null;
@@ -69,7 +69,7 @@ export class MemoryWatch {
       const isWorthIt = [...this.#watched.values()].some(({ startedMs: atMs }) => startMs - atMs >= AGE_MS_MIN);
       if (isWorthIt) this.#updateMemory(await system.processes());
     } catch (error) {
-      // Commands then wait for less memory than they need, until a look succeeds.
+      // Commands then wait for less memory than they need, until a scan succeeds.
       this.#log.warn('how much memory commands take cannot be found out', { error: messageOf(error) });
     }
     this.#isScanning = false;

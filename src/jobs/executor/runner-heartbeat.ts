@@ -6,7 +6,7 @@ import { nowMs } from '../../platform/machine-loop.ts';
 const BEAT_MS = 1000;
 /** After so many beats without an answer, the runner counts as silent. A runner that is only busy answers sooner. */
 const SILENT_BEATS = 5;
-/** How long an answer to `askAhead` counts: from the request for a slot to the order to start, without files. */
+/** How long an answer to `askAhead` stays valid: the usual time from `job.reserve` to `job.start` without a sync. */
 const FRESH_MS = 50;
 const NOBODY: AttemptKey = { job: makeJobId(0, new Uint8Array(16)), attempt: 1 };
 
@@ -55,7 +55,6 @@ export class RunnerHeartbeat {
     this.#ask();
   }
 
-  /** Called at intervals: asks the runner, or counts how long its answer has been missing. */
   #beat(): void {
     if (this.#asked === null) return this.#ask();
     this.#beats += 1;

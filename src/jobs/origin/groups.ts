@@ -1,4 +1,4 @@
-/** The origin's side of a group: it is one job for the scheduler, and each item that has run gets a record of its own. */
+/** A group is several commands of a batch that run as one job. Each item that has run gets a record of its own. */
 import { MeshError } from '../../util/errors.ts';
 import { GROUP_ITEMS_MAX, groupIdOf, isListed, itemIdOf, itemIndexOf } from '../../protocol/groups.ts';
 import type { JobId } from '../../util/ids.ts';
@@ -15,7 +15,7 @@ import type { ActiveJob } from './active-job.ts';
 
 export type EndedResult = Extract<JobResult, { kind: 'ended' }>;
 
-/** Gives a group its id, and the command by which it is judged. Other jobs stay as they are. @throws MeshError */
+/** Gives a group its id and the command that stands for it in placement. Other jobs pass. @throws MeshError */
 export function asSubmitted(job: JobId, spec: JobSpec): { readonly job: JobId; readonly spec: JobSpec } {
   const { group, stdin, terminal, durable, retries, sync } = spec;
   if (group === undefined) return { job, spec };
@@ -33,13 +33,13 @@ export function itemOf(group: ActiveJob, index: number): ActiveJob {
   return { ...group, job: itemIdOf(group.job, index), spec: { ...spec, command }, streams: null };
 }
 
-/** The items of a group that have begun; null if nobody knows. A runner of an earlier release has begun none. */
+/** The items of a group that have started; null if unknown. A runner of an earlier release starts none. */
 export const begunItems = ({ ended }: EndedResult): readonly ItemEnd[] | null =>
   ended.items ?? (ended.outcome.kind === 'unknown' || ended.lost === true ? null : []);
 
 /**
- * The result of each item that has begun. What only the runner's whole attempt tells belongs to the last one. Output
- * that the node's disk has lost may be that of any item.
+ * The result of each item that has started. Facts that are known only for the whole attempt go to the last item. If the
+ * executor's disk lost output, any item may be affected.
  */
 export function itemResults(group: EndedResult, items: readonly ItemEnd[], hasLast: boolean): EndedResult[] {
   const { job, attempt, lost } = group.ended;
@@ -67,7 +67,7 @@ export function outcomeForChanges(items: readonly ItemEnd[]): Outcome | undefine
   return whole.find((outcome) => outcome.kind !== 'exited' || outcome.code !== 0) ?? whole[0];
 }
 
-/** A record with what the round after its command has brought. */
+/** Adds to a record the changes and notices of the sync round that followed its command. */
 export function withReturned(record: JobRecord, { changes, notices, missing }: Returned): JobRecord {
   const error = record.error ?? (missing === null ? null : incomplete(missing));
   return { ...notices.reduce(withNotice, record), error, changes, finished_ms: Date.now() };
@@ -75,14 +75,14 @@ export function withReturned(record: JobRecord, { changes, notices, missing }: R
 
 type Sized = Pick<ItemEnd, 'stdout_bytes' | 'stderr_bytes'>;
 
-/** Tells a client that `count` items have begun, and no more will. The last one has the rest of the output. */
+/** The event that tells a client that exactly `count` items have started. The last one has the remaining output. */
 export const begunEvent = (count: number, items: readonly Sized[]): Extract<GroupEvent, { kind: 'begun' }> => ({
   kind: 'begun',
   count,
   sizes: items.slice(0, Math.max(0, count - 1)).map((item) => [item.stdout_bytes, item.stderr_bytes]),
 });
 
-/** Tells a client anew what became of the items of a group that has ended. There is nothing to tell of another job. */
+/** Repeats the events of an ended group for a client that reconnects. Other jobs have no such events. */
 export function eventsOfEnded(job: JobId, finished: ReadonlyMap<JobId, JobRecord>): GroupEvent[] {
   const group = finished.get(job);
   if (group?.group !== job) return [];
@@ -92,7 +92,7 @@ export function eventsOfEnded(job: JobId, finished: ReadonlyMap<JobId, JobRecord
     index: itemIndexOf(item.job),
     run: runObjectOf(item),
   }));
-  // Without a record of each item that has begun, none may be run again.
+  // If the record of a started item is missing, no item may be run again.
   const isWhole = !isListed(group) && items.length > 0 && items.every((item, at) => itemIndexOf(item.job) === at);
   return isWhole ? [begunEvent(items.length, items), ...runs] : runs;
 }

@@ -38,7 +38,7 @@ export interface Timed {
   readonly cwd: { readonly path: string };
 }
 
-/** Remembers how long commands took, and how much memory, in `jobs/history.json`, which has hashes of commands. */
+/** Stores the durations and memory peaks of earlier commands in `jobs/history.json`, by hashes of the commands. */
 export class HistoryStore {
   readonly #path: string;
   readonly #self: () => NodeId;
@@ -84,7 +84,7 @@ export class HistoryStore {
     this.#writeSoon();
   }
 
-  /** Finds the project of a directory, which all other methods go by. */
+  /** Finds and caches the project of a directory. The other methods use the cached answer. */
   async learn(cwd: string): Promise<void> {
     await this.#places.learn(cwd);
   }
@@ -275,7 +275,7 @@ export class ProjectPlaces {
     const entry = known ?? { place: { id: cwd, root: cwd, prefix: '' }, learnt: projectPlaceOf(cwd) };
     this.#known.set(cwd, entry);
     if (known !== undefined) return known;
-    // After a failure, the next question looks again.
+    // A failure is not cached, so the next call searches again.
     entry.learnt.then(
       (place) => (entry.place = place),
       () => this.#known.delete(cwd),

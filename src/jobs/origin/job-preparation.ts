@@ -93,7 +93,7 @@ export interface PreparationContext {
 export type PreparedJob = Submission & { readonly notices?: readonly string[] };
 
 const SCRIPT_FOLDERS_MAX = 16;
-/** What `meshwork shell` counts as. Its own line chooses the shell only when it runs. */
+/** The command as which `meshwork shell` is classified. The real shell is chosen only when the job runs. */
 const INTERACTIVE_SHELL: JobSpec['command'] = { kind: 'argv', argv: ['sh', '-i'] };
 
 /**
@@ -191,13 +191,14 @@ interface GroupFindings {
   readonly classified: Classification;
   readonly caller: Caller & { readonly cwd: string };
   readonly tie: Tie | null;
-  /** The folders that travel; absent if no project was looked at. */
+  /** The folders that are synced; absent if no project was examined. */
   readonly roots?: readonly string[];
 }
 
 /**
- * Sees that each item would be judged alone as its group is. One item may bind all others, and every look at a command
- * has bounds, behind which a late item is not seen. @throws MeshError `refused`
+ * Checks that each item, submitted alone, would be placed like its group. One item may constrain all others, and the
+ * bounded analysis of the whole group could miss a late item.
+ * @throws MeshError `refused`
  */
 async function checkAlike(
   spec: JobSpec,
@@ -222,7 +223,7 @@ async function checkAlike(
   if ((await Promise.all(spec.group.commands.map(isAlike))).includes(false)) throw notAlike();
 }
 
-/** Refuses a group if what holds for one item would change the surroundings of others, or be said of them. @throws MeshError */
+/** Refuses a group if one item would change the environment or the notices of the others. @throws MeshError */
 function withGroup(prepared: PreparedJob, { group }: JobSpec, view: ViewNeeds): PreparedJob {
   if (group === undefined) return prepared;
   if (prepared.notices !== undefined || prepared.placement.usesContainers || view.containers || view.without_view)
@@ -241,7 +242,7 @@ async function directoryOf(
   return shell === true && !isSent ? { ...evidence, home_relative: '' } : evidence;
 }
 
-/** What a node is told of the caller when it is asked for a slot. */
+/** The parts of the submitter's context that are sent with the request for a slot. */
 async function carriedBy(
   spec: JobSpec,
   caller: Caller,
@@ -260,7 +261,7 @@ async function carriedBy(
   };
 }
 
-/** The first thing that ties a command to this machine although these folders travel. */
+/** The first reason why a command must stay on this machine even though these folders are synced. */
 async function tieInProject(
   roots: readonly string[],
   classified: Classification,
@@ -278,7 +279,7 @@ async function tieInProject(
   );
 }
 
-/** The same for a command whose files are not sent. */
+/** The first reason why a command whose files are not synced must stay on this machine. */
 async function tieUnsent({ files }: Classification, caller: Caller & { readonly cwd: string }): Promise<Tie | null> {
   const place = { roots: [caller.cwd], cwd: caller.cwd };
   return (await whatItSurelyChanges(place, files)) ?? (await whatToolsChange(place, caller)) ?? whatLocks(caller);
@@ -321,7 +322,7 @@ async function toolTerms(
   };
 }
 
-/** The items of a batch share a look at the disk for so long. */
+/** For this long, the items of a batch share one cache of the files that were read. */
 const SCAN_SHARED_MS = 1000;
 let lastScan: { readonly batch: string; readonly atMs: number; readonly reader: SmallFileReader } | null = null;
 

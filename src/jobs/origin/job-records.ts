@@ -1,3 +1,4 @@
+// Builds the records of jobs at their origin: what `jobs` lists, and what a client gets as its result.
 import { homedir } from 'node:os';
 import { unreachable } from '../../util/assert.ts';
 import { escapeControls } from '../../util/escape.ts';
@@ -53,11 +54,10 @@ export interface RecordContext extends JobFacts {
   readonly lostBecause: string | null;
   readonly staysHere: StaysHere | null;
   readonly onFailure: readonly string[];
-  /** Picks those of the project's standing notices that nobody was told lately. Without it, all are told. */
+  /** Filters the project's recurring notices down to those not shown recently. Without it, all are shown. */
   readonly due?: (standing: readonly string[]) => readonly string[];
 }
 
-/** Makes the record of a finished job, which is kept and shown. */
 export function recordOf(result: JobResult, context: RecordContext): JobRecord {
   const place = 'place' in result ? result.place : null;
   const end = endOf(result, context);
@@ -118,7 +118,7 @@ export function liveRecordOf(
   };
 }
 
-/** What is told of a job whose outcome was unknown, while its command runs on within reach. */
+/** The record of a job that was reported with an unknown outcome, but turns out to be still running. */
 export function resumedRecordOf(record: JobRecord, wallMs: number): JobRecord {
   const startedMs = record.submitted_ms + record.queue_ms + record.sync_ms + record.dispatch_ms;
   return {
@@ -132,7 +132,7 @@ export function resumedRecordOf(record: JobRecord, wallMs: number): JobRecord {
   };
 }
 
-/** The record of a job whose outcome arrived after it had been called unknown. */
+/** The record of a job whose real outcome arrived after it had been reported as unknown. */
 export function lateRecordOf(
   record: JobRecord,
   place: AttemptPlace,
@@ -165,7 +165,7 @@ export const withNotice = (record: JobRecord, notice: string): JobRecord => ({
   notices: boundedNotices([...record.notices, notice]),
 });
 
-/** The record once its changes were applied, or newer advice follows: nothing in it asks to run `meshwork apply`. */
+/** Removes the advice to run `meshwork apply`, because the changes were applied or newer advice follows. */
 export function withoutApplyAdvice(record: JobRecord): JobRecord {
   const isAdvice = (text: string): boolean => isAdviceOn(record.job, text);
   const { error, notices } = record;
@@ -323,7 +323,7 @@ const lost = (message: string): JobEnd => ({
   error: { code: 'lost', message },
 });
 
-/** Warns that a named node used a directory of its own. At home nobody expects else, and `--no-sync` asks for it. */
+/** Warns that a named node ran the job in a folder of its own. That is expected in the home and with `--no-sync`. */
 export function otherFolderNotices(
   { cwd, sync, shell }: Pick<JobSpec, 'cwd' | 'sync' | 'shell'>,
   { name, cwd: there, isOther }: Pick<AttemptPlace, 'name' | 'cwd' | 'isOther'>,
@@ -339,7 +339,7 @@ const staysNotice = ({ text }: StaysHere): string => `ran here: ${text.split('. 
 const INSTALL_REMEDY =
   'To make them alike, install here anew from the lockfile; --local runs the command with those here';
 
-/** Leaves out what holds for every command of the project and was told lately. */
+/** Drops the notices that apply to every command of the project and were shown recently. */
 function withoutRepeated(notices: readonly string[], place: AttemptPlace, { staysHere, due }: RecordContext): string[] {
   const known = (place.differs ?? []).filter((text) => !isAboutWayBack(text)).map((text) => `${place.name} ${text}`);
   if (staysHere?.code === 'sync') known.push(staysNotice(staysHere));

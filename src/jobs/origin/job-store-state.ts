@@ -7,7 +7,7 @@ import type { DroppedEntry, OpenEntry, OriginEntry, PlaceEntry } from '../../pro
 export const DROPPED_KEPT_MAX = 10_000;
 const NESTED_KNOWN_MAX = 4096;
 
-/** An attempt that was given up, and may still run or end. */
+/** A "loose" attempt: the origin has stopped waiting for it, but it may still be running. */
 export interface LooseEntry {
   readonly job: JobId;
   readonly attempt: number;
@@ -21,7 +21,7 @@ export class JobStoreState {
   /** In the order in which they finished. */
   readonly finished = new Map<JobId, JobRecord>();
   readonly dropped = new RecentMap<JobId, DroppedEntry>(DROPPED_KEPT_MAX);
-  /** By nested job, finished ones included: the job that it was submitted from. */
+  /** The parent job of each nested job, including finished ones. */
   readonly parents = new RecentMap<JobId, JobId>(NESTED_KNOWN_MAX);
   readonly #loose = new Map<string, LooseEntry>();
 
@@ -79,7 +79,7 @@ export class JobStoreState {
     }
   }
 
-  /** Jobs that name no mesh are of the first release: they belong to this one from now on. */
+  /** Assigns this mesh to the jobs that name none, because the first release wrote them. */
   adopt(mesh: MeshId): void {
     for (const [job, entry] of this.open) this.open.set(job, { ...entry, mesh: entry.mesh ?? mesh });
     for (const [job, record] of this.finished) this.finished.set(job, { ...record, mesh: record.mesh ?? mesh });

@@ -63,7 +63,7 @@ export class JobStore {
       rewriteBytesMin: REWRITE_BYTES_MIN,
     });
     for (const [job, entry] of this.#state.open) if (entry.values_apart === true) this.#loadValues(job, entry);
-    // The others may be run again anyway, because their submitters allowed it.
+    // Jobs with retries need no protection, because their submitters allowed a second run.
     const onceOnly = [...this.#state.open.values()].filter(({ reruns, spec }) => reruns.length >= spec.retries);
     this.#uncertain = new Set(this.#journal.lacksEntries ? onceOnly.map(({ job }) => job) : []);
     this.dropOld();
@@ -87,7 +87,10 @@ export class JobStore {
     return this.#state.open;
   }
 
-  /** Attempts that were given up but may still end; not the present one of a job whose end a power cut took. */
+  /**
+   * Attempts that were given up but may still end. The current attempt of an unfinished job is left out: it can be
+   * listed only if a power cut lost the journal entry about the job's end.
+   */
   get loose(): readonly LooseEntry[] {
     return this.#state.loose.filter(({ job, attempt }) => this.#state.open.get(job)?.attempt !== attempt);
   }
@@ -121,7 +124,7 @@ export class JobStore {
     return this.#state.isLoose(job, attempt);
   }
 
-  /** Whether the values that the job was submitted with are lost, so that it must not be started. */
+  /** Whether the job's environment variables are lost, so that it must not be started. */
   lacksValues(job: JobId): boolean {
     return this.#valueless.has(job);
   }
@@ -142,7 +145,7 @@ export class JobStore {
   async noteDurably(entry: OriginEntry): Promise<void> {
     const { noted, line, values } = this.#partValues(entry);
     this.#state.apply(noted);
-    // Before the values: entries that follow must find their job.
+    // The entry is appended before the variables are saved, because later entries must find their job.
     this.#journal.append(line);
     const saved = values === null ? null : this.#values.saveDurably(values);
     await Promise.all([this.sync(), saved]).catch((error: unknown) => {
@@ -182,7 +185,7 @@ export class JobStore {
     }
   }
 
-  /** Gives the job its values back, or notes that they are lost. */
+  /** Restores the job's environment variables from their file, or notes that they are lost. */
   #loadValues(job: JobId, entry: OpenEntry): void {
     const values = this.#values.load(job);
     if (values === null) this.#valueless.add(job);
@@ -194,7 +197,6 @@ export class JobStore {
     return this.#journal.sync();
   }
 
-  /** Drops finished jobs that are too many or too old, at most DROPPED_AT_ONCE_MAX of them. */
   dropOld(): void {
     let dropped = 0;
     for (const entry of this.#recordsToDrop(this.#options.wallMs())) {

@@ -1,4 +1,4 @@
-/** What the records of earlier jobs add to the answer for a job that has ended. */
+/** Adds information from earlier jobs to a result: the time that it would have taken here, and late results. */
 import { timeHereMs, type Work } from '../rules/history/same-work.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import { lateText } from '../rules/node-away-text.ts';

@@ -51,7 +51,7 @@ interface Output {
   isUnread: boolean;
 }
 
-/** Connects a job's client with its executor. After a lost link, new streams go on where the old ones ended. */
+/** Relays stdin and output between a job's client and its executor, and resumes them after a lost link. */
 export class OriginStreams {
   readonly #outputs: readonly [Output, Output];
   readonly #stdin: StdinBuffer | null;
@@ -94,18 +94,16 @@ export class OriginStreams {
     this.#stdin = stdin === null ? null : new StdinBuffer(stdin, events);
   }
 
-  /** Bytes received so far from all attempts. */
   get bytes(): OutputBytes {
     const [stdout, stderr] = this.#outputs;
     return { stdout: stdout.before + stdout.bytes, stderr: stderr.before + stderr.bytes };
   }
 
-  /** Bytes received so far from the present attempt. */
   get received(): OutputBytes {
     return { stdout: this.#outputs[0].bytes, stderr: this.#outputs[1].bytes };
   }
 
-  /** The outputs that the front has stopped reading, as in `run … | head`. */
+  /** The outputs that the client has stopped reading, as in `run … | head`. */
   get unread(): readonly (keyof OutputBytes)[] {
     return (['stdout', 'stderr'] as const).filter((_, index) => this.#outputs[index]?.isUnread);
   }

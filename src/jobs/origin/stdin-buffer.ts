@@ -78,7 +78,7 @@ export class StdinBuffer {
         if (this.#sink === sink) this.#events.onEnded(this.#received);
       },
       onAbort: () => {
-        // A lost link does not mean that nobody reads, nor does an attempt that is lost before its process exists.
+        // Neither a lost link nor an attempt lost before its start means that the command has closed its stdin.
         if (this.#sink !== sink || peer.isDead || !this.#flowing) return;
         this.#readNoMore();
       },
@@ -139,7 +139,6 @@ export class StdinBuffer {
     sink.write(chunk);
   }
 
-  /** Sends the kept bytes from offset `#written` on. */
   #writeKept(sink: OutgoingStream): void {
     let at = this.#keptFrom;
     // A copy, because `write` may call `#dropOldest`, which removes chunks.

@@ -21,7 +21,7 @@ const valuesSchema = z.strictObject({
 /** Values that may be secrets. A job needs them to start, and nobody needs them after its end. */
 export type JobValues = Readonly<z.infer<typeof valuesSchema>>;
 
-/** Keeps the values of unfinished jobs, so that each can be removed when its job ends: a journal only grows. */
+/** Stores the variables of unfinished jobs outside of the append-only journal, so that they can be deleted. */
 export interface ValueStore {
   save(values: JobValues): void;
   saveDurably(values: JobValues): Promise<void>;
@@ -32,14 +32,14 @@ export interface ValueStore {
 }
 
 export interface PartedEntry {
-  /** The entry for the state in memory, which holds all. */
+  /** The complete entry, for the state in memory. */
   readonly noted: OriginEntry;
-  /** The entry for the journal. */
+  /** The entry without the variables, for the journal. */
   readonly line: OriginEntry;
   readonly values: JobValues | null;
 }
 
-/** Parts an entry from the values that may be secrets. @param open the job of the entry, as far as it is known */
+/** Separates an entry from its variables, which may be secrets. @param open the entry's job, if it is known */
 export function partValues(entry: OriginEntry, open: OpenEntry | undefined): PartedEntry {
   const whole = { noted: entry, line: entry, values: null };
   if (entry.e === 'detached') {
@@ -66,7 +66,7 @@ export function withValues(entry: OpenEntry, { env, environment }: JobValues): O
   return environment === undefined ? whole : { ...whole, environment };
 }
 
-/** One file for each job in `MESHWORK_HOME/jobs/values`, readable by its owner alone. */
+/** Stores each job's variables in a file in `MESHWORK_HOME/jobs/values`, readable only by its owner. */
 export class VariableFiles implements ValueStore {
   readonly #folder: string;
 

@@ -1,3 +1,4 @@
+// Serves `meshwork ui`, which polls each node for the jobs that have changed there, one page at a time.
 import { MeshError } from '../../util/errors.ts';
 import type { NodeId } from '../../util/ids.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
@@ -6,7 +7,7 @@ import type { JobRecord } from '../../protocol/job-record.ts';
 import { errorOf } from './peer-questions.ts';
 import { withinBytes } from './merge-lists.ts';
 
-/** The page of `meshwork ui` watches each node: it asks again and again what has changed there. */
+/** The first protocol version that has the `watch` question. */
 
 const WATCH_PROTOCOL = 3;
 const ANSWER_MS_MAX = 10_000;

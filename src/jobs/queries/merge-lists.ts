@@ -1,3 +1,4 @@
+// Merges, checks, sorts and limits the job records that the nodes of the mesh report.
 import type { JobId, NodeId } from '../../util/ids.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { JOBS_LISTED_MAX, type PlainQuestion } from '../../protocol/job-query.ts';
@@ -45,7 +46,7 @@ export function mergeReported(reported: readonly ReportedRecord[]): ReportedReco
   return [...best.values()];
 }
 
-/** Finds jobs that several other nodes claim as their origin: one of them lies, and nobody else can tell which. */
+/** Finds jobs for which several other nodes claim to be the origin. One of them lies, but it is unknown which. */
 export function contested(reported: readonly ReportedRecord[], self: NodeId): Map<JobId, NodeId[]> {
   const claims = new Map<JobId, NodeId[]>();
   for (const { record, by } of reported) {

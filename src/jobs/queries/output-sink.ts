@@ -20,7 +20,7 @@ export interface LogsTarget {
   readonly creditBytes: number;
 }
 
-/** One stream to a reader, fed by one source after the other as links change. Each gets credit as the reader reads. */
+/** Writes a log to a client from a series of source streams, one for each link, with back pressure. */
 export class OutputSink {
   readonly #outgoing: OutgoingStream;
   readonly #onGone: () => void;

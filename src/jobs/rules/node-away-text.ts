@@ -1,3 +1,4 @@
+// The messages about jobs whose node is out of reach or was shut down, and about results that arrive late.
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { MS_PER_SECOND } from '../../util/units.ts';
 import type { Away, JobRecord } from '../../protocol/job-record.ts';

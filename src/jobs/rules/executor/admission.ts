@@ -147,7 +147,7 @@ export class Admission {
     return [reasonOf('not_accepted', 'is on battery and takes no jobs of others then (share.on_battery)')];
   }
 
-  /** A job can wait for reserved memory, so that is no reason. A refusing `verdict` has named missing tools already. */
+  /** Reserved memory is no reason to refuse, since a job can wait for it. A refusing `verdict` names missing tools. */
   #requirementReasons(reserve: JobMessageOf<'job.reserve'>, verdict: Verdict, facts: Facts): Reason[] {
     const load = this.#options.load();
     const available = load.memory_available_bytes + this.#reservations.reserved.memoryBytes;
@@ -184,7 +184,7 @@ export const WASTED_LEASES_MAX = 3;
 export const WASTED_FOR_MS = 60_000;
 const WASTERS_MAX = 1024;
 
-/** Origins that let leases expire unused. A broken or hostile one could keep all slots from others in this way. */
+/** Tracks origins that let leases expire unused. A broken or hostile origin could otherwise block all slots. */
 export class LeaseWasters {
   readonly #expiredAtMs = new RecentMap<NodeId, readonly number[]>(WASTERS_MAX);
 

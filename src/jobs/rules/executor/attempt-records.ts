@@ -35,7 +35,7 @@ export interface Restored {
   readonly attempts: readonly RestoredAttempt[];
   /** Attempts that a runner got and that are over. */
   readonly given: readonly AttemptKey[];
-  /** False if attempts that a runner got may be forgotten. */
+  /** False if the journal may lack some attempts that were handed to a runner. */
   readonly isWhole: boolean;
   /** New entries for the journal: attempts that ended while no daemon ran. */
   readonly entries: readonly AttemptEntry[];
@@ -43,7 +43,7 @@ export interface Restored {
   readonly strangers: readonly RunnerHas[];
 }
 
-/** The executor's list of attempts, as its journal has them: all that run, and ended ones within `KeepBounds`. */
+/** The executor's in-memory copy of its journal: all running attempts, and ended ones within `KeepBounds`. */
 export class AttemptRecords {
   readonly #bounds: KeepBounds;
   readonly #running = new Map<string, AttemptFacts>();
@@ -207,7 +207,6 @@ export function droppedAt(
   return null;
 }
 
-/** The part of an attempt's facts that `Executor` needs. */
 function givenAttemptOf({ job, attempt, from, durable, nesting, grant }: AttemptFacts): GivenAttempt {
   return { job, attempt, from, durable, nesting, grant };
 }

@@ -48,7 +48,7 @@ export type Attempt =
 
 export type AttemptOf<K extends Attempt['kind']> = Extract<Attempt, { kind: K }>;
 
-/** The attempts of all origins at this executor. Slots and the bounds that end in _MAX limit their number. */
+/** The state of every attempt at this executor, from any origin. Slots and the _MAX constants bound its size. */
 export class AttemptTable {
   readonly #live = new Map<string, Exclude<Attempt, { kind: 'ended' }>>();
   readonly #ended = new Map<string, AttemptOf<'ended'>>();
@@ -91,20 +91,18 @@ export class AttemptTable {
     this.#live.delete(attemptName(key));
   }
 
-  /** Drops the result of an ended attempt. Only its name is remembered. */
   forgetEnded(key: AttemptKey): void {
     this.#ended.delete(attemptName(key));
     this.remember(key);
   }
 
-  /** Remembers by its name that a runner got this attempt. */
   remember(key: AttemptKey): void {
     const name = attemptName(key);
     if (this.#given.size >= REMEMBERED_ATTEMPTS_MAX && !this.#given.has(name)) this.#knowsAll = false;
     this.#given.set(name, true);
   }
 
-  /** Called if attempts may be missing here. From then on an unknown attempt may have run. */
+  /** Call this if the journal may have lost attempts. From then on, an unknown attempt may have run. */
   forgetsSome(): void {
     this.#knowsAll = false;
   }

@@ -10,7 +10,7 @@ export interface MemoryUse {
 /** Commands that together take less than this share of what is free, such as a server for development, don't count. */
 const NOTED_SHARE = 1 / 8;
 
-/** What is available, less what the others are yet to take. Null if those take so little that any command may start. */
+/** Free memory minus what running commands are still expected to take. Null if they need too little to matter. */
 export function usableMemory(availableBytes: number, others: readonly MemoryUse[]): number | null {
   const most = others.map(({ nowBytes, peakBytes }) => Math.max(nowBytes, peakBytes));
   const all = most.reduce((sum, bytes) => sum + bytes, 0);

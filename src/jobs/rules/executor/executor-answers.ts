@@ -63,7 +63,7 @@ export class ExecutorAnswers {
     if (reserve.workspace) this.push({ kind: 'lease_ended', ...attemptKey(leased), lease });
   }
 
-  /** @param full the node may have room later, and tells the origin then by `job.slot_free` */
+  /** @param full the node may have a slot later, and then sends `job.slot_free` to the origin */
   refused(to: NodeId, key: AttemptKey, reasons: readonly Reason[], full: boolean, nowMs: number): void {
     const load = this.#loadReportedTo(to, nowMs);
     this.send(to, { t: 'job.refused', ...attemptKey(key), reasons: boundedReasons(reasons), full, load });

@@ -1,3 +1,4 @@
+// The inputs, effects and shared types of the `Executor` state machine.
 import type { LeaseInput, LeaseKey } from '../../../sync/rules/sync-events.ts';
 import type { ChangePack } from '../../../protocol/sync/changes.ts';
 import type { AttemptKey, JobId, NodeId } from '../../../util/ids.ts';
@@ -78,12 +79,12 @@ export type ExecutorInput =
   | LeaseInput
   /** Ends the job for somebody who has the right to do so, whoever submitted it. */
   | { readonly kind: 'cancel'; readonly job: JobId }
-  /** The stored result of an ended attempt was deleted to make room. */
+  /** The stored result of an ended attempt was deleted to free space. */
   | { readonly kind: 'dropped'; readonly job: JobId; readonly attempt: number }
   | { readonly kind: 'timer' };
 
 export type ExecutorEffect =
-  /** Judge policy and directory, then answer `checked` exactly once. */
+  /** Check the policy and the directory, then answer `checked` exactly once. */
   | { readonly kind: 'check'; readonly from: NodeId; readonly reserve: JobMessageOf<'job.reserve'> }
   /** A `job.ended` waits until the attempt's streams on that link have ended. */
   | { readonly kind: 'send'; readonly to: NodeId; readonly message: JobMessage }

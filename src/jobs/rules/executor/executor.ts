@@ -17,7 +17,7 @@ import {
   type StopSignal,
 } from '../../../protocol/jobs.ts';
 
-/** How often free slots are counted again while origins wait for a busy owner: no input tells when the owner stops. */
+/** How often free slots are recounted while the machine's owner is busy: no input says when that ends. */
 const OWNER_CHECK_MS = 1000;
 
 /**
@@ -31,7 +31,7 @@ const OWNER_CHECK_MS = 1000;
  *    What a nested job borrows from its parent is counted once. At most SLOTLESS_MAX attempts run beside the slots.
  * E2 The runner gets an attempt at most once: `start` uses up its lease, and ended attempts are remembered. After
  *    `not_started` only a new lease can start an attempt.
- * E3 Only what was judged runs. A `start` is refused if its command is not the reserved one, or if files that have to
+ * E3 Only what was checked runs. A `start` is refused if its command is not the reserved one, or if files that have to
  *    be sent are missing.
  * E4 A job runs here for one origin at a time, because its processes are found and ended by the job's id.
  * E5 No slot leaks. A lease ends when it expires, at the latest. A running attempt ends by `ended`. If its origin is
@@ -316,7 +316,6 @@ export class Executor {
     this.#answers.gone(from, attach, 'unknown', why);
   }
 
-  /** Tells the origin that the streams are connected, and the result if the attempt has ended. */
   #onAttachReady(key: AttemptKey, stdinOffset: number): void {
     const attempt = this.#attempts.get(key);
     if ((attempt?.kind !== 'running' && attempt?.kind !== 'ended') || attempt.link.kind !== 'attaching') return;
@@ -345,7 +344,6 @@ export class Executor {
     if (link.kind === 'up') this.#answers.ended(ended);
   }
 
-  /** The runner did not get the attempt: frees the slot and tells the origin. */
   #onNotRun(key: AttemptKey, reason: Reason, nowMs: number): void {
     const attempt = this.#attempts.get(key);
     if (attempt?.kind !== 'running') return;
@@ -357,7 +355,7 @@ export class Executor {
 
   /** Leases end with their link. A foreground attempt waits for its origin for a while, a durable one goes on. */
   #onLinkDown(peer: NodeId, heardAtMs: number, nowMs: number): void {
-    // The origin counts from the beginning of a silence and has told its user the deadline, so both must count alike.
+    // The origin counts from the start of the silence and has shown its user that deadline, so count the same way.
     const wasSilent = nowMs - heardAtMs >= MEMBER_SILENCE_MS;
     const sinceMs = wasSilent ? silenceEndsAtMs(heardAtMs, this.#reconnectMs) - this.#reconnectMs : nowMs;
     this.#waiters.drop(peer);
@@ -417,7 +415,7 @@ export class Executor {
     for (const origin of this.#waiters.onReturned()) this.#answers.slotFree(origin, nowMs);
   }
 
-  /** Tells waiting origins of free slots. If only the owner's work keeps slots from them, looks again in a moment. */
+  /** Notifies waiting origins of free slots. If only the owner's load keeps slots from them, checks again soon. */
   #tellWaiters(nowMs: number): void {
     this.#ownerCheckAtMs = Number.POSITIVE_INFINITY;
     if (this.#waiters.isEmpty) return;
@@ -427,7 +425,6 @@ export class Executor {
     if (isYielding) this.#ownerCheckAtMs = nowMs + OWNER_CHECK_MS;
   }
 
-  /** Ends every running attempt as `unknown`. */
   #onRunnerLost(message: string, nowMs: number): void {
     const result = emptyResult({ kind: 'unknown', message });
     for (const attempt of this.#attempts.running()) {
@@ -437,7 +434,7 @@ export class Executor {
 }
 
 export const CHECKS_MAX = 256;
-/** The limit for one origin, so that a flood of requests can't keep those of others from being judged. */
+/** The limit for one origin, so that its flood of requests can't delay the checks for other origins. */
 export const CHECKS_PER_ORIGIN_MAX = 64;
 
 /** The executor replaces `jobs_running`, `jobs_slotless` and `slots_free` of the load by its own counts. */

@@ -19,7 +19,7 @@ export class Leases {
     this.#newLeaseId = newLeaseId;
   }
 
-  /** Leases a slot to the attempt for LEASE_TTL_MS. `Admission.judge` must have found one free. */
+  /** Leases a slot to the attempt for LEASE_TTL_MS. `Admission.decide` must have found one free. */
   grant(
     from: NodeId,
     reserve: JobMessageOf<'job.reserve'>,
@@ -66,7 +66,6 @@ export class Leases {
     if (leased !== null) this.#prolong({ ...leased, cwd, isReady: true, isRenewed: true }, leastMs, nowMs);
   }
 
-  /** Never shortens the lease. */
   #prolong(leased: Leased, leastMs: number, nowMs: number): void {
     this.#attempts.put({ ...leased, expiresAtMs: Math.max(leased.expiresAtMs, nowMs + leastMs) });
   }

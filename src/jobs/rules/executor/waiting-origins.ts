@@ -4,12 +4,12 @@ import type { NodeId } from '../../../util/ids.ts';
 export const WAITERS_MAX = 1024;
 /** How long a free slot is kept for the origin that was told of it: a few round trips of a LAN. */
 export const HINT_HOLD_MS = 250;
-/** How long the slot is kept once that origin has asked for it, while the request is judged. */
+/** How long the slot is kept once that origin has asked for it, while the request is checked. */
 const DECISION_HOLD_MS = 2000;
 
 export type WaitsFor = 'slot' | 'resources' | 'lent';
 
-/** Chooses one waiting origin to be told of each free slot, which is then kept for that origin for a moment. */
+/** Notifies one waiting origin of each free slot, and reserves the slot for that origin for a moment. */
 export class WaitingOrigins {
   readonly #waiting = new Set<NodeId>();
   /** Origins that wait for reserved cpus or memory, so that a free slot alone does not help them. */
@@ -73,7 +73,7 @@ export class WaitingOrigins {
     }
     const reported: NodeId[] = [];
     for (const origin of this.#waiting) {
-      // An origin that was told before can be told again once its request was judged.
+      // An origin that was notified before can be notified again once its request has been decided.
       if (this.#notifiedUntilMs.has(origin) || this.#notifiedUntilMs.size >= slotsFreeFor(origin)) continue;
       this.#waiting.delete(origin);
       this.#lent.delete(origin);

@@ -169,7 +169,6 @@ export class DurationHistory {
   }
 }
 
-/** Removes the entries that were added first, until `sizeMax` are left. @returns their keys */
 export function dropOldest<K>(map: Map<K, unknown>, sizeMax: number): K[] {
   const dropped: K[] = [];
   for (const key of map.keys()) {

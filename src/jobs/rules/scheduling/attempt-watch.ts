@@ -31,7 +31,7 @@ interface Key {
 /**
  * Follows a job from `job.start` until its outcome is known, even if links are lost in between. An attempt with an
  * unknown end is `loose` once its job no longer waits for it. If its node then says that it runs, it is `resumed`: the
- * job's outcome is told as unknown no longer, until it ends or its node is lost again.
+ * job's outcome is no longer reported as unknown, until it ends or its node is lost again.
  *
  * O1 A command never runs twice unasked. It is started again only if `job.start` was never written to the link, if its
  * node says that it did not start it (over the link that carried `job.start`, or from the same runner instance), or if
@@ -245,7 +245,7 @@ export class AttemptWatch {
     }
   }
 
-  /** Has a resumed attempt ended, at once or when its node is back. */
+  /** Ends a resumed attempt, at once or when its node is back. */
   onCancelResumed(job: JobId): void {
     const resumed = this.#loose.resumed.find(({ loose }) => loose.job === job);
     if (resumed === undefined || resumed.loose.unwanted) return;
@@ -358,7 +358,7 @@ export class AttemptWatch {
     this.#originState.emit({ kind: 'attach', job, attempt, place, loose: true });
   }
 
-  /** Gives up a detached attempt if it is lost. Else notes when to look again. */
+  /** Gives up a detached attempt if it is lost. Otherwise sets the time of the next check. */
   #giveUpIfLost(id: JobId, nowMs: number): void {
     const job = this.#originState.table.get(id);
     if (job?.state.kind !== 'detached') return;
@@ -429,7 +429,7 @@ export class AttemptWatch {
     const { job: id } = job.submission;
     const cancelled = state.kind === 'cancelling' || (state.kind === 'detached' && state.cancelDeadlineMs !== null);
     if (!cancelled && this.#runAgain(sent, message, false, nowMs)) return;
-    // Asked first, because the job's client is forgotten once `finish` was reported.
+    // This must be read first, because the job's client is forgotten once `finish` was reported.
     const unwanted = cancelled || this.#originState.options.endsWithClient?.(id) === true;
     this.#originState.finish(job, { kind: 'unknown', place: state.place, message }, nowMs);
     this.#addLoose({ job: id, attempt: job.attempt, place: state.place, unwanted });

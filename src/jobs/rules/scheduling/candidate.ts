@@ -1,3 +1,4 @@
+// What placement knows about each node that is a candidate for a job, and how many of its slots are free.
 import type { NodeId } from '../../../util/ids.ts';
 import type { Facts, Load } from '../../../protocol/facts.ts';
 import { type Reason, SLOTLESS_MAX } from '../../../protocol/jobs.ts';
@@ -19,7 +20,7 @@ export interface NodeView {
   readonly refusedSinceMs?: number;
   /** The node's daemon closed the last link because it was told to stop. */
   readonly stopped?: true;
-  /** Why it has no common protocol with this node, to follow its name. Absent if it has one. */
+  /** Why it shares no protocol version with this node, as a phrase to follow its name. Absent if it shares one. */
   readonly mismatch?: string;
   /** Commands there see projects at the paths that these have here. */
   readonly ownPaths: boolean;
@@ -48,7 +49,7 @@ export interface Rejection {
   readonly relaxable: boolean;
   /** Whether it is only silent, out of reach or short of memory, so that it may take the job in a moment. */
   readonly passing: boolean;
-  /** Present if nothing lasting but `drain` speaks against it, so that it may take the job after `undrain`. */
+  /** Present if `drain` is the only lasting obstacle, so that the node may take the job after `undrain`. */
   readonly drained?: true;
 }
 

@@ -64,7 +64,7 @@ export function choose(
   return { ...chooseCapable(assessed, self, request, took, note), othersStayOut: null };
 }
 
-/** Chooses one node by what never changes, so that a project's first container commands meet even if they start at once. */
+/** Picks a node deterministically, so that a project's first container commands share one even if they race. */
 function chooseForContainers(assessed: readonly Assessment[], self: Candidate, request: PlacementRequest): Choice {
   const { nodes, why } = chooseCapable(assessed, self, request, null, '');
   const [largest] = nodes.toSorted((one, other) => other.facts.cores - one.facts.cores || (one.id < other.id ? -1 : 1));

@@ -8,14 +8,14 @@ export interface Fitted {
   readonly facts: Facts;
   /** Those versions, named as in the node's facts: `node@22.1.0`. */
   readonly installed: readonly string[];
-  /** For people, to follow the node's name: the versions that still don't fit. */
+  /** The versions that still don't fit, as phrases to follow the node's name in a message. */
   readonly differs: readonly string[];
 }
 
 /** A version gets points for fitting the project's pin, and fewer for fitting the version here. */
 const POINTS = { pin: 2, here: 1, both: 3 };
 
-/** Chooses among the versions that a node's managers have. What its PATH has stays, unless another one fits better. */
+/** Picks the best of the tool versions that a node's managers (nvm, pyenv, …) have. The PATH's version wins ties. */
 export function fitVersions(request: PlacementRequest, here: Facts, there: Facts, rules: ToolRules): Fitted {
   const called = [...request.tools, ...(request.innerTools ?? [])];
   const families = new Set<string>();

@@ -6,7 +6,7 @@ import { RecentMap } from '../../../util/recent-map.ts';
 export const AGING_MS = 10_000;
 
 const SUBMITTERS_KNOWN_MAX = 1024;
-/** Turns that a newcomer counts as having waited. If it went first, a script of many shells would block the others. */
+/** A new submitter counts as having waited this many turns. If it went first, many new shells could starve others. */
 export const NEWCOMER_TURNS = 32;
 
 export interface Waiting {
@@ -18,7 +18,7 @@ export interface Waiting {
 }
 
 interface SubmitterLine {
-  /** By priority, each by sequence. */
+  /** One list for each priority, in the order of submission. */
   readonly lanes: Map<number, Waiting[]>;
   /** When this submitter had its last turn: a count, not a time. */
   turn: number;

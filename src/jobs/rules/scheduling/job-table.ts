@@ -35,7 +35,6 @@ export interface OriginJob {
   readonly automatic: boolean;
 }
 
-/** Adds a node's final refusal to the job, unless it has one of that node already. */
 export function withRefusal(job: OriginJob, node: NodeId, reasons: readonly Reason[]): OriginJob {
   if (job.refusals.has(node)) return job;
   return signed({ ...job, refusals: new Map(job.refusals).set(node, reasons) });
@@ -94,7 +93,6 @@ export class JobTable {
     return this.#jobs.get(job);
   }
 
-  /** Adds or replaces a job. Its state decides whether it is in the queue. */
   put(job: OriginJob): void {
     const id = job.submission.job;
     const before = this.#jobs.get(id);

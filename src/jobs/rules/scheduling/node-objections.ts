@@ -37,7 +37,6 @@ export interface Assessment {
   readonly platform: readonly Reason[];
 }
 
-/** Collects all reasons against running the job on a node. */
 export function assessNode(
   given: Candidate,
   self: Candidate,
@@ -58,7 +57,7 @@ export function assessNode(
   stated.push(...filesReasons(node, request), ...imagesReasons(node, request, context));
   const spared = sparedTools(request, self.facts, node.facts);
   const tools = missingToolReasons(request, (tool) => spared.includes(tool) || hasTool(tool));
-  // An executor that refused repeats what its facts say.
+  // An executor's refusal repeats the reasons that follow from its facts, so duplicates are dropped.
   const known = [...stated, ...tools];
   const refused = (context.refusals?.get(node.id) ?? []).filter((reason) => !isKnownReason(reason, known));
   return {
@@ -102,8 +101,8 @@ function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
 }
 
 /**
- * Keeps container commands on the node with the project's images, also while that is away: elsewhere they would find
- * none, or older ones. A node that could never run the command holds nothing back.
+ * Keeps container commands on the node that has the project's images, even while that node is out of reach: other nodes
+ * have no images or older ones. This does not apply if that node could never run the command.
  */
 function imagesReasons(node: Candidate, request: PlacementRequest, context: PlacementContext): Reason[] {
   const imagesAt = request.mustLeave !== undefined && request.usesContainers ? request.workspace?.imagesAt : null;
@@ -121,7 +120,7 @@ function imagesReasons(node: Candidate, request: PlacementRequest, context: Plac
   return [reasonOf('products', `lacks the project's images, which are on ${name}: name it to build them there, too`)];
 }
 
-/** Any other node counts as having an uncommon tool that no node lists: it looks for itself when asked for a slot. */
+/** If no node lists an uncommon tool, every other node is assumed to have it, and checks when asked for a slot. */
 function toolCheck(node: Candidate, request: PlacementRequest, context: PlacementContext): (tool: string) => boolean {
   return (tool) => {
     if (lists(node, tool)) return true;
@@ -136,7 +135,6 @@ export const reasonsOf = (item: Assessment): Reason[] => [...item.hard, ...item.
 
 const isAutomatic = ({ target }: PlacementRequest): boolean => target.kind === 'bash' || target.kind === 'any';
 
-/** The reasons that keep every job of ours from the node: its state, link, roles, `drain` or slots. */
 function stateReasons(node: Candidate): Reason[] {
   const reasons: Reason[] = [];
   if (node.mismatch !== undefined) {

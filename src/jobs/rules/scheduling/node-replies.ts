@@ -9,7 +9,7 @@ const ASK_AGAIN_MS = 250;
 const LEND_AGAIN_MS = 500;
 const LENDS_KEPT_MAX = 1024;
 
-/** What nodes told in their replies, which is fresher than heartbeats. */
+/** Remembers what nodes said in their replies to requests for slots, which is fresher than their heartbeats. */
 export class NodeReplies {
   readonly #loads = new Map<NodeId, { readonly load: Load; readonly atMs: number }>();
   /** Nodes that will send `job.slot_free`, with the time of their refusal; the oldest first. */
@@ -59,7 +59,7 @@ export class NodeReplies {
     return this.#whyFull.get(node) ?? 'is full';
   }
 
-  /** The node has told that a slot is free, so at least one counts as free there, whatever its load says. */
+  /** The node has reported a free slot, so at least one counts as free there, whatever its load says. */
   noteSlotFree(node: NodeId, load: Load, nowMs: number): void {
     this.#loads.set(node, { load: { ...load, slots_free: Math.max(1, load.slots_free) }, atMs: nowMs });
     this.#waitingAt.delete(node);

@@ -1,3 +1,4 @@
+// The states of a job at its origin, and the inputs and effects of the `Origin` state machine.
 import type { SyncInput, SyncKey, SyncPhase } from '../../../sync/rules/sync-events.ts';
 import type { ErrorCode } from '../../../util/errors.ts';
 import type { JobId, LeaseId, NodeId } from '../../../util/ids.ts';
@@ -42,7 +43,7 @@ export interface AttemptPlace {
   readonly cwd: string;
   /** Nothing proves that `cwd` has the same files as the job's directory here. */
   readonly isOther?: boolean;
-  /** For people, to follow the node's name: its settings and versions that are not those here. */
+  /** The node's settings and versions that differ from those here, as phrases to follow its name in a message. */
   readonly differs?: readonly string[];
   readonly route: string;
   readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;
@@ -112,7 +113,7 @@ export interface DetachedState {
   readonly deadlineMs: number;
 }
 
-/** An attempt with an unknown end. Its job goes on without it, or is finished. */
+/** An attempt whose outcome is unknown, and for which its job no longer waits. */
 export interface LooseAttempt {
   readonly job: JobId;
   readonly attempt: number;

@@ -34,7 +34,7 @@ export interface OriginOptions {
   readonly historyOf?: (submission: Submission) => JobHistory;
   /** Why a job can't run again, for instance because its stdin is used up; null if it can. Default: null. */
   readonly rerunObstacle?: (job: JobId) => string | null;
-  /** True for a foreground job: once its client was told of an unknown outcome, nobody needs what may still run. */
+  /** True for a foreground job: after its client got an unknown outcome, a command that still runs is unwanted. */
   readonly endsWithClient?: (job: JobId) => boolean;
   /** When the last byte came over the node's link; null if there is no link. If absent, no node is probed. */
   readonly heardAtMs?: (node: NodeId) => number | null;
@@ -113,7 +113,6 @@ export class OriginState {
     if (this.#reported.get(id) !== detail) this.announce(id, 'queued', detail);
   }
 
-  /** Tells the users of the first jobs in the queue their new places. */
   announceProgress(nowMs: number): void {
     const first = this.table.queued(nowMs, PLACES_REPORTED_AGAIN_MAX);
     for (const [index, job] of first.entries()) {

@@ -248,7 +248,7 @@ const ID_CHARS_SHOWN = 8;
 const NODES_NAMED_MAX = 3;
 const FILE_OR_PLATFORM: readonly string[] = ['sync', 'products', 'os', 'arch', 'tool_version'];
 
-/** For the text on where a job goes: which nodes refused it, and which its files or its platform kept out. */
+/** Notes for the route text: which nodes refused the job, and which were excluded by its files or platform. */
 function routeNotes(
   rejected: readonly Rejection[],
   request: PlacementRequest,
@@ -283,7 +283,6 @@ function routeNotes(
   return notes.map((note) => `; ${note}`).join('');
 }
 
-/** Notes with name, `verb` and reasons for the first NODES_NAMED_MAX nodes, and one that counts the others. */
 function notesOn(nodes: readonly Rejection[], verb: string): string[] {
   const texts = nodes
     .slice(0, NODES_NAMED_MAX)

@@ -5,7 +5,7 @@ import type { NodeView } from './candidate.ts';
 import type { WatchedJob } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
 
-/** While a node has a job of this origin, its link is looked at this often, and probed if nothing came since. */
+/** While a node has a job of this origin, its link is checked this often, and probed if nothing came since. */
 export const CHECK_MS = 500;
 /** A node is silent once so many probes in a row have had no answer: two seconds after the last byte. */
 const PROBES_MAX = 3;
@@ -13,9 +13,9 @@ const PROBES_MAX = 3;
 const CROWDED_PROBES_MAX = 9;
 /** A machine is crowded if more processes than this want each of its cores. */
 const CROWDED_LOAD_PER_CORE = 3;
-/** If a look comes this late, this process has stood still, and answers may be waiting unread. */
+/** If a check comes this late, this process has stalled, and answers may be waiting unread. */
 const LATE_MS = CHECK_MS / 2;
-/** A node without a link is dialled once in so many looks, even if failed dials have made the pauses longer. */
+/** A node without a link is dialled once in this many checks, even if failed dials have made the pauses longer. */
 const CHECKS_PER_DIAL = 8;
 /** A client is told a job's deadline again if the deadline moves by more than this. */
 const MOVED_MS_MIN = MS_PER_SECOND;
@@ -59,7 +59,7 @@ export class ReachWatch {
     return this.#checkAtMs;
   }
 
-  /** Call this when a job may have come to depend on another node. The looks end by themselves once no job does. */
+  /** Call this when a job may have come to depend on another node. The checks stop once no job does. */
   begin(nowMs: number): void {
     if (this.#originState.options.heardAtMs !== undefined)
       this.#checkAtMs = Math.min(this.#checkAtMs, nowMs + CHECK_MS);
@@ -87,7 +87,7 @@ export class ReachWatch {
     return nodes;
   }
 
-  /** Tells clients at once that the node is back: a job that has ended meanwhile would be gone by the next look. */
+  /** Tells clients at once that the node is back, since a job that ends meanwhile is gone by the next check. */
   onHeard(node: NodeId): void {
     if (this.silentSinceMs(node) === null) return;
     this.#contacts.delete(node);
@@ -132,7 +132,6 @@ export class ReachWatch {
     if (isDue) this.#originState.emit({ kind: 'probe', node });
   }
 
-  /** Tells the jobs on silent nodes what becomes of them, if that is news. */
   #tell(jobs: readonly WatchedJob[], nowMs: number): void {
     const before = this.#reported;
     this.#reported = new Map();

@@ -1,3 +1,4 @@
+// Compares a job's requirements (system, tools, versions, labels, memory) with a node, and lists what is unmet.
 import { formatSize } from '../../../util/units.ts';
 import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
@@ -5,7 +6,7 @@ import type { Facts, Load } from '../../../protocol/facts.ts';
 import type { Requirements } from '../../../protocol/job-spec.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 
-/** What the job leaves open (`null`) is judged by `platformReasons`. Free memory is judged only if `load` is known. */
+/** Requirements left open (`null`) are checked by `platformReasons`. Free memory is checked only with `load`. */
 export function requirementReasons(
   requires: Requirements,
   facts: Omit<Facts, 'name' | 'slots' | 'version'>,

@@ -47,7 +47,7 @@ const IDLE_SHARE_MIN = 0.02;
 const SYNC_BYTES_PER_S = 25e6;
 /** Open and base, manifest and wants, files and ready. */
 const SYNC_ROUND_TRIPS = 3;
-/** Time to look through an unchanged tree there, before and after the command. */
+/** The time to scan an unchanged tree on the executor, before and after the command. */
 const SYNC_SCAN_S = 0.3;
 
 /** What to expect of a job: from earlier runs (`known`), or else by its class. */

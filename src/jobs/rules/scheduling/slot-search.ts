@@ -27,7 +27,7 @@ export const RESERVE_TIMEOUT_MS = 2000;
 export const RETRY_MS = 1000;
 /** After this a job no longer waits for memory: the commands that take it may never end. */
 export const MEMORY_WAIT_MS_MAX = 600_000;
-/** A group that waits longer than this does not wait for the two groups before it, but for something slow. */
+/** A group that waits longer than this is held up by something slow, not just by the two groups before it. */
 const GROUP_WAIT_MS_MAX = 3 * GROUP_MS_MAX;
 
 export type Impossible = Extract<Placement, { kind: 'impossible' }>;
@@ -132,8 +132,8 @@ export class SlotSearch {
   /** Remembers a final refusal. If the job waited for this answer, asks the next node for a slot. */
   onRefused(from: NodeId, message: JobMessageOf<'job.refused'>, nowMs: number): void {
     const { table, replies } = this.#originState;
-    // Memory becomes free, as slots do, and a drained node may be undrained. The node's later reports show that.
-    // A node that goes down says `draining`, too.
+    // Lack of memory and `draining` are temporary, like a lack of slots: the node's later reports show a change. A node
+    // that shuts down also says `draining`.
     const job = table.get(message.job);
     const mayWait = message.load.draining === true || (job !== undefined && outlastsRestart(job));
     const passing = mayWait ? ['memory', 'draining'] : ['memory'];

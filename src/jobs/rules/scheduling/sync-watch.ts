@@ -83,7 +83,6 @@ export class SyncWatch {
     this.#failed({ job, state }, reasonOf('sync', text), false, nowMs);
   }
 
-  /** Gives the transfer more time, and tells the user if there is news. */
   #progress({ job, state }: Syncing, input: Extract<SyncInput, { kind: 'sync_progress' }>, nowMs: number): void {
     const { phase, detail } = input;
     const { name } = state.place;
@@ -95,7 +94,6 @@ export class SyncWatch {
     this.#originState.announce(job.submission.job, phase, detail === '' ? what : more);
   }
 
-  /** Queues the job again. After a final failure, or too many, it does not go to that node any more. */
   #failed({ job, state }: Syncing, reason: Reason, final: boolean, nowMs: number): void {
     const { node, name } = state.place;
     const counted = withSyncFailure(job, node);

@@ -5,11 +5,11 @@ const LOOSE_ATTEMPTS_MAX = 4096;
 
 export interface ResumedAttempt {
   readonly loose: LooseAttempt;
-  /** Since when its node is out of reach again, and when to look whether it is lost; null while it is linked. */
+  /** Since when its node is out of reach again, and when to check whether it is lost; null while it is linked. */
   readonly away: { readonly sinceMs: number; readonly deadlineMs: number } | null;
 }
 
-/** Attempts with an unknown end, the oldest first. Their nodes are asked when they are back. */
+/** Tracks attempts with an unknown outcome ("loose" ones), the oldest first, to ask their nodes when these return. */
 export class UnresolvedAttempts {
   readonly #attempts = new Map<string, LooseAttempt>();
   /** Those that still run, as their nodes have said. */
@@ -53,7 +53,7 @@ export class UnresolvedAttempts {
     this.#resumed.delete(attemptName(loose));
   }
 
-  /** Notes when to look again at a resumed attempt whose node is out of reach. */
+  /** Notes when to recheck a resumed attempt whose node is out of reach. */
   setAway({ loose }: ResumedAttempt, sinceMs: number, deadlineMs: number): void {
     this.#resumed.set(attemptName(loose), { loose, away: { sinceMs, deadlineMs } });
   }
