@@ -34,10 +34,7 @@ export class TreeList {
     return difference;
   }
 
-  /**
-   * Applies a difference. If nothing has changed, it returns the last scan's own map, which callers compare by
-   * identity.
-   */
+  /** Applies a difference. Without any change it returns the last scan's own map, which callers compare by identity. */
   changedBy(difference: Difference): Entries {
     if (this.#placed.size + difference.length === 0) return this.#seen;
     const entries = new Map(this.#seen);

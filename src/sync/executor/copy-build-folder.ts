@@ -9,13 +9,13 @@ const wordOf = (tree: string, path: string): string => quoteWord(join(tree, text
 
 /**
  * The shell line that replaces a build folder by the first one in `trees` that is not too large, or else removes it and
- * fails. Copied files are dated before all source files, so that the build tool makes anew what depends on these.
+ * fails. Copied files are dated before all sources, so that the build tool rebuilds what depends on those.
  */
 export function copyBuildLine(trees: readonly string[], to: string, path: string): string {
   return `${filled(FUNCTIONS)}\ncopy_build ${[to, ...trees].map((tree) => wordOf(tree, path)).join(' ')}`;
 }
 
-/** Has a shell line remove these paths first, so that this happens with the rights that commands have. */
+/** Prefixes a shell line with the removal of these paths, so that it happens with the rights of commands. */
 export function afterRemoving(tree: string, paths: readonly string[], line: string): string {
   return paths.length === 0 ? line : `rm -rf -- ${paths.map((path) => wordOf(tree, path)).join(' ')} && {\n${line}\n}`;
 }

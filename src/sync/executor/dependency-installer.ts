@@ -87,7 +87,7 @@ interface Ready {
   readonly changesSince?: () => Promise<string | null>;
 }
 
-/** Prepares dependencies as any job runs on this node: with its policy, its account and its environment. */
+/** Installs dependencies in a tree. Each step runs like any job on this node: with its policy, account and environment. */
 export class DependencyInstaller {
   /** The job ids of the running steps. Nobody has submitted these jobs. */
   readonly running = new Set<string>();
@@ -189,7 +189,7 @@ class Preparation {
     return names.length === 0 ? null : someOf(names);
   }
 
-  /** What is installed in a step's folders. Nothing is looked at for an origin that has not told what it has. */
+  /** Lists what is installed in a step's folders; nothing if the origin has not said what it has. */
   async #readInstalled(step: PrepareStep): Promise<readonly InstalledPackage[]> {
     const { here, ...plain } = step;
     if (here === undefined) return [];
@@ -206,8 +206,8 @@ class Preparation {
   }
 
   /**
-   * Whether a step whose inputs are the same may still get nearer to the origin by another run. That is so if the origin
-   * has installed since, as with another patch, or if a command has changed the packages that must match.
+   * Whether to run a step again although its inputs are the same. That helps if the origin has installed since, as with
+   * another patch, or if a command has changed packages that must match.
    */
   async #isOutdated(step: PrepareStep, known: PrepareNote['entries'][number]): Promise<boolean> {
     const [{ here }, there] = [step, await this.#readInstalled(step)];
@@ -268,7 +268,7 @@ class Preparation {
     return ok([`prepared there: ${labelOf(step)} (${formatDuration(ran.value)})`, ...amended, ...lack]);
   }
 
-  /** Finds another work tree's tree in which the step has made, with the same stamp, what this tree lacks altogether. */
+  /** Finds the tree of another git work tree in which this step has run with the same stamp, to copy its result. */
   async #madeElsewhere(step: PrepareStep, stamp: string): Promise<CopySource | null> {
     for (const { tree, note } of await this.#idleSiblings()) {
       const entry = entryOf(parseNote(note), step);
@@ -322,7 +322,7 @@ class Preparation {
     );
     await this.#write({ v: 1, begun: { job, tree: this.#tree, key }, entries });
     audit.append({ event: 'start', job, attempt: 1, by, command: line, cwd, user: login.user });
-    // This report also restarts the origin's patience, so that it covers each silent step and not all of them together.
+    // This report also restarts the origin's timeout, so that each silent step gets the whole time.
     onProgress(`running ${escapeControls(labelOf(step))}`);
     const command = place.enter({ kind: 'line', line }, cwd);
     const run = {

@@ -4,7 +4,7 @@ import type { InstallRequest, PackageMemory, ReadInstall, ExecutorFiles } from '
 
 const REMEMBERED_MAX = 32;
 
-/** Has the workspace thread list what is installed. That thread ends when it is idle, so its hashes are kept here. */
+/** Has the sync thread list what is installed. That thread ends when it is idle, so its hashes are cached here. */
 export class InstallReader {
   readonly #files: Pick<ExecutorFiles, 'readInstall'>;
   readonly #memories = new RecentMap<string, PackageMemory>(REMEMBERED_MAX);

@@ -96,7 +96,7 @@ function readOutput(runner: Runner, streamId: number, onProgress: (line: string)
         if (line !== undefined) onProgress(line.slice(0, PROGRESS_CHARS_MAX));
       },
       onEnd: () => resolve(output),
-      // The runner died, and `onEnded` tells the outcome.
+      // The runner died, and `onEnded` reports the outcome.
       onAbort: () => resolve(output),
     });
   });
@@ -123,7 +123,6 @@ function plainLinesOf(output: HeadAndTail): string[] {
 /** Warnings are left out unless there is nothing else: they seldom are the cause. */
 const WARNING = /^(?:npm |\[?)warn(?:ing)?\b/i;
 
-/** Picks the first and the last lines. */
 function shownLines(output: HeadAndTail): string[] {
   const all = plainLinesOf(output).map((line) => line.slice(0, LINE_CHARS_MAX));
   const telling = all.filter((line) => !WARNING.test(line));

@@ -10,7 +10,7 @@ import { recipeOf } from '../rules/dependency-recipes.ts';
 import { whenThere } from '../../platform/if-there.ts';
 import { type InstalledPackage, PREPARE_INPUTS_MAX, type PrepareStep } from '../../protocol/sync/tree-session.ts';
 
-/** A note of this name beside each tree tells which steps were run in the tree, and on which inputs. */
+/** A note of this name beside each tree records which install steps ran in the tree, and on which inputs. */
 export const NOTE = 'prepare';
 export const ENTRIES_MAX = 64;
 
@@ -22,7 +22,7 @@ const entrySchema = z.strictObject({
   tree: z.string(),
   /** Those paths of `makes` that existed afterwards. If one is missing later, the step runs again. */
   made: z.array(z.string()).max(PREPARE_INPUTS_MAX),
-  /** The print of what the origin had installed at that time, and a hash of the packages that the step left. */
+  /** The fingerprint of the origin's install at that time, and a hash of the packages that the step left. */
   print: z.string().max(64).optional(),
   left: z.string().max(64).optional(),
 });
@@ -48,7 +48,7 @@ export const keyOf = (step: PrepareStep): string => hash([step.folder, step.run]
 export const entryOf = (note: PrepareNote | null, step: PrepareStep): z.infer<typeof entrySchema> | undefined =>
   note?.entries.find(({ key }) => key === keyOf(step));
 
-/** What commands generate does not count: some do that at every run. */
+/** A hash of the installed packages. Generated files don't count, since some commands write them at every run. */
 export const leftOf = (packages: readonly InstalledPackage[]): string =>
   hash(packages.filter(({ kind }) => kind !== 'generated').map(({ name, version }) => [name, version]));
 

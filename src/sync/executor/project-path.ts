@@ -38,8 +38,8 @@ export interface AskedPlace extends Pick<TreeWish, 'root' | 'folder' | 'typed' |
   /** The submitter's home. */
   readonly home?: string | undefined;
   /**
-   * Builds stay in the tree, and note the path at which they were made. That must not be a link: later it may be gone, or
-   * somebody's clone may lie there, in which the build would then work.
+   * Builds stay in the tree, and record the path at which they were made. That must not be a link: later it may be
+   * gone, or lead to somebody's clone, in which the build would then run.
    */
   readonly keepsBuilds?: boolean;
   /** The command runs a program that does not work in a view. So it gets the tree's real paths. */
@@ -137,10 +137,10 @@ export async function placeOf(
 const SYSTEM_DOCKER = '/usr/bin/docker';
 const SCRIPT_BYTES_MAX = 1024;
 
-/** The program for whose sake a command does without a view; null if there is none. */
+/** The program, such as sudo, because of which a command must run without a view; null if there is none. */
 export async function whatShunsView(wish: ViewNeeds & Pick<TreeWish, 'build_tree'>): Promise<string | null> {
   const { without_view: asked, containers, build_tree: buildTree } = wish;
-  // A build tree needs its own path for certain, and a script may never reach its line with sudo.
+  // A build tree surely needs its own path, so it wins over a script that may never reach its line with sudo.
   if (asked !== undefined && (asked.is_certain || buildTree === undefined)) return asked.program;
   if (containers !== true) return null;
   const docker = await whenThere(userFiles.readStart(SYSTEM_DOCKER, SCRIPT_BYTES_MAX), UNREADABLE);

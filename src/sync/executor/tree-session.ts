@@ -173,7 +173,7 @@ export class TreeSession {
     const keepsBuilds = wish.t === 'ws.tree' && wish.compiles === true && wish.build_tree === undefined;
     const shunning = wish.t === 'ws.tree' ? await whatShunsView(wish) : null;
     const asked = { root, folder, typed, parts, home, keepsBuilds, shunsView: shunning !== null };
-    // An old origin runs no round that would take changes out of a private tree, so that tree need not wait for one.
+    // An old origin runs no round that would fetch changes from a private tree, so the tree need not be kept for one.
     const awaitsRound = wish.returns && !(isPrivate && old !== undefined);
     await files.begin(workspace.id, JSON.stringify({ asked, old } satisfies SessionNote), awaitsRound);
     const place = (taken.place = await this.#placeOf(asked, workspace.tree));
@@ -228,14 +228,14 @@ export class TreeSession {
     });
   }
 
-  /** A new phase is told at once, and other progress at a limited rate. */
+  /** A new phase is reported at once, and other progress at a limited rate. */
   #noteProgress(progress: Progress): void {
     const isNewPhase = progress.phase !== this.#progress.phase;
     this.#progress = progress;
     if (isNewPhase || nowMs() - this.#reportedAtMs >= PROGRESS_MS_MIN) this.#reportProgress();
   }
 
-  /** Tells the origin of the progress, and renews the lease. */
+  /** Reports the progress to the origin, and renews the lease. */
   #reportProgress(): void {
     if (this.#isOver || this.#isReady) return;
     if (this.#progress.phase === 'receiving' && nowMs() - this.#startedMs > FILL_MS_MAX) return;
@@ -245,7 +245,7 @@ export class TreeSession {
   }
 }
 
-/** See `programs` of `ws.taken`. An origin that gets no shell of this account must not learn which paths exist. */
+/** Answers `programs` of `ws.taken`. An origin that gets no shell of this account must not learn which paths exist. */
 export async function programsOf(
   asked: readonly string[],
   { exec, user }: Pick<SessionOptions, 'exec' | 'user'>,

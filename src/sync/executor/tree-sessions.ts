@@ -188,10 +188,10 @@ export class TreeSessions {
       if (endsLease) post({ kind: 'unlease', ...key, wasted: code === 'refused' });
       link.send({ t: 'ws.failed', job, attempt, code, message });
     };
-    // The origin may have read its project for longer than a lease lasts, as from a disk that stalls: it asks for another.
+    // The origin's scan may have outlasted the lease, as on a disk that stalls. It then asks for another slot.
     if (!holdsLease(from, key)) return refuse('expired', 'the slot was not used in time and went back', false);
     const earlier = this.#sessions.get(name)?.key.lease;
-    // If the lease is the same, the wish came twice: the earlier session goes on, and its lease stays.
+    // The same lease means that the request came twice: the earlier session goes on, and keeps its lease.
     if (earlier) return refuse('busy', 'an earlier session of that attempt is not over yet', earlier !== lease);
     if (this.#sessions.size >= SESSIONS_MAX) return refuse('busy', `${SESSIONS_MAX} sessions are open`);
     const outside = wrongStepPath(wish);

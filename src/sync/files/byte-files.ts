@@ -15,7 +15,7 @@ import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import { freshStat } from './fresh-stat.ts';
 
-// These functions take paths as strings with one character per byte, since file names need not be UTF-8.
+// File helpers that take paths as strings with one character per byte, since file names need not be UTF-8.
 
 const TEXT_BYTES_MAX = 4 * 1024 * 1024;
 

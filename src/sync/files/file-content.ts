@@ -4,7 +4,7 @@ import { systemCodeOf } from '../../util/errors.ts';
 import type { ObjectHash } from '../../protocol/sync/manifest.ts';
 import type { TimeSlice } from './time-slice.ts';
 
-/** O_NONBLOCK: opening a FIFO that took a file's place must not wait for a writer. */
+/** Helpers that read, write and hash regular files. O_NONBLOCK keeps a FIFO in a file's place from blocking the open. */
 export const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
 const READ_BYTES = 256 * 1024;
 const buffer = Buffer.allocUnsafe(READ_BYTES);
@@ -67,7 +67,7 @@ export function* hashing(
   return { hash: hash.digest('hex') as ObjectHash, size };
 }
 
-/** Hashes with pauses for other operations, also a file that a job has made unreadable. Null if there is no regular file. */
+/** Hashes a file in time slices, even if a job has made it unreadable. Null if there is no regular file. */
 export async function hashFileInSlices(where: Buffer, mode: number, slice: TimeSlice): Promise<ObjectHash | null> {
   const open = withReadable(where, mode, () => openRegular(where));
   if (open === null) return null;
@@ -78,7 +78,7 @@ export async function hashFileInSlices(where: Buffer, mode: number, slice: TimeS
   }
 }
 
-/** Calls `use` on a file. If that may not read it, makes the file readable, calls `use` again and restores `mode`. */
+/** Calls `use` on a file. If access is denied, makes the file readable, calls `use` again and restores `mode`. */
 export function withReadable<T>(where: Buffer, mode: number, use: () => T): T {
   try {
     return use();

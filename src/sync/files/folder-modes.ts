@@ -10,7 +10,7 @@ export const OWNER_ALL = 0o700;
 const OWNER_EDITS_FILE = 0o600;
 const MODE_BITS = 0o7777;
 
-/** The folders that are unlocked right now. A look for one job may run while the round of another places files. */
+/** The folders that are unlocked right now. A scan for one job may run while the round of another places files. */
 const unlocked = new Set<Stats>();
 
 /** Whether this process owns the folder, and lacks some of these permissions. Root is never locked out. */

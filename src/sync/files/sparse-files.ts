@@ -2,7 +2,7 @@ import { closeSync, constants, copyFileSync, fstatSync, ftruncateSync, openSync,
 import { KIB, MIB } from '../../util/units.ts';
 import { readAt, writeWhole } from './file-content.ts';
 
-/** Node.js can't ask where a file has holes. So every block of zeros in a new file becomes a hole. */
+/** Writes and copies sparse files. Node.js can't find a file's holes, so every block of zeros becomes one. */
 
 /** Most file systems store files in blocks of this size. */
 const BLOCK_BYTES = 4 * KIB;

@@ -4,7 +4,7 @@ import { parseJson } from '../../util/json.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 
-/** The file is written anew once it holds this many outdated pairs more than the map has entries. */
+/** The file is compacted once it holds this many more outdated pairs than the map has entries. */
 const OUTDATED_MIN = 1024;
 const PAIRS_PER_LINE_MAX = 4096;
 const NEWLINE = 0x0a;

@@ -12,12 +12,12 @@ export function runAtOnce<T>(steps: Generator<void, T>): T {
 export class TimeSlice {
   #sinceMs = performance.now();
 
-  /** Asking the clock costs as much as an `lstat`, so call this only every few files. */
+  /** Reading the clock costs as much as an `lstat`, so call this only every few files. */
   isOver(): boolean {
     return performance.now() - this.#sinceMs > SLICE_MS;
   }
 
-  /** Lets other operations run, and begins a new turn. */
+  /** Lets other operations run, and begins a new slice. */
   async pass(): Promise<void> {
     await new Promise((resolve) => setImmediate(resolve));
     this.#sinceMs = performance.now();

@@ -50,7 +50,7 @@ interface OpenFolder {
   readonly prefix: string;
   readonly where: Buffer;
   readonly isNew: boolean;
-  /** These take back the permissions that the owner was given, the latest first. */
+  /** Functions that take back the permissions which the owner was given, the latest first. */
   readonly relocks: (() => void)[];
 }
 
@@ -249,7 +249,7 @@ export function entriesIn(prefix: string): Dirent<Buffer>[] {
   }) as unknown as Dirent<Buffer>[];
 }
 
-/** Removes anything, without following links. Folders move to a trash first, so that no tree ever shows half of one. */
+/** Removes anything, without following links. Folders move to a trash first, so no tree shows a half-deleted one. */
 export class Remover {
   readonly #trash: string;
   #next = 0;
@@ -281,14 +281,14 @@ export class Remover {
     return this.removeMoved(this.moveAway(prefix, names), slice);
   }
 
-  /** The first half of `removeInTurns`. @returns names in the trash, for `removeMoved` */
+  /** The first half of `removeInSlices`. @returns names in the trash, for `removeMoved` */
   moveAway(prefix: string, names: readonly string[]): readonly string[] {
     return names.flatMap((name) =>
       lstatSync(at(prefix, name), { throwIfNoEntry: false }) === undefined ? [] : [this.#moveToTrash(prefix, name)],
     );
   }
 
-  /** The second half of `removeInTurns`. @returns how many files and folders were removed */
+  /** The second half of `removeInSlices`. @returns how many files and folders were removed */
   async removeMoved(moved: readonly string[], slice: TimeSlice): Promise<number> {
     let removed = 0;
     for (const name of moved) {
@@ -350,7 +350,6 @@ export class Remover {
     return entriesIn(`${this.#trash}${folder}`);
   }
 
-  /** @returns its name in the trash folder */
   #moveToTrash(prefix: string, name: string): string {
     let target = String(this.#next++);
     while (lstatSync(at(this.#trash, target), { throwIfNoEntry: false })) target = String(this.#next++);

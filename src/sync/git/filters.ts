@@ -10,7 +10,7 @@ const ATTRIBUTES_FILE = '.gitattributes';
 const FILES_READ_MAX = 64;
 const NAMES_SHOWN_MAX = 3;
 
-/** Names filters (gitattributes(5)) that tracked files pass here, such as git-lfs. Their programs don't travel. */
+/** Names the git filters (gitattributes(5)) that tracked files use here, such as git-lfs. Their programs don't travel. */
 export function filtersInUse(settings: readonly GitSetting[], top: string, tracked: readonly string[]): string[] {
   const known = new Set(settings.flatMap(({ key }) => /^filter\.(.+)\.(?:clean|process)$/.exec(key)?.[1] ?? []));
   if (known.size === 0) return [];

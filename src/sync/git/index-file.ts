@@ -70,7 +70,7 @@ export function pathsInIndex({ bytes, entries }: GitIndex): string[] {
     .filter((path, at, paths) => path !== paths[at - 1]);
 }
 
-/** Adds the entries to a repository's state, in the form that core/workspace/git-state.ts describes. */
+/** Adds the entries to a repository's state, in the form that rules/git-state.ts describes. */
 export function addIndex(state: Map<string, string>, { bytes, entries }: GitIndex): void {
   for (const { at, flagsAt, pathAt, pathEnd } of entries) {
     const bits = bytes.readUInt16BE(flagsAt);

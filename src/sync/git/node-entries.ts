@@ -8,8 +8,8 @@ import { addIndex, type GitIndex, pathsInIndex } from './index-file.ts';
 import type { GitPlaces } from './git-folders.ts';
 
 /**
- * A tracked file goes along without a question, but an entry of the index that a node made is not the user's word. Such
- * paths are noted in the git folder, so that the note lasts as long as the index does, wherever the project is moved.
+ * Tracked files are sent without a question, but an index entry that a node made is not the user's consent. Such paths
+ * are noted in the git folder, so that the note lasts as long as the index does, wherever the project is moved.
  */
 
 /** Beyond so many noted paths, the files are not read and all count as untracked. */

@@ -104,7 +104,7 @@ function runGit(
       settle(err(why));
     };
     const late = deadline(() => stop(`git did not end within ${timeoutMs / 1000} s`), timeoutMs);
-    // If git ends before it has read everything, its exit code and its words tell why.
+    // If git ends before it has read everything, its exit code and stderr say why.
     child.stdin?.on('error', (error) => (words += `\n${messageOf(error)}`));
     if (input instanceof Uint8Array) child.stdin?.end(input);
     child.stdout?.on('data', (part: Buffer) => {

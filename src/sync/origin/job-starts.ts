@@ -89,10 +89,7 @@ export interface JobStartsOptions {
   readonly onStarted: () => void;
 }
 
-/**
- * A starting job. Its stages: `looking` (scan), `taken` (awaits a tree), `filling` (round), `ready` (awaits
- * `ws.ready`).
- */
+/** A starting job. Stages: `looking` (scan), `taken` (awaits a tree), `filling` (round), `ready` (awaits `ws.ready`). */
 interface Start {
   readonly key: SyncKey;
   readonly spec: JobSpec;

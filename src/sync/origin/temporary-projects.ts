@@ -41,10 +41,7 @@ export class TemporaryProjects {
     this.#options = options;
   }
 
-  /**
-   * Registers a project, or forgets it: on `is_over`, or when the client is gone. @throws MeshError `no_project`,
-   * `limit`
-   */
+  /** Registers a project. It is forgotten on `is_over` or `clientGone`. @throws MeshError `no_project`, `limit` */
   async note(params: ApiParams<'passing_project'>, clientGone: AbortSignal): Promise<ApiResults['passing_project']> {
     const { files, log } = this.#options;
     const { root, node } = params;

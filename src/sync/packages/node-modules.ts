@@ -15,7 +15,7 @@ import { openRegular, readAt } from '../files/file-content.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
 import { type PackageContext, linkTo, printOf, withAllNeeded } from './package-source.ts';
 
-/** After so many files, a look passes over the packages whose own folder has not changed. */
+/** After this many files, a scan skips the packages whose own folder has not changed. */
 const CHECKED_FILES_MAX = 20_000;
 /** Of a larger file only the beginning and the size count. */
 const HASHED_BYTES_MAX = 256 * KIB;
@@ -44,7 +44,7 @@ export function readManifest(file: string): z.infer<typeof manifestSchema> | nul
 
 /** Finds what lies in folders named `node_modules`, in the layout of any package manager. It follows no link in them. */
 export class NodeModules {
-  /** What the next look needs, to read only the packages that have changed. */
+  /** What the next scan needs, to read only the packages that have changed. */
   readonly memory = new Map<string, ReadPackage>();
   readonly #links: InstalledPackage[] = [];
   readonly #context: PackageContext;
@@ -96,7 +96,7 @@ export class NodeModules {
     return [...all.values()];
   }
 
-  /** Reads a package, or something generated, unless its files are as they were at the last look. */
+  /** Reads a package, or something generated, unless its files are as they were at the last scan. */
   async readPackage(path: string, name: string, kind: FolderEntry['kind']): Promise<ReadPackage> {
     const place = `${this.#context.root}/${path}`;
     const [known, changedMs] = [this.#before.get(path), lstatOrNull(place)?.ctimeMs ?? 0];

@@ -5,7 +5,7 @@ import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 
 const PRINT_CHARS = 10;
 
-/** Where an install lies. Paths are bytes. */
+/** Where an install lies, for the readers of installed packages. Paths are bytes. */
 export interface PackageContext {
   readonly root: string;
   /** The root as commands see it, and so as links and records name it. */
@@ -17,7 +17,7 @@ export interface PackageContext {
 export const printOf = (value: unknown): string =>
   hash('sha256', JSON.stringify(value), 'base64url').slice(0, PRINT_CHARS);
 
-/** A package that stands for a folder. Where that lies outside of the project is nothing that nodes can compare. */
+/** Describes a package that links to a folder. A target outside of the project can't be compared, and is left empty. */
 export function linkTo(name: string, target: string, { shownRoot, folder }: PackageContext): InstalledPackage {
   const path = `./${posix.relative(posix.join(shownRoot, folder), target)}`;
   return { name, kind: 'link', version: isAtOrBelow(shownRoot, target) ? path : '', hash: '' };
@@ -29,7 +29,7 @@ export function withAllNeeded(
   needs: readonly (readonly [string, readonly string[]])[],
 ): ReadonlySet<string> {
   const all = new Set(names);
-  // A set goes on to what is added meanwhile.
+  // Iterating a Set also visits what is added meanwhile.
   for (const name of all) for (const [own, needed] of needs) if (own === name) needed.forEach((one) => all.add(one));
   return all;
 }

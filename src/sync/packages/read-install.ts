@@ -18,7 +18,7 @@ export async function readInstall(request: InstallRequest, before: PackageMemory
   const { step, env, isTree } = request;
   const root = resolveLinks(bytesOfText(request.root)) ?? bytesOfText(request.root);
   const context = { root, shownRoot: bytesOfText(request.shownRoot), folder: step.folder };
-  // A link in a tree must not make this node tell of its other files.
+  // A link in a tree must not make this node reveal its other files.
   const isReadable = (path: string): boolean => !isTree || isAtOrBelow(root, resolveLinks(`${root}/${path}`) ?? '');
   const [folders, inputs] = [step.makes.filter(isReadable), step.inputs.filter(isReadable)];
   const modules = new NodeModules(context, before, new TimeSlice());

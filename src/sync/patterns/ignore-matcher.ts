@@ -3,7 +3,7 @@ import { matchesPath, pathPattern, type PathPattern } from './path-pattern.ts';
 
 /** The part of a pattern before its first wildcard. Git compares it as plain text. */
 const LITERAL = /^[^\\*?[]*/;
-/** The last characters of a pattern that stand for themselves. Most names are told from it by these. */
+/** The literal end of a pattern. Comparing it rules out most names quickly. */
 const PLAIN_END = /[\w.-]*$/;
 const PLAIN_END_CHARS_MAX = 16;
 
@@ -14,9 +14,9 @@ interface FolderRules {
 }
 
 /**
- * Ignore files of one kind, which judge paths as `git check-ignore --no-index` does: deeper rules win, but not within an
- * ignored folder. Paths are bytes, from the project's root.
- * The package `ignore` would take five times as long, and never end for hostile patterns: it uses regular expressions.
+ * Ignore files of one kind, which match paths as `git check-ignore --no-index` does: deeper rules win, but not within
+ * an ignored folder. Paths are bytes, from the project's root. The package `ignore` would take five times as long, and
+ * never end for hostile patterns: it uses regular expressions.
  */
 export class Patterns {
   #foldsCase = false;

@@ -3,9 +3,9 @@ import type { ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import type { StoredMap } from '../files/stored-map.ts';
 
 export interface Agreement {
-  /** This was the mark here when the sides were last alike. It is null while something is left to do. */
+  /** The repository's mark (fingerprint) here when both sides were last alike; null while something is left to do. */
   readonly here: string | null;
-  /** The node has this mark in the agreed state. It is null if none is known. */
+  /** The mark of the repository there in the agreed state; null if none is known. */
   readonly there: string | null;
   readonly identity: string;
   readonly format: ObjectFormat;
@@ -47,7 +47,7 @@ export class AgreedStates {
   set(repository: string, agreement: Agreement | null, state: GitState = NO_STATE): void {
     const delta = deltaOf(this.stateOf(repository), state);
     const old = this.#agreements.get(repository);
-    // Many keys take several lines, and a crash may cut them off. No mark may stand for such a mixture.
+    // A crash may leave only some of the keys written. So clear the marks first: none may stand for such a mixture.
     if (delta.length > 0 && old !== undefined) this.#note(repository, { ...old, here: null, there: null });
     for (const [key, value] of delta) this.#stored.set(`${repository}\0${key}`, value);
     this.#note(repository, agreement);

@@ -51,7 +51,7 @@ export interface ExchangeContext {
   readonly nodeName: string;
   readonly mode: 'full' | 'outward' | 'overwrite';
   readonly notify: (notice: string) => void;
-  /** Tells what stays true from round to round, and must not be repeated by each. */
+  /** For a notice that stays true from round to round, so that not every round repeats it. */
   readonly notifyOnce: (notice: string) => void;
   readonly shelve: (change: GitChange, waits: 'held' | 'another branch' | null) => void;
   /** Lists the topmost paths in the project that hold what has not gone to the tree, with the reason. */
@@ -66,11 +66,11 @@ export interface CommittedFile {
 
 type Mark = GitMarks[string] | undefined;
 
-/** Git's part of a round for one repository. Its steps are called in order, and none after one has failed. */
+/** Syncs one git repository in a round. Call `open`, then `before` and `after` placing files; stop at the first failure. */
 export class Exchange {
   readonly folder: string;
   hasMovedHere = false;
-  /** It is false as long as changes there are neither here nor on the shelf. */
+  /** False as long as changes there are neither here nor on the shelf. */
   isSettled: boolean;
   readonly #name: string;
   readonly #context: ExchangeContext;
@@ -84,7 +84,7 @@ export class Exchange {
   #isHeld = false;
   #isSplit = false;
   #wasDeletedThere = false;
-  /** This delta takes back the new stashes that came before the files. */
+  /** The delta that removes the new stashes, which were brought before the files. */
   #withoutNewStashes: GitDelta = [];
 
   constructor(context: ExchangeContext, folder: string, node: NodeRepository, marks: { here: Mark; there: Mark }) {
@@ -93,7 +93,7 @@ export class Exchange {
     this.#name = shownGit(folder);
     this.#node = node;
     this.#isDamaged = marks.here !== undefined && marks.there?.mark.startsWith(DAMAGED) === true;
-    // That is the mark which it has once it is mended.
+    // Without the prefix, this is the mark that the repository has once it is repaired.
     const there = marks.there && { ...marks.there, mark: marks.there.mark.slice(this.#isDamaged ? DAMAGED.length : 0) };
     this.#marks = { here: marks.here, there };
     this.isSettled =
@@ -121,13 +121,13 @@ export class Exchange {
     return states !== null && this.#context.mode !== 'overwrite' && areSplit(states, sourcesChangedThere);
   }
 
-  /** Tells whether the node has commits, stashes or a checkout that have not come home. */
+  /** Whether the node has commits, stashes or a checkout that have not come home. */
   get hasCommits(): boolean {
     if (this.isSettled || this.#there === null) return false;
     return deltaOf(this.#agreed, this.#there.state).some(([key]) => isOfHistory(key));
   }
 
-  /** Tells whether HEAD is detached here, and on a branch there. */
+  /** Whether HEAD is detached here, and on a branch there. */
   get hasLeftBranch(): boolean {
     if (this.#here === null || this.#there === null) return false;
     return branchOf(this.#here.state) === null && branchOf(this.#there.state) !== null;
@@ -214,7 +214,7 @@ export class Exchange {
     notify(`${this.#name} on ${nodeName} had lost objects, and got them again`);
   }
 
-  /** Returns whether it is a linked work tree. */
+  /** Reads the state of the repository there. @returns whether it is a linked work tree */
   async #readThere(): Promise<boolean> {
     if (this.#isDamaged) await this.#mend();
     const { agreed, mode, nodeName, notifyOnce } = this.#context;
@@ -267,7 +267,7 @@ export class Exchange {
     this.#context.agreed.set(this.folder, { here: markHere || null, there: mark || null, identity, format }, state);
   }
 
-  /** A repository that was deleted here goes there, too, unless it has changed there: then it comes home anew. */
+  /** A repository that was deleted here is deleted there, too, unless it has changed there: then it comes home anew. */
   async #removeThere(): Promise<void> {
     const { agreed, repositories } = this.#context;
     if (this.#here === null && repositories.hasDotGit(this.folder) && this.#context.mode !== 'overwrite') {
@@ -282,7 +282,7 @@ export class Exchange {
     if (this.#here !== null) await this.#makeThere(this.#here);
   }
 
-  /** Commits stay here. Only a submodule whose files are all gone loses its `.git` file, and then this returns true. */
+  /** Handles a repository deleted there. It stays here; only an emptied submodule loses its `.git` file, giving true. */
   #followDeletion(): boolean {
     const { nodeName, notify } = this.#context;
     const { top, places, files } = this.#repository;
@@ -323,7 +323,7 @@ export class Exchange {
     if (there === null || made === null) return;
     try {
       this.#here = await made.read();
-      // What `git init` chose gives way to the node's values, and the user's own settings go there.
+      // The node's values replace those that `git init` chose, and the user's own settings are sent there.
       this.#agreed = new Map([...this.#here.state].filter(([key]) => there.state.has(key)));
       await this.#fetch();
     } catch (error) {
@@ -346,7 +346,7 @@ export class Exchange {
     this.#hasObjects = true;
   }
 
-  /** An entry of the index must not make a secret go along, nor anything else that stays here now. */
+  /** Notes the paths that the node added to the index, so that being tracked does not make a withheld file travel. */
   #noteNewEntries({ agreed, here, there }: GitStates): void {
     const added = deltaOf(agreed, there).filter(([key, value]) => isIndex(key) && value !== null && !here.has(key));
     if (added.length === 0) return;

@@ -13,9 +13,9 @@ const REMEMBERED_MAX = 1024;
 /** The repositories of the user's folder, or of a tree on an executor. They are named by their folders, in bytes. */
 export class GitEndpoint {
   readonly repositories: Repositories;
-  /** This holds when rounds told a notice or met a failure, so that they don't repeat it every second. */
+  /** When each notice was last shown or failure last met, so that rounds don't repeat it every second. */
   readonly lastMs = new RecentMap<string, number>(REMEMBERED_MAX);
-  /** These repositories have nothing left that an earlier release put there. */
+  /** The repositories from which the shelf's ref of earlier releases has been removed. */
   readonly tidied = new WeakSet<Repository>();
   readonly #server: GitServer;
 
@@ -24,7 +24,7 @@ export class GitEndpoint {
     this.#server = new GitServer(this.repositories);
   }
 
-  /** Equal marks of one side mean an equal state. Folders without a repository are left out. No process is started. */
+  /** Fingerprints the state of each repository, without starting git. Folders without a repository are left out. */
   marks(folders: readonly string[]): GitMarks {
     return Object.fromEntries(
       folders.flatMap((folder) => {
@@ -46,7 +46,7 @@ export class GitEndpoint {
     return this.#server.serve(args, body);
   }
 
-  /** Lists the files and folders of the project that git runs or takes settings from, also if they are missing yet. */
+  /** Lists the project's files and folders that git runs or takes settings from, even if they don't exist yet. */
   pathsThatRun(folders: readonly string[]): Promise<readonly string[]> {
     const root = `${this.repositories.root}/`;
     const inside = [...this.#found(folders), ...this.repositories.around()]
@@ -58,7 +58,7 @@ export class GitEndpoint {
 
   /** Lets commands that only read the index, like `git diff-index`, find files unchanged that a round has placed. */
   async refresh(folders: readonly string[]): Promise<void> {
-    // The next `git status` does the same, and the round tells why git fails.
+    // A failure can be ignored: the next `git status` does the same, and the round reports why git fails.
     for (const repository of this.#found(folders)) await refreshIndex(repository).catch(describeFailure);
   }
 

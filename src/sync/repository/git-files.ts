@@ -25,7 +25,7 @@ const NO_HARD_LINKS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', 'EX
 
 type Owner = { readonly uid: number; readonly gid: number };
 
-/** What was made of a file, with a fingerprint that changes whenever the value does. */
+/** A value parsed from a file, with a fingerprint that changes whenever the value does. */
 export interface Seen<T> {
   readonly value: T;
   readonly digest: string;
@@ -57,11 +57,11 @@ export function readPiece(fd: number, at: number, bytes: number): Uint8Array {
   return piece;
 }
 
-/** Remembers what was made of files or folders, for as long as their stats show that they are unchanged. */
+/** Caches values computed from files or folders, for as long as their stats show that they are unchanged. */
 export class Remembered<T> {
   readonly #known = new Map<string, { readonly stats: string; readonly made: T }>();
 
-  /** Returns null if the path is missing. What was made for another `question` is made anew. */
+  /** Returns null if the path is missing. A value cached for another `question` is computed anew. */
   of(path: string, make: () => T, question = ''): T | null {
     const startedMs = Date.now();
     const found = statOrNull(path);

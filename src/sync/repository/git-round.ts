@@ -16,9 +16,9 @@ import { removeShelfRef } from './packs.ts';
 
 export type { GitAgreed } from './agreed-states.ts';
 
-/** After two failures in a row with the same marks, a repository rests this long: each try may send a large pack. */
+/** After two failures in a row with the same marks, a repository is skipped this long: a try may send a large pack. */
 const REST_MS = 60_000;
-/** A notice that stays true is told again after this time. */
+/** A notice that stays true is repeated after this time. */
 const REPEAT_MS = 60 * 60_000;
 
 export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mode' | 'notify' | 'shelve' | 'withheld'> {
@@ -35,13 +35,13 @@ export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mod
 export const agreedRepositories = (agreed: StoredMap<GitAgreed>): string[] => [...new AgreedStates(agreed).all.keys()];
 
 /**
- * Git's part of one round, for all repositories of a project. If git fails for one, that one rests with a notice.
+ * Git's part of one round, for all repositories of a project. If git fails for one, that one is skipped with a notice.
  * Methods throw only if the link is lost.
  */
 export class GitRound {
   readonly #options: GitRoundOptions;
   readonly #exchanges: Exchange[] = [];
-  /** These exchanges go on, each with the name under which its failures are remembered. */
+  /** The exchanges that have not failed, each with the name under which its failures are remembered. */
   readonly #running = new Map<Exchange, string>();
 
   /** Makes no call and starts no process if all marks are as agreed. */
@@ -77,7 +77,7 @@ export class GitRound {
     }
   }
 
-  /** Tells whether the sides are on different branches of the root's repository, so that the node's edits must wait. */
+  /** Whether the root's repository is on different branches here and there, so that the node's edits must wait. */
   isSplit(sourcesChangedThere: boolean): boolean {
     return this.#exchanges.find(({ folder }) => folder === '')?.isSplit(sourcesChangedThere) ?? false;
   }
@@ -93,7 +93,7 @@ export class GitRound {
     return [...this.#running.keys()].some(waits);
   }
 
-  /** Tells whether the root's repository has commits there that are neither here nor on the shelf. */
+  /** Whether the root's repository has commits there that are neither here nor on the shelf. */
   get hasCommitsThere(): boolean {
     return [...this.#running.keys()].some(({ folder, hasCommits }) => folder === '' && hasCommits);
   }
@@ -108,9 +108,8 @@ export class GitRound {
   }
 
   /**
-   * Finds the changes there that are as in commits which were here before the jobs, and the folders above them.
-   * Starts no process if there are no changes.
-   * @param cameHome is what earlier rounds of these jobs did to git here, oldest first
+   * Finds the changes there that equal a commit which was here before the jobs, and the folders above them. Starts no
+   * process if there are no changes. @param cameHome is what earlier rounds of these jobs did to git here, oldest first
    */
   async asInOwnCommits(changes: ReadonlyMap<string, At>, cameHome: readonly GitChange[]): Promise<Set<string>> {
     const { here, marks, mode, nodeName } = this.#options;
@@ -140,8 +139,8 @@ export class GitRound {
   }
 
   /**
-   * Before files are placed, objects and new stashes come here, and repositories that were deleted here go there, too.
-   * With `isHeld`, git's changes there go on the shelf, and the tree is made like here.
+   * Runs before files are placed: brings objects and new stashes, and deletes there the repositories deleted here. With
+   * `isHeld`, git's changes there go on the shelf, and are reverted in the tree.
    */
   before({ isHeld, isSplit }: { readonly isHeld: boolean; readonly isSplit: boolean }): Promise<void> {
     return this.#each((exchange) => exchange.before(isHeld, isSplit && exchange.folder === ''));

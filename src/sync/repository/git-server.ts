@@ -34,7 +34,7 @@ const IDENTITY_FILE = 'meshwork-identity';
 
 type Served = { value: GitAnswer; body: Uint8Array };
 
-/** Answers an origin's calls, one at a time. Bodies pass through two files, so that their size does not matter. */
+/** Answers an origin's git calls, one at a time. Bodies pass through two files, so their size does not matter. */
 export class GitServer {
   readonly #repositories: Repositories;
   readonly #states = new WeakMap<Repository, RecentMap<string, Snapshot>>();

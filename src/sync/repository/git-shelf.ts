@@ -32,7 +32,7 @@ import type { Repository } from './repository.ts';
 const NAMES_MAX = 6;
 const LINES_MAX = 20;
 
-/** What changed in one repository, as plain JSON. Keys and values are those of core/workspace/git-state.ts. */
+/** A change of one repository as the shelf stores it, in plain JSON. Keys and values are as in rules/git-state.ts. */
 export interface GitChange {
   readonly repository: string;
   readonly head: readonly [before: string, after: string];
@@ -50,7 +50,7 @@ export const isWorthKeeping = ({ keys }: GitChange): boolean => keys.some(([key]
 export const beforeOf = ({ keys }: GitChange): GitDelta => keys.map(([key, before]) => [key, before]);
 const afterOf = ({ keys }: GitChange): GitDelta => keys.map(([key, , after]) => [key, after]);
 
-/** Keeps the objects of both ends from `git gc`. */
+/** Protects the objects of both versions from `git gc`. */
 export const pinChange = (repository: Repository, change: GitChange): Promise<void> =>
   pin(repository, [...beforeOf(change), ...afterOf(change)]);
 
@@ -108,7 +108,7 @@ export async function prepareGitChange(
   }
 }
 
-/** A branch that has gone on can't give its commits back, and taking back the index alone would stage their reverse. */
+/** Why `undo` can't remove a commit: its branch has moved on, and undoing the index alone would stage the reverse. */
 async function whyCommitStays(repository: Repository, { keys }: GitChange, now: GitState): Promise<string | null> {
   const reaches = async (tip: string, commit: string): Promise<boolean> =>
     (await repository.run(['rev-list', '--max-count=1', '--ignore-missing', commit, `^${tip}`, '--'])) === '';

@@ -15,7 +15,7 @@ const JSON_BYTES_MAX = 256 * 1024 * 1024;
 /** Carries the error of a lost link past the handling of git's failures: it ends the whole round. */
 export class LinkLost extends Error {}
 
-/** The origin's end of the calls. It cuts bodies into pieces, and checks the form of each answer. */
+/** The origin's client for git calls. It cuts bodies into pieces, and validates each answer. */
 export class GitLink {
   readonly #call: GitCall;
   readonly #nodeName: string;

@@ -76,7 +76,7 @@ export async function move(
   });
 }
 
-/** Tells the index the times and inodes of files that were placed. Does nothing if git is at work. */
+/** Updates the index with the times and inodes of files that were placed. Does nothing if git is busy. */
 export async function refreshIndex(repository: Repository): Promise<void> {
   const index = indexOf(repository);
   const before = stampOf(lstatOrNull(index));
@@ -95,7 +95,7 @@ export async function refreshIndex(repository: Repository): Promise<void> {
   });
 }
 
-/** Forgets a rebase or bisect, in a tree that is made like another one. */
+/** Forgets a rebase or bisect, in a private tree that is being overwritten. */
 export function endRebase({ files, places }: Repository): void {
   const names = listNames(places.own).filter((name) => UNDER_WAY.includes(name) || /^BISECT_|^REBASE_HEAD$/.test(name));
   for (const name of [...names, 'refs/bisect']) files.remove(`${places.own}/${name}`);

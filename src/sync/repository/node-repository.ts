@@ -20,7 +20,7 @@ import { type Needs, needsOf, packFiles, packLooseObjects, receive, writePack } 
 import type { Repositories } from './repositories.ts';
 import type { Repository, Snapshot } from './repository.ts';
 
-/** With more blobs than this, the receiver is asked first: after a checkout it has most of them in another branch. */
+/** With more blobs than this, first ask which the receiver has: after a checkout it has most in another branch. */
 const BLOBS_UNASKED_MAX = 32;
 const COMMITS_ASKED_MAX = 256;
 

@@ -5,9 +5,9 @@ import { hashOf } from '../files/file-content.ts';
 import { entriesOf } from './reconcile-refs.ts';
 import type { Repository } from './repository.ts';
 
-/** Tells which changes of a job only bring back what the user's own commits have, as a checkout or a stash does. */
+/** Finds the changes of a job that only restore what the user's own commits have, as a checkout or a stash does. */
 
-/** All files of each of these commits are listed. */
+/** A limit, since all files of each of these commits are listed. */
 const BASE_COMMITS_MAX = 8;
 const STASHES_MAX = 4;
 const COMPARED_BYTES_MAX = 16 * MIB;
@@ -63,7 +63,7 @@ async function basesOf(repository: Repository, own: GitState, there: GitState): 
   const known = tipsOf(own).map((id) => `^${id}`);
   const bases: string[] = [];
   for (const [id, type] of await repository.typesOf(starts)) {
-    // `rev-list` says nothing of a tree, just as of a commit that is reached.
+    // `rev-list` prints nothing for a tree, which would look like a commit that `own` reaches.
     if (type !== 'commit') continue;
     const input = [id, ...known];
     const listed = await repository.run(['rev-list', '--boundary', '--ignore-missing', '--stdin'], { input });

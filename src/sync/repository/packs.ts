@@ -21,7 +21,7 @@ import { GitFailure } from './failure.ts';
 import { withFile } from './git-files.ts';
 import type { Repository } from './repository.ts';
 
-/** Moves objects between repositories, as packs. Each `file` lies in the private folder of its side. */
+/** Moves objects between repositories, as packs. Each `file` lies in the private folder of its endpoint. */
 
 const PACK_TIMEOUT_MS = 30 * 60_000;
 /** Fewer objects are stored one by one, as `git fetch` does: many small packs would soon make git collect garbage. */
@@ -169,7 +169,7 @@ export async function receive(
   });
 }
 
-/** A history may end only where it really does: else a node could hide commits here, and `git gc` would delete them. */
+/** Finds the commits whose parents are missing. Only these may be shallow, or a node could have `git gc` delete history. */
 async function lackParents(repository: Repository, commits: string[]): Promise<Set<string>> {
   const parentsOf = (text: string): string[] =>
     (text.split('\n\n', 1)[0] ?? '').match(/(?<=^parent )[0-9a-f]+$/gm) ?? [];

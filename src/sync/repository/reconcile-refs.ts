@@ -22,7 +22,7 @@ import type { Repository } from './repository.ts';
 /** Each commit takes about seven processes. */
 const REPLAYED_COMMITS_MAX = 100;
 
-/** Decides what changes here, and what is to be told once it has. The repository must have the objects of all states. */
+/** Decides what changes here, and the notices to show afterwards. The repository must have the objects of all states. */
 export async function reconcile(
   repository: Repository,
   states: GitStates,

@@ -7,7 +7,7 @@ interface RunsGit {
   run(args: readonly string[], options?: { readonly env: Record<string, string> }): Promise<string>;
 }
 
-/** Of the files that a state has, these are refs there. */
+/** Of the files in a GitState, these are refs in such a repository. */
 export const ROOT_REFS = ['ORIG_HEAD', 'CHERRY_PICK_HEAD', 'REVERT_HEAD', 'MERGE_AUTOSTASH'];
 const LIST = ['for-each-ref', '--include-root-refs', '--format=%(refname) %(objectname) %(symref)'];
 const STASHES = ['log', '-g', '--no-show-signature', '--date=raw', '--format=%H %gn <%ge> %gd%x09%gs', 'refs/stash'];

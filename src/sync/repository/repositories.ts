@@ -12,13 +12,13 @@ import { Repository } from './repository.ts';
 
 export interface GitEndpointOptions {
   readonly root: string;
-  /** This folder in MESHWORK_HOME belongs to this side alone, and is made when needed. */
+  /** A folder in MESHWORK_HOME for this endpoint alone, which is made when needed. */
   readonly scratch: string;
   readonly env: Readonly<Record<string, string>>;
   readonly side: 'here' | 'there';
 }
 
-/** Finds, makes and removes the repositories of one side by their folders. None is reached through a link. */
+/** Finds, makes and removes the repositories of one endpoint by their folders. None is reached through a link. */
 export class Repositories {
   readonly #options: GitEndpointOptions;
   readonly #known = new Map<string, Repository>();
@@ -40,7 +40,7 @@ export class Repositories {
     return resolveLinks(top) === top && lstatOrNull(top)?.isDirectory() === true ? top : null;
   }
 
-  /** There, a `.git` that leads out of the tree counts as none. */
+  /** In a tree, a `.git` that leads out of the tree counts as none. */
   find(folder: string): Repository | null {
     const top = this.topOf(folder);
     const places = top === null ? null : gitPlacesOf(top);
@@ -69,7 +69,7 @@ export class Repositories {
     return repository;
   }
 
-  /** Tells whether the folder has a `.git` of any kind, usable or not. */
+  /** Whether the folder has a `.git` of any kind, usable or not. */
   hasDotGit(folder: string): boolean {
     const top = this.topOf(folder);
     return top !== null && lstatOrNull(`${top}/.git`) !== null;

@@ -20,7 +20,7 @@ import { readReftables } from './reftables.ts';
 import { SettingsFiles } from './settings-files.ts';
 import { isRefThatTravels, type Scan, StateReader } from './state-reader.ts';
 
-/** These make the repository's form, which is fixed when it is made. */
+/** The settings that are fixed when a repository is made. */
 const FORM: ReadonlySet<string> = new Set(['core.bare', 'core.repositoryformatversion', 'extensions.objectformat']);
 /** Git sets these by itself, so nobody misses them here. */
 const SET_BY_GIT = /^(?:core\.(?:logallrefupdates|worktree)|extensions\..*|submodule\.active|index\.sparse|lfs\..*)$/;
@@ -39,7 +39,7 @@ const ENVIRONMENT = {
 };
 
 export interface Snapshot {
-  /** The mark is empty if none stands for this state. */
+  /** A fingerprint of the state; empty if the state may have changed while it was read. */
   readonly mark: string;
   readonly state: GitState;
   readonly format: ObjectFormat;
@@ -51,7 +51,7 @@ interface RunOptions extends Omit<GitStreams, 'input'> {
   readonly env?: Readonly<Record<string, string>>;
 }
 
-/** One work tree with its repository, on either side. Methods throw a GitFailure if git does not do as asked. */
+/** One git work tree with its repository, on either endpoint. Methods throw a GitFailure if git fails. */
 export class Repository {
   /** The path is absolute and without links, and has one character per byte. */
   readonly top: string;
@@ -97,7 +97,7 @@ export class Repository {
     if (state.get(EXCLUDE) === '') state.delete(EXCLUDE);
     if (scan.index !== null) addIndex(state, scan.index.value ?? (await this.#convertIndex(scan)));
     const snapshot = { mark: scan.mark, state, format: scan.format };
-    // What git said may be newer than the mark. Then no mark may stand for this state.
+    // Git's answers may be newer than the mark. Then the mark must not stand for this state.
     const hasAsked = scan.index?.value === null || this.isHere || this.hasReftables;
     if (hasAsked && this.scan().mark !== scan.mark) return { ...snapshot, mark: '' };
     this.#last = snapshot;
@@ -128,7 +128,7 @@ export class Repository {
     return (await this.run(['hash-object', '-w', '-t', type, '--no-filters', '--stdin'], { input })).trim();
   }
 
-  /** Tells the types of those objects that the repository has. */
+  /** The types of those objects that the repository has. */
   async typesOf(ids: readonly string[]): Promise<Map<string, string>> {
     if (ids.length === 0) return new Map();
     const all = [...new Set(ids)];

@@ -18,7 +18,7 @@ const USUAL_HOOKS = `applypatch-msg pre-applypatch post-applypatch pre-commit pr
   commit-msg post-commit pre-rebase post-checkout post-merge pre-push reference-transaction pre-auto-gc post-rewrite
   post-index-change`.split(/\s+/);
 
-/** It has all that the files say, whether the condition of an `includeIf` holds or not, and names missing files, too. */
+/** All settings in the files, whether or not the condition of an `includeIf` holds. `files` includes missing ones. */
 export type SettingsSeen = Seen<readonly GitSetting[]> & { readonly files: readonly string[] };
 
 /** Reads the files with a repository's settings without starting git. Paths are absolute, one character per byte. */

@@ -8,7 +8,7 @@ import { lstatOrNull, pathOf, readBytes, resolveLinks } from '../files/byte-file
 import { describeFailure } from './failure.ts';
 
 /**
- * A process that is killed leaves its locks and temporary files in `.git`. So each is noted in MESHWORK_HOME before it
+ * Removes the locks and temporary files that a killed daemon left in `.git`. Each is noted in MESHWORK_HOME before it
  * is made, with what proves it to be ours: a random name, or its content. Anybody else's lock has other content.
  */
 
@@ -37,7 +37,7 @@ export function noteLeftovers(files: readonly Leftover[]): () => void {
   return () => rmSync(note, { force: true });
 }
 
-/** Call this only when the thread that works on projects starts or ends. A note stays while its files can't be removed. */
+/** Call this only when the sync thread starts or ends. A note stays while its files can't be removed. */
 export function removeLeftovers(): void {
   const folder = notes;
   if (folder === null) return;

@@ -19,7 +19,7 @@ import { digestOf, type GitFiles, Remembered, type Seen } from './git-files.ts';
 import type { SettingsFiles, SettingsSeen } from './settings-files.ts';
 
 export const UNDER_WAY = ['rebase-merge', 'rebase-apply', 'sequencer', 'BISECT_START'];
-/** A mark there begins with this while the commit of HEAD is missing. */
+/** The prefix of the mark of a repository there whose HEAD names a missing commit. */
 export const DAMAGED = 'damaged ';
 /** In `info/exclude` there, this line ends the patterns that the user ignores in all repositories. */
 export const END_OF_EXCLUDES = '\n# meshwork: the patterns above are from core.excludesFile\n';
@@ -36,7 +36,7 @@ interface RefFolder {
   readonly locks: string[];
 }
 
-/** What the files of a repository said at one moment. The mark is made of their contents, not of their times. */
+/** A repository's files at one moment. The `mark` is a fingerprint of their contents, not of their times. */
 export interface Scan {
   readonly mark: string;
   readonly busy: GitMarks[string]['busy'];
@@ -158,7 +158,7 @@ export class StateReader {
     return { value: found, digest: digestOf(found.refs.join(' ')) };
   }
 
-  /** Tells without a process whether an object is missing. In doubt it is not. */
+  /** Whether an object is surely missing, found out without starting git. */
   #lacks(id: string): boolean {
     const objects = `${this.#places.shared}/objects`;
     // The loose one is looked for first, since `git gc` writes a pack before it deletes that.
@@ -179,7 +179,7 @@ function hooksIn(gitFolder: string): string[] {
   return listNames(`${gitFolder}/hooks`).flatMap((name) => (name.endsWith('.sample') ? [] : `hooks/${name}`));
 }
 
-/** Returns null on a branch without commits. Every look asks, so the packed refs are searched and not parsed. */
+/** Null on a branch without commits. Every scan calls this, so the packed refs are searched and not parsed. */
 function commitOfHead(head: string, packed: string, loose: readonly RefFolder[]): string | null {
   const branch = head.slice(SYMBOLIC.length);
   const ofBranch = (): string => {

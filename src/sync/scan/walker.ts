@@ -27,16 +27,16 @@ import {
 import { isAlike, SnapshotMap } from './snapshot-map.ts';
 import { type Repository, type Scope, tracksBelow } from './path-set.ts';
 
-/** An ignored folder with more files is out as a whole. */
+/** An ignored folder with more files is left out as a whole. */
 const IGNORED_FILES_MAX = 200_000;
-/** A folder that is out as a whole is tried again after this many times what the walk took, even if it seems the same. */
+/** A folder that was left out as a whole is tried again after this many times the walk's duration. */
 const RETRY_DURATIONS = 100;
 const RETRY_MS_MIN = 30_000;
 /** The walk goes on to this multiple of the limit for sources, so that the refusal can name the largest folders. */
 const BEYOND_LIMIT = 4;
-/** Writes through mmap(2) are not reported, so a file is asked about for this long after each change. */
+/** File watchers miss writes through mmap(2), so a file is checked by every scan for this long after each change. */
 const RESTLESS_MS = 5000;
-/** Asking whether the turn is over costs as much as an `lstat`, so it is done once for this many names. */
+/** Checking the time slice costs as much as an `lstat`, so it is done once for this many names. */
 const NAMES_PER_SLICE_CHECK = 64;
 const GONE: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP']);
 /** Whether a folder of such a name holds dependencies depends on the files beside it. */
@@ -48,11 +48,11 @@ const NO_NAMES: readonly string[] = [];
 /** What differs between the user's folder and a tree on an executor. */
 export interface ScanRules {
   readonly classifier: PathClassifier;
-  /** Only the user's folder has a gate. It refuses sources that can't be read, while a tree makes them readable. */
+  /** Only the user's folder has this filter. There an unreadable source is refused, while a tree makes it readable. */
   readonly gate: SecretFilter | null;
   readonly filesMax: number;
   readonly bytesMax: number;
-  /** It is asked about folders that are not ignored. */
+  /** The repository that begins at this folder, if any. It is not called for ignored folders. */
   repositoryAt(folder: string, hasDotGit: boolean): Promise<Repository | null> | Repository | null;
   /** Whether a folder with a `.git` is a linked work tree of the project's repository. Trees have none. */
   readonly isOtherWorkTree?: (folder: string) => boolean;
@@ -66,7 +66,7 @@ export interface Walked {
   readonly scopes: ReadonlyMap<string, Scope>;
 }
 
-/** Why an ignored folder is out as a whole. */
+/** Why an ignored folder is left out as a whole. `holds` checks whether that is still so. */
 interface Fault {
   readonly reason: 'unreadable' | 'too_many';
   readonly holds: () => boolean;
@@ -74,7 +74,7 @@ interface Fault {
 
 /** There is one of these for each file, so it holds nothing that can be derived. */
 interface Item extends Seen {
-  /** The scope by which it was judged; null if it has to be judged again. */
+  /** The scope in which the item was classified; null if it has to be classified again. */
   scope: Scope | null;
   out: OutReason | null;
   folder: Folder | null;
@@ -91,17 +91,17 @@ interface Folder {
   fault: (Fault & { readonly around: object; readonly untilMs: number }) | null;
 }
 
-/** What holds from a folder downwards during one walk. */
+/** The state that a walk passes down from a folder to its contents. */
 interface Way {
-  /** What was not reported is taken for unchanged. */
+  /** Paths that the file watcher did not report count as unchanged. */
   readonly trusts: boolean;
   /** This folder or one above it was reported, so its watch may belong to another folder. */
   readonly isReported: boolean;
-  /** It counts for the topmost ignored folder, and is null outside of one. */
+  /** The count of files in the topmost ignored folder; null outside of one. */
   readonly tally: { files: number; fault: Fault | null } | null;
 }
 
-/** Where nothing has changed but what the system reported. */
+/** Where the file watcher is trusted to have reported every change. */
 export type Trusted = 'everywhere' | 'in dependencies' | 'nowhere';
 
 interface Walk extends ScanRules {
@@ -110,14 +110,14 @@ interface Walk extends ScanRules {
   readonly reported: ReadonlySet<string>;
   readonly scanMs: number;
   readonly slice: TimeSlice;
-  /** The disk is asked about these paths in any case. The folders above them are among them. */
+  /** Paths that are checked in any case, with the folders above them. */
   readonly suspects: ReadonlySet<string>;
   names: number;
   sources: number;
   refusal: ScanRefusal | null;
 }
 
-/** Walks one folder again and again, and does only the work that changes on the disk or of the rules call for. */
+/** Lists a folder recursively for each scan. It remembers the last walk, and redoes only what has changed. */
 export class Walker {
   readonly files: FileEntries;
   readonly #root: string;
@@ -125,11 +125,11 @@ export class Walker {
   readonly #out = new SnapshotMap<OutReason>();
   readonly #remarks = new SnapshotMap<Remark>();
   readonly #scopes = new SnapshotMap<Scope>();
-  /** Paths that may change without a report, and until when. */
+  /** Paths that may change without a report from the file watcher, and until when. */
   readonly #restless = new Map<string, number>();
   /** The folders here that a round has locked. A folder that the user has locked is never entered. */
   readonly #lockedByRounds: StoredMap<true>;
-  /** The last walk did not get through. */
+  /** The last walk was aborted, so the remembered items are incomplete. */
   #isBroken = false;
 
   constructor(root: string, memory: string) {
@@ -160,7 +160,7 @@ export class Walker {
     const top = this.#itemAt('');
     if (this.#isBroken) this.#clear(top, watch);
     this.#isBroken = true;
-    // What no look has seen yet is asked about anyway, once the walk comes to its folder.
+    // A path that no scan has seen yet is found anyway when its folder is checked.
     const noted = this.files.begin(scanMs).map((path) => (this.#items.has(path) ? path : folderOf(path)));
     const suspects = new Set<string>();
     for (const paths of [noted, reported, this.#restless.keys()])
@@ -218,7 +218,7 @@ export class Walker {
     item.folder ??= { names: NO_NAMES, matched: NO_NAMES, children: [], ignoredFiles: 0, inner: null, fault: null };
     const { folder } = item;
     const isReported = way.isReported || walk.reported.has(path);
-    // On other disks, neither reports nor the time of a folder show that its names have changed.
+    // On network disks and FUSE, neither the file watcher nor a folder's time shows that its names have changed.
     const areTimesReliable = this.#touch(item, (native) => isOnOwnDisk(native, stat));
     if (!areTimesReliable) walk.watch?.end();
     const isWatchNew = this.#touch(item, () => walk.watch?.add(path, isReported)) === true;
@@ -240,7 +240,7 @@ export class Walker {
     const known = folder.fault;
     if (known !== null && !(walk.scanMs < known.untilMs && isAlike(known.around, around) && known.holds()))
       folder.fault = null;
-    // The second turn is for an ignored folder that the first one found to be out as a whole.
+    // The loop runs twice if the first pass finds that an ignored folder must be left out as a whole.
     for (let fault = folder.fault?.reason ?? null; ; fault = folder.fault.reason) {
       const { verdict, inner } = classifier.enter(scope, path, first, { ...own, fault }, folder.inner);
       folder.inner = inner;
@@ -336,7 +336,7 @@ export class Walker {
     if (item.out === null && target !== null)
       this.files.set(item, { kind: 'link', target, ...(top !== null && { top }) });
     setStamp(item, stat);
-    // What a link leads to may decide about it, and a change in the same tick would leave the stamp as it is.
+    // Classify it again next time if a link's target matters, or if a change in this clock tick could go unseen.
     const isOpen = (target !== null && dependsOnTarget(path)) || mayBeSince(stat.ctimeMs, walk.scanMs);
     item.scope = isOpen ? null : scope;
     const untilMs =
@@ -384,7 +384,7 @@ export class Walker {
     return true;
   }
 
-  /** Deals with a path whose `lstat` failed, or with a folder, judged as `ofFolder`, that can't be listed. */
+  /** Handles a path whose `lstat` failed, or a folder that can't be listed. `ofFolder` is that folder's verdict. */
   #fail(walk: Walk, item: Item, scope: Scope, { tally }: Way, code: string, ofFolder: Verdict | null): void {
     const { path } = item;
     const native = this.#nativeOf(item);
@@ -435,7 +435,7 @@ function setStamp(item: Item, stat: Stats): void {
   ({ ino: item.ino, size: item.size, mtimeMs: item.mtimeMs, ctimeMs: item.ctimeMs } = stat);
 }
 
-/** Runs a call of the system. @returns the code of its error if it fails */
+/** Runs a system call. @returns the code of its error if it fails */
 function orCode<T extends object>(call: () => T): T | string {
   try {
     return call();

@@ -24,7 +24,7 @@ const PACK_BYTES_MAX = 32 * MIB;
 /** Beyond this size of all packs, texts that might only serve a merge are not kept any more. */
 const TEXTS_BYTES_MAX = 1024 * MIB;
 const PACK = /^pack-(\d+)$/;
-/** A large content has this name until it is whole. */
+/** The name of a large content while it is being copied. */
 const COPY = 'copy';
 const DIFFERENCE = '.difference';
 const LARGE = /^([0-9a-f]{64})(?:\.difference)?$/;
@@ -86,7 +86,7 @@ export class ContentStore {
     if (!this.#index.all.has(hash)) this.#add(hash, bytes);
   }
 
-  /** Like `keep`, for what may become the only copy. A power cut may have damaged the one that is kept already. */
+  /** Like `keep`, for what may become the only copy. It verifies a stored copy, which a power cut may have damaged. */
   keepSurely(hash: string, bytes: Uint8Array): void {
     if (this.read(hash) === null) this.#add(hash, bytes);
     else this.#unsynced.add(this.#pathOf(this.#index.get(hash)?.[0] ?? this.#pack));
@@ -105,7 +105,7 @@ export class ContentStore {
     return this.#packBytes.size * PACK_BYTES_MAX < TEXTS_BYTES_MAX;
   }
 
-  /** Keeps a copy of a large file. @param hasThatHash asked after the copy, and the result if it is false */
+  /** Stores a copy of a large file. @param hasThatHash is called after copying; if it gives false, nothing is stored */
   keepFile(hash: string, from: string | Buffer, hasThatHash = (): boolean => true): boolean {
     if (this.has(hash)) return true;
     const temporary = join(this.#folder, COPY);
@@ -162,7 +162,7 @@ export class ContentStore {
     const fd = openSync(this.#pathOf(this.#pack), constants.O_WRONLY | constants.O_CREAT, 0o600);
     try {
       const written = writevSync(fd, parts, offset);
-      // The second attempt tells why the first fell short.
+      // A second write throws the error that cut the first one short.
       if (written < bytes) writeWhole(fd, Buffer.concat(parts).subarray(written), offset + written);
       this.#unsynced.add(this.#pathOf(this.#pack));
     } finally {
@@ -198,12 +198,11 @@ export class ContentStore {
     );
   }
 
-  /** Deletes large contents that are not needed. */
   dropLarge(isNeeded: (hash: string) => boolean): void {
     for (const name of this.#largeBytes.keys()) if (!isNeeded(LARGE.exec(name)?.[1] ?? '')) this.#dropLargeFile(name);
   }
 
-  /** Deletes what is not needed. Packs that are mostly needed are rewritten only if all would exceed `bytesMax` else. */
+  /** Deletes what is not needed. Mostly needed packs are rewritten only if the store would exceed `bytesMax` otherwise. */
   keepOnly(isNeeded: (hash: string) => boolean, bytesMax = Number.POSITIVE_INFINITY): void {
     this.flush();
     this.dropLarge(isNeeded);

@@ -5,7 +5,7 @@ import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { GitChange } from '../repository/git-shelf.ts';
 
-/** More sets than this are let go, the oldest first. A live job may add one a second. */
+/** Beyond this many sets, the oldest are dropped. A live job may add one a second. */
 export const SETS_MAX = 10_000;
 /** A set grows by later rounds of its jobs up to this number of files. Each time, all of it is written again. */
 const JOINED_FILES_MAX = 256;
@@ -16,13 +16,13 @@ export interface ShelfFile {
   readonly after?: Entry | undefined;
   /** `after` is in effect here. */
   readonly isApplied: boolean;
-  /** An `apply` or `undo` was cut off, and may have happened here. So the two halves are no base for a merge. */
+  /** An `apply` or `undo` was interrupted, and may have changed this file. So neither version is a base for a merge. */
   readonly isInDoubt?: true;
   /** The unit that it is applied and undone with, and whether that is a build folder. */
   readonly unit?: { readonly name: string; readonly kind: 'build' | 'database' } | undefined;
 }
 
-/** Changes of one round that belong together. Their contents are in `Contents`. */
+/** Changes of one round that belong together. Their contents are in the `ContentStore`. */
 export interface ShelfSet {
   /** The jobs that ran in the tree. If there were several, nobody knows which of them made what. */
   readonly jobs: readonly string[];
@@ -33,13 +33,13 @@ export interface ShelfSet {
   readonly atMs: number;
   readonly files: readonly ShelfFile[];
   readonly git: readonly { readonly change: GitChange; readonly isApplied: boolean }[];
-  /** The set was let go for its age or the shelf's size. This says so until its jobs are forgotten, too. */
+  /** The set was dropped for its age or the shelf's size. This marker stays until its jobs are forgotten, too. */
   readonly isGone?: true;
-  /** When the user was told that the shelf may have to let go of it, and in which batch. */
+  /** When the user was warned that the shelf may have to drop the set, and in which batch. */
   readonly named?: { readonly atMs: number; readonly batch?: string | undefined } | undefined;
 }
 
-/** A project's sets of changes: what waits, what lost a conflict, and what rounds replaced or deleted here. */
+/** A project's sets of changes: those held back, losers of conflicts, and what rounds replaced or deleted here. */
 export class Shelf {
   /** The key is a number that grows with each set. */
   readonly #sets: StoredMap<ShelfSet>;
@@ -69,7 +69,7 @@ export class Shelf {
     try {
       this.#sets.flush();
     } catch (error) {
-      // A later round would take changes that are only in memory for held, and remove them from their tree.
+      // Undo the change in memory, or a later round would take these files for shelved and remove them from their tree.
       const hasGrown = set !== null && set.why !== 'came home' && set.files.length > (before?.files.length ?? 0);
       if (hasGrown) this.#sets.set(id, before ?? null);
       throw error;
@@ -77,7 +77,7 @@ export class Shelf {
     return id;
   }
 
-  /** Puts files in the place of those of a set at the same paths. Others, such as folders that had to be made, are added. */
+  /** Updates a set after `apply` or `undo`: `turned` replaces its records by path. New paths are added. */
   turn(id: string, turned: readonly ShelfFile[], doubted: ReadonlySet<string> = new Set()): void {
     const set = this.#sets.get(id);
     if (set === undefined || set.isGone === true || turned.length + doubted.size === 0) return;
@@ -91,7 +91,7 @@ export class Shelf {
     this.put({ ...set, files: [...own, ...turned.filter(({ path }) => !known.has(path))] }, id);
   }
 
-  /** Makes one set of this one and the one before, if the same jobs made both and nobody changed a file in between. */
+  /** Joins this set with the one before, if the same jobs made both and nobody changed a file in between. */
   joinWithEarlier(id: string): void {
     const later = this.#sets.get(id);
     const [earlierId, earlier] = this.all.findLast(([other]) => other !== id) ?? [];
@@ -119,13 +119,13 @@ export class Shelf {
     return new Set([...this.#sets.all.values()].flatMap((set) => [...hashesOf(set)]));
   }
 
-  /** Empties a set. A note of it stays for `undo` and `apply`, unless there are too many of these. */
+  /** Drops a set's changes. A marker stays so that `undo` and `apply` can say so, unless there are too many markers. */
   letGo(id: string): void {
     const set = this.#sets.get(id);
     if (set !== undefined) this.put(this.#sets.all.size > 2 * SETS_MAX ? null : goneOf(set), id);
   }
 
-  /** Lets go of the sets from before that moment, and forgets those that are twice as old. @returns all of these */
+  /** Drops the sets from before that moment, and removes the markers of those twice as old. @returns all of these sets */
   letGoBefore(momentMs: number, nowMs: number): ShelfSet[] {
     const old = this.all.filter(([, { atMs }]) => atMs < momentMs);
     for (const [id, set] of old) {
@@ -138,11 +138,11 @@ export class Shelf {
 
 const goneOf = (set: ShelfSet): ShelfSet => ({ ...set, files: [], git: [], isGone: true });
 
-/** All of the set is in effect here, so only `undo` needs it. */
+/** Whether all of the set is applied here, so that only `undo` needs it. */
 export const isOnlyRecord = ({ files, git }: ShelfSet): boolean =>
   [...files, ...git].every(({ isApplied }) => isApplied);
 
-/** The contents that a set needs: of each file the version that is not in the project, and for merges a small other one. */
+/** The contents that a set needs: each file's version that is not in the project, and for merges the other if small. */
 export function hashesOf({ files }: ShelfSet): Set<string> {
   const needed = files.flatMap(({ before, after, isApplied }) => {
     const [absent, present] = isApplied ? [before, after] : [after, before];

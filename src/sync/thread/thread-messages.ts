@@ -76,10 +76,7 @@ export class ThreadCalls {
 /** Byte arrays are found down to this depth in arguments and results: a Result, and its value. */
 const DEPTH_MAX = 2;
 
-/**
- * Prepares `value` for sending, and collects buffers to transfer. A byte array that owns its buffer is lost to the
- * caller.
- */
+/** Prepares `value` for sending, and collects buffers to transfer. The caller loses arrays that own their buffer. */
 export function detachable(value: unknown, transfer: ArrayBuffer[], depth = 0): unknown {
   if (value instanceof Uint8Array) {
     const isOwn = value.byteLength === value.buffer.byteLength;

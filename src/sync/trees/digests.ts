@@ -9,7 +9,7 @@ import { TimeSlice } from '../files/time-slice.ts';
 
 const FOLDER_DIGEST = 'folder';
 
-/** Hashes what of each path decides an install: a file's content, or a link's target. Null stands for an unreadable one. */
+/** Hashes the inputs of an install in a tree: a file's content, or a link's target. An unreadable one gives null. */
 export async function digestsOf(tree: string, paths: readonly string[]): Promise<(string | null)[]> {
   const folders = new TreeFolders(tree, null);
   const slice = new TimeSlice();

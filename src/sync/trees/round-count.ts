@@ -4,9 +4,9 @@ import { ifThere } from '../../platform/if-there.ts';
 import { type Counts, roundCountSchema } from '../../protocol/sync/tree-calls.ts';
 
 /**
- * Counts a round of the tree whose records lie in `meta`, unless its count is not the origin's. Then one of the two
- * was restored from a backup, and the count stays as it is until the origin has stored that and taken it over.
- * @returns the tree's count now; null if it has none, and the disk has no room for one
+ * Advances the round counter of the tree whose records lie in `meta`, unless it differs from the origin's. Then one
+ * node was restored from a backup, and the counter stays until the origin has noted that and adopted it. @returns the
+ * tree's count now; null if it has none, and the disk has no room for one
  */
 export function countRound(meta: string, { last, next }: Counts): string | null {
   const file = join(meta, 'rounds');

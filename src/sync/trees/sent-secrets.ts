@@ -7,7 +7,7 @@ import type { ScanRequest } from '../thread/executor-interface.ts';
 import type { Tree } from './tree.ts';
 import { TreeRegistry } from './tree-registry.ts';
 
-/** If a command from another node itself runs `meshwork run`, secrets that were sent with it may travel on. */
+/** Notes the secrets that were sent into a tree. If a command there runs `meshwork run` itself, they may travel on. */
 
 const NOTE = 'secrets';
 const SECRETS_MAX = 1024;

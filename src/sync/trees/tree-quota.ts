@@ -18,10 +18,10 @@ const FREE_SHARE_MIN = 1 / 16;
 const DAY_MS = 86_400_000;
 /** The projects of one origin are limited, since even a small project needs folders and records. */
 const PROJECTS_MAX = 1024;
-/** The sum of an origin's trees is made again after so many bytes, and not for each call. */
+/** An origin's trees are summed up again after this many bytes, not for each call. */
 const UNCOUNTED_BYTES_MAX = 64 * MIB;
 
-/** Keeps the trees of other nodes within their limits. */
+/** Keeps the trees of other nodes within their limits, by removing spare ones: those that hold nothing unique. */
 export class TreeQuota {
   readonly #trees: TreeRegistry;
   readonly #quotaBytes: number;
@@ -82,7 +82,7 @@ export class TreeQuota {
     return tree.record.bytes;
   }
 
-  /** Tells the size of a tree, and measures it if it may have changed since the last time. */
+  /** The size of a tree, measured anew if it may have changed. */
   async bytesOf(tree: Tree): Promise<number> {
     if (tree.record.measuredMs >= tree.record.usedMs && tree.leases.size === 0) return tree.record.bytes;
     tree.update({
@@ -112,7 +112,6 @@ function hasFree({ meta }: Tree, bytes: number): boolean {
   return bavail * bsize - bytes >= Math.min(FREE_BYTES_MIN, blocks * bsize * FREE_SHARE_MIN);
 }
 
-/** The size of all files below a folder. */
 export async function folderBytes(root: string): Promise<number> {
   // The tree is gone, or a job has replaced it by a link.
   if (lstatSync(root, { throwIfNoEntry: false })?.isDirectory() !== true) return 0;

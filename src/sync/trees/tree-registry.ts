@@ -144,7 +144,7 @@ export class TreeRegistry {
     tree.save();
   }
 
-  /** Finds a folder above the tree that its owner can't pass through. @returns null if the way is free. */
+  /** Finds a folder above the tree that the account of commands can't pass through; null if there is none. */
   blockedAt({ holder }: Tree): string | null {
     for (let folder = holder; this.owner !== null; folder = dirname(folder)) {
       const stat = statSync(folder);

@@ -34,7 +34,7 @@ export interface Served {
   readonly body: Uint8Array;
 }
 
-/** What is known of a tree from the time when its origin or this node spoke an older protocol. */
+/** What is known of a tree from when its origin or this node spoke an older protocol. */
 export interface EarlierUse {
   /** Those of the entries that the origin has not got; null if nothing is known. */
   newerIn(tree: Tree, entries: Entries): Promise<string[] | null>;
@@ -56,7 +56,7 @@ export class TreeServer {
   readonly #tree: Tree;
   readonly #around: Surroundings;
   readonly #git: GitEndpoint;
-  /** The list that the origin got last. */
+  /** The list of files that was last sent to the origin. */
   #sentList: TreeList | null = null;
   #repositories: readonly string[] = [];
 
@@ -180,7 +180,7 @@ export class TreeServer {
     return ok({ value, body: NO_BYTES });
   }
 
-  /** A folder counts as changed if something in it does. */
+  /** The paths that changed since the tree was last settled. A folder counts if an entry in it was added or removed. */
   async #changedSinceRest(entries: Entries): Promise<string[]> {
     const known = await this.#around.earlier.newerIn(this.#tree, entries);
     if (known !== null) return known;

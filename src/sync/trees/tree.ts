@@ -106,7 +106,7 @@ export class Tree {
     return [...this.#leases].flatMap(([attempt, { hasBegun }]) => (hasBegun ? [attempt] : []));
   }
 
-  /** Keeps the tree from being removed. A lease without a command needs no file: it ends with its daemon. */
+  /** Keeps the tree from being removed. Until its command begins, a lease needs no file, since it ends with the daemon. */
   lease(attempt: string): void {
     this.#leases.set(attempt, { hasBegun: false, note: null });
   }
@@ -168,7 +168,10 @@ export class Tree {
     return join(this.meta, 'uncollected');
   }
 
-  /** Only copies must count as new, also for an origin that has forgotten the agreed state. */
+  /**
+   * Advances `restedMs`, unless the tree has the only copy of files. These must count as new if the agreed state is
+   * lost.
+   */
   #touchRested(): void {
     if (this.#record.holdsOnlyCopies === true) return;
     writeFileSync(join(this.meta, 'rested'), '');
