@@ -21,7 +21,7 @@ export const CHANGE_PACKS_FOLDER = 'changes-for';
 /** Tells an old origin how far its session is. @returns the manifest or pack that it sends next; null if none follows */
 export type OldTalk = (
   said:
-    | { readonly t: 'base'; readonly base: ManifestHash | null }
+    | { readonly t: 'begin' }
     | { readonly t: 'want'; readonly want: Uint8Array; readonly objects: number; readonly bytes: number }
     | { readonly t: 'received'; readonly objects: number; readonly bytes: number }
     | { readonly t: 'placed'; readonly files: number },
@@ -54,7 +54,7 @@ export interface MirrorFiles {
 /** Names the mirror for a node that may have a real tree by now, whose agreed state must stay as it is. */
 export const SPARE_MIRROR = 'spare';
 
-export type MirrorKey = Pick<RoundRequest, 'scan' | 'node' | 'tree' | 'isFar'>;
+export type MirrorKey = Pick<RoundRequest, 'scan' | 'node' | 'tree'>;
 
 /** What `ws.open` says about a mirror's files. */
 export interface Offer extends Pick<WsOpen, 'manifest' | 'files' | 'bytes' | 'rules'> {

@@ -1,5 +1,4 @@
-import { closeSync, openSync, renameSync, rmSync, statSync, writeSync } from 'node:fs';
-import { MeshError } from '../../util/errors.ts';
+import { appendFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { attemptName, type JobId, type NodeId } from '../../util/ids.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import { pause } from '../../platform/pause.ts';
@@ -30,7 +29,7 @@ export interface FetchRefusal {
 
 /** How a read over one link ended. `cut_off`: the link was lost or silent, which says nothing about the pack. */
 type ReadEnd =
-  | { readonly kind: 'all' | 'ended' | 'cut_off' }
+  | { readonly kind: 'ended' | 'cut_off' }
   | { readonly kind: 'refused'; readonly failed: TreeMessageOf<'ws.failed'> };
 
 interface Reading {
@@ -47,15 +46,13 @@ export class ChangeFetch {
     this.#link = link;
   }
 
-  /** Takes an executor's refusal of a fetch. @returns false if no such fetch is running */
-  failed(from: NodeId, message: TreeMessageOf<'ws.failed'>): boolean {
+  /** Ends the running fetch, if there is one, that an executor has refused. */
+  failed(from: NodeId, message: TreeMessageOf<'ws.failed'>): void {
     const reading = this.#readings.get(attemptName(message));
-    if (reading?.node !== from) return false;
-    reading.fail(message);
-    return true;
+    if (reading?.node === from) reading.fail(message);
   }
 
-  /** Fetches the whole pack to `path`, or gives up. @throws a system error, `internal` if two calls fetch it */
+  /** Fetches the whole pack to `path`, or gives up. @throws a system error */
   async fetch(request: FetchRequest, signal: AbortSignal): Promise<Result<null, FetchRefusal>> {
     const { path, bytes, node, patienceMs } = request;
     if (sizeOf(path) === bytes) return ok(null);
@@ -89,68 +86,40 @@ export class ChangeFetch {
   }
 
   /** Reads over one link until it ends, fails, or the pack is complete. */
-  #readOnce(request: FetchRequest, link: TreeLink, part: string, signal: AbortSignal): Promise<ReadEnd> {
+  async #readOnce(request: FetchRequest, link: TreeLink, part: string, signal: AbortSignal): Promise<ReadEnd> {
     const { job, attempt, bytes, node } = request;
-    if (this.#readings.has(attemptName(request))) {
-      return Promise.reject(new MeshError('internal', `the changes of ${job} are being fetched already`));
-    }
-    const offset = sizeOf(part);
-    const file = openSync(part, 'a', 0o600);
-    let have = offset;
-    return new Promise((resolve, reject) => {
-      let isOver = false;
-      const finish = (settle: () => void): void => {
-        if (isOver) return;
-        isOver = true;
-        this.#readings.delete(attemptName(request));
-        signal.removeEventListener('abort', giveUp);
-        closeSync(file);
-        clearTimeout(silence);
-        incoming.abort();
-        settle();
-      };
-      const giveUp = (): void => finish(() => resolve({ kind: 'cut_off' }));
+    let offset = sizeOf(part);
+    const over = new AbortController();
+    return new Promise<ReadEnd>((resolve, reject) => {
+      const giveUp = (): void => resolve({ kind: 'cut_off' });
+      const onEnd = (): void => resolve({ kind: 'ended' });
       // A connected executor that sends nothing must not hold up the job for ever.
       const silence = setTimeout(giveUp, request.patienceMs);
-      const id = link.mux.nextId();
-      const incoming = link.mux.openIncoming(id, STREAM_WINDOW_BYTES, {
-        onData: (data) => {
-          if (isOver) return;
-          silence.refresh();
-          try {
-            // Bytes beyond the announced size are dropped, so that they don't fill this disk.
-            for (let at = 0; at < data.byteLength && have < bytes;) {
-              const size = writeSync(file, data.subarray(at, at + bytes - have));
-              at += size;
-              have += size;
-            }
-            if (have === bytes) return finish(() => resolve({ kind: 'all' }));
-            incoming.consumed(data.byteLength);
-          } catch (error) {
-            finish(() => reject(error));
-          }
-        },
-        onEnd: () => finish(() => resolve({ kind: 'ended' })),
-        onAbort: () =>
-          setImmediate(() =>
-            this.#link(node)?.mux === link.mux ? finish(() => resolve({ kind: 'ended' })) : giveUp(),
-          ),
+      const onData = (data: Uint8Array): void => {
+        silence.refresh();
+        try {
+          // Bytes beyond the announced size are dropped, so that they don't fill this disk.
+          appendFileSync(part, data.subarray(0, bytes - offset), { mode: 0o600 });
+          offset = Math.min(bytes, offset + data.length);
+          if (offset === bytes) onEnd();
+          else incoming.consumed(data.length);
+        } catch (error) {
+          incoming.abort();
+          reject(error);
+        }
+      };
+      const onAbort = (): unknown => setImmediate(() => (this.#link(node)?.mux === link.mux ? onEnd() : giveUp()));
+      const stream = link.mux.nextId();
+      const incoming = link.mux.openIncoming(stream, STREAM_WINDOW_BYTES, { onData, onEnd, onAbort });
+      this.#readings.set(attemptName(request), { node, fail: (failed) => resolve({ kind: 'refused', failed }) });
+      signal.addEventListener('abort', giveUp, { signal: over.signal });
+      over.signal.addEventListener('abort', () => {
+        this.#readings.delete(attemptName(request));
+        clearTimeout(silence);
+        incoming.abort();
       });
-      this.#readings.set(attemptName(request), {
-        node,
-        fail: (failed) => finish(() => resolve({ kind: 'refused', failed })),
-      });
-      signal.addEventListener('abort', giveUp);
-      const sent = link.send({
-        t: 'ws.fetch',
-        job,
-        attempt,
-        offset,
-        stream: id,
-        window_bytes: STREAM_WINDOW_BYTES,
-      });
-      if (!sent) giveUp();
-    });
+      if (!link.send({ t: 'ws.fetch', job, attempt, offset, stream, window_bytes: STREAM_WINDOW_BYTES })) giveUp();
+    }).finally(() => over.abort());
   }
 }
 

@@ -60,7 +60,7 @@ export class Mirrors {
       conflicts,
       scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },
       tree: link !== null && isOldExecutor(link) && this.stranded(terms) === null ? SHARED_TREE : SPARE_MIRROR,
-      isFar: link?.isHere === false,
+      isFar: false,
       newerThere: registry.productsOn(scan.project, node).map(bytesOfText),
       bytesMax: config.workspaces.quota_bytes,
       shelfBytesMax: config.workspaces.shelf_bytes_max,

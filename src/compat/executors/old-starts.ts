@@ -3,7 +3,7 @@ import { attemptName, type NodeId } from '../../util/ids.ts';
 import { SYNC_SIGN_MS } from '../../protocol/timings.ts';
 import type { RoundOutcome, RoundProgress, RoundRequest } from '../../sync/thread/origin-interface.ts';
 import { type OutgoingStream, STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
-import { encodeFrameHeader } from '../packs/workspace-frame.ts';
+import { encodeFrameHeader, type FrameKind } from '../packs/workspace-frame.ts';
 import type { TreeMessage, TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
 import { consentedPaths } from '../../sync/origin/consented-paths.ts';
 import type { OldStart, OldStarter } from '../../sync/origin/job-starts.ts';
@@ -160,7 +160,7 @@ class Session {
   }
 
   /** Resolves when there is room for another frame. */
-  async write(kind: 'manifest' | 'pack' | 'end', payload: Uint8Array): Promise<void> {
+  async write(kind: FrameKind, payload: Uint8Array): Promise<void> {
     const stream = await this.until(() => this.#stream);
     if (stream.closed) return;
     stream.write(encodeFrameHeader(kind, payload.length));

@@ -1,4 +1,4 @@
-import { closeSync, openSync, readdirSync, readSync, rmSync, statSync } from 'node:fs';
+import { closeSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf, systemCodeOf } from '../../util/errors.ts';
 import { type AttemptKey, attemptName, type NodeId } from '../../util/ids.ts';
@@ -7,6 +7,7 @@ import { ifThere } from '../../platform/if-there.ts';
 import { STREAM_CREDIT_BYTES_MAX, STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import type { TreeLink } from '../../sync/thread/tree-channel.ts';
+import { readAt } from '../../sync/files/file-content.ts';
 
 const READ_BYTES = 256 * 1024;
 const DAY_MS = 86_400_000;
@@ -17,7 +18,8 @@ const READS_MAX = 32;
 export class ChangePacks {
   readonly #folder: string;
   readonly #log: Logger;
-  readonly #reads = new Map<NodeId, number>();
+  /** The origin that reads each open pack, by its file descriptor. */
+  readonly #reads = new Map<number, NodeId>();
 
   constructor(folder: string, log: Logger) {
     this.#folder = folder;
@@ -37,7 +39,8 @@ export class ChangePacks {
     if (!link.mux.canOpen([fetch.stream]) || fetch.window_bytes > STREAM_CREDIT_BYTES_MAX) {
       return refuse('refused', 'the stream of the request is in use, or its window too large');
     }
-    if ((this.#reads.get(origin) ?? 0) >= READS_MAX) return refuse('busy', `${READS_MAX} packs are being read already`);
+    const reads = [...this.#reads.values()].filter((reader) => reader === origin).length;
+    if (reads >= READS_MAX) return refuse('busy', `${READS_MAX} packs are being read already`);
     let descriptor: number;
     try {
       descriptor = openSync(this.#pathFor(origin, fetch), 'r');
@@ -45,7 +48,8 @@ export class ChangePacks {
       const isGone = systemCodeOf(error) === 'ENOENT';
       return refuse(isGone ? 'expired' : 'io', isGone ? 'its changes are not kept here any more' : messageOf(error));
     }
-    this.#send(origin, descriptor, fetch, link.mux);
+    this.#reads.set(descriptor, origin);
+    this.#send(descriptor, fetch, link.mux);
   }
 
   drop(origin: NodeId, key: AttemptKey): void {
@@ -74,45 +78,27 @@ export class ChangePacks {
     }
   }
 
-  #countReads(origin: NodeId, change: 1 | -1): void {
-    const count = (this.#reads.get(origin) ?? 0) + change;
-    if (count === 0) this.#reads.delete(origin);
-    else this.#reads.set(origin, count);
-  }
-
   /** Reads from the file as the stream drains, so that at most one window and one block are in memory. */
-  #send(
-    origin: NodeId,
-    descriptor: number,
-    { offset, stream, window_bytes: creditBytes }: Fetch,
-    mux: StreamMux,
-  ): void {
-    this.#countReads(origin, 1);
-    const state = { at: offset, isClosed: false };
+  #send(descriptor: number, { offset, stream, window_bytes: creditBytes }: Fetch, mux: StreamMux): void {
+    let [at, isClosed] = [offset, false];
     const close = (): void => {
-      if (state.isClosed) return;
-      state.isClosed = true;
-      this.#countReads(origin, -1);
+      if (isClosed) return;
+      isClosed = true;
+      this.#reads.delete(descriptor);
       closeSync(descriptor);
     };
     const pump = (): void => {
-      while (!state.isClosed && outgoing.queuedBytes < STREAM_WINDOW_BYTES) {
-        const piece = Buffer.allocUnsafe(READ_BYTES);
-        let size: number;
-        try {
-          size = readSync(descriptor, piece, 0, READ_BYTES, state.at);
-        } catch (error) {
-          this.#log.warn('a pack of changes cannot be read', { error: messageOf(error) });
-          close();
-          return outgoing.abort();
-        }
-        if (size === 0) {
-          close();
-          return outgoing.end();
-        }
-        state.at += size;
-        outgoing.write(piece.subarray(0, size));
+      if (isClosed || outgoing.queuedBytes >= STREAM_WINDOW_BYTES) return;
+      try {
+        const piece = readAt(descriptor, at, READ_BYTES);
+        at += piece.length;
+        if (piece.length > 0) return void outgoing.write(piece);
+        outgoing.end();
+      } catch (error) {
+        this.#log.warn('a pack of changes cannot be read', { error: messageOf(error) });
+        outgoing.abort();
       }
+      close();
     };
     // `onSent` may be called from within `write`. The delay keeps `pump` from calling itself.
     const outgoing = mux.openOutgoing(stream, creditBytes, { onSent: () => setImmediate(pump), onAbort: close });

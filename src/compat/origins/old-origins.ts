@@ -7,10 +7,10 @@ import type { TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts'
 import type { Filler, Progress } from '../../sync/executor/tree-session.ts';
 import type { TreeLink } from '../../sync/thread/tree-channel.ts';
 import { ChangePacks } from './change-packs.ts';
-import { FrameInbox, ManifestBudget } from './frame-inbox.ts';
+import { type ArrivingManifests, FrameInbox } from './frame-inbox.ts';
 import { CHANGE_PACKS_FOLDER, type OldOriginFiles, type OldTalk } from '../thread-interface.ts';
 
-/** An origin gives a session up whose progress stays the same for long, so one that waits for another counts. */
+/** An origin gives up a session that shows no progress. So a session that waits for another reports a rising count. */
 const WAITING_SIGN_MS = 5000;
 
 export interface OldOriginsOptions {
@@ -25,7 +25,7 @@ export interface OldOriginsOptions {
 export class OldOrigins {
   readonly packs: ChangePacks;
   readonly #options: OldOriginsOptions;
-  readonly #manifests = new ManifestBudget();
+  readonly #manifests: ArrivingManifests = new Map();
 
   constructor(options: OldOriginsOptions) {
     this.#options = options;
@@ -44,10 +44,7 @@ export class OldOrigins {
 
   /** Opens the stream of a session. */
   filler(from: NodeId, open: WsOpen, link: TreeLink): Filler {
-    const inbox = new FrameInbox(link.mux, open.up, {
-      take: (bytes) => this.#manifests.take(from, bytes),
-      give: (bytes) => this.#manifests.give(from, bytes),
-    });
+    const inbox = new FrameInbox(link.mux, open.up, from, this.#manifests);
     const fill: Filler['fill'] = async (id, onProgress) => {
       let signs = 0;
       const wait = (): void => onProgress({ phase: 'receiving', files: 0, bytes: 0, line: String(++signs) });
@@ -71,24 +68,13 @@ export class OldOrigins {
 
 function talkOf(open: WsOpen, link: TreeLink, inbox: FrameInbox, onProgress: (progress: Progress) => void): OldTalk {
   const { job, attempt } = open;
-  let packBytes = 0;
-  const next = async (isManifest: boolean): ReturnType<OldTalk> => {
-    const frame = await inbox.next();
-    if (!frame.ok) return frame;
-    const { value } = frame;
-    if (isManifest !== (value.kind === 'manifest' || value.kind === 'changed'))
-      return err({ code: 'refused', message: `a ${value.kind} came out of turn; nothing was changed` });
-    if (value.kind === 'end') return ok(null);
-    packBytes = value.payload.byteLength;
-    // The few objects that come along with a `changed` frame are asked for like all others.
-    return ok(value.payload);
-  };
   return async (said) => {
-    if (said.t === 'base') {
+    if (said.t === 'begin') {
       if (inbox.failure !== null) return err(inbox.failure);
-      link.send({ t: 'ws.base', job, attempt, base: said.base });
-      inbox.begin(said.base !== open.manifest);
-      return said.base === open.manifest ? ok(null) : next(true);
+      // Without a base the origin sends its whole manifest, never a difference.
+      link.send({ t: 'ws.base', job, attempt, base: null });
+      inbox.begin();
+      return inbox.next();
     }
     if (said.t === 'placed') {
       onProgress({ phase: 'placing', files: said.files, bytes: 0, line: '' });
@@ -96,12 +82,11 @@ function talkOf(open: WsOpen, link: TreeLink, inbox: FrameInbox, onProgress: (pr
     }
     const { objects, bytes } = said;
     if (said.t === 'received') {
-      inbox.packDone(packBytes);
       onProgress({ phase: 'receiving', files: objects, bytes, line: '' });
-      return next(false);
+      return inbox.next();
     }
     inbox.free();
     link.send({ t: 'ws.want', job, attempt, want: Buffer.from(said.want).toString('base64'), objects, bytes });
-    return objects === 0 ? ok(null) : next(false);
+    return objects === 0 ? ok(null) : inbox.next();
   };
 }

@@ -1,10 +1,10 @@
-import { err, type Result } from '../../util/result.ts';
-import { ByteReader, Malformed, ByteWriter } from './byte-codec.ts';
-import { ENTRY_BYTES_TYPICAL, readEntries, readPaths, writeEntries, writePaths } from './entry-codec.ts';
-import { readMagic, refusing, writeMagic } from './manifest-codec.ts';
-import { MANIFEST_ENTRIES_MAX, type ManifestEntry, type TreePath } from '../../protocol/sync/manifest.ts';
+import { type Result } from '../../util/result.ts';
+import { ByteReader, magic, Malformed, refusing } from './byte-codec.ts';
+import { encodeEntries, encodePaths, readEntries, readPaths } from './entry-codec.ts';
+import { type TreePath } from '../../protocol/sync/manifest.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 import { MANIFEST_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
+import type { ManifestEntry } from './manifest-entries.ts';
 
 /**
  * What a job changed in its tree, as one file. A path below a deleted one means that a file became a folder.
@@ -13,7 +13,6 @@ import { MANIFEST_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
  * objects: blocks of `object-pack.ts` with each of `objectsOf(changed)` once, in any order
  */
 const MAGIC = 'MWCP';
-const VERSION = 1;
 export const CHANGE_HEAD_BYTES = 9;
 
 export interface ChangeList {
@@ -30,26 +29,22 @@ export interface ChangeList {
 
 /** Encodes head and list. The objects follow. */
 export function encodeChangeList(list: ChangeList): Uint8Array {
-  const body = new ByteWriter(list.changed.length * ENTRY_BYTES_TYPICAL + list.deleted.length * 16);
-  writeEntries(body, list.changed);
-  writePaths(body, list.deleted);
-  writePaths(body, list.earlier);
-  const { touched = [] } = list;
-  if (list.ignored.length + touched.length > 0) writePaths(body, list.ignored);
-  if (touched.length > 0) writePaths(body, touched);
-  const writer = new ByteWriter(CHANGE_HEAD_BYTES + body.length);
-  writeMagic(writer, MAGIC, VERSION);
-  writer.u32(body.length);
-  writer.raw(body.finish());
-  return writer.finish();
+  const { changed, deleted, earlier, ignored, touched = [] } = list;
+  const lists = [deleted, earlier, ignored, touched];
+  // The first release refuses the last two lists, so they are left out while they are empty.
+  while (lists.length > 2 && lists.at(-1)?.length === 0) lists.pop();
+  const head = magic(MAGIC).padEnd(CHANGE_HEAD_BYTES);
+  const bytes = Buffer.from(head + encodeEntries(changed) + lists.map(encodePaths).join(''), 'latin1');
+  bytes.writeUInt32BE(bytes.length - CHANGE_HEAD_BYTES, magic(MAGIC).length);
+  return bytes;
 }
 
 /** Returns the length of the list. `head` is the first CHANGE_HEAD_BYTES of a pack. */
 export function decodeChangeHead(head: Uint8Array): Result<number, string> {
   return refusing('a change pack', () => {
     const reader = new ByteReader(head);
-    readMagic(reader, MAGIC, VERSION);
-    const bytes = reader.u32();
+    reader.magic(MAGIC);
+    const bytes = reader.raw(4).readUInt32BE();
     if (bytes > MANIFEST_BYTES_MAX) throw new Malformed(`a list of ${bytes} bytes`);
     return bytes;
   });
@@ -57,23 +52,19 @@ export function decodeChangeHead(head: Uint8Array): Result<number, string> {
 
 /** @param bytes the list alone */
 export function decodeChangeList(bytes: Uint8Array): Result<ChangeList, string> {
-  const list = refusing('a change pack', () => {
+  return refusing('a change pack', () => {
     const reader = new ByteReader(bytes);
-    const changed = readEntries(reader, MANIFEST_ENTRIES_MAX, 'changes');
-    const deleted = readPaths(reader, MANIFEST_ENTRIES_MAX, 'changes');
-    const earlier = readPaths(reader, MANIFEST_ENTRIES_MAX, 'changes');
-    const ignored = reader.left === 0 ? [] : readPaths(reader, MANIFEST_ENTRIES_MAX, 'changes');
-    const touched = reader.left === 0 ? [] : readPaths(reader, MANIFEST_ENTRIES_MAX, 'changes');
+    const changed = readEntries(reader, 'changes');
+    const deleted = readPaths(reader);
+    const earlier = readPaths(reader);
+    const ignored = reader.left === 0 ? [] : readPaths(reader);
+    const touched = reader.left === 0 ? [] : readPaths(reader);
     reader.end();
+    const paths = new Set(changed.map(({ path }) => path));
+    const both = deleted.find((path) => paths.has(path));
+    if (both !== undefined) throw new Malformed(`${shownPath(both)} is changed and deleted`);
+    const stray = earlier.find((path) => !paths.has(path));
+    if (stray !== undefined) throw new Malformed(`it does not hold ${shownPath(stray)}`);
     return { changed, deleted, earlier, ignored, ...(touched.length === 0 ? {} : { touched }) };
   });
-  if (!list.ok) return list;
-  const deleted = new Set<string>(list.value.deleted);
-  const changed = new Set<string>();
-  for (const { path } of list.value.changed) {
-    if (deleted.has(path)) return err(`a change pack is malformed: ${shownPath(path)} is changed and deleted`);
-    changed.add(path);
-  }
-  const stray = list.value.earlier.find((path) => !changed.has(path));
-  return stray === undefined ? list : err(`a change pack is malformed: it does not hold ${shownPath(stray)}`);
 }

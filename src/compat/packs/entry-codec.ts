@@ -1,11 +1,9 @@
-import { unreachable } from '../../util/assert.ts';
-import { type ByteReader, Malformed, type ByteWriter } from './byte-codec.ts';
+import { type ByteReader, Malformed, varint } from './byte-codec.ts';
+import { type FileEntry, type ManifestEntry, MTIME_MS_MAX } from './manifest-entries.ts';
 import {
-  CHUNKS_PER_FILE_MAX,
-  MTIME_MS_MAX,
   type Chunk,
-  type FileEntry,
-  type ManifestEntry,
+  CHUNKS_PER_FILE_MAX,
+  MANIFEST_ENTRIES_MAX,
   TREE_PATH_BYTES_MAX,
   type TreePath,
   WHOLE_FILE_BYTES_MAX,
@@ -28,245 +26,123 @@ import {
  * chunk := hash, varint size
  * link  := varint length, byte*
  */
-const FILE = 0;
-const LINK = 1;
-const FOLDER = 2;
+const KINDS = ['file', 'link', 'folder'] as const;
 const MODE_MAX = 0o777;
 const ITEM_BYTES_MIN = 3;
-/** Limits for a whole list. Shared beginnings are sent once, so few bytes could stand for very many paths. */
+/** Limits for a whole list. Shared prefixes are sent once, so a few bytes could stand for very many paths. */
 const PATHS_BYTES_MAX = 256 * 1024 * 1024;
 const FOLDERS_MAX = 1_000_000;
-/** Entries read in one step, which takes some milliseconds. */
-const STEP_ENTRIES = 8192;
-export const ENTRY_BYTES_TYPICAL = 80;
 
 /** `changes` also allows what has to wait for `meshwork apply`: other files of .git, and links that lead out. */
-export type EntryRules = 'manifest' | 'changes';
+type EntryRules = 'manifest' | 'changes';
 
 /** The entries must be sorted by path, or readers refuse them. */
-export function writeEntries(writer: ByteWriter, entries: readonly ManifestEntry[]): void {
-  writer.varint(entries.length);
-  let previous = '';
-  for (const entry of entries) {
-    writeEntry(writer, entry, previous);
-    previous = entry.path;
-  }
+export function encodeEntries(entries: readonly ManifestEntry[]): string {
+  const items = entries.map((entry, at) =>
+    [varint(KINDS.indexOf(entry.kind)), encodePath(entry.path, entries[at - 1]?.path), encodeContent(entry)].join(''),
+  );
+  return varint(entries.length) + items.join('');
 }
 
-export function writePaths(writer: ByteWriter, paths: readonly TreePath[]): void {
-  writer.varint(paths.length);
-  let previous = '';
-  for (const path of paths) {
-    writePath(writer, path, previous);
-    previous = path;
-  }
+export const encodePaths = (paths: readonly TreePath[]): string =>
+  varint(paths.length) + paths.map((path, at) => encodePath(path, paths[at - 1])).join('');
+
+function encodePath(path: string, previous = ''): string {
+  let shared = 0;
+  while (shared < path.length && path[shared] === previous[shared]) shared++;
+  return varint(shared) + varint(path.length - shared) + path.slice(shared);
 }
 
-/** `previous`: the path of the entry before it, or ''. */
-function writeEntry(writer: ByteWriter, entry: ManifestEntry, previous: string): void {
-  switch (entry.kind) {
-    case 'file':
-      writer.byte(FILE);
-      writePath(writer, entry.path, previous);
-      writer.varint(entry.size);
-      writer.varint(entry.mode);
-      writer.varint(entry.mtimeMs);
-      writer.hex(entry.hash);
-      for (const chunk of entry.chunks ?? []) {
-        writer.hex(chunk.hash);
-        writer.varint(chunk.size);
-      }
-      return;
-    case 'link':
-      writer.byte(LINK);
-      writePath(writer, entry.path, previous);
-      writer.varint(entry.target.length);
-      writer.byteString(entry.target);
-      return;
-    case 'folder':
-      writer.byte(FOLDER);
-      writePath(writer, entry.path, previous);
-      return;
-    default:
-      unreachable(entry);
-  }
+function encodeContent(entry: ManifestEntry): string {
+  if (entry.kind !== 'file') return entry.kind === 'link' ? varint(entry.target.length) + entry.target : '';
+  const chunks = (entry.chunks ?? []).map(({ hash, size }) => encodeHash(hash) + varint(size));
+  return varint(entry.size) + varint(entry.mode) + varint(entry.mtimeMs) + encodeHash(entry.hash) + chunks.join('');
 }
 
-function writePath(writer: ByteWriter, path: string, previous: string): void {
-  const shared = sharedPrefixLength(previous, path);
-  writer.varint(shared);
-  writer.varint(path.length - shared);
-  writer.byteString(path, shared);
-}
+const encodeHash = (hash: string): string => Buffer.from(hash, 'hex').toString('latin1');
 
 /** @throws Malformed unless entries are sorted, unique and within their limits, and none lies below another */
-export function readEntries(reader: ByteReader, countMax: number, rules: EntryRules): ManifestEntry[] {
-  const steps = readEntriesInSteps(reader, countMax, rules);
-  for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
-  }
+export function readEntries(reader: ByteReader, rules: EntryRules): ManifestEntry[] {
+  const nextPath = pathReader(reader, rules);
+  // The lengths of the earlier paths that are prefixes of the latest one, ascending.
+  const prefixes: number[] = [];
+  return readList(reader, () => {
+    const code = reader.byte();
+    const kind = KINDS[code];
+    if (kind === undefined) throw new Malformed(`an entry of kind ${code}`);
+    const { path, shared } = nextPath();
+    while ((prefixes.at(-1) ?? 0) > shared) prefixes.pop();
+    // Shorter prefixes were checked for an earlier path, which had the same byte after them.
+    if (prefixes.at(-1) === shared && path[shared] === '/')
+      throw new Malformed(`${shownPath(path)} lies below an entry that is no folder of others`);
+    prefixes.push(path.length);
+    const wrong = wrongWithKind(path, kind);
+    if (wrong !== null) throw new Malformed(`${shownPath(path)} ${wrong}`);
+    if (kind === 'link') return { kind, path, target: readTarget(reader, path, rules) };
+    return kind === 'file' ? readFile(reader, path) : { kind, path };
+  });
 }
 
-/** Like `readEntries`, but pauses after some thousand entries. @throws Malformed */
-export function* readEntriesInSteps(
-  reader: ByteReader,
-  countMax: number,
-  rules: EntryRules,
-): Generator<void, ManifestEntry[]> {
-  const paths = new PathReader(reader, rules);
-  const entries: ManifestEntry[] = [];
-  for (let left = readCount(reader, countMax); left > 0; left--) {
-    entries.push(readEntry(reader, paths, rules));
-    if (entries.length % STEP_ENTRIES === 0) yield;
-  }
-  return entries;
+/** Reads a list of paths of a change pack. Unlike entries, one may lie below another. @throws Malformed */
+export function readPaths(reader: ByteReader): TreePath[] {
+  const nextPath = pathReader(reader, 'changes');
+  return readList(reader, () => nextPath().path);
 }
 
-function readEntry(reader: ByteReader, paths: PathReader, rules: EntryRules): ManifestEntry {
-  const kind = reader.byte();
-  if (kind !== FILE && kind !== LINK && kind !== FOLDER) throw new Malformed(`an entry of kind ${kind}`);
-  const path = paths.next();
-  paths.checkNotBelowAnother();
-  const entry = readRestOfEntry(reader, kind, path, rules);
-  const wrong = wrongWithKind(path, entry.kind);
-  if (wrong !== null) throw new Malformed(`${shownPath(path)} ${wrong}`);
-  return entry;
+function readList<T>(reader: ByteReader, readItem: () => T): T[] {
+  const length = reader.varint(MANIFEST_ENTRIES_MAX);
+  // This is checked before memory is allocated for the items.
+  if (length * ITEM_BYTES_MIN > reader.left) throw new Malformed(`${length} items in ${reader.left} bytes`);
+  return Array.from({ length }, readItem);
 }
 
-/** Like `readEntries`, but a path may lie below another one. @throws Malformed */
-export function readPaths(reader: ByteReader, countMax: number, rules: EntryRules): TreePath[] {
-  const paths = new PathReader(reader, rules);
-  const list: TreePath[] = [];
-  for (let left = readCount(reader, countMax); left > 0; left--) list.push(paths.next());
-  return list;
-}
-
-function readCount(reader: ByteReader, countMax: number): number {
-  const count = reader.varint(countMax);
-  // Checked before memory is taken for the items.
-  if (count * ITEM_BYTES_MIN > reader.left) throw new Malformed(`${count} items in ${reader.left} bytes`);
-  return count;
-}
-
-function readRestOfEntry(
-  reader: ByteReader,
-  kind: typeof FILE | typeof LINK | typeof FOLDER,
-  path: TreePath,
-  rules: EntryRules,
-): ManifestEntry {
-  if (kind === FOLDER) return { kind: 'folder', path };
-  if (kind === FILE) return readFileEntry(reader, path);
+function readTarget(reader: ByteReader, path: TreePath, rules: EntryRules): string {
   const target = reader.byteString(reader.varint(TREE_PATH_BYTES_MAX));
   if (target === '' || target.includes('\0')) throw new Malformed(`the link ${shownPath(path)} leads nowhere`);
-  if (rules === 'manifest' && !isPortableLink(path, target) && !isAbsoluteLink(target)) {
+  if (rules === 'manifest' && !isPortableLink(path, target) && !isAbsoluteLink(target))
     throw new Malformed(`the link ${shownPath(path)} leads out of the project, to ${shownPath(target)}`);
-  }
-  return { kind: 'link', path, target };
+  return target;
 }
 
-function readFileEntry(reader: ByteReader, path: TreePath): FileEntry {
+function readFile(reader: ByteReader, path: TreePath): FileEntry {
   const size = reader.varint(Number.MAX_SAFE_INTEGER);
   const mode = reader.varint(MODE_MAX);
   const mtimeMs = reader.varint(MTIME_MS_MAX);
   const hash = reader.hash();
-  return {
-    kind: 'file',
-    path,
-    size,
-    mode,
-    mtimeMs,
-    hash,
-    chunks: size > WHOLE_FILE_BYTES_MAX ? readChunks(reader, path, size) : null,
-  };
+  const chunks = size > WHOLE_FILE_BYTES_MAX ? readChunks(reader, path, size) : null;
+  return { kind: 'file', path, size, mode, mtimeMs, hash, chunks };
 }
 
 function readChunks(reader: ByteReader, path: TreePath, size: number): Chunk[] {
   const chunks: Chunk[] = [];
   for (let left = size; left > 0;) {
-    if (chunks.length === CHUNKS_PER_FILE_MAX) {
+    if (chunks.length === CHUNKS_PER_FILE_MAX)
       throw new Malformed(`${shownPath(path)} has more than ${CHUNKS_PER_FILE_MAX} chunks`);
-    }
-    const hash = reader.hash();
-    const chunkSize = reader.varint(WHOLE_FILE_BYTES_MAX);
-    if (chunkSize === 0 || chunkSize > left) throw new Malformed(`the chunks of ${shownPath(path)} are not its size`);
-    chunks.push({ hash, size: chunkSize });
-    left -= chunkSize;
+    const chunk = { hash: reader.hash(), size: reader.varint(WHOLE_FILE_BYTES_MAX) };
+    if (chunk.size === 0 || chunk.size > left) throw new Malformed(`the chunks of ${shownPath(path)} are not its size`);
+    chunks.push(chunk);
+    left -= chunk.size;
   }
   return chunks;
 }
 
-/** Finds paths that lie below another entry, while a sorted list is read. */
-export class ParentWatch {
-  /** Lengths of the latest path and of the listed paths above it, ascending. */
-  readonly #lengthsAbove: number[] = [];
-
-  /** Adds the next path. @returns whether it lies below an earlier one @param shared bytes in common with the last */
-  isBelow(path: string, shared: number): boolean {
-    while ((this.#lengthsAbove.at(-1) ?? 0) > shared) this.#lengthsAbove.pop();
-    // Shorter paths were checked when their bytes were new.
-    const isBelow = this.#lengthsAbove.at(-1) === shared && path.charCodeAt(shared) === SLASH;
-    this.#lengthsAbove.push(path.length);
-    return isBelow;
-  }
-}
-
-const SLASH = 0x2f;
-
-/** Limits the memory that a sorted list of paths takes. */
-export class PathBounds {
-  #bytes = 0;
-  #folders = 0;
-
-  /** Counts the next path of the list, and each of its folders that is new there. @throws Malformed beyond a limit */
-  count(path: string, shared: number): void {
-    this.#bytes += path.length;
-    if (this.#bytes > PATHS_BYTES_MAX) throw new Malformed(`paths of more than ${PATHS_BYTES_MAX} bytes`);
-    for (let at = path.indexOf('/', shared); at !== -1; at = path.indexOf('/', at + 1)) this.#folders++;
-    if (this.#folders > FOLDERS_MAX) throw new Malformed(`more than ${FOLDERS_MAX} folders`);
-  }
-}
-
-/** Reads the paths of a list one by one, and checks each path and their order. */
-class PathReader {
-  readonly #reader: ByteReader;
-  readonly #parse: typeof parseTreePath;
-  readonly #parents = new ParentWatch();
-  readonly #bounds = new PathBounds();
-  #previous = '';
-  #shared = 0;
-
-  constructor(reader: ByteReader, rules: EntryRules) {
-    this.#reader = reader;
-    this.#parse = rules === 'manifest' ? parseTreePath : parseChangedPath;
-  }
-
-  next(): TreePath {
-    const shared = this.#reader.varint(this.#previous.length);
-    const rest = this.#reader.byteString(this.#reader.varint(TREE_PATH_BYTES_MAX - shared));
+/** Returns a function that reads the next path of a list, and checks it, its order and the limits of the list. */
+function pathReader(reader: ByteReader, rules: EntryRules): () => { path: TreePath; shared: number } {
+  let [previous, bytes, folders] = ['', 0, 0];
+  return () => {
+    const shared = reader.varint(previous.length);
+    const rest = reader.byteString(reader.varint(TREE_PATH_BYTES_MAX - shared));
+    const path = previous.slice(0, shared) + rest;
     // `charCodeAt` gives NaN at the end of a path, and no comparison with NaN is true.
-    const before = this.#previous.charCodeAt(shared);
-    if (rest === '' || before >= rest.charCodeAt(0)) {
-      throw new Malformed(`${shownPath(this.#previous.slice(0, shared) + rest)} is out of order or there twice`);
-    }
-    const parsed = this.#parse(shared === 0 ? rest : this.#previous.slice(0, shared) + rest);
+    if (rest === '' || previous.charCodeAt(shared) >= rest.charCodeAt(0))
+      throw new Malformed(`${shownPath(path)} is out of order or there twice`);
+    const parsed = rules === 'manifest' ? parseTreePath(path) : parseChangedPath(path);
     if (!parsed.ok) throw new Malformed(parsed.error);
-    this.#bounds.count(parsed.value, shared);
-    this.#shared = shared;
-    this.#previous = parsed.value;
-    return parsed.value;
-  }
-
-  checkNotBelowAnother(): void {
-    if (this.#parents.isBelow(this.#previous, this.#shared)) {
-      throw new Malformed(`${shownPath(this.#previous)} lies below an entry that is no folder of others`);
-    }
-  }
-}
-
-export function sharedPrefixLength(one: string, other: string): number {
-  const max = Math.min(one.length, other.length);
-  let shared = 0;
-  while (shared < max && one.charCodeAt(shared) === other.charCodeAt(shared)) shared++;
-  return shared;
+    previous = path;
+    bytes += path.length;
+    folders += rest.split('/').length - 1;
+    if (bytes > PATHS_BYTES_MAX) throw new Malformed(`paths of more than ${PATHS_BYTES_MAX} bytes`);
+    if (folders > FOLDERS_MAX) throw new Malformed(`more than ${FOLDERS_MAX} folders`);
+    return { path: parsed.value, shared };
+  };
 }

@@ -1,95 +1,76 @@
-import { err, ok, type Result } from '../../util/result.ts';
-import { CHUNK_BYTES_MAX, WHOLE_FILE_BYTES_MAX } from '../../protocol/sync/manifest.ts';
+import { brotliDecompressSync } from 'node:zlib';
+import { messageOf } from '../../util/errors.ts';
+import type { Result } from '../../util/result.ts';
+import { WHOLE_FILE_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { PACK_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
+import { hashOf } from '../../sync/files/file-content.ts';
+import { ByteReader, HASH_BYTES, Malformed, refusing } from './byte-codec.ts';
 
 /**
- * Many objects as one pack, a series of blocks: `method u8 | objects u32 | stored u32 | heads | body`, little-endian. A
- * head is `hash 32 bytes | size u32`. Objects of a block are compressed together, since one call for each costs more.
+ * An object is the content of a small file, or a chunk of a large one. A pack holds objects as a series of blocks:
+ * `method u8 | objects u32 | length of the body u32 | heads | body`, little-endian. A head is `hash | size u32`.
+ * Old nodes may compress a body; this node never does.
  */
 export const BLOCK_HEAD_BYTES = 9;
-export const OBJECT_HEAD_BYTES = 36;
-export const HASH_BYTES = 32;
-export const OBJECT_BYTES_MAX = Math.max(WHOLE_FILE_BYTES_MAX, CHUNK_BYTES_MAX);
-export const PACK_CONTENT_BYTES_MAX = PACK_BYTES_MAX;
-export const METHODS = { stored: 0, brotli: 1 } as const;
-export type Method = (typeof METHODS)[keyof typeof METHODS];
+export const OBJECT_HEAD_BYTES = HASH_BYTES + 4;
+const STORED = 0;
+const BROTLI = 1;
 
-/** `heads` and `body` are views of the pack. */
-export interface PackBlock {
-  readonly method: Method;
-  readonly heads: Uint8Array;
-  readonly objects: number;
-  /** Size of all objects of the block, decompressed. */
-  readonly contentBytes: number;
-  readonly body: Uint8Array;
+export interface PackedObject {
+  readonly hash: string;
+  readonly bytes: Uint8Array;
 }
 
-export function writeBlockHead(into: Uint8Array, method: Method, objects: number, stored: number): void {
-  const view = viewOf(into);
-  view.setUint8(0, method);
-  view.setUint32(1, objects, true);
-  view.setUint32(5, stored, true);
+export function encodeBlock(objects: readonly PackedObject[]): Buffer {
+  const body = Buffer.concat(objects.map(({ bytes }) => bytes));
+  const heads = objects.flatMap(({ hash, bytes }) => [Buffer.from(hash, 'hex'), uint32(bytes.length)]);
+  return Buffer.concat([Buffer.of(STORED), uint32(objects.length), uint32(body.length), ...heads, body]);
 }
 
-export function writeObjectHead(heads: Uint8Array, at: number, hash: string, size: number): void {
-  writeHash(heads, at, hash);
-  viewOf(heads).setUint32(at + HASH_BYTES, size, true);
-}
-
-export function sizeInHead(heads: Uint8Array, at: number): number {
-  return viewOf(heads).getUint32(at + HASH_BYTES, true);
-}
-
-export function writeHash(into: Uint8Array, at: number, hash: string): void {
-  for (let index = 0; index < HASH_BYTES; index++) {
-    into[at + index] = nibble(hash.charCodeAt(index * 2)) * 16 + nibble(hash.charCodeAt(index * 2 + 1));
-  }
+function uint32(value: number): Buffer {
+  const bytes = Buffer.alloc(4);
+  bytes.writeUInt32LE(value);
+  return bytes;
 }
 
 /** The length of the whole block that begins with this head, or null if the head is too short. */
-export function blockBytes(head: Uint8Array): number | null {
-  if (head.length < BLOCK_HEAD_BYTES) return null;
-  const view = viewOf(head);
-  return BLOCK_HEAD_BYTES + view.getUint32(1, true) * OBJECT_HEAD_BYTES + view.getUint32(5, true);
+export const blockBytes = (head: Buffer): number | null =>
+  head.length < BLOCK_HEAD_BYTES
+    ? null
+    : BLOCK_HEAD_BYTES + head.readUInt32LE(1) * OBJECT_HEAD_BYTES + head.readUInt32LE(5);
+
+/** Returns the objects of another node's pack, after checking their sizes and hashes. */
+export function decodePack(pack: Uint8Array): Result<PackedObject[], string> {
+  return refusing('a pack', () => {
+    const reader = new ByteReader(pack);
+    const objects: PackedObject[] = [];
+    for (let packBytes = 0; reader.left > 0;) {
+      const [method, count, bodyBytes] = [reader.byte(), reader.raw(4).readUInt32LE(), reader.raw(4).readUInt32LE()];
+      if (method !== STORED && method !== BROTLI) throw new Malformed(`a block has the unknown method ${method}`);
+      if (count * OBJECT_HEAD_BYTES > reader.left) throw new Malformed('it ends too early');
+      const heads = Array.from({ length: count }, () => ({ hash: reader.hash(), size: reader.raw(4).readUInt32LE() }));
+      const bytesInAll = heads.reduce((sum, { size }) => sum + size, 0);
+      packBytes += bytesInAll;
+      if (packBytes > PACK_BYTES_MAX || heads.some(({ size }) => size > WHOLE_FILE_BYTES_MAX))
+        throw new Malformed('its objects are too large');
+      const body = reader.raw(bodyBytes);
+      const content = new ByteReader(method === STORED ? body : decompressed(body, bytesInAll));
+      for (const { hash, size } of heads) {
+        const bytes = content.raw(size);
+        if (hashOf(bytes) !== hash) throw new Malformed('an object does not fit its hash');
+        objects.push({ hash, bytes });
+      }
+      content.end();
+    }
+    return objects;
+  });
 }
 
-/** Splits a pack from another node into blocks. Lengths and limits are checked, contents and hashes are not. */
-export function parsePack(pack: Uint8Array): Result<readonly PackBlock[], string> {
-  if (pack.length > PACK_BYTES_MAX) return err(`a pack of ${pack.length} bytes; the most is ${PACK_BYTES_MAX}`);
-  const blocks: PackBlock[] = [];
-  let contentBytes = 0;
-  for (let at = 0; at < pack.length;) {
-    const block = readBlock(pack, at);
-    if (block === null) return err(`a pack is malformed at byte ${at} of ${pack.length}`);
-    contentBytes += block.contentBytes;
-    if (contentBytes > PACK_CONTENT_BYTES_MAX) return err(`a pack of more than ${PACK_CONTENT_BYTES_MAX} bytes`);
-    blocks.push(block);
-    at += BLOCK_HEAD_BYTES + block.heads.length + block.body.length;
+/** @throws Malformed if the bytes are damaged, or would become more than `bytesMax` */
+export function decompressed(bytes: Uint8Array, bytesMax: number): Buffer {
+  try {
+    return brotliDecompressSync(bytes, { maxOutputLength: Math.max(bytesMax, 1) });
+  } catch (error) {
+    throw new Malformed(`it does not decompress to at most ${bytesMax} bytes (${messageOf(error)})`);
   }
-  return ok(blocks);
 }
-
-/** Null if the block is malformed or not whole. */
-function readBlock(pack: Uint8Array, at: number): PackBlock | null {
-  if (at + BLOCK_HEAD_BYTES > pack.length) return null;
-  const view = viewOf(pack);
-  const method = view.getUint8(at);
-  const objects = view.getUint32(at + 1, true);
-  const stored = view.getUint32(at + 5, true);
-  if (method !== METHODS.stored && method !== METHODS.brotli) return null;
-  const headsAt = at + BLOCK_HEAD_BYTES;
-  const bodyAt = headsAt + objects * OBJECT_HEAD_BYTES;
-  if (bodyAt + stored > pack.length) return null;
-  const heads = pack.subarray(headsAt, bodyAt);
-  let contentBytes = 0;
-  for (let index = 0; index < objects; index++) {
-    const size = sizeInHead(heads, index * OBJECT_HEAD_BYTES);
-    if (size > OBJECT_BYTES_MAX) return null;
-    contentBytes += size;
-  }
-  if (method === METHODS.stored && stored !== contentBytes) return null;
-  return { method, heads, objects, contentBytes, body: pack.subarray(bodyAt, bodyAt + stored) };
-}
-
-const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-const nibble = (code: number): number => (code < 58 ? code - 48 : code - 87);

@@ -9,8 +9,6 @@ export const WHOLE_FILE_BYTES_MAX = 2 * 1024 * 1024;
 /** Chunks are at least a quarter of the average size, except for the last one of a file (`chunker.ts`). */
 export const CHUNK_BYTES_MAX = 1024 * 1024;
 
-export const MTIME_MS_MAX = 8.64e15;
-
 declare const brand: unique symbol;
 /**
  * A path below a root. It holds bytes as the file system has them, one character (U+0000 to U+00FF) per byte. Its parts
@@ -29,36 +27,4 @@ export const manifestHashSchema = z.string().refine(isManifestHash, { message: '
 export interface Chunk {
   readonly hash: ObjectHash;
   readonly size: number;
-}
-
-export interface FileEntry {
-  readonly kind: 'file';
-  readonly path: TreePath;
-  readonly size: number;
-  readonly mode: number;
-  /** Milliseconds since 1970 on the submitter's clock, rounded down. */
-  readonly mtimeMs: number;
-  readonly hash: ObjectHash;
-  /** The parts of a file above WHOLE_FILE_BYTES_MAX, in order. Null if the file is one object. */
-  readonly chunks: readonly Chunk[] | null;
-}
-
-export interface LinkEntry {
-  readonly kind: 'link';
-  readonly path: TreePath;
-  /** The target as the link has it, one character per byte. */
-  readonly target: string;
-}
-
-/** An empty folder. Other folders have no entry, since the paths below show them. */
-export interface FolderEntry {
-  readonly kind: 'folder';
-  readonly path: TreePath;
-}
-
-export type ManifestEntry = FileEntry | LinkEntry | FolderEntry;
-
-/** Lists a project's files for nodes of protocols 1 and 2. Entries are sorted by path, bytewise, and are unique. */
-export interface Manifest {
-  readonly entries: readonly ManifestEntry[];
 }

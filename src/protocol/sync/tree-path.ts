@@ -1,7 +1,7 @@
 import { isUtf8, textOfBytes } from '../../util/byte-text.ts';
 import { escapeControls } from '../../util/escape.ts';
 import { err, ok, type Result } from '../../util/result.ts';
-import { TREE_PATH_BYTES_MAX, type ManifestEntry, type TreePath } from './manifest.ts';
+import { TREE_PATH_BYTES_MAX, type TreePath } from './manifest.ts';
 
 /** Validates the paths that other nodes send, and has the helpers for such paths. Only this file makes a TreePath. */
 
@@ -59,7 +59,7 @@ export function wrongWithPath(bytes: string): string | null {
   return inside === null || isSentInGit(inside) ? null : 'is not among the files of .git that travel';
 }
 
-export function wrongWithKind(path: string, kind: ManifestEntry['kind']): string | null {
+export function wrongWithKind(path: string, kind: 'file' | 'link' | 'folder'): string | null {
   const inside = insideGit(path);
   if (inside === null || kind === 'folder') return null;
   if (kind === 'link') return 'is a link within .git';

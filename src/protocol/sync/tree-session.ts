@@ -19,7 +19,7 @@ import { envSchema, PATH_CHARS_MAX } from '../job-spec.ts';
  * origin                                executor
  *   ws.open (lease, project, manifest) →   a slot's folder is taken
  *   ← ws.base (what it has)
- *   up stream: MANIFEST or CHANGED     →   objects that it lacks; with CHANGED those came along, mostly all
+ *   up stream: MANIFEST                →   objects that it lacks
  *   ← ws.want
  *   up stream: PACK … END              →   ← ws.progress …
  *   ← ws.ready (or ws.failed)              files are in place, dependencies prepared
@@ -39,8 +39,6 @@ export const RULES_CHARS_MAX = 256 * 1024;
 export const PACK_BYTES_MAX = 2 * 1024 * 1024 + 64 * 1024;
 /** Size of a manifest, compressed, as one frame. Other limits keep manifests far below this. */
 export const MANIFEST_BYTES_MAX = 128 * 1024 * 1024;
-/** Size of a pack sent with a manifest, unasked. Small, because the receiver may have the objects already. */
-export const CHANGED_PACK_BYTES_MAX = 256 * 1024;
 /** Ignored folders that are too large to be sent. Beyond this number the smallest are left out. */
 export const IGNORED_APART_MAX = 256;
 const PARTS_MAX = 16;
@@ -222,7 +220,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
       .optional(),
     up: streamIdSchema,
   }),
-  /** Executor → origin: a manifest that it has of the project, so that a difference suffices; null: none. */
+  /** Executor → origin: a manifest that it has of the project, so that a difference suffices. This release sends null. */
   z.object({ t: z.literal('ws.base'), ...attemptShape, base: manifestHashSchema.nullable() }),
   /** Executor → origin: the objects that it lacks, one bit for each (see `encodeWant`). Empty if it lacks none. */
   z.object({

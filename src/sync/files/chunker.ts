@@ -1,4 +1,4 @@
-import { type Chunk, CHUNK_BYTES_MAX, WHOLE_FILE_BYTES_MAX } from '../../protocol/sync/manifest.ts';
+import { type Chunk, CHUNK_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { hashOf } from './file-content.ts';
 
 /** Only the last chunk of a file may be smaller. */
@@ -65,14 +65,6 @@ export class ContentChunks {
     this.#buffer.copyWithin(0, from, this.#size);
     this.#size -= from;
   }
-}
-
-/** The chunks of content in memory, as `FileEntry.chunks` has them; null if it is small enough to be one object. */
-export function chunksOf(content: Uint8Array): readonly Chunk[] | null {
-  if (content.length <= WHOLE_FILE_BYTES_MAX) return null;
-  const chunks = new ContentChunks();
-  chunks.add(content);
-  return chunks.finish();
 }
 
 function highBits(count: number): number {

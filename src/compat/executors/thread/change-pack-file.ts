@@ -1,27 +1,18 @@
 import { createHash } from 'node:crypto';
 import { fstatSync } from 'node:fs';
-import { brotliDecompressSync } from 'node:zlib';
-import { MeshError, messageOf } from '../../../util/errors.ts';
+import { MeshError } from '../../../util/errors.ts';
 import { RecentMap } from '../../../util/recent-map.ts';
 import type { Result } from '../../../util/result.ts';
 import { formatSize } from '../../../util/units.ts';
 import { CHANGE_HEAD_BYTES, type ChangeList, decodeChangeHead, decodeChangeList } from '../../packs/change-pack.ts';
-import type { FileEntry } from '../../../protocol/sync/manifest.ts';
-import {
-  BLOCK_HEAD_BYTES,
-  blockBytes,
-  HASH_BYTES,
-  METHODS,
-  OBJECT_HEAD_BYTES,
-  parsePack,
-  sizeInHead,
-} from '../../packs/object-pack.ts';
+import { BLOCK_HEAD_BYTES, blockBytes, decodePack } from '../../packs/object-pack.ts';
 import { shownPath } from '../../../protocol/sync/tree-path.ts';
 import { PACK_BYTES_MAX } from '../../../protocol/sync/tree-session.ts';
-import { hashing, hashOf, readAt } from '../../../sync/files/file-content.ts';
+import { hashing, readAt } from '../../../sync/files/file-content.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
+import type { FileEntry } from '../../packs/manifest-entries.ts';
 
-/** Decompressed blocks kept in memory, up to 2 MiB each. Only repeated contents need an earlier block again. */
+/** How many decoded blocks stay in memory, up to 2 MiB each. One block holds the contents of many small files. */
 const BLOCKS_KEPT_MAX = 12;
 
 export class MalformedPack extends MeshError {
@@ -36,7 +27,7 @@ export class ChangePackFile {
   readonly #fd: number;
   /** Where the block of each object begins. */
   readonly #offsets = new Map<string, number>();
-  readonly #blocks = new RecentMap<number, ReadonlyMap<string, Buffer>>(BLOCKS_KEPT_MAX);
+  readonly #blocks = new RecentMap<number, ReadonlyMap<string, Uint8Array>>(BLOCKS_KEPT_MAX);
 
   private constructor(fd: number, list: ChangeList) {
     this.#fd = fd;
@@ -57,7 +48,7 @@ export class ChangePackFile {
     return pack;
   }
 
-  *partsOf(entry: FileEntry): Generator<Buffer> {
+  *partsOf(entry: FileEntry): Generator<Uint8Array> {
     for (const { hash, size } of entry.size === 0 ? [] : (entry.chunks ?? [entry])) {
       const offset = this.#offsets.get(hash);
       const bytes = offset === undefined ? undefined : this.#blockAt(offset).get(hash);
@@ -84,31 +75,13 @@ export class ChangePackFile {
     return bytes;
   }
 
-  #blockAt(offset: number): ReadonlyMap<string, Buffer> {
+  #blockAt(offset: number): ReadonlyMap<string, Uint8Array> {
     const known = this.#blocks.get(offset);
     if (known !== undefined) return known;
-    const objects = new Map<string, Buffer>();
-    for (const { method, heads, body, contentBytes } of valueOf(
-      parsePack(readAt(this.#fd, offset, this.#lengthAt(offset))),
-    )) {
-      const content = method === METHODS.stored ? Buffer.from(body) : expanded(body, contentBytes);
-      for (let head = 0, at = 0; head < heads.length; head += OBJECT_HEAD_BYTES) {
-        const bytes = content.subarray(at, (at += sizeInHead(heads, head)));
-        const hash = Buffer.from(heads.subarray(head, head + HASH_BYTES)).toString('hex');
-        if (hashOf(bytes) !== hash) throw new MalformedPack('an object does not fit its hash');
-        objects.set(hash, bytes);
-      }
-    }
+    const block = valueOf(decodePack(readAt(this.#fd, offset, this.#lengthAt(offset))));
+    const objects = new Map(block.map(({ hash, bytes }) => [hash, bytes]));
     this.#blocks.set(offset, objects);
     return objects;
-  }
-}
-
-function expanded(body: Uint8Array, bytes: number): Buffer {
-  try {
-    return brotliDecompressSync(body, { maxOutputLength: Math.max(bytes, 1) });
-  } catch (error) {
-    throw new MalformedPack(messageOf(error));
   }
 }
 

@@ -8,7 +8,7 @@ import {
   type RoundRequest,
 } from '../../../sync/thread/origin-interface.ts';
 import type { Project } from '../../../sync/thread/executor-interface.ts';
-import type { Manifest, ManifestHash } from '../../../protocol/sync/manifest.ts';
+import type { ManifestHash } from '../../../protocol/sync/manifest.ts';
 import type { ProjectStore } from '../../../sync/round/project-store.ts';
 import { runRound } from '../../../sync/round/round.ts';
 import { keepWithinLimit } from '../../../sync/round/shelf-limit.ts';
@@ -21,6 +21,7 @@ import { removeOlder, SentStore } from './sent-store.ts';
 import { Unpacking } from './unpack.ts';
 import { type FetchedPack, type MirrorFiles, type MirrorKey, SPARE_MIRROR } from '../../thread-interface.ts';
 import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
+import type { Manifest } from '../../packs/manifest-entries.ts';
 
 type InTurn = <T>(project: Project, work: (store: ProjectStore) => Promise<T>) => Promise<T>;
 
@@ -58,7 +59,7 @@ export class MirrorOperations implements MirrorFiles {
   ): Promise<void> {
     const manifest = this.#manifests.manifest(hash);
     if (manifest === null) throw new MeshError('io', 'the list of files that was offered is not kept any more');
-    for (const pack of packsOf(new Mirror(this.#settings, key), manifest, want, key.isFar)) await onPack(pack);
+    for (const pack of packsOf(new Mirror(this.#settings, key), manifest, want)) await onPack(pack);
   }
 
   bringPack(request: RoundRequest, pack: FetchedPack): Promise<RoundOutcome> {
@@ -126,6 +127,6 @@ async function roundOf(
     if (progress !== null) await onProgress?.(progress);
     return mirror.answer(call);
   };
-  const outcome = await runRound(store, { ...request, isMirror: true, isFar: false, newerThere: [], ...change }, ask);
+  const outcome = await runRound(store, { ...request, isMirror: true, newerThere: [], ...change }, ask);
   return keepWithinLimit(store, request, outcome);
 }

@@ -4,7 +4,6 @@ import { bytesOfText } from '../../../util/byte-text.ts';
 import { messageOf } from '../../../util/errors.ts';
 import { err } from '../../../util/result.ts';
 import { sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
-import type { Manifest } from '../../../protocol/sync/manifest.ts';
 import { FAULT_CHARS_MAX, type TreeCall, type TreeFault } from '../../../protocol/sync/tree-calls.ts';
 import { lstatOrNull, readBytes } from '../../../sync/files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../../../sync/git/index-file.ts';
@@ -21,6 +20,7 @@ import { PRIVATE_FOLDER_MODE, Tree } from '../../../sync/trees/tree.ts';
 import { TreeRegistry } from '../../../sync/trees/tree-registry.ts';
 import type { MirrorKey } from '../../thread-interface.ts';
 import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
+import type { Manifest } from '../../packs/manifest-entries.ts';
 
 /** A node can spoil `.git`. Git must not take the project's own files for a bare repository then, and read their `config`. */
 const GIT_SETTINGS = '[safe]\n\tbareRepository = explicit\n';

@@ -1,39 +1,22 @@
 import { closeSync } from 'node:fs';
 import { MeshError } from '../../../util/errors.ts';
 import { MIB } from '../../../util/units.ts';
-import { isWanted, objectsOf, wantFits } from '../../packs/manifest-codec.ts';
-import type { FileEntry, Manifest } from '../../../protocol/sync/manifest.ts';
-import {
-  BLOCK_HEAD_BYTES,
-  METHODS,
-  OBJECT_HEAD_BYTES,
-  writeBlockHead,
-  writeObjectHead,
-} from '../../packs/object-pack.ts';
+import { decodeWant, objectsOf } from '../../packs/manifest-codec.ts';
+import { encodeBlock, OBJECT_HEAD_BYTES, type PackedObject } from '../../packs/object-pack.ts';
 import { shownPath } from '../../../protocol/sync/tree-path.ts';
 import { pathOf } from '../../../sync/files/byte-files.ts';
 import { hashOf, openRegular, readAt } from '../../../sync/files/file-content.ts';
 import { isGitState, type Mirror } from './mirror.ts';
-import { compressed } from './offer.ts';
+import type { FileEntry, Manifest } from '../../packs/manifest-entries.ts';
 
-/** A pack holds more only if that is one object. */
+/** Only a pack with a single object is larger than this. */
 const PACK_BYTES = MIB;
 
-interface PackedObject {
-  readonly hash: string;
-  readonly bytes: Uint8Array;
-}
-
-/** The objects that an executor wants of a mirror, as packs of one block each. @param isFar compressing pays */
-export function* packsOf(
-  mirror: Mirror,
-  { entries }: Manifest,
-  want: Uint8Array,
-  isFar: boolean,
-): Generator<Uint8Array> {
-  const all = objectsOf(entries);
-  if (!wantFits(want, all.length)) throw new MeshError('io', 'it wants contents that were not offered');
-  const wanted = new Set(all.flatMap(({ hash }, at) => (isWanted(want, at) ? [hash] : [])));
+/** Yields the objects that an executor wants of a mirror, as packs of one block each. */
+export function* packsOf(mirror: Mirror, { entries }: Manifest, want: Uint8Array): Generator<Uint8Array> {
+  const asked = decodeWant(want, objectsOf(entries));
+  if (asked === null) throw new MeshError('io', 'it wants contents that were not offered');
+  const wanted = new Set(asked.map(({ hash }) => hash));
   let objects: PackedObject[] = [];
   let bytes = 0;
   for (const entry of entries) {
@@ -41,17 +24,17 @@ export function* packsOf(
     for (const object of wantedOf(mirror, entry, wanted)) {
       const more = OBJECT_HEAD_BYTES + object.bytes.length;
       if (bytes > 0 && bytes + more > PACK_BYTES) {
-        yield packOf(objects, isFar);
+        yield encodeBlock(objects);
         [objects, bytes] = [[], 0];
       }
       objects.push(object);
       bytes += more;
     }
   }
-  if (bytes > 0) yield packOf(objects, isFar);
+  if (bytes > 0) yield encodeBlock(objects);
 }
 
-/** Strikes off `wanted` what it yields. */
+/** Yields the wanted objects of a file, and deletes them from `wanted`. */
 function* wantedOf(mirror: Mirror, entry: FileEntry, wanted: Set<string>): Generator<PackedObject> {
   const objects = entry.chunks ?? [entry];
   if (!objects.some(({ hash }) => wanted.has(hash))) return;
@@ -71,15 +54,4 @@ function* wantedOf(mirror: Mirror, entry: FileEntry, wanted: Set<string>): Gener
   } finally {
     if (fd !== null) closeSync(fd);
   }
-}
-
-function packOf(objects: readonly PackedObject[], isFar: boolean): Uint8Array {
-  const plain = Buffer.concat(objects.map(({ bytes }) => bytes));
-  const packed = isFar ? compressed(plain) : plain;
-  const body = packed.length < plain.length ? packed : plain;
-  const heads = Buffer.alloc(BLOCK_HEAD_BYTES + objects.length * OBJECT_HEAD_BYTES);
-  writeBlockHead(heads, body === plain ? METHODS.stored : METHODS.brotli, objects.length, body.length);
-  for (const [at, { hash, bytes }] of objects.entries())
-    writeObjectHead(heads, BLOCK_HEAD_BYTES + at * OBJECT_HEAD_BYTES, hash, bytes.length);
-  return Buffer.concat([heads, body]);
 }

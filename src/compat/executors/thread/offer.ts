@@ -1,5 +1,4 @@
 import { closeSync } from 'node:fs';
-import { join } from 'node:path';
 import { brotliCompressSync, constants } from 'node:zlib';
 import { unifiedText } from '../../../util/byte-text.ts';
 import { MeshError } from '../../../util/errors.ts';
@@ -9,9 +8,7 @@ import type { RoundRequest } from '../../../sync/thread/origin-interface.ts';
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { encodeManifest, sortEntries } from '../../packs/manifest-codec.ts';
 import {
-  type FileEntry,
   MANIFEST_ENTRIES_MAX,
-  type ManifestEntry,
   type ManifestHash,
   type ObjectHash,
   type TreePath,
@@ -36,9 +33,8 @@ import {
   RULES_CHARS_MAX,
 } from '../../../protocol/sync/tree-session.ts';
 import { listFolder, lstatOrNull, pathOf, readIgnoreFile } from '../../../sync/files/byte-files.ts';
-import { chunksOf, ContentChunks } from '../../../sync/files/chunker.ts';
+import { ContentChunks } from '../../../sync/files/chunker.ts';
 import { hashing, openRegular } from '../../../sync/files/file-content.ts';
-import { StoredMap } from '../../../sync/files/stored-map.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { IGNORE_FILE } from '../../../sync/scan/path-classifier.ts';
 import type { Scan, ScanHere } from '../../../sync/scan/scan-types.ts';
@@ -46,6 +42,7 @@ import type { ProjectStore } from '../../../sync/round/project-store.ts';
 import { isGitState, type Mirror } from './mirror.ts';
 import type { SentStore } from './sent-store.ts';
 import type { Offer } from '../../thread-interface.ts';
+import type { FileEntry, ManifestEntry } from '../../packs/manifest-entries.ts';
 
 /** Describes a mirror as old executors expect a project: as a manifest that has `.git` as files, and ignore rules. */
 
@@ -86,16 +83,13 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
   const encoded = encodeManifest({ entries });
   return {
     manifest: manifests.keep(encoded) as ManifestHash,
-    encoded: compressed(encoded),
+    encoded: brotliCompressSync(encoded, { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } }),
     files: entries.length,
     bytes: entries.reduce((sum, entry) => sum + (entry.kind === 'file' ? entry.size : 0), 0),
     rules: ignoreRulesOf(rules, there.value, mirror),
     apart: [...apart].slice(0, IGNORED_APART_MAX),
   };
 }
-
-export const compressed = (bytes: Uint8Array): Buffer =>
-  brotliCompressSync(bytes, { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } });
 
 /** The ignored folders and files that the round has not made alike, for their size or their place. */
 function apartOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: ScanHere, there: Scan): Set<string> {
@@ -143,14 +137,10 @@ function ignoreRulesOf(rules: TreeRules, scan: Scan, { top }: Mirror): IgnoreRul
 class Lister {
   readonly entries: ManifestEntry[] = [];
   readonly #parts: MirrorParts;
-  /** Contents that no look knows, by what `lstat` says of their files: chunks of large files, and git's objects. */
-  readonly #known: StoredMap<Content>;
-  readonly #used = new Set<string>();
   readonly #turn = new TimeSlice();
 
   constructor(parts: MirrorParts) {
     this.#parts = parts;
-    this.#known = new StoredMap(join(parts.mirror.meta, 'contents'));
   }
 
   async addFile(path: TreePath, mode: number, mtimeMs: number, hash: string | null): Promise<void> {
@@ -161,11 +151,7 @@ class Lister {
     if (this.#turn.isOver()) await this.#turn.pass();
     if (hash !== null && stat.size <= WHOLE_FILE_BYTES_MAX)
       return void this.entries.push({ ...file, size: stat.size, hash: hash as ObjectHash, chunks: null });
-    const key = [path, stat.ino, stat.size, stat.mtimeMs, stat.ctimeMs].join('\0');
-    const content = this.#known.get(key) ?? (await this.#read(where, path));
-    if (this.#known.get(key) === undefined) this.#known.set(key, content);
-    this.#used.add(key);
-    this.entries.push({ ...file, ...content });
+    this.entries.push({ ...file, ...(await this.#read(where, path)) });
   }
 
   async addGit(folder: string): Promise<void> {
@@ -182,7 +168,13 @@ class Lister {
       const state = isGitState(path) ? mirror.gitState(path) : null;
       if (state === null) await this.addFile(path, GIT_FILE_MODE, mtimeMs, null);
       else {
-        const content = { size: state.length, hash: gitStates.keep(state) as ObjectHash, chunks: chunksOf(state) };
+        const chunker = state.length > WHOLE_FILE_BYTES_MAX ? new ContentChunks() : null;
+        chunker?.add(state);
+        const content = {
+          size: state.length,
+          hash: gitStates.keep(state) as ObjectHash,
+          chunks: chunker?.finish() ?? null,
+        };
         this.entries.push({ kind, path, mode: GIT_FILE_MODE, mtimeMs, ...content });
       }
     }
@@ -190,8 +182,6 @@ class Lister {
 
   /** A manifest names only those folders that are empty. */
   finish(): ManifestEntry[] {
-    for (const key of this.#known.all.keys()) if (!this.#used.has(key)) this.#known.set(key, null);
-    this.#known.flush();
     const filled = new Set(this.entries.flatMap(({ path }) => foldersAbove(path)));
     return sortEntries(this.entries.filter(({ path }) => !filled.has(path)));
   }

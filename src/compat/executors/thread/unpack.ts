@@ -7,8 +7,6 @@ import { TEXT_BYTES_MAX } from '../../../sync/rules/round/merge-kinds.ts';
 import { fileOf, foldersAbove } from '../../../sync/rules/round/path-states.ts';
 import { ifThere } from '../../../platform/if-there.ts';
 import type { Entry, FileEntry as AgreedFile } from '../../../protocol/sync/file-entry.ts';
-import { isSameContent } from '../../packs/manifest-difference.ts';
-import type { FileEntry, Manifest, ManifestEntry } from '../../../protocol/sync/manifest.ts';
 import {
   below,
   folderOf,
@@ -35,6 +33,7 @@ import type { ChangePackFile } from './change-pack-file.ts';
 import { isGitState, plainConfig } from './mirror.ts';
 import type { MirrorParts } from './offer.ts';
 import type { FetchedPack } from '../../thread-interface.ts';
+import { type FileEntry, isSameContent, type Manifest, type ManifestEntry } from '../../packs/manifest-entries.ts';
 
 /** Names in capitals that are taken. Any other could be `config` or `commondir` on a disk that ignores case. */
 const IN_CAPITALS = /^(?:(?:[A-Z_]+_)?HEAD|MERGE_(?:MSG|MODE)|SQUASH_MSG)$/;

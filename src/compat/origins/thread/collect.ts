@@ -13,7 +13,7 @@ import {
   NO_CHANGE_PACK,
 } from '../../../protocol/sync/changes.ts';
 import { sortEntries } from '../../packs/manifest-codec.ts';
-import { MANIFEST_ENTRIES_MAX, type ManifestEntry, type TreePath } from '../../../protocol/sync/manifest.ts';
+import { MANIFEST_ENTRIES_MAX, type TreePath } from '../../../protocol/sync/manifest.ts';
 import { parseChangedPath, shownPath, wrongWithKind } from '../../../protocol/sync/tree-path.ts';
 import { isSettled } from '../../../platform/disk-clock.ts';
 import { isDiskFull } from '../../../sync/files/file-content.ts';
@@ -22,6 +22,7 @@ import { fitsStamp, GONE, type Ledger, type Row } from './tree-state.ts';
 import { FILE_BYTES_MAX, PackWriter } from './pack-writer.ts';
 import { rowOf } from './plan.ts';
 import { type Found, isInGit, TreeReader } from './tree-reader.ts';
+import type { ManifestEntry } from '../../packs/manifest-entries.ts';
 
 /** Older contents of a file that is sent again and again are forgotten: the origin has a later one by then. */
 const EARLIER_MAX = 16;

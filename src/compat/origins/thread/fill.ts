@@ -5,7 +5,6 @@ import { KIB } from '../../../util/units.ts';
 import { GIT_CONFIG_BYTES_MAX, sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
 import type { TreeRefusal } from '../../../sync/thread/executor-interface.ts';
 import { encodeWant, objectsOf } from '../../packs/manifest-codec.ts';
-import type { FileEntry } from '../../../protocol/sync/manifest.ts';
 import { folderOf, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE, type WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
@@ -17,6 +16,7 @@ import { PlanPlacer } from './placing.ts';
 import { type Plan, type Planning, planOf } from './plan.ts';
 import { isGitFile, TreeReader } from './tree-reader.ts';
 import type { OldTalk } from '../../thread-interface.ts';
+import type { FileEntry } from '../../packs/manifest-entries.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;
@@ -39,8 +39,10 @@ const writtenBy = ({ steps }: Plan): FileEntry[] =>
 export async function fillTree(filling: Filling): Promise<Refused<null>> {
   const { open, talk, inTurn, room } = filling;
   const { tree, base } = await inTurn((ledger) => ({ tree: ledger.tree, base: ledger.placed() }));
-  const manifest = await takeManifest(filling, base);
-  if (!manifest.ok) return manifest;
+  const sent = await talk({ t: 'begin' });
+  if (!sent.ok) return sent;
+  const manifest = sent.value === null ? err('a manifest is missing') : receivedManifest(sent.value, open.manifest);
+  if (!manifest.ok) return refused(manifest.error);
   const collision = foldsNames(tree.meta) ? collisionIn(manifest.value.entries) : null;
   if (collision !== null) {
     const why = 'are one file where the workspace is: its file system does not tell them apart';
@@ -83,14 +85,6 @@ export async function fillTree(filling: Filling): Promise<Refused<null>> {
   } finally {
     spool.close();
   }
-}
-
-async function takeManifest({ open, talk }: Filling, base: HashedManifest | null): Promise<Refused<HashedManifest>> {
-  const frame = await talk({ t: 'base', base: base?.hash ?? null });
-  if (!frame.ok) return frame;
-  if (frame.value === null) return base === null ? refused('a manifest is missing') : ok(base);
-  const manifest = await receivedManifest(frame.value, open.manifest, base);
-  return manifest.ok ? manifest : refused(manifest.error);
 }
 
 async function place(

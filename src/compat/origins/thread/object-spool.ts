@@ -1,46 +1,25 @@
 import { closeSync, existsSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { brotliDecompressSync } from 'node:zlib';
 import { err, ok, type Result } from '../../../util/result.ts';
-import { decodeManifestInSteps, encodeManifest } from '../../packs/manifest-codec.ts';
-import { applyDifference, isDifference } from '../../packs/manifest-difference.ts';
-import type { Chunk, ManifestEntry, ManifestHash } from '../../../protocol/sync/manifest.ts';
-import { HASH_BYTES, METHODS, OBJECT_HEAD_BYTES, parsePack, sizeInHead } from '../../packs/object-pack.ts';
+import { decodeManifest } from '../../packs/manifest-codec.ts';
+import type { Chunk, ManifestHash } from '../../../protocol/sync/manifest.ts';
+import { decodePack, decompressed } from '../../packs/object-pack.ts';
 import { foldedPath, folderOf, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { MANIFEST_BYTES_MAX } from '../../../protocol/sync/tree-session.ts';
 import { hashOf, readAt, writeWhole } from '../../../sync/files/file-content.ts';
-import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import type { HashedManifest } from './tree-state.ts';
+import { refusing } from '../../packs/byte-codec.ts';
+import type { ManifestEntry } from '../../packs/manifest-entries.ts';
 
 /** Checks what an old origin sends: a manifest, and packs with the contents that were asked for. */
 
-/** Null if the bytes are damaged, or would become more than `bytesMax`. */
-function expanded(bytes: Uint8Array, bytesMax: number): Uint8Array | null {
-  try {
-    return brotliDecompressSync(bytes, { maxOutputLength: Math.max(bytesMax, 1) });
-  } catch (error) {
-    if (error instanceof Error) return null;
-    throw error;
-  }
-}
-
-/** @param frame compressed, whole or as a difference from `base` */
-export async function receivedManifest(
-  frame: Uint8Array,
-  hash: ManifestHash,
-  base: HashedManifest | null,
-): Promise<Result<HashedManifest, string>> {
-  const came = expanded(frame, MANIFEST_BYTES_MAX);
-  if (came === null) return err(`a manifest that does not decompress to at most ${MANIFEST_BYTES_MAX} bytes`);
-  const isPart = base !== null && isDifference(came);
-  const manifest = isPart
-    ? applyDifference(base, base.hash, came)
-    : await new TimeSlice().runInSlices(decodeManifestInSteps(came));
-  if (!manifest.ok) return manifest;
-  const bytes = isPart ? encodeManifest(manifest.value) : came;
-  if (bytes.length > MANIFEST_BYTES_MAX) return err(`a manifest of more than ${MANIFEST_BYTES_MAX} bytes`);
-  if (String(hashOf(bytes)) !== hash) return err('a manifest that is not the one that was announced');
-  return ok({ entries: manifest.value.entries, hash, bytes });
+/** @param frame the whole manifest, compressed */
+export function receivedManifest(frame: Uint8Array, hash: ManifestHash): Result<HashedManifest, string> {
+  const bytes = refusing('a manifest', () => decompressed(frame, MANIFEST_BYTES_MAX));
+  if (!bytes.ok) return bytes;
+  if (String(hashOf(bytes.value)) !== hash) return err('a manifest that is not the one that was announced');
+  const manifest = decodeManifest(bytes.value);
+  return manifest.ok ? ok({ ...manifest.value, hash, bytes: bytes.value }) : manifest;
 }
 
 /** The first pair is one file if the file system ignores case, the second if it normalises Unicode. */
@@ -97,21 +76,14 @@ export class Spool {
 
   /** @returns what is wrong with the pack, or null */
   add(pack: Uint8Array): string | null {
-    const blocks = parsePack(pack);
-    if (!blocks.ok) return blocks.error;
-    for (const { method, heads, body, contentBytes } of blocks.value) {
-      const content = method === METHODS.stored ? body : expanded(body, contentBytes);
-      if (content?.length !== contentBytes) return 'a pack does not decompress to what it says';
-      for (let [head, used] = [0, 0]; head < heads.length; head += OBJECT_HEAD_BYTES) {
-        const bytes = content.subarray(used, (used += sizeInHead(heads, head)));
-        const hash = Buffer.from(heads.subarray(head, head + HASH_BYTES)).toString('hex');
-        if (hashOf(bytes) !== hash) return 'a pack holds an object that does not fit its hash';
-        if (this.#awaited.get(hash) !== bytes.length) return 'more was sent than was asked for';
-        writeWhole(this.#fd, bytes, this.bytes);
-        this.#awaited.delete(hash);
-        this.#places.set(hash, { offset: this.bytes, size: bytes.length });
-        this.bytes += bytes.length;
-      }
+    const objects = decodePack(pack);
+    if (!objects.ok) return objects.error;
+    for (const { hash, bytes } of objects.value) {
+      if (this.#awaited.get(hash) !== bytes.length) return 'more was sent than was asked for';
+      writeWhole(this.#fd, bytes, this.bytes);
+      this.#awaited.delete(hash);
+      this.#places.set(hash, { offset: this.bytes, size: bytes.length });
+      this.bytes += bytes.length;
     }
     return null;
   }

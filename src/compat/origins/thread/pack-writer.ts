@@ -1,34 +1,24 @@
 import { createHash } from 'node:crypto';
 import { closeSync, fstatSync, fsyncSync, mkdirSync, openSync, renameSync, rmSync, type Stats } from 'node:fs';
 import { dirname } from 'node:path';
-import { brotliCompressSync, constants } from 'node:zlib';
-import { GIB, KIB } from '../../../util/units.ts';
+import { GIB } from '../../../util/units.ts';
 import { type ChangeList, encodeChangeList } from '../../packs/change-pack.ts';
 import {
   type Chunk,
   CHUNK_BYTES_MAX,
-  type FileEntry,
-  MTIME_MS_MAX,
   type ObjectHash,
   type TreePath,
   WHOLE_FILE_BYTES_MAX,
 } from '../../../protocol/sync/manifest.ts';
-import {
-  BLOCK_HEAD_BYTES,
-  METHODS,
-  OBJECT_HEAD_BYTES,
-  writeBlockHead,
-  writeObjectHead,
-} from '../../packs/object-pack.ts';
+import { encodeBlock } from '../../packs/object-pack.ts';
 import { hashOf, openRegular, readAt, withReadable, writeWhole } from '../../../sync/files/file-content.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { PRIVATE_FOLDER_MODE } from '../../../sync/trees/tree.ts';
 import type { TreeReader } from './tree-reader.ts';
+import { type FileEntry, MTIME_MS_MAX } from '../../packs/manifest-entries.ts';
 
 /** Larger files stay in the tree. A job can make a sparse file of any size in an instant. */
 export const FILE_BYTES_MAX = 16 * GIB;
-const COMPRESSED_BYTES_MIN = KIB;
-const QUICK = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } };
 
 /** Writes a change pack. Its list comes first and names all hashes, so the objects wait in a file without a name. */
 export class PackWriter {
@@ -105,13 +95,9 @@ export class PackWriter {
   /** Each object is a block of its own. @returns false if the pack has it already */
   #addObject(hash: ObjectHash, bytes: Uint8Array): boolean {
     if (this.#written.has(hash)) return false;
-    const compressed = bytes.length < COMPRESSED_BYTES_MIN ? bytes : brotliCompressSync(bytes, QUICK);
-    const body = compressed.length < bytes.length ? compressed : bytes;
-    const heads = new Uint8Array(BLOCK_HEAD_BYTES + OBJECT_HEAD_BYTES);
-    writeBlockHead(heads, body === bytes ? METHODS.stored : METHODS.brotli, 1, body.length);
-    writeObjectHead(heads, BLOCK_HEAD_BYTES, hash, bytes.length);
-    writeWhole(this.#objects, Buffer.concat([heads, body]), this.#bytes);
-    this.#bytes += heads.length + body.length;
+    const block = encodeBlock([{ hash, bytes }]);
+    writeWhole(this.#objects, block, this.#bytes);
+    this.#bytes += block.length;
     this.#written.add(hash);
     return true;
   }

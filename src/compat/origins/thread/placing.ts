@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { MeshError } from '../../../util/errors.ts';
 import { ifThere, UNSEEN } from '../../../platform/if-there.ts';
 import type { Entry } from '../../../protocol/sync/file-entry.ts';
-import type { FileEntry } from '../../../protocol/sync/manifest.ts';
 import { BODY_BYTES_MAX, PATHS_PER_CALL_MAX, type Placing } from '../../../protocol/sync/tree-calls.ts';
 import { foldedPath, folderOf, isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
@@ -16,6 +15,7 @@ import type { Spool } from './object-spool.ts';
 import { ledgerFolderOf } from './tree-state.ts';
 import { foldersOf, type Plan, type Planning, rowOf, type Step, timesOf } from './plan.ts';
 import { foldersAbove, gitPartAt, isDependency, isInGit, TreeReader } from './tree-reader.ts';
+import type { FileEntry } from '../../packs/manifest-entries.ts';
 
 const US_PER_MS = 1000;
 const COMPILED = /\.(?:o|obj|a|so|d|class|pyc)$/;

@@ -1,11 +1,10 @@
 import type { Stats } from 'node:fs';
-import { isSameEntry } from '../../packs/manifest-difference.ts';
-import type { FileEntry, Manifest, ManifestEntry } from '../../../protocol/sync/manifest.ts';
 import { foldedPath, isProtected, isWithin } from '../../../protocol/sync/tree-path.ts';
 import type { WsOpen } from '../../../protocol/sync/tree-session.ts';
 import { CLOCKS_APART_MS } from '../../../platform/disk-clock.ts';
 import { contentOf, FOLDER, GONE, type Ledger, type Row, stampOf } from './tree-state.ts';
 import { foldersAbove, isInGit, type TreeReader } from './tree-reader.ts';
+import { type FileEntry, isSameContent, type Manifest, type ManifestEntry } from '../../packs/manifest-entries.ts';
 
 /**
  * Decides how a tree gets a manifest. An idle tree is made like it. In a busy one, only what the origin has changed is
@@ -49,6 +48,8 @@ export const rowOf = (entry: ManifestEntry, stat: Stats | undefined): Row =>
     ? { content: entry.hash, mode: entry.mode, stamp: stat === undefined ? undefined : stampOf(stat) }
     : { content: contentOf(entry) };
 
+const mtimeOf = (entry: ManifestEntry): number => (entry.kind === 'file' ? entry.mtimeMs : 0);
+
 export async function planOf(planning: Planning): Promise<Plan> {
   const { open, manifest, before, ledger, reader, isBusy } = planning;
   const rows = new Map<string, Row | null>();
@@ -61,7 +62,8 @@ export async function planOf(planning: Planning): Promise<Plan> {
     const { path } = entry;
     const [row, was, content] = [ledger.rows.get(path), before.get(path), contentOf(entry)];
     const isOvertaken = ledger.isPending(row?.by) && row?.earlier?.includes(content) === true;
-    if (isBusy && row !== undefined && (isOvertaken || (was !== undefined && isSameEntry(was, entry)))) continue;
+    const isUnchanged = was !== undefined && isSameContent(was, entry) && mtimeOf(was) === mtimeOf(entry);
+    if (isBusy && row !== undefined && (isOvertaken || isUnchanged)) continue;
     const stat = reader.statAt(path);
     const now = await reader.contentAt(path, stat, row, entry.kind === 'file' ? entry.size : -1);
     const isWritten = now !== content || respelled.has(foldedPath(path));

@@ -1,3 +1,4 @@
+import { brotliCompressSync, constants } from 'node:zlib';
 import * as fc from 'fast-check';
 import { resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -8,22 +9,21 @@ import {
   encodeChangeList,
 } from '../../../src/compat/packs/change-pack.ts';
 import { decodeManifest, encodeManifest, objectsOf, sortEntries } from '../../../src/compat/packs/manifest-codec.ts';
-import { applyDifference, isDifference } from '../../../src/compat/packs/manifest-difference.ts';
-import type {
-  Manifest,
-  ManifestEntry,
-  ManifestHash,
-  ObjectHash,
-  TreePath,
-} from '../../../src/protocol/sync/manifest.ts';
-import { parsePack } from '../../../src/compat/packs/object-pack.ts';
+import type { ObjectHash, TreePath } from '../../../src/protocol/sync/manifest.ts';
+import {
+  BLOCK_HEAD_BYTES,
+  decodePack,
+  encodeBlock,
+  OBJECT_HEAD_BYTES,
+  type PackedObject,
+} from '../../../src/compat/packs/object-pack.ts';
 import { anyCharacter } from '../../fixtures/any-text.ts';
-import { compareManifests, encodeDifference } from '../../fixtures/old-encoders.ts';
 import { sized, soak } from '../../fixtures/soak.ts';
+import { sha256 } from '../../fixtures/sent-project.ts';
+import type { Manifest, ManifestEntry } from '../../../src/compat/packs/manifest-entries.ts';
 
 const RUNS = sized(10_000, 500);
 const hashOf = (byte: number): ObjectHash => byte.toString(16).padStart(2, '0').repeat(32) as ObjectHash;
-const BASE = hashOf(0xba) as string as ManifestHash;
 const MiB = 1024 * 1024;
 
 /** No check: what a hostile sender could write. */
@@ -84,7 +84,7 @@ const anyEntries = fc
 const damage = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 3 });
 
 function damaged(bytes: Uint8Array, changes: readonly (readonly [number, number])[]): Uint8Array {
-  const copy = bytes.slice();
+  const copy = Uint8Array.from(bytes);
   for (const [where, value] of changes) if (copy.length > 0) copy[where % copy.length] = value;
   return copy;
 }
@@ -197,6 +197,13 @@ describe('manifests in binary', () => {
     );
   });
 
+  it.runIf(soak)('are refused with more folders or paths than memory holds', () => {
+    const deep = Array.from({ length: 600 }, (_, index) => file(`${index}/${'a/'.repeat(2000)}x`));
+    expect(refusal(sorted(...deep))).toMatch(/more than 1000000 folders/);
+    const long = Array.from({ length: 80_000 }, (_, index) => file(`${'a'.repeat(4000)}${index}`));
+    expect(refusal({ entries: sortEntries(long) })).toMatch(/paths of more than/);
+  });
+
   it('give their distinct objects in order of first appearance', () => {
     const twice = sorted(
       file('a', { hash: hashOf(9) }),
@@ -225,83 +232,6 @@ describe('manifests in binary', () => {
     );
     // Or else the runs would show nothing.
     expect(taken).toBeGreaterThan(RUNS / 50);
-  });
-});
-
-describe('differences of manifests', () => {
-  const valid = fc.array(anyEntry, { maxLength: 12 }).map((entries) => {
-    let kept: Manifest = { entries: [] };
-    for (const entry of sortEntries(entries)) {
-      const decoded = decodeManifest(encodeManifest({ entries: [...kept.entries, entry] }));
-      if (decoded.ok) kept = decoded.value;
-    }
-    return kept;
-  });
-
-  it('make the one out of the other', () => {
-    fc.assert(
-      fc.property(valid, valid, (base, next) => {
-        const bytes = encodeDifference(BASE, compareManifests(base, next));
-        expect(isDifference(bytes)).toBe(true);
-        expect(applyDifference(base, BASE, bytes)).toEqual({ ok: true, value: next });
-      }),
-      { numRuns: sized(1000, 200) },
-    );
-  });
-
-  it('are empty between equals, and see a time that changed', () => {
-    const base = sorted(file('a'), file('b'));
-    expect(compareManifests(base, base)).toEqual({ removed: [], put: [] });
-    expect(compareManifests(base, sorted(file('a', { mtimeMs: 1 }), file('b'))).put).toHaveLength(1);
-    expect(isDifference(encodeManifest(base))).toBe(false);
-  });
-
-  it('are refused where they do not fit', () => {
-    const base = sorted(file('a'), file('b'));
-    const difference = encodeDifference(BASE, { removed: [at('c')], put: [] });
-    expect(applyDifference(base, BASE, difference)).toMatchObject({
-      ok: false,
-      error: expect.stringMatching(/c, which is removed/),
-    });
-    expect(applyDifference(base, hashOf(1) as string as ManifestHash, difference).ok).toBe(false);
-    const below = encodeDifference(BASE, { removed: [], put: [file('a/x')] });
-    expect(applyDifference(base, BASE, below)).toMatchObject({
-      ok: false,
-      error: expect.stringMatching(/a\/x lies below/),
-    });
-    const both = encodeDifference(BASE, { removed: [at('a')], put: [file('a')] });
-    expect(applyDifference(base, BASE, both).ok).toBe(false);
-  });
-
-  it.runIf(soak)('are refused what no whole manifest may be: more folders or paths than memory holds', () => {
-    const deep = (first: number): ManifestEntry[] =>
-      Array.from({ length: 300 }, (_, index) => file(`${first + index}/${'a/'.repeat(2000)}x`));
-    const base = sorted(...deep(100));
-    const difference = encodeDifference(BASE, { removed: [], put: deep(400) });
-    expect(applyDifference(base, BASE, difference)).toMatchObject({
-      ok: false,
-      error: expect.stringMatching(/more than 1000000 folders/),
-    });
-    const long = (first: number): ManifestEntry[] =>
-      Array.from({ length: 40_000 }, (_, index) => file(`${'a'.repeat(4000)}${first + index}`));
-    const names = encodeDifference(BASE, { removed: [], put: long(500_000) });
-    expect(applyDifference(sorted(...long(100_000)), BASE, names)).toMatchObject({
-      ok: false,
-      error: expect.stringMatching(/paths of more than/),
-    });
-    const instead = { removed: base.entries.map(({ path }) => path), put: deep(400) };
-    expect(applyDifference(base, BASE, encodeDifference(BASE, instead)).ok).toBe(true);
-  });
-
-  it.each(seeds)('never lead out of the root, whatever the bytes (seed %i)', (seed) => {
-    fc.assert(
-      fc.property(valid, anyEntries, fc.array(anyPath, { maxLength: 3 }), damage, (base, put, removed, changes) => {
-        const bytes = damaged(encodeDifference(BASE, { removed: removed.toSorted().map(at), put }), changes);
-        const applied = applyDifference(base, BASE, bytes);
-        if (applied.ok) expectInside(applied.value.entries, true);
-      }),
-      { numRuns: RUNS / 5, seed },
-    );
   });
 });
 
@@ -359,30 +289,33 @@ describe('lists of changes', () => {
 });
 
 describe('packs', () => {
-  it.each(seeds)(`are whole blocks or refused, whatever the bytes (${RUNS} runs, seed %i)`, (seed) => {
-    const block = fc
-      .record({ method: fc.constantFrom(0, 1, 2), sizes: fc.array(fc.nat(40), { maxLength: 4 }), given: fc.nat(60) })
-      .map(({ method, sizes, given }) => {
-        const bytes = Buffer.alloc(9 + sizes.length * 36 + given);
-        bytes[0] = method;
-        bytes.writeUInt32LE(sizes.length, 1);
-        bytes.writeUInt32LE(method === 0 ? sizes.reduce((sum, size) => sum + size, 0) : given, 5);
-        for (const [index, size] of sizes.entries()) bytes.writeUInt32LE(size, 9 + index * 36 + 32);
-        return bytes;
-      });
+  const objectOf = (bytes: Uint8Array): PackedObject => ({ hash: sha256(bytes), bytes: Buffer.from(bytes) });
+  const compressedBlock = (objects: readonly PackedObject[], content: Uint8Array): Buffer => {
+    const heads = encodeBlock(objects).subarray(0, BLOCK_HEAD_BYTES + objects.length * OBJECT_HEAD_BYTES);
+    const body = brotliCompressSync(content, { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } });
+    heads.writeUInt8(1, 0);
+    heads.writeUInt32LE(body.length, 5);
+    return Buffer.concat([heads, body]);
+  };
+
+  it('are read if they are compressed, but not beyond the sizes that they state or may have', () => {
+    const small = objectOf(Buffer.from('abc'));
+    expect(decodePack(compressedBlock([small], small.bytes))).toEqual({ ok: true, value: [small] });
+    expect(decodePack(compressedBlock([small], Buffer.from('abcd'))).ok).toBe(false);
+    const large = objectOf(Buffer.alloc(2 * MiB));
+    const block = compressedBlock([large], large.bytes);
+    expect(decodePack(block).ok).toBe(true);
+    expect(decodePack(Buffer.concat([block, block]))).toMatchObject({ error: expect.stringMatching(/too large/) });
+  });
+
+  it.each(seeds)(`give objects that fit their hashes or are refused (${RUNS} runs, seed %i)`, (seed) => {
+    const block = fc.array(fc.uint8Array({ maxLength: 40 }).map(objectOf), { maxLength: 4 });
     fc.assert(
       fc.property(fc.array(block, { maxLength: 4 }), damage, (blocks, changes) => {
-        const bytes = damaged(Buffer.concat(blocks), changes);
-        const pack = parsePack(bytes);
-        if (!pack.ok) return;
-        let length = 0;
-        for (const { objects, heads, body, method, contentBytes } of pack.value) {
-          expect(heads.length).toBe(objects * 36);
-          expect(contentBytes).toBeLessThanOrEqual(4 * MiB);
-          if (method === 0) expect(body.length).toBe(contentBytes);
-          length += 9 + heads.length + body.length;
-        }
-        expect(length).toBe(bytes.length);
+        const bytes = Buffer.concat(blocks.map(encodeBlock));
+        expect(decodePack(bytes)).toEqual({ ok: true, value: blocks.flat() });
+        const pack = decodePack(damaged(bytes, changes));
+        for (const object of pack.ok ? pack.value : []) expect(object.hash).toBe(sha256(object.bytes));
       }),
       { numRuns: RUNS, seed },
     );
