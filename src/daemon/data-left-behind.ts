@@ -2,23 +2,20 @@ import { messageOf } from '../util/errors.ts';
 import type { NodeId } from '../util/ids.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import { formatSize } from '../util/units.ts';
-import type { ExecutorFiles } from '../sync/thread/executor-interface.ts';
-import type { JobRecord } from '../protocol/job-record.ts';
 import { namesOf } from '../util/text.ts';
 import type { ExecutorJobs } from '../jobs/executor/executor-options.ts';
-import type { Mesh } from '../mesh/mesh.ts';
+import type { MeshJobs } from '../jobs/queries/mesh-jobs.ts';
+import type { LocalProjects } from './local-projects.ts';
+import type { ThisNode } from '../mesh/this-node.ts';
+import type { OriginJobs } from '../jobs/origin/origin-service.ts';
+import type { ExecutorFiles } from '../sync/thread/executor-interface.ts';
 
-export interface DataLeftBehindOptions {
-  readonly self: () => NodeId;
-  readonly mesh: () => Mesh;
-  readonly nameOf: (node: NodeId) => string;
-  readonly submitted: () => readonly JobRecord[];
-  readonly executor: Pick<ExecutorJobs, 'records'>;
-  readonly sentTo: () => readonly NodeId[];
+export interface DataLeftBehindOptions extends ThisNode {
+  readonly originJobs: Pick<OriginJobs, 'records'>;
+  readonly executorJobs: Pick<ExecutorJobs, 'records'>;
+  readonly jobs: Pick<MeshJobs, 'askToForget'>;
+  readonly projects: Pick<LocalProjects, 'sentTo'>;
   readonly files: Pick<ExecutorFiles, 'list'>;
-  /** @returns null, or why that node keeps what it has of this one */
-  readonly askToForget: (node: NodeId) => Promise<string | null>;
-  readonly keepDays: number;
 }
 
 /** Finds what this node and the others keep of each other when this node leaves its mesh. */
@@ -53,11 +50,11 @@ export class DataLeftBehind {
 
   /** Has all linked nodes delete what they keep of this one. @param known nodes that this one has used */
   async #removeFrom(known: readonly NodeId[]): Promise<string[]> {
-    const { mesh, askToForget } = this.#options;
+    const { mesh, jobs } = this.#options;
     const linked = mesh().links.peers.map(({ id }) => id);
     // This node may have forgotten that it used another one, so all linked nodes are asked.
     const asked = [...new Set([...known, ...linked])];
-    const answers = await Promise.all(asked.map(async (node) => ({ node, why: await askToForget(node) })));
+    const answers = await Promise.all(asked.map(async (node) => ({ node, why: await jobs.askToForget(node) })));
     const done = answers.filter(({ node, why }) => why === null && known.includes(node)).map(({ node }) => node);
     const kept = answers.flatMap(({ node, why }) =>
       why === null || !known.includes(node) ? [] : [`${this.#names([node])} may keep ${OURS}: ${why}`],
@@ -67,18 +64,19 @@ export class DataLeftBehind {
 
   /** Other members on which jobs of this node ran, or to which its projects were sent. */
   #elsewhere(): NodeId[] {
-    const { self, mesh, submitted, sentTo } = this.#options;
+    const { self, mesh, originJobs, projects } = this.#options;
     const { members } = mesh().trust;
-    const ranOn = submitted().flatMap(({ executed_on_id: node }) => node ?? []);
-    return [...new Set([...ranOn, ...sentTo()])].filter((node) => node !== self() && members.has(node));
+    const ranOn = originJobs.records().flatMap(({ executed_on_id: node }) => node ?? []);
+    return [...new Set([...ranOn, ...projects.sentTo])].filter((node) => node !== self() && members.has(node));
   }
 
   /** Lines for people about what this node keeps of others. */
   async #keptHere(): Promise<string[]> {
-    const { self, mesh, executor, files, keepDays } = this.#options;
+    const { self, mesh, executorJobs, files, config } = this.#options;
+    const keepDays = config.jobs.keep_days;
     const { workspaces } = await files.list();
     const bytes = workspaces.reduce((sum, one) => sum + one.bytes, 0);
-    const ran = executor.records('').filter((job) => job.mesh === mesh().id && job.origin_id !== self());
+    const ran = executorJobs.records('').filter((job) => job.mesh === mesh().id && job.origin_id !== self());
     const reported: string[] = [];
     if (workspaces.length > 0) {
       const projects = workspaces.length === 1 ? 'a project' : `${workspaces.length} projects`;
@@ -97,7 +95,7 @@ export class DataLeftBehind {
   }
 
   #names(nodes: readonly NodeId[]): string {
-    return namesOf(nodes.map((node) => this.#options.nameOf(node) || node.slice(0, 8)));
+    return namesOf(nodes.map((node) => this.#options.nameIfKnown(node) || node.slice(0, 8)));
   }
 }
 

@@ -9,12 +9,14 @@ import { lookupNode } from '../mesh/rules/node-lookup.ts';
 import { replaceFile, syncFolder } from '../platform/replace-file.ts';
 import type { ApiParams, DrainReport } from '../protocol/control-socket.ts';
 import type { DrainQuestion, JobAnswer } from '../protocol/job-query.ts';
-import { errorOf } from '../jobs/queries/peer-questions.ts';
+import { errorOf, type PeerQuestions } from '../jobs/queries/peer-questions.ts';
 import { errorAnswer } from '../jobs/queries/own-jobs.ts';
 import { requireAdmin } from '../mesh/require-admin.ts';
-import type { Mesh } from '../mesh/mesh.ts';
-import type { AuditLog } from '../mesh/audit/audit-log.ts';
-import type { Home } from '../settings/home-paths.ts';
+import type { Origin } from '../jobs/rules/scheduling/origin.ts';
+import { nodesWithNames } from './node-views.ts';
+import type { OwnLoad } from './own-load.ts';
+import { nowMs } from '../platform/machine-loop.ts';
+import type { ThisNode } from '../mesh/this-node.ts';
 
 /** The protocol version since which nodes understand `DrainQuestion`. */
 const DRAIN_PROTOCOL = 2;
@@ -23,16 +25,10 @@ const STRANDED_MS_MAX = 2000;
 const drainedFileContent = (): string =>
   `This node takes no new jobs of others. \`${ownCommand('undrain')}\` removes this file.\n`;
 
-export interface DrainControlOptions {
-  readonly home: Pick<Home, 'drained'>;
-  readonly audit: AuditLog;
-  readonly self: () => NodeId;
-  readonly mesh: () => Pick<Mesh, 'trust' | 'links' | 'nameOf'>;
-  readonly nodes: () => Parameters<typeof lookupNode>[1];
-  readonly ask: (node: NodeId, question: DrainQuestion, waitMs: number) => Promise<JobAnswer>;
-  /** How many of the jobs that wait here could run on that node alone. */
-  readonly stranded: (node: NodeId) => number;
-  readonly onChanged: () => void;
+export interface DrainControlOptions extends ThisNode {
+  readonly jobs: { readonly questions: Pick<PeerQuestions, 'ask'> };
+  readonly origin: Pick<Origin, 'strandedBy'>;
+  readonly state: Pick<OwnLoad, 'tellLoad'>;
 }
 
 /** Makes this node, or for an admin another one, refuse others' new jobs until `undrain`, also over restarts. */
@@ -52,7 +48,7 @@ export class DrainControl {
   /** Drains or undrains the node that a person named, or this one. @throws MeshError if it is unknown or refuses */
   async change({ node: typed, drain }: ApiParams<'drain'>): Promise<DrainReport> {
     const self = this.#options.self();
-    const found = lookupNode(typed ?? self, this.#options.nodes());
+    const found = lookupNode(typed ?? self, nodesWithNames(this.#options));
     if (!found.ok) throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
     const { id, name } = found.value;
     const changed = id === self ? this.#setDrained(drain, self) : await this.#changeOther(id, name, drain);
@@ -72,7 +68,7 @@ export class DrainControl {
         }
         return { kind: 'drain', changed: this.#setDrained(question.drain, from) };
       case 'stranded':
-        return { kind: 'stranded', jobs: this.#options.stranded(question.node) };
+        return { kind: 'stranded', jobs: this.#options.origin.strandedBy(question.node, nowMs()) };
       default:
         return unreachable(question);
     }
@@ -81,7 +77,7 @@ export class DrainControl {
   /** @returns false if nothing had to be changed */
   #setDrained(drain: boolean, by: NodeId): boolean {
     if (drain === this.#isDrained) return false;
-    const { home, audit, onChanged } = this.#options;
+    const { home, audit, state } = this.#options;
     if (drain) replaceFile(home.drained, drainedFileContent(), { flush: true });
     else {
       rmSync(home.drained, { force: true });
@@ -89,12 +85,12 @@ export class DrainControl {
     }
     this.#isDrained = drain;
     audit.append({ event: 'trust', by, outcome: drain ? 'drained this node' : 'undrained this node' });
-    onChanged();
+    state.tellLoad();
     return true;
   }
 
   async #changeOther(id: NodeId, name: string, drain: boolean): Promise<boolean> {
-    const { mesh, self, ask } = this.#options;
+    const { mesh, self, jobs } = this.#options;
     const command = drain ? 'drain' : 'undrain';
     requireAdmin(mesh(), self(), `${command} another node`);
     const link = mesh().links.get(id);
@@ -106,7 +102,7 @@ export class DrainControl {
       const text = `${name} runs a release that knows no \`${command}\`; nothing was changed. Install the newest meshwork there and run \`meshwork restart\``;
       throw new MeshError('protocol_mismatch', text);
     }
-    const answer = await ask(id, { kind: 'drain', drain }, ORDER_MS_MAX);
+    const answer = await jobs.questions.ask(id, { kind: 'drain', drain }, ORDER_MS_MAX);
     if (answer.kind === 'drain') return answer.changed;
     if (answer.kind === 'error' && answer.code !== 'job_unreachable') {
       throw new MeshError(errorOf(answer).code, `${name} refused: ${answer.message}; nothing was changed`);
@@ -118,12 +114,13 @@ export class DrainControl {
 
   /** Counts the jobs in the mesh that wait and could run on that node alone, except at nodes that do not answer. */
   async #countStranded(id: NodeId): Promise<number> {
-    const { mesh, ask, stranded } = this.#options;
+    const { mesh, jobs, origin } = this.#options;
     const others = mesh().links.peers.filter((peer) => peer.id !== id && peer.protocol >= DRAIN_PROTOCOL);
     const answers = await Promise.all(
-      others.map((peer) => ask(peer.id, { kind: 'stranded', node: id }, STRANDED_MS_MAX)),
+      others.map((peer) => jobs.questions.ask(peer.id, { kind: 'stranded', node: id }, STRANDED_MS_MAX)),
     );
-    return answers.reduce((sum, answer) => sum + (answer.kind === 'stranded' ? answer.jobs : 0), stranded(id));
+    const own = origin.strandedBy(id, nowMs());
+    return answers.reduce((sum, answer) => sum + (answer.kind === 'stranded' ? answer.jobs : 0), own);
   }
 }
 

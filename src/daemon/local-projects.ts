@@ -3,12 +3,9 @@ import type { PathViews } from '../processes/views/path-views.ts';
 import { unreachable } from '../util/assert.ts';
 import { messageOf } from '../util/errors.ts';
 import type { JobId, NodeId } from '../util/ids.ts';
-import type { LeaseInput, LeaseKey } from '../sync/rules/sync-events.ts';
 import type { Receiver } from '../sync/rules/sent-dependencies.ts';
 import { whenAnswering } from '../platform/user-files.ts';
 import type { ProjectFiles, ShelfTerms } from '../sync/thread/origin-interface.ts';
-import type { ExecutorFiles } from '../sync/thread/executor-interface.ts';
-import { type Facts, haveOnePlatform } from '../protocol/facts.ts';
 import type { TreeMessage, TreeMessageOf } from '../protocol/sync/tree-session.ts';
 import { Mirrors } from '../compat/executors/mirrors.ts';
 import { AllJobEnds } from '../compat/executors/old-ends.ts';
@@ -17,41 +14,35 @@ import { ShippedJobs } from '../compat/executors/shipped-jobs.ts';
 import { OldOrigins } from '../compat/origins/old-origins.ts';
 import type { ProjectCarrier } from '../jobs/origin/active-job.ts';
 import { ProjectRegistry } from '../sync/origin/project-registry.ts';
-import { JobStarts, type JobStartsOptions } from '../sync/origin/job-starts.ts';
+import { JobStarts } from '../sync/origin/job-starts.ts';
 import { TemporaryProjects } from '../sync/origin/temporary-projects.ts';
-import { RoundQueue } from '../sync/origin/round-queue.ts';
 import { SecretDecisions } from '../sync/origin/secret-decisions.ts';
 import { ProjectService } from '../sync/origin/project-service.ts';
 import { LiveRounds } from '../sync/origin/live-rounds.ts';
 import { TreeJobs } from '../sync/origin/tree-jobs.ts';
-import type { Config } from '../settings/config-schema.ts';
-import type { Home } from '../settings/home-paths.ts';
 import type { ProjectPlace } from '../sync/executor/project-path.ts';
 import { TreeSessions } from '../sync/executor/tree-sessions.ts';
-import type { TreeLink } from '../sync/thread/tree-channel.ts';
-import { DependencyInstaller, type DependencyInstallerOptions } from '../sync/executor/dependency-installer.ts';
+import { DependencyInstaller } from '../sync/executor/dependency-installer.ts';
+import type { Executor } from '../jobs/rules/executor/executor.ts';
+import type { ExecutorService } from '../jobs/executor/executor-service.ts';
+import type { OriginService } from '../jobs/origin/origin-service.ts';
+import { nowMs } from '../platform/machine-loop.ts';
+import type { ThisNode } from '../mesh/this-node.ts';
 import type { CompatFiles } from '../compat/thread-interface.ts';
+import type { ExecutorFiles } from '../sync/thread/executor-interface.ts';
+import { RoundQueue } from '../sync/origin/round-queue.ts';
 
 const DAY_MS = 86_400_000;
 const SWEEP_MS = 3_600_000;
 /** Late enough that no job waits for the workspace thread because of it. */
 const FIRST_SWEEP_MS = 60_000;
 
-export interface LocalProjectsOptions
-  extends Omit<DependencyInstallerOptions, 'files' | 'exec'>, Pick<JobStartsOptions, 'post' | 'notify' | 'announce'> {
-  readonly factsOf: (node: NodeId) => Facts | null;
-  readonly home: Home;
-  readonly config: Config;
+export interface LocalProjectsOptions extends ThisNode {
   readonly files: CompatFiles & ProjectFiles & ExecutorFiles;
-  readonly self: () => { readonly id: NodeId; readonly name: string };
-  readonly isAlone: () => boolean;
-  readonly link: (node: NodeId) => TreeLink | null;
-  readonly holdsLease: (from: NodeId, key: LeaseKey) => boolean;
-  readonly postLease: (input: LeaseInput) => void;
   readonly views: PathViews;
-  readonly parentOf: (job: JobId) => JobId | null;
-  readonly isIdle: () => boolean;
-  readonly isOpen: (job: JobId) => boolean;
+  readonly executor: Pick<Executor, 'holdsLease'>;
+  readonly originJobs: Pick<OriginService, 'isOpen' | 'parentOf' | 'postSync' | 'noteSync' | 'announce'>;
+  readonly executorJobs: Pick<ExecutorService, 'runningJobs' | 'postLease'>;
 }
 
 /** Files of projects at this node: of its own projects as an origin, and of other nodes' as an executor. */
@@ -72,78 +63,68 @@ export class LocalProjects implements ProjectCarrier {
   #sweepTimer: NodeJS.Timeout | null = null;
 
   constructor(options: LocalProjectsOptions) {
-    const { home, log, link, holdsLease, postLease } = options;
+    const { home, log, link, login, hasThisPlatform } = options;
     this.#options = options;
-    const registry = new ProjectRegistry(join(home.workspaces, 'projects.json'), log);
-    this.#registry = registry;
+    this.#registry = new ProjectRegistry(join(home.workspaces, 'projects.json'), log);
+    this.#jobs = new TreeJobs(join(home.workspaces, 'jobs'), log);
     this.secrets = new SecretDecisions(home.secrets);
-    const hasThisPlatform = (node: NodeId): boolean => this.#hasThisPlatform(node);
-    const isAlike = (node: NodeId): boolean => hasThisPlatform(node) && link(node)?.ownPaths !== false;
-    const receiverOf = (node: NodeId): Receiver | null => this.#receiverOf(node);
-    const projects = new ProjectService({ ...options, registry, secrets: this.secrets, isAlike, receiverOf });
-    this.service = projects;
-    const jobs = new TreeJobs(join(home.workspaces, 'jobs'), log);
-    this.#jobs = jobs;
-    const rounds = new RoundQueue({
+    const shared = {
       ...options,
-      jobs,
-      registry,
+      registry: this.#registry,
+      jobs: this.#jobs,
       secrets: this.secrets,
       conflicts: home.conflicts,
+      exec: options.config.exec,
+      isOpen: (job: JobId) => options.originJobs.isOpen(job),
+      receiverOf: (node: NodeId) => this.#receiverOf(node),
+    };
+    const projects = new ProjectService({
+      ...shared,
+      self: () => ({ id: options.self(), name: options.name }),
+      isAlone: () => options.mesh().trust.members.size <= 1,
+      isAlike: (node) => hasThisPlatform(node) && link(node)?.ownPaths !== false,
+    });
+    this.service = projects;
+    const rounds = new RoundQueue({
+      ...shared,
       jobsOf: (project) => projects.jobsOf(project),
       noteApplied: (project) => projects.noteApplied(project),
     });
-    this.passing = new TemporaryProjects({ ...options, projects, registry, jobs });
-    this.#ticker = new LiveRounds({ ...options, rounds, jobs });
-    const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
-    const mirrors = new Mirrors({
-      ...options,
-      jobs,
-      shipped,
-      registry,
-      secrets: this.secrets,
-      conflicts: home.conflicts,
-    });
+    this.passing = new TemporaryProjects({ ...shared, projects });
+    this.#ticker = new LiveRounds({ ...shared, rounds });
+    const mirrors = new Mirrors({ ...shared, shipped: new ShippedJobs(join(home.workspaces, 'changes'), log) });
     this.#oldStarts = new OldStarts(mirrors);
-    this.returns = new AllJobEnds({ ...options, rounds, jobs, mirrors, starts: this.#oldStarts, projects });
+    this.returns = new AllJobEnds({ ...shared, rounds, mirrors, starts: this.#oldStarts, projects });
     this.sync = new JobStarts({
-      ...options,
+      ...shared,
       projects,
       rounds,
-      jobs,
-      registry,
-      hasThisPlatform,
-      receiverOf,
       old: this.#oldStarts,
+      post: (input) => options.originJobs.postSync(input),
+      notify: (job, notices, sent) => options.originJobs.noteSync(job, notices, sent),
+      announce: (job, notice) => options.originJobs.announce(job, notice),
       shownAs: (job, path) => this.placeOfParent(job)?.fromTree(path) ?? path,
       onStarted: () => this.#ticker.wake(),
     });
-    this.preparer = new DependencyInstaller({ ...options, exec: options.config.exec });
-    this.#oldOrigins = new OldOrigins({ ...options, folder: home.workspaces });
+    this.preparer = new DependencyInstaller(shared);
+    this.#oldOrigins = new OldOrigins({ ...shared, folder: home.workspaces });
     this.sessions = new TreeSessions({
-      ...options,
+      ...shared,
       filler: (...session) => this.#oldOrigins.filler(...session),
       preparer: this.preparer,
-      exec: options.config.exec,
       folder: home.trees,
-      visible: [home.path, options.login.home],
-      accountHome: options.login.home,
+      visible: [home.path, login.home],
+      accountHome: login.home,
       origin: link,
-      holdsLease,
-      post: postLease,
+      holdsLease: (from, key) => options.executor.holdsLease(from, key, nowMs()),
+      post: (input) => options.executorJobs.postLease(input),
     });
   }
 
-  #hasThisPlatform(node: NodeId): boolean {
-    const { factsOf, self } = this.#options;
-    const own = factsOf(self().id);
-    return own !== null && haveOnePlatform(own, factsOf(node));
-  }
-
   #receiverOf(node: NodeId): Receiver | null {
-    const { link, factsOf, probe } = this.#options;
+    const { link, factsOf, probe, hasThisPlatform } = this.#options;
     const linked = link(node);
-    if (!this.#hasThisPlatform(node) || (linked !== null && this.#oldStarts.isOld(linked))) return null;
+    if (!hasThisPlatform(node) || (linked !== null && this.#oldStarts.isOld(linked))) return null;
     const toolsThere = factsOf(node)?.tools ?? {};
     return { isOwnPath: linked?.ownPaths !== false, toolsHere: probe.facts().tools, toolsThere, programs: null };
   }
@@ -155,7 +136,7 @@ export class LocalProjects implements ProjectCarrier {
 
   /** How the job that submitted `job` sees its project. Null: at the project's path here, or no job submitted `job`. */
   placeOfParent(job: JobId): ProjectPlace | null {
-    const parent = this.#options.parentOf(job);
+    const parent = this.#options.originJobs.parentOf(job);
     return parent === null ? null : this.placeIn(parent);
   }
 
@@ -225,7 +206,7 @@ export class LocalProjects implements ProjectCarrier {
 
   /** Forgets what was kept for a job's files, except changes that may still be applied. */
   finished(job: JobId, ranOn: NodeId | null): void {
-    this.service.forget(job, ranOn === this.#options.self().id).catch((error: unknown) => {
+    this.service.forget(job, ranOn === this.#options.self()).catch((error: unknown) => {
       this.#options.log.warn('the products of a job cannot be looked for', { job, error: messageOf(error) });
     });
     this.returns.finished(job);
@@ -261,7 +242,8 @@ export class LocalProjects implements ProjectCarrier {
 
   async #tidyIfIdle(): Promise<void> {
     // Preparations are no jobs, but need these folders as well.
-    if (this.sessions.isIdle && this.#options.isIdle()) await this.#options.views.tidy();
+    const { executorJobs, views } = this.#options;
+    if (this.sessions.isIdle && executorJobs.runningJobs.length === 0) await views.tidy();
   }
 
   /** Deletes project files that are too old or exceed their quota. If no job came lately, also the folders of `PathViews`. */

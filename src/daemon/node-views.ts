@@ -12,6 +12,7 @@ import type { Mesh } from '../mesh/mesh.ts';
 import { sameNames } from '../mesh/same-names.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 import { localNetworkAdvice, mayBeBarred, meansNoRoute } from '../platform/local-network-advice.ts';
+import type { ThisNode } from '../mesh/this-node.ts';
 
 /** Assumed for every link. Only its ratio to seconds of work matters. */
 const RTT_MS = 1;
@@ -69,10 +70,10 @@ export function unheardMembers(mesh: Mesh, self: NodeId): UnheardMember[] {
 }
 
 /** All nodes with their names, also members that have not been heard since this node started. */
-export const nodesWithNames = (mesh: Mesh, self: NodeId, ownName: string) => [
-  { id: self, name: ownName, state: 'alive' as const },
-  ...mesh.members.filter(({ id }) => id !== self).map(({ id, facts, state }) => ({ id, name: facts.name, state })),
-  ...unheardMembers(mesh, self).map((member) => ({ ...member, state: 'dead' as const })),
+export const nodesWithNames = ({ mesh, self, name }: ThisNode) => [
+  { id: self(), name, state: 'alive' as const },
+  ...mesh().members.flatMap(({ id, facts, state }) => (id === self() ? [] : { id, name: facts.name, state })),
+  ...unheardMembers(mesh(), self()).map((member) => ({ ...member, state: 'dead' as const })),
 ];
 
 const refusedSinceField = (refusedSinceMs: number | null) => (refusedSinceMs === null ? {} : { refusedSinceMs });

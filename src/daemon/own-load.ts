@@ -1,7 +1,5 @@
-import type { NodeProbe } from '../platform/machine/system-probe.ts';
 import { WakeLock } from '../platform/machine/wake-lock.ts';
 import { MeshError } from '../util/errors.ts';
-import type { Logger } from '../util/log.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import { freeDiskSpace } from '../platform/disk-space.ts';
 import { every } from '../platform/intervals.ts';
@@ -9,29 +7,21 @@ import { ifThere } from '../platform/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { Executor } from '../jobs/rules/executor/executor.ts';
 import type { Origin } from '../jobs/rules/scheduling/origin.ts';
-import type { Launcher } from '../processes/launcher-interface.ts';
 import type { DetectedFacts, MeasuredLoad } from '../platform/machine/machine-interface.ts';
 import type { SettingsReport } from '../protocol/control-socket.ts';
 import type { Facts, Load } from '../protocol/facts.ts';
 import type { LoadOfDay } from '../protocol/job-query.ts';
-import type { Mesh } from '../mesh/mesh.ts';
-import { formatHostPort, type Config } from '../settings/config-schema.ts';
+import { formatHostPort } from '../settings/config-schema.ts';
 import { slotCount } from '../settings/load-config.ts';
 import { nowMs } from '../platform/machine-loop.ts';
-import type { Home } from '../settings/home-paths.ts';
 import { LoadHistory } from './load-history.ts';
 import { VERSION } from '../util/version.ts';
+import type { ThisNode } from '../mesh/this-node.ts';
 
-export interface OwnStateOptions {
-  readonly config: Config;
-  readonly home: Pick<Home, 'jobs' | 'loadHistory'>;
-  readonly name: string;
-  readonly probe: NodeProbe;
-  readonly launcher: Pick<Launcher, 'load'>;
-  readonly log: Logger;
-  readonly machines: () => { readonly origin: Origin; readonly executor: Executor };
-  readonly mesh: () => Mesh;
-  readonly isDrained: () => boolean;
+export interface OwnStateOptions extends ThisNode {
+  readonly origin: Origin;
+  readonly executor: Executor;
+  readonly drain: { readonly isDrained: boolean };
 }
 
 const SAMPLE_MS = 1000;
@@ -114,12 +104,11 @@ export class OwnLoad {
   }
 
   load(): Load {
-    const { config, machines } = this.#options;
+    const { config, origin, executor, drain } = this.#options;
     const { machine, hasCapacity } = this.#measureLoadAndDiskSpace();
     const { isMemoryShort, ...measured } = machine;
     const { cpu_percent: cpu, load_per_core: perCore, memory_percent: memory } = config.overloaded;
     const cores = this.#detected?.cores ?? 1;
-    const { origin, executor } = machines();
     const usableMemory = executor.usableMemory(measured.memory_available_bytes);
     return this.#options.launcher.load({
       ...measured,
@@ -134,7 +123,7 @@ export class OwnLoad {
         measured.cpu_percent >= cpu ||
         measured.load_1m / cores >= perCore ||
         (isMemoryShort ?? measured.memory_percent >= memory),
-      ...(this.#options.isDrained() ? { draining: true } : {}),
+      ...(drain.isDrained ? { draining: true } : {}),
       ...(usableMemory === null ? {} : { memory_room_bytes: usableMemory }),
     });
   }
@@ -165,14 +154,14 @@ export class OwnLoad {
 
   /** Tells the mesh this node's load, with the slots that are free for jobs of others. */
   tellLoad(): void {
-    const { mesh, machines, isDrained } = this.#options;
-    const slotsFree = isDrained() ? 0 : machines().executor.slotsFreeFor(null, nowMs());
+    const { mesh, executor, drain } = this.#options;
+    const slotsFree = drain.isDrained ? 0 : executor.slotsFreeFor(null, nowMs());
     mesh().loadSampled({ ...this.load(), slots_free: slotsFree });
   }
 
   /** Tells the mesh this node's load, and if it slept or has new addresses. Keeps it awake for jobs of others. */
   #reportState(): void {
-    const { mesh, machines, config } = this.#options;
+    const { mesh, executor, config } = this.#options;
     const [wallMs, monotonicMs] = [Date.now(), nowMs()];
     // The monotonic clock of some systems stands still during sleep, that of others does not: a gap in either counts.
     const gapMs = Math.max(wallMs - this.#wallMs, monotonicMs - this.#monotonicMs) - SAMPLE_MS;
@@ -181,7 +170,7 @@ export class OwnLoad {
     if (gapMs > SLEPT_MS) mesh().woke(gapMs);
     this.tellLoad();
     this.#history.note(this.load(), wallMs);
-    this.#wakeLock.keepAwake(config.share.keep_awake && machines().executor.worksForOthers);
+    this.#wakeLock.keepAwake(config.share.keep_awake && executor.worksForOthers);
     this.#samples += 1;
     if (this.#samples % ADDRESSES_EVERY === 0) mesh().checkAddresses();
   }

@@ -2,7 +2,7 @@ import { basename, dirname, join, relative, resolve } from 'node:path';
 import { bytesOfText, textOfBytes } from '../util/byte-text.ts';
 import { MeshError, messageOf } from '../util/errors.ts';
 import { escapeControls } from '../util/escape.ts';
-import type { JobId, NodeId } from '../util/ids.ts';
+import type { JobId } from '../util/ids.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import { UNREADABLE, whenThere } from '../platform/if-there.ts';
 import { userFiles, whenAnswering } from '../platform/user-files.ts';
@@ -10,26 +10,21 @@ import { describesMachine, looksSecret } from '../commands/rules/environment/var
 import type { SecretDecision } from '../commands/rules/secret-files.ts';
 import type { ProjectFiles, ShelvedJob, Taken, TakeRequest } from '../sync/thread/origin-interface.ts';
 import type { Project, ExecutorFiles } from '../sync/thread/executor-interface.ts';
-import type { LoginEnvironment } from '../platform/machine/machine-interface.ts';
 import type { ApiParams, ApiResults, SecretsReport } from '../protocol/control-socket.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { joinedChanges, NO_CHANGES } from '../protocol/sync/changes.ts';
-import type { JobRecord } from '../protocol/job-record.ts';
 import { type ClientEnvironment, ENV_NAME } from '../protocol/job-spec.ts';
 import { changeCounts } from '../client/changes.ts';
 import type { LocalProjects } from './local-projects.ts';
 import { settingsOf } from '../sync/origin/project-parts.ts';
 import { variableKey } from '../sync/origin/secret-decisions.ts';
+import type { OriginService } from '../jobs/origin/origin-service.ts';
+import type { ThisNode } from '../mesh/this-node.ts';
 
-export interface ProjectRequestsOptions {
+export interface ProjectRequestsOptions extends ThisNode {
   readonly files: ProjectFiles & Pick<ExecutorFiles, 'list' | 'remove'>;
   readonly projects: LocalProjects;
-  readonly find: (prefix: string) => readonly JobRecord[];
-  /** Called when all held changes of a job were applied. */
-  readonly noteApplied: (job: JobId) => void;
-  readonly login: Pick<LoginEnvironment, 'env'>;
-  /** Returns '' if the name is not known. */
-  readonly nameOf: (node: NodeId) => string;
+  readonly originJobs: Pick<OriginService, 'find' | 'noteApplied'>;
 }
 
 /** Carries out `apply`, `undo`, `diff`, `workspaces` and `secrets` for clients. */
@@ -62,13 +57,13 @@ export class ProjectRequests {
     const followsRound = came.returned.length + came.deleted.length > 0;
     const unwarnedSinceMs = paths === undefined ? askedMs : undefined;
     const taken = await this.#take({ job, direction: 'apply', unwarnedSinceMs, followsRound }, paths);
-    const { error = null } = this.#options.find(job)[0] ?? {};
+    const { error = null } = this.#options.originJobs.find(job)[0] ?? {};
     // Stored records of jobs tell lost changes from lost output only by these words.
     if (late === null && taken === null && error?.code === 'incomplete' && error.message.startsWith('what it changed'))
       throw new MeshError('nothing_to_apply', `what job ${job} changed is not kept any more; nothing was changed`);
     // What the late round put on the shelf has been applied since, or is among the conflicts.
     const changes = taken === null ? came : joinedChanges({ ...came, held_back: [] }, taken.changes);
-    if (paths === undefined && changeCounts(changes).heldBack === 0) this.#options.noteApplied(job);
+    if (paths === undefined && changeCounts(changes).heldBack === 0) this.#options.originJobs.noteApplied(job);
     const reported =
       late?.notices.filter((notice) => paths !== undefined || late.advice?.includes(notice) !== true) ?? [];
     const isNews = followsRound || came.held_back.length > 0;
@@ -86,10 +81,10 @@ export class ProjectRequests {
   }
 
   async diff({ job: name, cwd, offset = 0 }: ApiParams<'diff'>): Promise<ApiResults['diff']> {
-    const { files, projects, find } = this.#options;
+    const { files, projects, originJobs } = this.#options;
     await projects.followRenamed(cwd);
     const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)), 'any');
-    const isFinished = find(job)[0]?.state === 'finished';
+    const isFinished = originJobs.find(job)[0]?.state === 'finished';
     // Looking must not change the project, so only a round that would hold the job's changes back is run for it.
     const pendingNotice = projects.returns.pendingNotice(job);
     const late =
@@ -116,7 +111,7 @@ export class ProjectRequests {
   }
 
   #whyNotShelved(job: JobId): string {
-    const [record] = this.#options.find(job);
+    const [record] = this.#options.originJobs.find(job);
     if (record !== undefined && record.state !== 'finished') return `job ${job} has brought no change here so far`;
     return record !== undefined && record.executed_on_id === record.origin_id
       ? `job ${job} ran here, and meshwork keeps only what commands on other nodes change`
@@ -150,7 +145,7 @@ export class ProjectRequests {
   async workspaces(): Promise<ApiResults['workspaces']> {
     const { workspaces: kept } = await this.#options.files.list();
     const workspaces = kept.map(({ origin, inUse, usedMs, ...same }) => {
-      return { ...same, origin: this.#options.nameOf(origin), origin_id: origin, in_use: inUse, used_ms: usedMs };
+      return { ...same, origin: this.#options.nameIfKnown(origin), origin_id: origin, in_use: inUse, used_ms: usedMs };
     });
     const projects = await this.#options.files.listStores();
     return { notices: [], workspaces, projects, store_bytes: projects.reduce((sum, { bytes }) => sum + bytes, 0) };
@@ -251,7 +246,7 @@ export class ProjectRequests {
   /** @throws MeshError unless the name means one job that was submitted here, and that has finished if it must */
   async #jobOf(name: string, state: 'finished' | 'any'): Promise<JobId> {
     const prefix = name.toUpperCase();
-    const records = this.#options.find(prefix);
+    const records = this.#options.originJobs.find(prefix);
     // The shelf may outlast a job's record.
     const found = records.length > 0 ? records : await this.#options.files.findShelved(prefix);
     const [job, ...more] = found.map((one) => one.job);

@@ -2,13 +2,10 @@ import type { NodeId } from '../util/ids.ts';
 import type { JobMessage } from '../protocol/jobs.ts';
 import { StreamMux, type SendFrame } from '../protocol/stream-mux.ts';
 import type { JobLink } from './executor/executor-streams.ts';
+import type { ThisNode } from '../mesh/this-node.ts';
 
-export interface JobLinksOptions {
-  readonly self: () => NodeId;
-  readonly link: (node: NodeId) => JobLink | null;
-  /** Gets the messages that this node sends to itself. */
-  readonly receive: (from: NodeId, message: JobMessage) => void;
-}
+/** Gets the messages that this node sends to itself. */
+type Receive = (from: NodeId, message: JobMessage) => void;
 
 const FOR_EXECUTOR: ReadonlySet<JobMessage['t']> = new Set([
   'job.reserve',
@@ -26,11 +23,13 @@ export const isForExecutor = ({ t }: JobMessage): boolean => FOR_EXECUTOR.has(t)
 
 /** Connects this node's origin with executors, and its executor with origins. */
 export class JobLinks {
-  readonly #options: JobLinksOptions;
+  readonly #node: ThisNode;
+  readonly #receive: Receive;
   readonly #loopback = loopbackMuxes();
 
-  constructor(options: JobLinksOptions) {
-    this.#options = options;
+  constructor(node: ThisNode, receive: Receive) {
+    this.#node = node;
+    this.#receive = receive;
   }
 
   readonly executor = (node: NodeId): JobLink | null => this.#linkTo(node, this.#loopback.origin);
@@ -38,12 +37,11 @@ export class JobLinks {
   readonly origin = (node: NodeId): JobLink | null => this.#linkTo(node, this.#loopback.executor);
 
   #linkTo(node: NodeId, ownMux: StreamMux): JobLink | null {
-    const { self, link, receive } = this.#options;
-    if (node !== self()) return link(node);
+    if (node !== this.#node.self()) return this.#node.link(node);
     return {
       mux: ownMux,
       send: (message) => {
-        receive(node, message);
+        this.#receive(node, message);
         return true;
       },
     };

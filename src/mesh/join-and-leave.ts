@@ -3,7 +3,6 @@ import { loadRoster, saveRoster } from './identity/roster-file.ts';
 import { createGenesis, signGrant, signRevoke } from './identity/signatures.ts';
 import { MeshError } from '../util/errors.ts';
 import type { NodeId } from '../util/ids.ts';
-import type { Logger } from '../util/log.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import { pause } from '../platform/pause.ts';
 import type { Address } from './transport/link-interface.ts';
@@ -23,9 +22,9 @@ import { requireAdmin, secondAdminAdvice, shortList } from './require-admin.ts';
 import { adminCount, type Mesh, type MeshOptions, termText } from './mesh.ts';
 import { sameNames } from './same-names.ts';
 import { Inviter, joinMesh, readToken } from './pairing.ts';
-import type { AuditLog } from './audit/audit-log.ts';
 import { formatHostPort, parsePeerAddress, type Config } from '../settings/config-schema.ts';
-import { type Home, requireDiskSpace } from '../settings/home-paths.ts';
+import { requireDiskSpace } from '../settings/home-paths.ts';
+import type { ThisNode } from './this-node.ts';
 
 const LINK_MS_MAX = 10_000;
 const LINK_POLL_MS = 20;
@@ -42,15 +41,8 @@ export type MeshSeed = Pick<MeshOptions, 'identity' | 'meshId' | 'statements' | 
 
 type Entered = Pick<MeshSeed, 'meshId' | 'statements' | 'submitOnly'>;
 
-export interface MeshControlOptions {
-  readonly home: Home;
+export interface MeshControlOptions extends ThisNode {
   readonly identity: LoadedIdentity;
-  readonly log: Logger;
-  readonly audit: AuditLog;
-  readonly name: string;
-  /** The account that jobs use here. */
-  readonly user: string;
-  readonly config: Config;
   readonly startMesh: (seed: MeshSeed) => Promise<Mesh>;
   /** Tells, or with `purge` removes, what this node and the others keep of each other. */
   readonly settleDataLeftBehind: (purge: boolean) => Promise<readonly string[]>;
@@ -325,10 +317,10 @@ export class JoinAndLeave {
     const others = [...members.values()]
       .filter(({ node }) => node !== this.id)
       .map(({ node, roles: theirs }) => ({ node, name: mesh.nameOf(node), roles: theirs }));
-    const { config, user: account } = this.#options;
+    const { config, login } = this.#options;
     const sameName = [...members.values()].filter(({ node }) => node === this.id || mesh.nameOf(node) === ownName);
     const accepted = roles.filter((role) => role !== 'run' || !mesh.submitOnly);
-    const who = joinNotice({ roles: accepted, others, exec: config.exec, slots: config.slots, account });
+    const who = joinNotice({ roles: accepted, others, exec: config.exec, slots: config.slots, account: login.user });
     return {
       mesh_id: mesh.id,
       inviter: mesh.nameOf(inviter),

@@ -27,6 +27,7 @@ import { factsOf, isForExecutor, loadOf, type MachineSetup, submissionOf } from 
 import { SimulatedRunner } from './simulated-runner.ts';
 import { isSync } from './simulated-sync.ts';
 import type { VirtualClock } from './virtual-clock.ts';
+import { fakeNode } from '../fixtures/this-node.ts';
 
 export interface BatchNode extends MachineSetup {
   readonly takesGroups: boolean;
@@ -231,16 +232,14 @@ export class BatchWorld {
     const endsWithClient = (job: JobId): boolean => service.endsWithClient(job);
     const nodes = (): NodeView[] => this.#machines.map((other) => this.#viewOf(other));
     const bounds = { keepMax: 10_000, keepDays: 1000, wallMs: () => Date.now() };
+    const mesh = { id: MESH, links: { probe: () => undefined } };
+    const timings = { clientMs: CLIENT_GRACE_MS };
     const service: OriginService = new OriginService({
-      loop,
-      log: silentLogger,
+      ...fakeNode({ loop, self: () => machine.id, name: 'n0', mesh: () => mesh, factsOf: () => null, timings }),
       origin: new Origin({ nodes, rules: RULES, random: this.#random, endsWithClient }),
       store: new JobStore(file.open(), file.values, { log: silentLogger, ...bounds }),
-      self: () => ({ id: machine.id, name: 'n0', mesh: MESH }),
-      executor: (node) => (this.#home?.service === service ? this.#linkTo(node) : null),
-      factsOf: () => null,
+      jobLinks: { executor: (node) => (this.#home?.service === service ? this.#linkTo(node) : null) },
       prepare: async (job, spec) => ({ ...submissionOf(job, spec), ...(spec.group && { group: spec.group }) }),
-      clientGraceMs: CLIENT_GRACE_MS,
       ...(this.#setup.hasRounds ? { projects: this.#rounds() } : {}),
     });
     const control = new SimulatedControl(new LocalSocket(this.#clock, this.#random), service);

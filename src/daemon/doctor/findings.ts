@@ -1,35 +1,21 @@
 import { groupsTrouble } from '../../processes/control-groups.ts';
 import type { NodeId } from '../../util/ids.ts';
-import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { DoctorReport, PeerFindings } from '../../protocol/doctor.ts';
 import { isOwnHost } from '../../mesh/known-addresses.ts';
 import { targetOf } from '../../mesh/link-table.ts';
 import type { Mesh } from '../../mesh/mesh.ts';
-import type { OpenAuditLog } from '../../mesh/audit/audit-log.ts';
-import type { Config } from '../../settings/config-schema.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { localNetworkAdvice } from '../../platform/local-network-advice.ts';
 import { programHash } from '../../platform/program-hash.ts';
-
-export interface FindingsOptions {
-  readonly name: string;
-  readonly config: Config;
-  readonly login: LoginEnvironment;
-  readonly audit: OpenAuditLog;
-}
+import type { NodeParts } from '../node-parts.ts';
 
 /** The daemon loads this file when it starts. An upgrade may replace the program later. */
 const program = programHash();
 
 /** What this node knows of itself and its peers, for `doctor`. Null in `views` and `runner`: nothing is wrong. */
-export function findingsOf(
-  mesh: Mesh,
-  self: NodeId,
-  { os }: { readonly os: string },
-  { name: ownName, config, login, audit }: FindingsOptions,
-  views: { readonly trouble: string | null },
-  runner: { readonly notice: string | null },
-): DoctorReport {
+export function findingsOf(parts: NodeParts): DoctorReport {
+  const { name: ownName, config, login, audit, views, executorJobs } = parts;
+  const [mesh, self] = [parts.mesh(), parts.self()];
   const { discovery, trust, watch } = mesh;
   const admins = [...trust.members.values()].filter(({ roles }) => roles.includes('admin'));
   const nameOf = (id: NodeId): string => mesh.nameOf(id);
@@ -40,13 +26,13 @@ export function findingsOf(
     listen: mesh.listening,
     mdns: { state: discovery.kind, message: discovery.kind === 'failed' ? discovery.message : '' },
     own_paths: views.trouble,
-    runner: runner.notice,
+    runner: executorJobs.notice,
     control_groups: config.exec.contain === 'auto' ? groupsTrouble() : 'exec.contain is "off"',
     login: login.warning,
     admins: admins.map(({ node }) => (node === self ? ownName : nameOf(node))),
     audit_loss: audit.loss(),
     audit_last: audit.lastHash(),
-    local_network: localNetworkAdvice(os),
+    local_network: localNetworkAdvice(parts.facts().os),
     peers: [...trust.members.keys()].filter((id) => id !== self).map((id) => peerFindings(mesh, id, nameOf(id))),
     // Some give all nodes the same list, which then names each node itself, too.
     unanswered: config.peers

@@ -1,9 +1,7 @@
 import { messageOf } from '../../util/errors.ts';
 import type { JobId, NodeId } from '../../util/ids.ts';
 import { err, ok, type Result } from '../../util/result.ts';
-import { droppedByShell, isOfMacLoader, shellStart } from '../../util/shell-start.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
-import type { Command } from '../../protocol/job-spec.ts';
 import { type JobMessageOf, REASON_CHARS_MAX, SETTINGS_MAX } from '../../protocol/jobs.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { IdentityFiles } from '../../commands/environment/git-identity.ts';
@@ -14,26 +12,41 @@ import {
   type ContextTarget,
 } from '../../commands/environment/job-context.ts';
 import type { ExecutorServiceOptions, Verdict } from './executor-options.ts';
+import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
+import { tellIfBlocked } from '../../platform/user-files.ts';
+
+/** Longer than a slow disk takes, since the refusal is final. The origin meanwhile asks other nodes, and asks again. */
+const CHECK_BLOCKED_MS = 10_000;
 
 type Variables = ContextTarget['env'];
 export const NOTHING_APPLIED: Required<Applied> = { variables: {}, lines: [] };
 
-type Options = Pick<ExecutorServiceOptions, 'exec' | 'login' | 'home' | 'user' | 'self' | 'ports' | 'launcher'>;
-
 /** Gives the commands that run here the context of their callers. */
 export class CallerContexts {
-  readonly #options: Options;
+  readonly #options: ExecutorServiceOptions;
   readonly #identities: IdentityFiles;
 
-  constructor(options: Options) {
+  constructor(options: ExecutorServiceOptions) {
     this.#options = options;
     this.#identities = new IdentityFiles(options.home.gitIdentities, options.user !== null);
   }
 
+  /** Checks a request for a slot. `from` may be this node. If the check itself fails, that counts as a refusal. */
+  async verdictOn(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<Verdict> {
+    const { check, log } = this.#options;
+    try {
+      return await unlessBlocked(async () => this.#verify(await check(from, reserve), reserve, from), reserve);
+    } catch (error) {
+      log.error('a reservation could not be judged', { job: reserve.job, error: String(error) });
+      return { ok: false, reasons: [{ code: 'other', text: 'could not judge the request (see its daemon.log)' }] };
+    }
+  }
+
   /** Adds to a verdict what this node refuses of a context, and what it can't give. */
-  async verify(verdict: Verdict, { context, command }: JobMessageOf<'job.reserve'>, from: NodeId): Promise<Verdict> {
+  async #verify(verdict: Verdict, { context, command }: JobMessageOf<'job.reserve'>, from: NodeId): Promise<Verdict> {
     if (context === undefined || !verdict.ok) return verdict;
-    const { exec, login } = this.#options;
+    const { config, login } = this.#options;
+    const { exec } = config;
     const at = { command, exec, env: login.env, reader: new SmallFileReader(), leadBack: this.#leadBack(from, null) };
     const { notices, refusals } = await checkContext(context, at, this.#isHere(from));
     if (refusals.length > 0) return { ok: false, reasons: refusals.map((text) => reasonOf('not_accepted', text)) };
@@ -52,7 +65,7 @@ export class CallerContexts {
       job,
       command,
       env,
-      exec: this.#options.exec,
+      exec: this.#options.config.exec,
       reader: new SmallFileReader(),
       identities: this.#identities,
     };
@@ -65,30 +78,27 @@ export class CallerContexts {
 
   ended(job: JobId): void {
     this.#identities.ended(job);
-    this.#options.ports?.ended(job);
+    this.#options.ports?.executor.ended(job);
   }
 
   /** Whether the caller is this account on this node. */
   #isHere(from: NodeId): boolean {
-    return from === this.#options.self().self && this.#options.user === null;
+    return from === this.#options.self() && this.#options.user === null;
   }
 
   #leadBack(from: NodeId, job: JobId | null): ContextTarget['leadBack'] {
     const { launcher, self } = this.#options;
     // This machine's localhost is not that of a command on another one.
-    const ports = (launcher?.elsewhere ?? null) === null ? this.#options.ports : undefined;
-    return from === self().self ? undefined : async (back) => (await ports?.leadBack(from, job, back)) ?? back;
+    const ports = launcher.elsewhere === null ? this.#options.ports?.executor : undefined;
+    return from === self() ? undefined : async (back) => (await ports?.leadBack(from, job, back)) ?? back;
   }
 }
 
-/**
- * The command behind a shell that sets its limits, so that these bind nothing but the command.
- * @param passesShell it is started through the shell of a view, after which its functions must be set again
- */
-export function withContext(command: Command, lines: readonly string[], env: Variables, passesShell: boolean): Command {
-  const losesLoader = command.kind === 'line' && Object.keys(env).some(isOfMacLoader);
-  const carried = passesShell || losesLoader || lines.length > 0 ? droppedByShell(env) : [];
-  return lines.length + carried.length === 0
-    ? command
-    : { kind: 'argv', argv: shellStart(command, { last: lines, carried }) };
+/** Refuses if a check hangs at a path. A dry run is asked only once, so it is answered before its origin gives up. */
+function unlessBlocked(check: () => Promise<Verdict>, reserve: JobMessageOf<'job.reserve'>): Promise<Verdict> {
+  return new Promise((resolve, reject) => {
+    const refuse = (text: string): void => resolve({ ok: false, reasons: [reasonOf('full', text)] });
+    const afterMs = reserve.dry_run ? RESERVE_TIMEOUT_MS / 2 : CHECK_BLOCKED_MS;
+    tellIfBlocked(check, reserve.cwd.path, refuse, afterMs).then(resolve, reject);
+  });
 }

@@ -1,4 +1,4 @@
-import type { JobTree } from '../../processes/process-tree.ts';
+import { type JobTree, killTrees } from '../../processes/process-tree.ts';
 import { unreachable } from '../../util/assert.ts';
 import { attemptKey, type AttemptKey, attemptName, type JobId, type MeshId, type NodeId } from '../../util/ids.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
@@ -8,34 +8,30 @@ import { RUNNER_SILENT } from '../rules/executor/admission.ts';
 import type { AttemptResult, ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
 import type { LeaseInput } from '../../sync/rules/sync-events.ts';
 import { whyNoInput } from '../../commands/rules/exec-policy.ts';
-import { reasonOf } from '../../protocol/refusal-reasons.ts';
-import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
 import { pause } from '../../platform/pause.ts';
-import { blockedPaths, blockedText, tellIfBlocked } from '../../platform/user-files.ts';
+import { blockedPaths, blockedText } from '../../platform/user-files.ts';
 import type { Runner } from '../../processes/runner-interface.ts';
 import { SHOWN_COMMAND_CHARS_MAX, type JobRecord } from '../../protocol/job-record.ts';
 import { err, ok, type Result } from '../../util/result.ts';
-import { type AttemptSpec, type Command, executionOf } from '../../protocol/job-spec.ts';
+import type { AttemptSpec, Command } from '../../protocol/job-spec.ts';
 import { emptyResult, type ItemEnd, type JobMessage, type JobMessageOf, type RunResult } from '../../protocol/jobs.ts';
 import type { AttemptEntry } from '../../protocol/journal-entries.ts';
-import { groupOrder, GroupItems, OUTCOME_CHARS_MAX, textOf } from './group-items.ts';
+import { GroupItems, OUTCOME_CHARS_MAX, textOf } from './group-items.ts';
 import { recordOfAttempts } from './job-end.ts';
 import { MemoryWatch } from './memory-watch.ts';
 import { RunnerHeartbeat } from './runner-heartbeat.ts';
-import type { ExecutorJobs, ExecutorServiceOptions, Verdict } from './executor-options.ts';
+import type { ExecutorJobs, ExecutorServiceOptions } from './executor-options.ts';
 import { streamsAreFree, ExecutorStreams, type JobLink } from './executor-streams.ts';
 import { RefusalTrail } from '../../mesh/audit/audit-log.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 import type { Applied } from '../../commands/environment/job-context.ts';
-import { CallerContexts, NOTHING_APPLIED, withContext } from './caller-contexts.ts';
-import { environmentHere, jobEnvironment } from '../../commands/environment/job-environment.ts';
+import { CallerContexts, NOTHING_APPLIED } from './caller-contexts.ts';
 import type { AttemptWorkspaces } from '../../sync/executor/tree-sessions.ts';
 import { takeOverWorkspaces } from './take-over-trees.ts';
-import type { ProjectPlace } from '../../sync/executor/project-path.ts';
+import { groupsLeft } from '../../processes/control-groups.ts';
+import { type RunEffect, runRequestOf, environmentOf } from './run-request.ts';
 
-/** Longer than a slow disk takes, since the refusal is final. The origin meanwhile asks other nodes, and asks again. */
-const CHECK_BLOCKED_MS = 10_000;
 /** How often attempts that are too old are dropped, besides at each attempt's end. */
 const RETENTION_MS = 600_000;
 /** An origin that comes back while the runner restarts waits in steps of this length, then does without the output. */
@@ -110,7 +106,7 @@ export class ExecutorService implements ExecutorJobs {
 
   /** Otherwise the processes here are a launcher's, whose memory, ports and age say nothing of the command. */
   get #startsChildren(): boolean {
-    return (this.#options.launcher?.elsewhere ?? null) === null;
+    return this.#options.launcher.elsewhere === null;
   }
 
   get notice(): string | null {
@@ -131,7 +127,7 @@ export class ExecutorService implements ExecutorJobs {
       if (facts.end?.result.items !== undefined && facts.job !== prefix) continue;
       byJob.set(facts.job, [...(byJob.get(facts.job) ?? []), facts]);
     }
-    return [...byJob.values()].flatMap((attempts) => recordOfAttempts(attempts, this.#options.self()) ?? []);
+    return [...byJob.values()].flatMap((attempts) => recordOfAttempts(attempts, this.#options) ?? []);
   }
 
   droppedAt(prefix: string, only: MeshId | null = null): number | null {
@@ -163,8 +159,8 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   receive(from: NodeId, message: JobMessage): void {
-    const asked = message.t === 'job.reserve' ? this.#options.launcher?.asked(message) : undefined;
-    this.#post({ kind: 'message', from, message: asked ?? message });
+    const asked = message.t === 'job.reserve' ? this.#options.launcher.asked(message) : message;
+    this.#post({ kind: 'message', from, message: asked });
   }
 
   postLease(input: LeaseInput): void {
@@ -187,8 +183,9 @@ export class ExecutorService implements ExecutorJobs {
 
   /** Waits until nothing runs and the origins in reach have acknowledged all ends, which they do once changes are home. */
   async whenEndsTaken(waitMsMax: number): Promise<void> {
-    const { attempts, origin } = this.#options;
-    const isOpen = ({ from, end }: AttemptFacts): boolean => end === null || (!end.acked && origin(from) !== null);
+    const { attempts, jobLinks } = this.#options;
+    const isOpen = ({ from, end }: AttemptFacts): boolean =>
+      end === null || (!end.acked && jobLinks.origin(from) !== null);
     const untilMs = nowMs() + waitMsMax;
     while (attempts.records.find('').some(isOpen) && nowMs() < untilMs) await pause(FORGET_CHECK_MS);
   }
@@ -218,7 +215,7 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   compact(): void {
-    this.#options.attempts.compact(this.#options.mesh());
+    this.#options.attempts.compact(this.#options.mesh().id);
   }
 
   /** Takes over the attempts that the runner still has. Those that are not in the journal are ended. */
@@ -294,7 +291,7 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   #send(to: NodeId, message: JobMessage): void {
-    const link = this.#options.origin(to);
+    const link = this.#options.jobLinks.origin(to);
     if (message.t === 'job.ended') this.#links.sendEnded(link, message);
     else link?.send(message);
   }
@@ -302,7 +299,7 @@ export class ExecutorService implements ExecutorJobs {
   /** Checks a request for a slot, maybe this node's own, and posts the verdict. Logs refusals, except of dry runs. */
   async #check(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<void> {
     if (!reserve.dry_run) this.#pulse.askAhead();
-    const verdict = await this.#verify(from, reserve);
+    const verdict = await this.#contexts.verdictOn(from, reserve);
     if (!verdict.ok && !reserve.dry_run)
       this.#auditRefusal(from, reserve, verdict.reasons.map(({ text }) => text).join('; '));
     this.#post({ kind: 'checked', job: reserve.job, attempt: reserve.attempt, from, verdict });
@@ -313,22 +310,10 @@ export class ExecutorService implements ExecutorJobs {
     this.#refusals.append(by, { event: 'refused', job, attempt, by, command: textOf(command), outcome });
   }
 
-  /** `from` may be this node. If the check itself fails, that counts as a refusal. */
-  async #verify(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<Verdict> {
-    try {
-      const verify = async (): Promise<Verdict> =>
-        this.#contexts.verify(await this.#options.check(from, reserve), reserve, from);
-      return await unlessBlocked(verify, reserve);
-    } catch (error) {
-      this.#options.log.error('a reservation could not be judged', { job: reserve.job, error: String(error) });
-      return { ok: false, reasons: [{ code: 'other', text: 'could not judge the request (see its daemon.log)' }] };
-    }
-  }
-
   /** Gives an attempt to the runner once that answers. A silent one might run the command much later. */
-  #askToRun(effect: Extract<ExecutorEffect, { kind: 'run' }>): void {
+  #askToRun(effect: RunEffect): void {
     const { from, start, isShipped } = effect;
-    const link = this.#options.origin(from);
+    const link = this.#options.jobLinks.origin(from);
     const later: ExecutorEffect[] = [];
     this.#held.set(attemptName(start), later);
     const run = (applied: Result<Required<Applied>, string>, code: 'other' | 'denied' = 'other'): void =>
@@ -343,24 +328,21 @@ export class ExecutorService implements ExecutorJobs {
         for (const each of later) this.#carryOut(each);
       });
     // Only the start tells whether a command has input.
-    const isFed = inputOf(start.spec) === 'stdin' && from !== this.#options.self().self;
-    const denied = isFed ? whyNoInput(start.spec.command, this.#options.exec.deny) : null;
+    const isFed = inputOf(start.spec) === 'stdin' && from !== this.#options.self();
+    const denied = isFed ? whyNoInput(start.spec.command, this.#options.config.exec.deny) : null;
     if (denied !== null) {
       this.#auditRefusal(from, { ...start, ...start.spec }, denied);
       return run(err(denied), 'denied');
     }
     if (start.spec.context === undefined) return run(ok(NOTHING_APPLIED));
-    void this.#contexts.apply(start, this.#environmentOf(from, start, effect.cwd), from).then(run);
+    void this.#contexts.apply(start, environmentOf(this.#options, effect, effect.cwd), from).then(run);
   }
 
   /** Gives an attempt to the runner once the journal has it. @returns null, or why that is impossible */
-  #run(
-    { from, start, cwd, grant, isShipped }: Extract<ExecutorEffect, { kind: 'run' }>,
-    link: JobLink | null,
-    applied: Required<Applied>,
-  ): string | null {
+  #run(effect: RunEffect, link: JobLink | null, applied: Required<Applied>): string | null {
+    const { from, start, cwd, grant, isShipped } = effect;
     const { job, attempt, spec, streams } = start;
-    const { workspaces, login, exec, launcher } = this.#options;
+    const { workspaces, login } = this.#options;
     if (isShipped && workspaces?.begin(from, { job, attempt }) !== true) return 'its workspace is gone';
     const runner = this.#options.runner();
     if (link === null || link.mux.isDead) return 'the link to the origin is down';
@@ -369,14 +351,12 @@ export class ExecutorService implements ExecutorJobs {
       return 'the streams of the request are in use or too many';
     }
     const { durable, nesting } = spec;
-    const timeoutMaxMs = exec.timeout_max_s === 0 ? Infinity : exec.timeout_max_s * MS_PER_SECOND;
-    const timeoutMs = Math.min(spec.timeout_ms ?? Infinity, timeoutMaxMs);
     const command = textOf(spec.command);
     const shown = { command: command.slice(0, SHOWN_COMMAND_CHARS_MAX), cwd, instance: runner.instance };
     const entry = {
       job,
       attempt,
-      mesh: this.#options.mesh(),
+      mesh: this.#options.mesh().id,
       from,
       durable,
       nesting,
@@ -391,25 +371,13 @@ export class ExecutorService implements ExecutorJobs {
     }
     const by = { job, attempt, by: from };
     this.#running.set(attemptName(by), job);
-    const place = (isShipped ? workspaces?.placeOf(by) : this.#options.placeOfParent(job)) ?? null;
-    const shownCwd = isShipped ? (place?.cwd ?? cwd) : (place?.fromTree(cwd) ?? cwd);
-    const env = { ...this.#environmentOf(from, start, shownCwd), ...applied.variables };
-    const request = {
-      job,
-      attempt,
-      ...executionOf(spec),
-      ...processOf(spec, { env, lines: applied.lines, place, cwd: shownCwd }),
-      cwd,
-      timeout_ms: timeoutMs === Infinity ? null : timeoutMs,
-      output_bytes_max: exec.output_max_bytes === 0 ? null : exec.output_max_bytes,
-      user: this.#options.user,
-    };
+    const request = runRequestOf(this.#options, effect, applied);
     if (spec.group !== undefined) this.items.started(by, spec.group.commands, { cwd, user: login.user });
-    this.#links.run(link, runner, launcher?.order(request) ?? request, start, {
+    this.#links.run(link, runner, this.#options.launcher.order(request), start, {
       onStarted: (pid) => {
         if (pid !== null && this.#startsChildren) this.memory.started(by, pid);
-        if (timeoutMs < Infinity && this.#startsChildren)
-          this.#deadlines.set(attemptName(by), { job, attempt, kind: 'timeout', atMs: nowMs() + timeoutMs });
+        if (request.timeout_ms !== null && this.#startsChildren)
+          this.#deadlines.set(attemptName(by), { job, attempt, kind: 'timeout', atMs: nowMs() + request.timeout_ms });
         this.#post({ kind: 'started', job, attempt });
       },
       onLastRuns: (ended, pid) => this.#onLastRuns(by, ended, pid),
@@ -433,8 +401,9 @@ export class ExecutorService implements ExecutorJobs {
   /** Ends a command's processes, and reports its end unless the runner answers again. */
   async #endWithoutRunner({ kind, ...due }: Deadline): Promise<void> {
     const key = attemptKey(due);
-    this.#options.log.warn('the runner does not answer: a command is ended without it', { ...key, kind });
-    await this.#options.endTree(key);
+    const { log, home, config } = this.#options;
+    log.warn('the runner does not answer: a command is ended without it', { ...key, kind });
+    await killTrees([key], groupsLeft(home.path, log), log, config.exec.stop_grace_s * MS_PER_SECOND);
     const by = this.#options.attempts.records.get(key)?.from;
     if (this.#pulse.answers || by === undefined || !this.#running.has(attemptName(key))) return;
     this.#endedAlone.add(attemptName(key));
@@ -442,24 +411,10 @@ export class ExecutorService implements ExecutorJobs {
     this.#ended({ ...key, by }, { ...emptyResult({ kind, code: null, signal: null }), lost: true });
   }
 
-  #environmentOf(
-    from: NodeId,
-    { job, spec }: JobMessageOf<'job.start'>,
-    cwd: string,
-  ): Readonly<Record<string, string>> {
-    const { login, exec, self, submitterHere, homeOfJobs: home } = this.#options;
-    const submitter = from === self().self ? submitterHere(job) : null;
-    if (submitter !== null) return environmentHere(submitter, spec, { job, cwd, home });
-    return {
-      ...jobEnvironment(this.#options.probe?.managers.loginFor(job, login) ?? login, spec, { job, home }, exec),
-      PWD: cwd,
-    };
-  }
-
   /** Joins an attempt to its origin that came back. While the runner restarts, tries again later. */
   #attach(effect: Extract<ExecutorEffect, { kind: 'attach' }>, triesLeft: number): void {
     const { job, attempt } = effect.attach;
-    const link = this.#options.origin(effect.from);
+    const link = this.#options.jobLinks.origin(effect.from);
     if (link === null) return;
     const runner = this.#options.runner();
     if (runner === null && effect.attach.streams !== null && triesLeft > 0) {
@@ -498,7 +453,7 @@ export class ExecutorService implements ExecutorJobs {
     const { workspaces } = this.#options;
     const peakBytes = this.memory.ended(by);
     this.#contexts.ended(by.job);
-    this.#options.launcher?.ended(by, result.outcome);
+    this.#options.launcher.ended(by, result.outcome);
     const measured = peakBytes === null ? result : { ...result, memory_peak_bytes: peakBytes };
     if (workspaces?.isInUse(by) === true) void this.#endOnceCollected(by, measured, workspaces);
     else this.#recordEnd(by, measured);
@@ -543,15 +498,6 @@ export class ExecutorService implements ExecutorJobs {
   }
 }
 
-/** Refuses if a check hangs at a path. A dry run is asked only once, so it is answered before its origin gives up. */
-function unlessBlocked(check: () => Promise<Verdict>, reserve: JobMessageOf<'job.reserve'>): Promise<Verdict> {
-  return new Promise((resolve, reject) => {
-    const refuse = (text: string): void => resolve({ ok: false, reasons: [reasonOf('full', text)] });
-    const afterMs = reserve.dry_run ? RESERVE_TIMEOUT_MS / 2 : CHECK_BLOCKED_MS;
-    tellIfBlocked(check, reserve.cwd.path, refuse, afterMs).then(resolve, reject);
-  });
-}
-
 const inputOf = ({ terminal, stdin }: AttemptSpec): 'terminal' | 'stdin' | null =>
   terminal !== null ? 'terminal' : stdin ? 'stdin' : null;
 
@@ -561,21 +507,4 @@ type EndedBy = AttemptKey & { readonly by: NodeId };
 function forgetAt(runner: Runner, key: AttemptKey): void {
   runner.acknowledge(attemptKey(key));
   runner.drop(attemptKey(key));
-}
-
-interface Surroundings {
-  readonly env: Readonly<Record<string, string>>;
-  /** Lines for the shell that becomes the command. */
-  readonly lines: readonly string[];
-  readonly place: ProjectPlace | null;
-  readonly cwd: string;
-}
-
-/** The process that the runner is to start, or those of a group's items. */
-function processOf({ command, group, env: named }: AttemptSpec, { env, lines, place, cwd }: Surroundings) {
-  const entered = (one: Command): Command => {
-    const inner = withContext(one, lines, env, place !== null);
-    return place?.enter(inner, cwd, Object.keys(named)) ?? inner;
-  };
-  return { env, ...(group === undefined ? { command: entered(command) } : groupOrder(group, entered)) };
 }

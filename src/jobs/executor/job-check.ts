@@ -5,32 +5,22 @@ import { namesOf } from '../../util/text.ts';
 import type { NodeId } from '../../util/ids.ts';
 import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
 import { drainedReason, reasonOf } from '../../protocol/refusal-reasons.ts';
-import type { TrustSet } from '../../mesh/rules/trust/trust-set.ts';
-import type { Launcher } from '../../processes/launcher-interface.ts';
-import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { Requirements } from '../../protocol/job-spec.ts';
 import { type JobMessageOf, type Reason, REASON_CHARS_MAX } from '../../protocol/jobs.ts';
 import { groupRefusals } from './group-items.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { Verdict } from './executor-options.ts';
-import type { Config } from '../../settings/config-schema.ts';
 import { maySet } from '../../commands/environment/job-environment.ts';
 import { otherSettings } from '../../commands/tools/user-settings.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 
 const TOOL_PREFIX = 'tool:';
 const SETTINGS_REMEDY = 'make that file alike on both nodes, or run the command with --local';
 
-export interface JobCheckContext {
-  readonly self: () => NodeId;
-  readonly trust: () => TrustSet;
-  readonly submitOnly: () => boolean;
-  readonly isGoingDown: () => boolean;
-  readonly isDrained: () => boolean;
-  readonly config: Config;
+export interface JobCheckContext extends ThisNode {
+  readonly daemon: { readonly isGoingDown: boolean };
+  readonly drain: { readonly isDrained: boolean };
   readonly directories: LocalDirectories;
-  readonly probe: NodeProbe;
-  readonly launcher?: Pick<Launcher, 'refusals' | 'elsewhere'>;
-  readonly login: Pick<LoginEnvironment, 'env'>;
 }
 
 /** Whether this origin may run this command here, and where. The policy is only for jobs of other nodes. */
@@ -43,13 +33,13 @@ export async function checkJob(
   const reasons: Reason[] = [];
   const own = from === context.self();
   if (!own) {
-    if (context.isGoingDown()) {
+    if (context.daemon.isGoingDown) {
       return { ok: false, reasons: [{ code: 'draining', text: 'is going down and takes no new jobs' }] };
     }
     // An origin that may not submit here learns no more of this machine.
     const refusal = whyNotAccepted(context, from);
     if (refusal !== null) return { ok: false, reasons: [refusal] };
-    if (context.isDrained()) return { ok: false, reasons: [drainedReason(null)] };
+    if (context.drain.isDrained) return { ok: false, reasons: [drainedReason(null)] };
     const checked = (reserve.group?.commands ?? [reserve.command]).map((one) =>
       checkExecPolicy(one, context.config.exec),
     );
@@ -59,7 +49,7 @@ export async function checkJob(
       reasons.push({ code: 'not_accepted', text: `lets nobody else set ${namesOf(left)} (exec.env_allow)` });
     }
   }
-  reasons.push(...(context.launcher?.refusals(reserve) ?? []));
+  reasons.push(...context.launcher.refusals(reserve));
   if (reserve.group !== undefined) reasons.push(...groupRefusals(context.config.exec, context.launcher));
   const required = requiredTools(reserve.requires);
   const wanted = [...reserve.tools, ...required];
@@ -94,13 +84,11 @@ export async function checkJob(
   return { ok: true, cwd: directory.cwd, isOther: directory.isOther === true, ...found };
 }
 
-export type AcceptContext = Pick<JobCheckContext, 'self' | 'trust' | 'submitOnly' | 'config'>;
-
 /**
  * Why a node may not type into a job here, or stop it; null if it may. Keys may reach a shell, so they need the right
  * to run any command here. The job's origin needs only the right to run that job.
  */
-export function whyNotSteered(context: AcceptContext, from: NodeId, origin: NodeId): string | null {
+export function whyNotSteered(context: ThisNode, from: NodeId, origin: NodeId): string | null {
   if (from === context.self()) return null;
   const { mode } = context.config.exec;
   const isAllowed = mode === 'shell' || (mode === 'commands' && from === origin);
@@ -108,14 +96,14 @@ export function whyNotSteered(context: AcceptContext, from: NodeId, origin: Node
 }
 
 /** Why this node takes no jobs of that origin, by its own settings and its own verified trust set; null if it does. */
-function whyNotAccepted(context: AcceptContext, from: NodeId): Reason | null {
-  const { members } = context.trust();
+function whyNotAccepted(context: ThisNode, from: NodeId): Reason | null {
+  const { trust, submitOnly } = context.mesh();
   const { accept } = context.config.exec;
-  const roles = members.get(from)?.roles ?? [];
+  const roles = trust.members.get(from)?.roles ?? [];
   if (!roles.includes('submit'))
     return { code: 'not_accepted', text: 'does not let this origin submit (no role submit)' };
   // The user's decision here comes first: a later grant must not overrule it.
-  if (context.submitOnly() || members.get(context.self())?.roles.includes('run') !== true) {
+  if (submitOnly || trust.members.get(context.self())?.roles.includes('run') !== true) {
     return { code: 'not_accepted', text: 'takes no jobs from others (it joined with --submit-only)' };
   }
   if (accept === 'members') return null;

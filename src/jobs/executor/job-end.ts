@@ -1,14 +1,12 @@
 import { constants } from 'node:os';
 import { unreachable } from '../../util/assert.ts';
-import type { NodeId } from '../../util/ids.ts';
 import type { AttemptFacts } from '../rules/executor/attempt-records.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
-import type { Launcher } from '../../processes/launcher-interface.ts';
 import type { JobReason } from '../../protocol/result-fields.ts';
-import type { Facts } from '../../protocol/facts.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { Outcome } from '../../protocol/jobs.ts';
 import { NO_RECORD } from '../rules/run-object.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 
 const TIMEOUT_CODE = 124;
 export const CANCELLED_CODE = 130;
@@ -49,26 +47,18 @@ function exitCodeOfSignal(signal: string): number | null {
   return number === undefined ? null : 128 + number;
 }
 
-export interface RecordContext {
-  readonly self: NodeId;
-  readonly facts: Facts;
-  /** '' if the node is no member any more. */
-  readonly nameOf: (node: NodeId) => string;
-  readonly launcher?: Pick<Launcher, 'waitOf'>;
-}
-
 /** A job's record as its executor knows it; the origin's is better. @param attempts of one job, the newest last */
-export function recordOfAttempts(attempts: readonly AttemptFacts[], context: RecordContext): JobRecord | null {
+export function recordOfAttempts(attempts: readonly AttemptFacts[], node: ThisNode): JobRecord | null {
   const newest = attempts.at(-1);
   if (newest === undefined) return null;
   const result = newest.end?.result ?? null;
-  const { facts } = context;
-  const wait = result === null ? context.launcher?.waitOf(newest) : undefined;
+  const facts = node.facts();
+  const wait = result === null ? node.launcher.waitOf(newest) : undefined;
   const end = result === null ? null : endOfOutcome(result.outcome, { name: facts.name });
   return {
     job: newest.job,
     origin_id: newest.from,
-    origin: context.nameOf(newest.from),
+    origin: node.nameIfKnown(newest.from),
     command: newest.command,
     background: newest.durable,
     submitted_ms: newest.startedAtMs,
@@ -82,7 +72,7 @@ export function recordOfAttempts(attempts: readonly AttemptFacts[], context: Rec
     error: end?.error ?? null,
     notices: ['as its executor knows it: its origin cannot be asked'],
     executed_on: facts.name,
-    executed_on_id: context.self,
+    executed_on_id: node.self(),
     os: facts.os,
     arch: facts.arch,
     attempt: newest.attempt,

@@ -1,23 +1,16 @@
 import type { RunnerProcess } from '../../processes/runner-client.ts';
 import { startRunner } from '../../processes/runner-start.ts';
 import { messageOf } from '../../util/errors.ts';
-import type { Logger } from '../../util/log.ts';
-import type { Patience } from '../../protocol/timings.ts';
 import type { Runner } from '../../processes/runner-interface.ts';
-import type { Home } from '../../settings/home-paths.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 
 const RESTART_MIN_MS = 200;
 const RESTART_MAX_MS = 10_000;
 /** If a runner lived this long, the wait before the next one is short again. */
 const SOUND_MS = 60_000;
 
-export interface RunnerHostOptions {
+export interface RunnerHostOptions extends ThisNode {
   readonly runnerPath: string;
-  readonly home: Home;
-  readonly log: Logger;
-  readonly logBytesMax: number;
-  readonly contain: boolean;
-  readonly patience: Patience;
   /** Called when the runner has died by itself. The outcome of its commands is unknown. */
   readonly onLost: (message: string) => void;
 }
@@ -52,7 +45,8 @@ export class RunnerHost {
 
   /** Connects to a runner or starts one, and another if it dies. Null if this host was stopped meanwhile. */
   async #connect(): Promise<Runner | null> {
-    const { log, home, runnerPath, logBytesMax, contain, patience } = this.#options;
+    const { log, home, runnerPath, config, timings: patience } = this.#options;
+    const [logBytesMax, contain] = [config.jobs.output_max_bytes, config.exec.contain === 'auto'];
     const startedMs = performance.now();
     const paths = { runnerPath, socketPath: home.runnerSocket, logPath: home.runnerLog };
     const runner = await startRunner({ ...paths, log, logBytesMax, contain, patience, nodePath: process.execPath });

@@ -1,10 +1,8 @@
-import type { JobId, MeshId, NodeId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
-import type { AttemptPlace, JobTerms, LooseAttempt } from '../rules/scheduling/origin-job.ts';
+import type { JobId, NodeId } from '../../util/ids.ts';
+import type { AttemptPlace, JobTerms, LooseAttempt, OriginInput } from '../rules/scheduling/origin-job.ts';
 import type { Origin } from '../rules/scheduling/origin.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
-import type { Facts } from '../../protocol/facts.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/job-spec.ts';
 import type { StopSignal } from '../../protocol/jobs.ts';
@@ -16,11 +14,12 @@ import type { JobStore } from './job-store.ts';
 import type { StepTimes } from './job-trace.ts';
 import type { PreparedJob } from './job-preparation.ts';
 import type { OriginStreams } from './origin-streams.ts';
-import type { JobLink } from '../executor/executor-streams.ts';
 import type { JobEnds } from '../../sync/origin/job-ends.ts';
 import type { JobStarts } from '../../sync/origin/job-starts.ts';
 import type { OriginPorts } from '../../ports/origin-ports.ts';
-import type { MachineLoop } from '../../platform/machine-loop.ts';
+import type { JobLinks } from '../job-links.ts';
+import type { HistoryStore } from './history-store.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 
 /** Sends projects' files to executors, and brings changes back. */
 export interface ProjectCarrier {
@@ -30,29 +29,34 @@ export interface ProjectCarrier {
   finished(job: JobId, ranOn: NodeId | null): void;
 }
 
-export interface OriginServiceOptions {
-  readonly loop: MachineLoop;
+export interface OriginServiceOptions extends ThisNode {
   readonly origin: Origin;
-  readonly log: Logger;
   readonly store: JobStore;
-  readonly self: () => { readonly id: NodeId; readonly name: string; readonly mesh: MeshId };
-  /** The way to an executor; null while there is no link. */
-  readonly executor: (node: NodeId) => JobLink | null;
-  /** Asks a node for a sign of life. */
-  readonly probe?: (node: NodeId) => void;
-  readonly factsOf: (node: NodeId) => Facts | null;
-  /** See `HistoryStore.projectOf`. */
-  readonly projectOf?: (cwd: string) => string;
+  readonly jobLinks: Pick<JobLinks, 'executor'>;
+  readonly history?: Pick<HistoryStore, 'projectOf' | 'onFinished'>;
   /** Finds out what placement needs to know, see `prepareJob`. Throws a MeshError if the job can't be placed. */
   readonly prepare: (job: JobId, spec: JobSpec, environment: ClientEnvironment | null) => Promise<PreparedJob>;
-  /** Called once for every job that finishes here. Must not throw. */
-  readonly onFinished?: (record: JobRecord, spec: JobSpec, hadInput: boolean) => void;
   readonly projects?: ProjectCarrier;
   /** If missing, other nodes get only the variables that a job's spec names. */
   readonly environments?: Pick<EnvironmentPassing, 'to'>;
-  readonly ports?: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'leadsTo'>;
-  /** How long a foreground job waits for its client after the daemon has started again, in ms. */
-  readonly clientGraceMs: number;
+  readonly ports?: { readonly origin: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'leadsTo'> };
+}
+
+/** What the service shares with the parts that it is made of. */
+export interface OriginParts extends OriginServiceOptions {
+  readonly jobs: Map<JobId, ActiveJob>;
+  readonly post: (input: OriginInput) => void;
+  /** Another daemon takes the jobs over: everything that is not in the journal by then is left to that daemon. */
+  readonly isReleased: () => boolean;
+  /** Answers those who wait for the end of the job. */
+  readonly answerWaits: (job: JobId) => void;
+}
+
+/** What every record of a job begins with. */
+export function factsOfJob(node: OriginServiceOptions, entry: OpenEntry, spec: JobSpec) {
+  const { job, mesh, submitted_ms: submittedMs } = entry;
+  const origin = { id: node.self(), name: node.name };
+  return { job, spec, mesh, submittedMs, origin, factsOf: node.factsOf, projectOf: node.history?.projectOf };
 }
 
 /** The job that a client runs inside of, and the depth of the jobs that the client submits. */

@@ -4,12 +4,12 @@ import { settingsForOlder } from '../../commands/tools/user-settings.ts';
 import type { JobContext } from '../../protocol/job-spec.ts';
 import { type JobMessage, type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../protocol/jobs.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
-import type { OriginServiceOptions } from './active-job.ts';
+import type { JobLink } from '../executor/executor-streams.ts';
 
 /** Fits a request for a slot to what the release at the other end of `link` knows. */
 export function fittedReserve(
   reserve: JobMessageOf<'job.reserve'>,
-  link: ReturnType<OriginServiceOptions['executor']>,
+  link: JobLink | null,
   context: JobContext | undefined,
 ): JobMessage {
   const { command, settings } = reserve;

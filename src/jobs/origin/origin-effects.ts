@@ -1,71 +1,38 @@
 import { unreachable } from '../../util/assert.ts';
 import { messageOf } from '../../util/errors.ts';
-import { itemIdOf } from '../../protocol/groups.ts';
 import type { AttemptKey, JobId, NodeId } from '../../util/ids.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
-import { RecentMap } from '../../util/recent-map.ts';
-import type { AttemptPlace, JobResult, OriginEffect, OriginInput } from '../rules/scheduling/origin-job.ts';
-import type { JobRecord } from '../../protocol/job-record.ts';
+import type { AttemptPlace, OriginEffect } from '../rules/scheduling/origin-job.ts';
 import { executionOf, type JobContext } from '../../protocol/job-spec.ts';
-import { type ItemEnd, type JobMessage, type JobMessageOf } from '../../protocol/jobs.ts';
+import type { JobMessage, JobMessageOf } from '../../protocol/jobs.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
-import { awayText, backText, endedByDown } from '../rules/node-away-text.ts';
-import { runObjectOf } from '../rules/run-object.ts';
-import { takeLateNews, timeHereOf } from './local-time-estimate.ts';
-import {
-  begunEvent,
-  begunItems,
-  type EndedResult,
-  itemOf,
-  itemResults,
-  outcomeForChanges,
-  resultSoFar,
-  withReturned,
-} from './groups.ts';
-import { lateRecordOf, otherFolderNotices, outcomeText, recordOf, withNotice } from './job-records.ts';
+import { awayText, backText } from '../rules/node-away-text.ts';
+import { otherFolderNotices } from './job-records.ts';
 import {
   markToEnd,
   JOURNAL_DAMAGED,
-  noticesOf,
   placeEntryOf,
   sentOf,
   type ActiveJob,
-  type OriginServiceOptions,
   type Sent,
+  type OriginParts,
 } from './active-job.ts';
 import { OriginStreams, type ClientStreams, type PassedOn } from './origin-streams.ts';
-import type { Returned } from '../../sync/origin/job-ends.ts';
-import { RepeatedNotices } from '../../sync/origin/repeated-notices.ts';
 import { fittedReserve } from './fitted-reserve.ts';
 import { oddNamesLost } from './sent-environment.ts';
 import { isAboutWayBack, knowsContext, withoutContext } from '../../commands/environment/job-context.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-
-/** How many acknowledgements per node are repeated. Fewer than this can be lost with one link. */
-const ACKS_MAX = 64;
-const ACKED_NODES_MAX = 256;
+import type { OriginEnds } from './origin-ends.ts';
 
 type EffectOf<K extends OriginEffect['kind']> = Extract<OriginEffect, { kind: K }>;
 
-export interface OriginEffectsOptions extends OriginServiceOptions {
-  readonly jobs: Map<JobId, ActiveJob>;
-  readonly post: (input: OriginInput) => void;
-  /** Another daemon takes the jobs over: everything that is not in the book by then is left to that daemon. */
-  readonly isReleased: () => boolean;
-  readonly onRecorded: (record: JobRecord, active: ActiveJob) => void;
-  /** An attempt that had been given up has ended after all, or its node is lost again. */
-  readonly onLooseSettled: (job: JobId) => void;
-}
-
 /** Carries out the effects of the origin's scheduler: first the journal, then messages, streams and answers. */
 export class OriginEffects {
-  readonly #options: OriginEffectsOptions;
-  /** The last acknowledgements of each executor. Those lost with a link are repeated over the next one. */
-  readonly #acked = new RecentMap<NodeId, readonly AttemptKey[]>(ACKED_NODES_MAX);
-  readonly #standing = new RepeatedNotices();
+  readonly #options: OriginParts;
+  readonly #ends: OriginEnds;
 
-  constructor(options: OriginEffectsOptions) {
+  constructor(options: OriginParts, ends: OriginEnds) {
     this.#options = options;
+    this.#ends = ends;
   }
 
   carryOut(effect: OriginEffect): void {
@@ -107,30 +74,24 @@ export class OriginEffects {
       case 'rerun':
         return this.#rerun(effect);
       case 'late':
-        this.#onLateEnd(effect);
-        return this.#options.onLooseSettled(effect.loose.job);
+        this.#ends.onLateEnd(effect);
+        return this.#onLooseSettled(effect.loose.job);
       case 'given_up':
         this.#options.store.note({ e: 'settled', job: effect.loose.job, attempt: effect.loose.attempt });
-        return this.#options.onLooseSettled(effect.loose.job);
+        return this.#onLooseSettled(effect.loose.job);
       case 'lost_again':
-        return this.#options.onLooseSettled(effect.loose.job);
+        return this.#onLooseSettled(effect.loose.job);
       case 'state':
         return this.#tellClient(effect);
       case 'probe':
-        return this.#options.probe?.(effect.node);
+        return this.#options.mesh().links.probe(effect.node);
       case 'reach':
         return this.#tellReach(effect);
       case 'finish':
-        return this.finish(effect.job, effect.result);
+        return this.#ends.finish(effect.job, effect.result);
       default:
         unreachable(effect);
     }
-  }
-
-  repeatAcks(node: NodeId): void {
-    const acked = this.#acked.get(node) ?? [];
-    this.#acked.delete(node);
-    for (const { job, attempt } of acked) this.#ack(node, job, attempt);
   }
 
   /** Handles messages from executors. If the output is read here, the result waits until all of it has arrived. */
@@ -142,7 +103,7 @@ export class OriginEffects {
         const { job, attempt } = message;
         // The executor missed the acknowledgement and repeats the end.
         if (!jobs.has(job) && !store.isLoose(job, attempt) && store.finished.has(job))
-          return this.#ack(from, job, attempt);
+          return this.#ends.ack(from, job, attempt);
         if (active === undefined || active.streams === null) return post({ kind: 'message', from, message });
         const sent = sentOf(active);
         active.streams.whenOutputsClosed(() => {
@@ -155,7 +116,7 @@ export class OriginEffects {
         if (active !== undefined && sentOf(active)?.by === 'start') active.streams?.started();
         return post({ kind: 'message', from, message });
       case 'job.items':
-        if (active !== undefined) void this.#onLastRuns(active, message.ended);
+        if (active !== undefined) void this.#ends.onLastRuns(active, message.ended);
         return;
       case 'job.attached':
         post({ kind: 'message', from, message });
@@ -188,159 +149,10 @@ export class OriginEffects {
     this.letReaderGo(active);
   }
 
-  /** Finishes a job. If it ended where its files had been sent, its changes are brought back before it is finished. */
-  finish(job: JobId, result: JobResult): void {
-    const active = this.#options.jobs.get(job);
-    // Work that fails because this daemon stops is not the job's end: the next daemon finds the job in the journal.
-    if (active === undefined || active.stage.at === 'returning' || this.#options.isReleased()) return;
-    this.#options.ports?.forget(job);
-    const returns = this.#options.projects?.returns;
-    const ends = result.kind === 'ended' && active.spec.group !== undefined ? begunItems(result) : null;
-    const items =
-      ends === null || result.kind !== 'ended' ? [] : this.#itemRecords(active, itemResults(result, ends, true));
-    if (ends !== null) active.client?.onEvent(begunEvent(ends.length, ends));
-    const record = this.#recordOf(active, result);
-    if (result.kind !== 'ended' || returns === undefined || returns.nodeOf(result.ended) !== result.place.node) {
-      const lost = result.kind === 'unknown' ? this.#adviceOnLoss(active, result.place) : [];
-      this.#closeItems(active, items);
-      return this.#closeJob(active, lost.reduce(withNotice, record), result);
-    }
-    const { name } = result.place;
-    const detail = `brings changes back from ${name}`;
-    const open = { finished_ms: null, return_code: null, signal: null, reason: null, error: null } as const;
-    const isNodeDown = endedByDown(record);
-    active.stage = { at: 'returning', reported: { ...record, ...open, state: 'syncing', detail }, isNodeDown };
-    active.client?.onEvent({ kind: 'state', state: 'syncing', node: name, detail });
-    active.steps?.enter('returning', nowMs());
-    active.streams?.finish();
-    const awaited = ends?.filter((_, at) => !this.#options.store.finished.has(itemIdOf(job, at)));
-    const outcome = outcomeForChanges(awaited ?? []) ?? result.ended.outcome;
-    void this.#finishWithChanges(
-      active,
-      [record, ...items],
-      result,
-      returns.bringBack({ ...result.ended, outcome, isNodeDown }),
-    );
-  }
-
-  /** Lets the items of a group finish that have ended before its last one, which goes on. */
-  async #onLastRuns(active: ActiveJob, ended: readonly ItemEnd[]): Promise<void> {
-    const { origin, projects, isReleased } = this.#options;
-    const result = resultSoFar(active.job, origin.view(active.job, nowMs()));
-    if (result === null || active.lastItem !== undefined || ended.length >= (active.spec.group?.commands.length ?? 0))
-      return;
-    active.lastItem = ended.length;
-    active.client?.onEvent({ ...begunEvent(ended.length + 1, ended), is_slow: true });
-    const items = this.#itemRecords(active, itemResults(result, ended, false));
-    const outcome = outcomeForChanges(ended);
-    const hasTree = projects?.returns.nodeOf(result.ended) === result.place.node;
-    if (outcome === undefined || !hasTree) return this.#closeItems(active, items);
-    const returned = await projects.returns.bringBackPart(result.ended, itemIdOf(active.job, 0), outcome);
-    // If their changes did not come, these items wait for the round at the end of the group.
-    if (!isReleased() && returned.missing === null)
-      this.#closeItems(
-        active,
-        items.map((item) => withReturned(item, returned)),
-      );
-  }
-
-  #itemRecords(group: ActiveJob, results: readonly EndedResult[]): JobRecord[] {
-    const most = group.spec.group?.commands.length;
-    return results
-      .slice(0, most)
-      .map((result, at) => ({ ...this.#recordOf(itemOf(group, at), result), group: group.job }));
-  }
-
-  /** Writes the records of items, unless they have one already, and tells the client. */
-  #closeItems(group: ActiveJob, items: readonly JobRecord[]): void {
-    const { store, onRecorded } = this.#options;
-    for (const [index, item] of items.entries()) {
-      const known = store.finished.get(item.job);
-      if (known === undefined) store.note({ e: 'finished', record: item });
-      group.client?.onEvent({ kind: 'item', index, run: runObjectOf(known ?? item) });
-      if (known === undefined) onRecorded(item, itemOf(group, index));
-    }
-  }
-
-  /** The one command that helps with a job of unknown outcome, if any does. */
-  #adviceOnLoss({ job, spec }: ActiveJob, { node, name }: AttemptPlace): readonly string[] {
-    const ofChanges = this.#options.projects?.returns.lost(job, node, spec.durable) ?? [];
-    if (ofChanges.length > 0 || this.#options.executor(node) !== null) return ofChanges;
-    return [`once ${name} is back, \`${ownCommand(`wait ${job}`)}\` says what that node knows of its end`];
-  }
-
-  /** Closes the job once its changes are here or can't be had, unless another daemon takes it over. */
-  async #finishWithChanges(
-    active: ActiveJob,
-    [record, ...items]: readonly [JobRecord, ...JobRecord[]],
-    result: JobResult,
-    returning: Promise<Returned>,
-  ): Promise<void> {
-    const returned = await returning;
-    if (this.#options.isReleased()) return;
-    this.#closeItems(
-      active,
-      items.map((item) => withReturned(item, returned)),
-    );
-    // The record has an error of its own, which does not say where the changes are.
-    const isLeft = returned.missing !== null && endedByDown(record) && result.kind === 'ended';
-    const left = isLeft ? (this.#options.projects?.returns.lost(active.job, result.place.node) ?? []) : [];
-    this.#closeJob(active, left.reduce(withNotice, withReturned(record, returned)), result);
-  }
-
-  #recordOf(active: ActiveJob, result: JobResult): JobRecord {
-    const { factsOf, projectOf, self } = this.#options;
-    const { job, entry, spec, stage, end, streams } = active;
-    const root = projectOf?.(spec.cwd) ?? spec.cwd;
-    const where = `${root} ${result.kind === 'ended' ? result.place.node : ''}`;
-    return recordOf(result, {
-      job,
-      spec,
-      mesh: entry.mesh,
-      submittedMs: entry.submitted_ms,
-      notices: noticesOf(active),
-      staysHere: stage.at === 'scheduled' ? stage.staysHere : null,
-      onFailure: stage.at === 'scheduled' ? (stage.passed?.onFailure ?? []) : [],
-      due: (standing) => this.#standing.dueFor(job, spec.command, where, standing, nowMs()),
-      cancelAsked: end !== null,
-      lostBecause: end?.lostBecause ?? null,
-      received: streams?.received ?? null,
-      unread: streams?.unread ?? [],
-      factsOf,
-      projectOf,
-      origin: self(),
-      finishedMs: Date.now(),
-    });
-  }
-
-  /** Writes the job's record, lets the executor forget the attempt, and answers the client. */
-  #closeJob(active: ActiveJob, ended: JobRecord, result: JobResult): void {
-    const { jobs, store, projects } = this.#options;
-    const { job, spec, end, streams, client } = active;
-    const news = client === null || result.kind !== 'ended' ? [] : takeLateNews(ended.project, store);
-    // Without a client, as after a restart, only the journal can tell that the input was empty.
-    const hadInput = streams?.hasStdin === true ? streams.hasInput : spec.stdin && active.entry.stdin_bytes !== 0;
-    const wasFed = hadInput && spec.terminal === null;
-    const record = {
-      ...news.reduce(withNotice, ended),
-      trace: active.steps?.trace(nowMs()),
-      ...(wasFed ? { again: undefined } : {}),
-    };
-    jobs.delete(job);
-    if (result.kind === 'unknown') {
-      const place = placeEntryOf(result.place);
-      store.note({ e: 'loose', job, attempt: record.attempt, place, unwanted: end !== null || !spec.durable });
-    }
-    store.note({ e: 'finished', record });
-    projects?.finished(job, result.kind === 'ended' ? result.place.node : null);
-    if (result.kind === 'ended') this.#ackWritten(result.place.node, job, result.ended.attempt, spec.durable);
-    streams?.finish();
-    const hereMs = client === null ? null : timeHereOf(record, spec.cwd, store);
-    const object = { ...runObjectOf(record), ...(hereMs === null ? {} : { here_ms: hereMs }) };
-    // The record's texts are cut off, but the waiting client gets every reason of every node.
-    const isRefusal = result.kind === 'refused';
-    client?.resolve(isRefusal ? { ...object, error: { code: result.code, message: result.message } } : object);
-    this.#options.onRecorded(record, active);
+  /** Called when an attempt that had been given up has ended after all, or its node is lost again. */
+  #onLooseSettled(job: JobId): void {
+    // Where another attempt of the job runs, its end is waited for.
+    if (!this.#options.jobs.has(job)) this.#options.answerWaits(job);
   }
 
   #endAsLost(active: ActiveJob, because: string): void {
@@ -354,7 +166,7 @@ export class OriginEffects {
     const active = jobs.get(job);
     const notWritten = (reason: string): void => post({ kind: 'start_not_written', job, attempt, reason });
     if (active?.stage.at !== 'scheduled') return notWritten('the job is gone');
-    const executor = this.#options.executor(place.node);
+    const executor = this.#options.jobLinks.executor(place.node);
     if (executor === null) return notWritten('the link is down');
     const { group } = active.spec;
     if (group !== undefined && !knowsContext(executor)) return notWritten('its release takes no groups of commands');
@@ -408,7 +220,7 @@ export class OriginEffects {
 
   /** Asks the executor to go on with an attempt over new streams. One that was given up (`loose`) gets none. */
   #attach({ job, attempt, place, loose }: EffectOf<'attach'>): void {
-    const executor = this.#options.executor(place.node);
+    const executor = this.#options.jobLinks.executor(place.node);
     // The link is down again, which the scheduler learns by `link_down`.
     if (executor === null) return;
     const active = loose ? undefined : this.#options.jobs.get(job);
@@ -434,8 +246,8 @@ export class OriginEffects {
 
   #watchPorts(active: ActiveJob, attempt: number, { node, name }: AttemptPlace, mayLeadBack = true): void {
     const { job, spec, stage } = active;
-    if (node === this.#options.self().id || stage.at !== 'scheduled') return;
-    this.#options.ports?.watch({
+    if (node === this.#options.self() || stage.at !== 'scheduled') return;
+    this.#options.ports?.origin.watch({
       job,
       attempt,
       node,
@@ -470,35 +282,12 @@ export class OriginEffects {
       stdout_before: stdout,
       stderr_before: stderr,
     });
-    if (over) this.#ackWritten(place.node, job, attempt, true);
+    if (over) this.#ends.ackWritten(place.node, job, attempt, true);
     if (active !== undefined && stdout + stderr > 0) {
       const notice = `the output begins with that of attempt ${attempt} (${stdout} bytes of stdout, ${stderr} of stderr)`;
       active.notices = [...active.notices, notice];
     }
     this.#dropAttempt(job);
-  }
-
-  /** An attempt ended after it had been given up. Its outcome counts only if the job's own is unknown. */
-  #onLateEnd({ loose, ended }: EffectOf<'late'>): void {
-    const { job, attempt, place } = loose;
-    const { jobs, store } = this.#options;
-    const active = jobs.get(job);
-    const record = store.finished.get(job);
-    const notice = `attempt ${attempt} on ${place.name} ended after all (${outcomeText(ended.outcome)}); it does not count`;
-    const held = this.#options.projects?.returns.hold(ended) ?? null;
-    const isNews = ended.outcome.kind !== 'unknown' || held !== null;
-    if (isNews && active !== undefined) active.notices = [...active.notices, notice];
-    else if (isNews && record !== undefined) {
-      const at = { finishedMs: Date.now(), cancelAsked: loose.unwanted };
-      // A result of another attempt stays, and so does a cancellation while the job waited for another attempt.
-      const isSuperseded = record.attempts > attempt || record.reason !== 'unknown';
-      const reported = isSuperseded
-        ? withNotice(record, notice)
-        : { ...lateRecordOf(record, place, ended, at), untold: true as const };
-      store.note({ e: 'late', record: held === null ? reported : withNotice(reported, held) });
-    }
-    store.note({ e: 'settled', job, attempt });
-    this.#ackWritten(place.node, job, attempt, true);
   }
 
   #tellClient({ job, state, detail }: EffectOf<'state'>): void {
@@ -526,7 +315,7 @@ export class OriginEffects {
 
   /** Forgets what belongs to the present attempt, since another one follows. */
   #dropAttempt(job: JobId): void {
-    this.#options.ports?.forget(job);
+    this.#options.ports?.origin.forget(job);
     const active = this.#options.jobs.get(job);
     if (active?.stage.at !== 'scheduled') return;
     active.stage.sent = null;
@@ -540,39 +329,17 @@ export class OriginEffects {
     return this.#options.jobs.get(active.job) === active && sentOf(active) === sent && sent?.mux.isDead === false;
   }
 
-  /** Lets the executor forget the attempt. With `waitForDisk`, the journal must be on the disk first. */
-  #ackWritten(node: NodeId, job: JobId, attempt: number, waitForDisk: boolean): void {
-    if (waitForDisk) void this.#ackOnceOnDisk(node, job, attempt);
-    // After the answer to the client, who waits for it.
-    else setImmediate(() => this.#ack(node, job, attempt));
-  }
-
-  async #ackOnceOnDisk(node: NodeId, job: JobId, attempt: number): Promise<void> {
-    try {
-      await this.#options.store.sync();
-      this.#ack(node, job, attempt);
-    } catch (error) {
-      this.#options.log.warn('an end is not acknowledged', { job, error: messageOf(error) });
-    }
-  }
-
-  /** Lets the executor forget the attempt, and remembers that for `repeatAcks`. */
-  #ack(node: NodeId, job: JobId, attempt: number): void {
-    this.#acked.set(node, [...(this.#acked.get(node) ?? []), { job, attempt }].slice(-ACKS_MAX));
-    this.send(node, { t: 'job.ack', job, attempt });
-  }
-
   /** A port here that leads to a job on that very node need not lead back: the command finds the server there. */
   #contextAt(node: NodeId, context: JobContext | undefined): JobContext | undefined {
     if (context?.ports === undefined) return context;
-    const back = context.ports.back.filter((port) => this.#options.ports?.leadsTo(node, port) !== true);
+    const back = context.ports.back.filter((port) => this.#options.ports?.origin.leadsTo(node, port) !== true);
     return { ...context, ports: { ...context.ports, back } };
   }
 
   /** A lost message needs no repetition: the scheduler learns that the link is down, and reservations have a deadline. */
   send(to: NodeId, message: JobMessage): boolean {
     const signal = message.t === 'job.cancel' ? this.#options.jobs.get(message.job)?.stopSignal : null;
-    const link = this.#options.executor(to);
+    const link = this.#options.jobLinks.executor(to);
     const whole =
       message.t === 'job.reserve'
         ? fittedReserve(message, link, this.#contextAt(to, message.context))

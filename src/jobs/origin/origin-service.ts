@@ -2,34 +2,29 @@ import { randomBytes } from 'node:crypto';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
 import { isJobId, makeJobId, type JobId, type MeshId, type NodeId } from '../../util/ids.ts';
-import { ownCommand } from '../../util/meshwork-command.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { tellIfBlocked, userFiles } from '../../platform/user-files.ts';
 import { droppedAt } from '../rules/executor/attempt-records.ts';
 import type { OriginEffect, OriginInput, WatchedJob } from '../rules/scheduling/origin-job.ts';
 import type { SyncInput } from '../../sync/rules/sync-events.ts';
 import { whatKeepsHere } from '../../commands/rules/placement-request.ts';
-import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
 import type { ApiResults, GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ClientEnvironment, JobSpec, TerminalSize } from '../../protocol/job-spec.ts';
 import type { JobMessage, StopSignal } from '../../protocol/jobs.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';
-import { awayText, DAEMON_DOWN } from '../rules/node-away-text.ts';
-import { runObjectOf } from '../rules/run-object.ts';
+import { DAEMON_DOWN } from '../rules/node-away-text.ts';
 import { OriginEffects } from './origin-effects.ts';
-import { asSubmitted, eventsOfEnded, itemOf } from './groups.ts';
-import { liveRecordOf, resumedRecordOf, withoutApplyAdvice } from './job-records.ts';
+import { asSubmitted, eventsOfEnded } from './groups.ts';
+import { resumedRecordOf, withoutApplyAdvice } from './job-records.ts';
 import type { PreparedJob } from './job-preparation.ts';
 import { StepTimes } from './job-trace.ts';
 import {
   markToEnd,
   keptFrom,
   NOT_PLACED,
-  noticesOf,
   openEntryOf,
   termsOf,
-  type JobClient,
   type ActiveJob,
   type OriginServiceOptions,
   type ParentJob,
@@ -39,12 +34,11 @@ import { OriginRestore } from './restore-jobs.ts';
 import { OriginStreams, type ClientStreams, type OutputBytes } from './origin-streams.ts';
 import type { SentFiles } from '../../sync/origin/job-starts.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { wayBackAhead } from '../../commands/environment/job-context.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
+import { OriginEnds } from './origin-ends.ts';
+import { recordOfActive, lateAnswer, answerUnfinished, waitForFirstAnswer } from './client-answers.ts';
 
 const WAITS_MAX = 4096;
-/** How long a background submission waits until nodes have answered, or count as silent (see `#waitForFirstAnswer`). */
-const FIRST_ANSWER_MS_MAX = RESERVE_TIMEOUT_MS + 500;
 
 export interface SubmittedJob {
   readonly job: JobId;
@@ -72,6 +66,7 @@ export class OriginService implements OriginJobs {
   readonly #waits = new Map<() => void, JobId>();
   readonly #post: (input: OriginInput) => void;
   readonly #effects: OriginEffects;
+  readonly #ends: OriginEnds;
   readonly #restore: OriginRestore;
   readonly #compaction = setInterval(() => this.compact(), COMPACTION_MS).unref();
   #released = false;
@@ -85,23 +80,16 @@ export class OriginService implements OriginJobs {
     this.#post = (input) => {
       if (!this.#released) post(input);
     };
-    this.#effects = new OriginEffects({
+    const parts = {
       ...options,
       jobs: this.#jobs,
       post: this.#post,
       isReleased: () => this.#released,
-      onRecorded: (record, active) => this.#onRecorded(record, active),
-      onLooseSettled: (job) => {
-        // Where another attempt of the job runs, its end is waited for.
-        if (!this.#jobs.has(job)) this.#answerWaits(job);
-      },
-    });
-    this.#restore = new OriginRestore({
-      ...options,
-      jobs: this.#jobs,
-      post: this.#post,
-      finish: (job, result) => this.#effects.finish(job, result),
-    });
+      answerWaits: (job: JobId) => this.#answerWaits(job),
+    };
+    this.#ends = new OriginEnds(parts);
+    this.#effects = new OriginEffects(parts, this.#ends);
+    this.#restore = new OriginRestore({ ...parts, ends: this.#ends });
   }
 
   get notices(): readonly string[] {
@@ -142,7 +130,7 @@ export class OriginService implements OriginJobs {
   }
 
   compact(): void {
-    this.#options.store.compact(this.#options.self().mesh);
+    this.#options.store.compact(this.#options.mesh().id);
   }
 
   whenIdle(): Promise<void> {
@@ -162,7 +150,7 @@ export class OriginService implements OriginJobs {
     if (spec.durable && spec.stdin) {
       throw new MeshError('bad_argument', 'a job in the background has no stdin; nothing was run');
     }
-    const open = { ...openEntryOf(job, spec, parent, Date.now()), mesh: this.#options.self().mesh };
+    const open = { ...openEntryOf(job, spec, parent, Date.now()), mesh: this.#options.mesh().id };
     // The client of a foreground job brings the environment again after a restart, so its secrets stay off the disk.
     const entry = spec.durable && environment !== null ? { ...open, environment } : open;
     const { active, result } = this.#addJob(entry, onEvent, environment, new StepTimes(nowMs()));
@@ -185,7 +173,11 @@ export class OriginService implements OriginJobs {
     environment: ClientEnvironment | null = null,
   ): SubmittedJob {
     const entry = this.#restore.takeForClient(job);
-    if (entry === null) return { job, result: Promise.resolve(this.#attachLate(job, client, received, onEvent)) };
+    if (entry === null) {
+      new OriginStreams(client).finish();
+      for (const event of eventsOfEnded(job, this.#options.store.finished)) onEvent(event);
+      return { job, result: Promise.resolve(lateAnswer(job, this.record(job), received)) };
+    }
     const { active, result } = this.#addJob(entry, onEvent, environment);
     const before = { stdout: entry.stdout_before, stderr: entry.stderr_before };
     const ofThis = {
@@ -211,7 +203,7 @@ export class OriginService implements OriginJobs {
     if (this.#jobs.get(job) !== active) return false;
     active.spec = { ...active.spec, durable: true };
     this.#effects.detach(active);
-    this.#answerUnfinished(active);
+    answerUnfinished(this.#options, active);
     return true;
   }
 
@@ -222,7 +214,9 @@ export class OriginService implements OriginJobs {
     active.spec = { ...active.spec, terminal: size };
     const sent = sentOf(active);
     if (sent === null) return false;
-    return this.#options.executor(sent.node)?.send({ t: 'job.resize', job, attempt: sent.attempt, size }) ?? false;
+    return (
+      this.#options.jobLinks.executor(sent.node)?.send({ t: 'job.resize', job, attempt: sent.attempt, size }) ?? false
+    );
   }
 
   cancel(job: JobId): boolean {
@@ -258,7 +252,7 @@ export class OriginService implements OriginJobs {
       case 'accepted':
         return true;
       case 'reading':
-        this.#effects.finish(job, { kind: 'cancelled', ...NOT_PLACED });
+        this.#ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
         return true;
       case 'scheduled':
         this.#post({ kind: 'cancel', job });
@@ -330,10 +324,10 @@ export class OriginService implements OriginJobs {
 
   record(job: JobId): JobRecord | null {
     const active = this.#jobs.get(job);
-    if (active !== undefined) return this.#liveRecord(active);
+    if (active !== undefined) return recordOfActive(this.#options, active);
     const record = this.#options.store.finished.get(job);
     const group = this.#groupEndingWith(job);
-    if (record === undefined && group !== undefined) return { ...this.#liveRecord(group), job };
+    if (record === undefined && group !== undefined) return { ...recordOfActive(this.#options, group), job };
     if (record === undefined) return this.#restore.record(job);
     return this.#asOfNow(record, this.#options.origin.resumedJobs);
   }
@@ -398,7 +392,7 @@ export class OriginService implements OriginJobs {
 
   /** Tells the scheduler, and repeats acknowledgements that may have been lost with the earlier link. */
   linkUp(node: NodeId): void {
-    this.#effects.repeatAcks(node);
+    this.#ends.repeatAcks(node);
     this.#post({ kind: 'link_up', node });
   }
 
@@ -439,46 +433,28 @@ export class OriginService implements OriginJobs {
       await this.#options.store.noteDurably(entry);
     } catch (error) {
       const message = `the job could not be written to the disk (${messageOf(error)}); nothing was run`;
-      this.#effects.finish(job, { kind: 'refused', code: 'io', message, rejected: [], ...NOT_PLACED });
+      this.#ends.finish(job, { kind: 'refused', code: 'io', message, rejected: [], ...NOT_PLACED });
       this.#options.store.forget(job);
       return;
     }
     active.client?.onEvent({ kind: 'accepted', job });
     await this.#prepare(active);
-    await this.#waitForFirstAnswer(active, result);
-    if (this.#jobs.get(job) === active) this.#answerUnfinished(active);
-  }
-
-  /** Waits while nodes are asked for a slot, so that the client's only answer can say whether the job got one. */
-  async #waitForFirstAnswer(active: ActiveJob, result: Promise<RunObject>): Promise<void> {
-    const { client } = active;
-    const isAsked = (): boolean => this.#options.origin.view(active.job, nowMs())?.state === 'reserving';
-    if (client === null || !isAsked()) return;
-    let timer: NodeJS.Timeout | undefined;
-    const answered = new Promise<void>((resolve) => {
-      timer = setTimeout(resolve, FIRST_ANSWER_MS_MAX);
-      const onEvent = (event: JobEvent | GroupEvent): void => {
-        client.onEvent(event);
-        if (!isAsked()) resolve();
-      };
-      active.client = { ...client, onEvent };
-    });
-    await Promise.race([answered, result]);
-    clearTimeout(timer);
+    await waitForFirstAnswer(this.#options.origin, active, result);
+    if (this.#jobs.get(job) === active) answerUnfinished(this.#options, active);
   }
 
   /** Gives the job to the scheduler with what placement needs to know, or ends it as refused. */
   async #prepare(active: ActiveJob): Promise<void> {
     const { job, spec, entry } = active;
     // The job may have been cancelled while its entry was written.
-    if (active.end !== null) return this.#effects.finish(job, { kind: 'cancelled', ...NOT_PLACED });
+    if (active.end !== null) return this.#ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
     active.stage = { at: 'reading' };
     const onBlocked = (detail: string): void => {
       if (this.#jobs.get(job) !== active) return;
       active.stage = { at: 'reading', waitsFor: detail };
       active.client?.onEvent({ kind: 'state', state: 'queued', node: null, detail });
       // A client that only waits until the job is under way gets its answer now.
-      if (active.spec.durable) this.#answerUnfinished(active);
+      if (active.spec.durable) answerUnfinished(this.#options, active);
     };
     try {
       const { notices = [], ...submission } = await tellIfBlocked(() => this.#read(active), spec.cwd, onBlocked);
@@ -491,7 +467,7 @@ export class OriginService implements OriginJobs {
       const code = error instanceof MeshError ? error.code : 'internal';
       if (!(error instanceof MeshError))
         this.#options.log.error('a job could not be prepared', { job, error: messageOf(error) });
-      this.#effects.finish(job, { kind: 'refused', code, message: messageOf(error), rejected: [], ...NOT_PLACED });
+      this.#ends.finish(job, { kind: 'refused', code, message: messageOf(error), rejected: [], ...NOT_PLACED });
     } finally {
       // The job was cancelled meanwhile, so what was noted about its project must be removed.
       if (this.#jobs.get(job) !== active) this.#options.projects?.finished(job, null);
@@ -507,67 +483,15 @@ export class OriginService implements OriginJobs {
     return this.#options.prepare(job, spec, environment);
   }
 
-  /** Answers a client that comes back to a job that has ended or gone to the background. */
-  #attachLate(job: JobId, client: ClientStreams, received: OutputBytes, onEvent: JobClient['onEvent']): RunObject {
-    new OriginStreams(client).finish();
-    for (const event of eventsOfEnded(job, this.#options.store.finished)) onEvent(event);
-    const record = this.record(job);
-    if (record === null) {
-      throw new MeshError('job_unknown', `no job ${job} was under way here; what became of it is not known`);
-    }
-    const object = runObjectOf(record);
-    const missing = record.stdout_bytes - received.stdout + (record.stderr_bytes - received.stderr);
-    if (record.state !== 'finished' || missing <= 0) return object;
-    const notice = `${missing} bytes of output came while nobody read: \`${ownCommand(`logs ${job}`)}\` has them`;
-    return { ...object, notices: [...object.notices, notice] };
-  }
-
-  /** Answers the client's `submit` with the job as it is now. The client hears no more of it. */
-  #answerUnfinished(active: ActiveJob): void {
-    const { stage } = active;
-    const back = stage.at === 'scheduled' && stage.sent === null ? (stage.context?.ports?.back ?? []) : [];
-    const run = runObjectOf(this.#liveRecord(active));
-    active.client?.resolve(back.length === 0 ? run : { ...run, notices: [...run.notices, wayBackAhead(back)] });
-    active.client = null;
-  }
-
-  #liveRecord(active: ActiveJob, atMs = nowMs()): JobRecord {
-    const record = this.#recordOfStage(active, atMs);
-    const away = this.#options.origin.awayOf(active.job, atMs);
-    return away === null ? record : { ...record, detail: awayText(away), away };
-  }
-
-  #recordOfStage(active: ActiveJob, atMs: number): JobRecord {
-    const { job, entry, stage, streams, lastItem } = active;
-    // A group that goes on is shown with the one command that still runs.
-    const { spec } = lastItem === undefined ? active : itemOf(active, lastItem);
-    if (stage.at === 'returning') return stage.reported;
-    const { origin, factsOf, projectOf, self } = this.#options;
-    const { mesh, submitted_ms: submittedMs } = entry;
-    const { ports = [], notices: ofPorts = [] } = this.#options.ports?.of(job) ?? {};
-    const notices = [...ofPorts, ...noticesOf(active)];
-    const facts = { job, spec, mesh, submittedMs, notices, factsOf, projectOf, origin: self() };
-    const view = stage.at === 'scheduled' ? origin.view(job, atMs) : null;
-    const record = liveRecordOf(view, { ...facts, received: streams?.received ?? null }, atMs);
-    if (ports.length > 0) return { ...record, ports };
-    return stage.at === 'reading' && stage.waitsFor !== undefined ? { ...record, detail: stage.waitsFor } : record;
-  }
-
   *#all(): Iterable<JobRecord> {
     const atMs = nowMs();
-    for (const active of this.#jobs.values()) yield this.#liveRecord(active, atMs);
+    for (const active of this.#jobs.values()) yield recordOfActive(this.#options, active, atMs);
     for (const job of this.#restore.waiting) {
       const record = this.#restore.record(job);
       if (record !== null) yield record;
     }
     const resumed = this.#options.origin.resumedJobs;
     for (const record of this.#options.store.finished.values()) yield this.#asOfNow(record, resumed);
-  }
-
-  #onRecorded(record: JobRecord, active: ActiveJob): void {
-    if (active.spec.group === undefined)
-      this.#options.onFinished?.(record, active.spec, active.streams?.hasInput === true);
-    this.#answerWaits(record.job);
   }
 
   /** Answers all who wait for the end of this job, or until no job is unfinished. */

@@ -1,6 +1,6 @@
 import { MeshError, messageOf } from '../../util/errors.ts';
 import type { JobId } from '../../util/ids.ts';
-import type { JobResult, JobView, OriginInput, RestoredJob, Submission } from '../rules/scheduling/origin-job.ts';
+import type { JobView, RestoredJob, Submission } from '../rules/scheduling/origin-job.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { OpenEntry } from '../../protocol/journal-entries.ts';
 import { liveRecordOf } from './job-records.ts';
@@ -14,15 +14,13 @@ import {
   termsOf,
   VALUES_LOST,
   type ActiveJob,
-  type OriginServiceOptions,
+  type OriginParts,
+  factsOfJob,
 } from './active-job.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
+import type { OriginEnds } from './origin-ends.ts';
 
-export interface OriginRestoreOptions extends OriginServiceOptions {
-  readonly jobs: Map<JobId, ActiveJob>;
-  readonly post: (input: OriginInput) => void;
-  readonly finish: (job: JobId, result: JobResult) => void;
-}
+type OriginRestoreOptions = OriginParts & { readonly ends: Pick<OriginEnds, 'finish'> };
 
 /** Takes over the jobs of an earlier daemon. It ends foreground jobs whose clients don't come back in time. */
 export class OriginRestore {
@@ -53,7 +51,7 @@ export class OriginRestore {
       log.info('jobs of an earlier daemon', { jobs: open.length, waitForClient: this.#waiting.size });
     }
     if (this.#waiting.size > 0) {
-      setTimeout(() => this.#endWithoutClients(), this.#options.clientGraceMs).unref();
+      setTimeout(() => this.#endWithoutClients(), this.#options.timings.clientMs).unref();
     }
   }
 
@@ -75,8 +73,7 @@ export class OriginRestore {
   record(job: JobId): JobRecord | null {
     const entry = this.#waiting.get(job);
     if (entry === undefined) return null;
-    const { spec, mesh, submitted_ms: submittedMs, notices, place, attempt, reruns } = entry;
-    const { factsOf, projectOf, self } = this.#options;
+    const { spec, notices, place, attempt, reruns } = entry;
     const atMs = nowMs();
     const view: JobView = {
       state: place === null ? 'queued' : 'detached',
@@ -92,8 +89,7 @@ export class OriginRestore {
       automatic: spec.target.kind === 'any' || spec.target.kind === 'bash',
       reruns,
     };
-    const facts = { job, spec, mesh, submittedMs, notices, received: null, factsOf, projectOf, origin: self() };
-    return liveRecordOf(view, facts, atMs);
+    return liveRecordOf(view, { ...factsOfJob(this.#options, entry, spec), notices, received: null }, atMs);
   }
 
   /** Gives the job to the scheduler in its earlier state. One after the other, so that jobs keep their order. */
@@ -105,19 +101,19 @@ export class OriginRestore {
   /** Hands the job to the scheduler, or ends it if it is marked for that, lacks stdin or can't be prepared. */
   async #resume(active: ActiveJob): Promise<void> {
     const { job, entry, spec } = active;
-    const { jobs, post, finish } = this.#options;
+    const { jobs, post, ends } = this.#options;
     if (entry.cancel_asked) markToEnd(active, null);
     // Stdin must be complete, or its client must be back. At a terminal the user just goes on typing.
     const hasStdin = active.streams?.hasStdin === true || entry.stdin_bytes !== null;
     if (spec.stdin && spec.terminal === null && !hasStdin) {
       markToEnd(active, 'the daemon of this node started again before all of its stdin was there');
     }
-    if (entry.place === null && active.end !== null) return finish(job, { kind: 'cancelled', ...NOT_PLACED });
+    if (entry.place === null && active.end !== null) return ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
     const prepared = await this.#prepare(active);
     if (jobs.get(job) !== active) return;
     if (prepared instanceof MeshError) {
       const { code, message } = prepared;
-      return finish(job, { kind: 'refused', code, message, rejected: [], ...NOT_PLACED });
+      return ends.finish(job, { kind: 'refused', code, message, rejected: [], ...NOT_PLACED });
     }
     active.stage = {
       at: 'scheduled',

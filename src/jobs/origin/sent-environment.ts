@@ -11,23 +11,19 @@ import {
   variablesThere,
 } from '../../commands/rules/environment/sent-variables.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
-import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { SecretDecisions } from '../../sync/origin/secret-decisions.ts';
 import type { ProjectService } from '../../sync/origin/project-service.ts';
 import { RepeatedNotices } from '../../sync/origin/repeated-notices.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 
 const TOP_NAMES_MS = 1000;
 
-export interface EnvironmentPassingOptions {
-  readonly login: Pick<LoginEnvironment, 'env'>;
+export interface EnvironmentPassingOptions extends ThisNode {
   readonly projects: Pick<ProjectService, 'placeOf'>;
   readonly secrets: Pick<SecretDecisions, 'variablesOf'>;
-  /** Whether commands on the node get the submitter's whole environment, as on this node itself. */
-  readonly getsAll: (node: NodeId) => boolean;
-  readonly hasThisPlatform: (node: NodeId) => boolean;
 }
 
 interface SubmittedJob {
@@ -70,8 +66,9 @@ export class EnvironmentPassing {
 
   /** Picks the variables for a job on that node. @returns null if the node gets all, or if the submitter sent none */
   to(node: NodeId, { job, spec, environment, shownCwd }: SubmittedJob): PassedEnvironment | null {
-    const { projects, getsAll } = this.#options;
-    if (environment === null || getsAll(node)) return null;
+    const { projects, self, user } = this.#options;
+    // If jobs run as another account, they get that account's environment, as on another node.
+    if (environment === null || (node === self() && user === null)) return null;
     const { root, folder } = projects.placeOf(job) ?? { root: spec.cwd, folder: '' };
     const below = folder === '' ? '' : `/${folder}`;
     const rootOf = (directory: string): string | null =>

@@ -21,6 +21,7 @@ import {
 import type { OwnJobs } from './own-jobs.ts';
 import { errorOf, type PeerQuestions } from './peer-questions.ts';
 import { withWaits } from './queue-reasons.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 
 /** How long a member may take to answer where the answer can do without it. */
 const ANSWER_MS_MAX = 2000;
@@ -40,16 +41,9 @@ const COMMAND_SHOWN_CHARS = 60;
 /** Origins of jobs that were found lately: they are asked first when the same job is asked for again. */
 const ORIGINS_KNOWN_MAX = 4096;
 
-export interface DirectoryMember {
-  readonly id: NodeId;
-  readonly name: string;
-}
-
-export interface JobDirectoryOptions {
-  readonly self: () => NodeId;
+export interface JobDirectoryOptions extends ThisNode {
   readonly own: OwnJobs;
   readonly questions: PeerQuestions;
-  readonly members: () => readonly DirectoryMember[];
 }
 
 interface Asking {
@@ -67,6 +61,11 @@ export class JobDirectory {
 
   constructor(options: JobDirectoryOptions) {
     this.#options = options;
+  }
+
+  get otherMembers(): NodeId[] {
+    const { mesh, self } = this.#options;
+    return [...mesh().trust.members.keys()].filter((id) => id !== self());
   }
 
   /** Lists unfinished and newest jobs of nodes in reach; with `all`, older ones, too. Notices name silent members. */
@@ -171,7 +170,7 @@ export class JobDirectory {
   }
 
   #contestedText(job: JobId, by: readonly NodeId[]): string {
-    const names = by.map((id) => this.#options.members().find((member) => member.id === id)?.name ?? id);
+    const names = by.map((id) => (this.otherMembers.includes(id) ? this.#options.mesh().nameOf(id) : id));
     return `${names.join(' and ')} each say that job ${job} was submitted at them: one of them lies; ask where you submitted it`;
   }
 
@@ -213,7 +212,7 @@ export class JobDirectory {
     signal: AbortSignal,
     enough: (reported: readonly ReportedRecord[]) => boolean,
   ): Promise<Asking> {
-    const members = this.#options.members();
+    const members = this.otherMembers.map((id) => ({ id, name: this.#options.mesh().nameOf(id) }));
     const self = this.#options.self();
     const waitMs = question.kind === 'find' ? SURE_ANSWER_MS_MAX : ANSWER_MS_MAX;
     const reported: ReportedRecord[] = [];
@@ -246,7 +245,7 @@ export class JobDirectory {
           if (claims !== null) clearTimeout(claims);
           resolve();
         };
-        const askMember = async ({ id, name }: DirectoryMember): Promise<void> => {
+        const askMember = async (id: NodeId, name: string): Promise<void> => {
           const answer = await this.ask(id, question, waitMs, others.signal);
           if (!others.signal.aborted) addAnswer(id, name, answer);
           open -= 1;
@@ -255,7 +254,7 @@ export class JobDirectory {
         };
         if (open === 0) done();
         else if (isSettled()) claims = setTimeout(done, CLAIMS_MS);
-        for (const member of members) void askMember(member);
+        for (const { id, name } of members) void askMember(id, name);
       });
       signal.removeEventListener('abort', stop);
       stop();

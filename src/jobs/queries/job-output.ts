@@ -1,24 +1,17 @@
 import { pause } from '../../platform/pause.ts';
 import { MeshError } from '../../util/errors.ts';
-import type { NodeId } from '../../util/ids.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
 import type { JobAnswer, LogRead } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
-import { STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
-import { UNREACHABLE_MS_MAX, type JobDirectory } from './job-directory.ts';
-import { errorOf, type PeerQuestions } from './peer-questions.ts';
+import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import { UNREACHABLE_MS_MAX, type JobDirectory, type JobDirectoryOptions } from './job-directory.ts';
+import { errorOf } from './peer-questions.ts';
 import type { OutputSink, SourceEnd } from './output-sink.ts';
-import { errorAnswer, type OwnJobs } from './own-jobs.ts';
+import { errorAnswer } from './own-jobs.ts';
 
 const RECHECK_MS = 300;
 
-export interface JobOutputOptions {
-  readonly self: () => NodeId;
-  readonly own: OwnJobs;
-  readonly directory: JobDirectory;
-  readonly questions: PeerQuestions;
-  readonly muxOf: (node: NodeId) => StreamMux | null;
-}
+export type JobOutputOptions = JobDirectoryOptions & { readonly directory: JobDirectory };
 
 type LogsParams = Omit<ApiParams<'logs'>, 'stream_id' | 'window_bytes'>;
 type LogsResult = ApiResults['logs'];
@@ -103,7 +96,7 @@ export class JobOutput {
   }
 
   #isLinked({ executed_on_id: node }: JobRecord): boolean {
-    return node !== null && this.#options.muxOf(node) !== null;
+    return node !== null && this.#options.link(node) !== null;
   }
 
   #isLinkAwaited({ executed_on_id: node }: JobRecord): boolean {
@@ -117,14 +110,14 @@ export class JobOutput {
     sink: OutputSink,
     signal: AbortSignal,
   ): Promise<JobAnswer> {
-    const { self, own, questions, muxOf } = this.#options;
+    const { self, own, questions, link } = this.#options;
     const { executed_on_id: node } = record;
     const { attempt, stream, offset, follow } = params;
     const what = { job: record.job, attempt, stream, offset, follow };
     if (node === null || attempt !== record.attempt) {
       return errorAnswer('job_unknown', `there is no output of attempt ${attempt} of job ${record.job}`);
     }
-    const mux = muxOf(node);
+    const mux = link(node)?.mux ?? null;
     // A job that ran here before this node left a mesh names the id that this node had then.
     if (node === self() || (mux === null && own.ran(record.job))) return own.read(what, sink);
     if (mux === null) {

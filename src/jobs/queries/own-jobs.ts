@@ -1,5 +1,5 @@
 import { unreachable } from '../../util/assert.ts';
-import type { AttemptKey, JobId, MeshId, NodeId } from '../../util/ids.ts';
+import type { AttemptKey, JobId, MeshId } from '../../util/ids.ts';
 import type { Runner } from '../../processes/runner-interface.ts';
 import {
   type JobAnswer,
@@ -17,15 +17,14 @@ import type { OutputSink } from './output-sink.ts';
 import { watchedPage } from './job-pages.ts';
 import type { ExecutorJobs } from '../executor/executor-options.ts';
 import type { OriginJobs } from '../origin/origin-service.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 
-export interface OwnJobsOptions {
-  readonly origin: OriginJobs;
-  readonly executor: ExecutorJobs;
+export interface OwnJobsOptions extends ThisNode {
+  readonly originJobs: OriginJobs;
+  readonly executorJobs: ExecutorJobs;
   readonly output: OwnOutput;
-  readonly isStopped?: (attempt: AttemptKey) => boolean;
-  readonly self: () => NodeId;
-  readonly nodeName: string;
-  readonly load?: ((seconds: number) => Promise<LoadOfDay>) | undefined;
+  readonly ownSteering?: { isStopped(attempt: AttemptKey): boolean };
+  readonly state?: { loadOfDay(seconds: number): Promise<LoadOfDay> };
   /** The mesh whose jobs are told: other members learn nothing of the meshes that this node was in before. Null: all. */
   readonly only: () => MeshId | null;
 }
@@ -39,13 +38,13 @@ export class OwnJobs {
   }
 
   async answer(question: PlainQuestion, signal: AbortSignal): Promise<JobAnswer> {
-    const { origin, executor } = this.#options;
+    const { originJobs: origin, executorJobs: executor } = this.#options;
     switch (question.kind) {
       case 'list':
         return recordsAnswer(listRecords(this.#merged(origin.records(), ''), question.all));
       case 'watch': {
         const { since_ms: sinceMs, samples_s: seconds } = question;
-        const load = seconds === undefined ? undefined : await this.#options.load?.(seconds);
+        const load = seconds === undefined ? undefined : await this.#options.state?.loadOfDay(seconds);
         const page = watchedPage(
           this.#merged(
             // A watcher must hear of the end of a group, too.
@@ -83,7 +82,11 @@ export class OwnJobs {
     const { job, attempt, stream, offset, follow } = question;
     if (!this.#mayTell(job)) return this.#readFailure({ ok: false, kind: 'unknown', end: 0, message: '' }, question);
     // The output of an item is a part of that of its group.
-    const { from, ...part } = this.#options.executor.items?.outputOf(job, stream) ?? { job, from: 0, until: undefined };
+    const { from, ...part } = this.#options.executorJobs.items?.outputOf(job, stream) ?? {
+      job,
+      from: 0,
+      until: undefined,
+    };
     const until = part.until ?? Number.POSITIVE_INFINITY;
     if (from + offset > until)
       return this.#readFailure({ ok: false, kind: 'past_end', end: until - from, message: '' }, question);
@@ -95,11 +98,11 @@ export class OwnJobs {
   }
 
   ran(job: JobId): boolean {
-    return this.#options.executor.records(job).length > 0;
+    return this.#options.executorJobs.records(job).length > 0;
   }
 
   #cancel(job: JobId): JobAnswer {
-    const { origin, executor } = this.#options;
+    const { originJobs: origin, executorJobs: executor } = this.#options;
     const [record] = this.#merged(origin.find(job), job);
     if (!this.#mayTell(job)) return this.#unknown(job);
     if (origin.cancel(job) || executor.cancel(job)) {
@@ -120,22 +123,19 @@ export class OwnJobs {
         return errorAnswer('offset_out_of_range', `offset ${offset} is past the end: ${size} nothing was read`);
       }
       case 'io':
-        return errorAnswer('io', `${what} of job ${job} can't be read at ${this.#options.nodeName}: ${end.message}`);
+        return errorAnswer('io', `${what} of job ${job} can't be read at ${this.#options.name}: ${end.message}`);
       case 'unknown':
-        return errorAnswer(
-          'job_unknown',
-          `${this.#options.nodeName} keeps no output of job ${job}, attempt ${attempt}`,
-        );
+        return errorAnswer('job_unknown', `${this.#options.name} keeps no output of job ${job}, attempt ${attempt}`);
     }
   }
 
   /** Joins `asOrigin` and records of jobs run here whose ids begin with `prefix`, except those that `only` excludes. */
   #merged(asOrigin: readonly JobRecord[], prefix: string, sinceMs = 0): JobRecord[] {
-    const { executor, isStopped } = this.#options;
-    const asExecutor = executor
+    const { executorJobs, ownSteering } = this.#options;
+    const asExecutor = executorJobs
       .records(prefix, sinceMs)
       .map((one): JobRecord =>
-        one.state === 'running' && isStopped?.(one) === true ? { ...one, stopped: true } : one,
+        one.state === 'running' && ownSteering?.isStopped(one) === true ? { ...one, stopped: true } : one,
       );
     const only = this.#options.only();
     const reported = [...asOrigin, ...asExecutor].filter(({ mesh }) => only === null || mesh === only);
@@ -143,11 +143,11 @@ export class OwnJobs {
   }
 
   #mayTell(job: JobId): boolean {
-    return this.#options.only() === null || this.#merged(this.#options.origin.find(job), job).length > 0;
+    return this.#options.only() === null || this.#merged(this.#options.originJobs.find(job), job).length > 0;
   }
 
   #unknown(job: string): JobAnswer {
-    return errorAnswer('job_unknown', `${this.#options.nodeName} knows no job ${job}`);
+    return errorAnswer('job_unknown', `${this.#options.name} knows no job ${job}`);
   }
 }
 

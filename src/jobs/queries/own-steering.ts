@@ -1,25 +1,17 @@
 import { type AttemptKey, attemptName, type NodeId } from '../../util/ids.ts';
 import { RecentMap } from '../../util/recent-map.ts';
-import type { Runner } from '../../processes/runner-interface.ts';
 import type { JobAnswer, SteerQuestion } from '../../protocol/job-query.ts';
-import { type AcceptContext, whyNotSteered } from '../executor/job-check.ts';
+import { whyNotSteered } from '../executor/job-check.ts';
 import type { ExecutorJobs } from '../executor/executor-options.ts';
-import type { Mesh } from '../../mesh/mesh.ts';
-import type { AuditLog } from '../../mesh/audit/audit-log.ts';
 import { errorAnswer } from './own-jobs.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 
 /** The audit log gets one line for each job and node that types into it. So many of these pairs are remembered. */
 const AUDITED_MAX = 1024;
 /** An attempt that ends while it is stopped is forgotten only when newer ones push it out. */
 const STOPPED_MAX = 1024;
 
-export interface OwnSteeringOptions extends Pick<AcceptContext, 'self' | 'config'> {
-  readonly nodeName: string;
-  readonly mesh: () => Mesh;
-  readonly executor: ExecutorJobs;
-  readonly runner: () => Runner | null;
-  readonly audit: AuditLog;
-}
+export type OwnSteeringOptions = ThisNode & { readonly executorJobs: ExecutorJobs };
 
 /** Lets this node and other members steer the commands that run here, as far as they may. */
 export class OwnSteering {
@@ -47,13 +39,12 @@ export class OwnSteering {
   }
 
   async answer(from: NodeId, { job, attempt, steering }: SteerQuestion): Promise<JobAnswer> {
-    const { self, config, nodeName, mesh, executor, audit } = this.#options;
-    const [record] = executor.records(job);
+    const { self, name: nodeName, mesh, executorJobs, audit } = this.#options;
+    const [record] = executorJobs.records(job);
     if (record === undefined || (from !== self() && record.mesh !== mesh().id)) {
       return errorAnswer('job_unknown', `${nodeName} knows no job ${job}`);
     }
-    const context = { self, config, trust: () => mesh().trust, submitOnly: () => mesh().submitOnly };
-    const why = whyNotSteered(context, from, record.origin_id);
+    const why = whyNotSteered(this.#options, from, record.origin_id);
     const barred = why === null ? null : `${nodeName} ${why}`;
     if (barred !== null && steering.act !== 'look') return errorAnswer('not_permitted', barred);
     const runner = this.#options.runner();

@@ -1,19 +1,12 @@
 import { messageOf } from '../../util/errors.ts';
 import { isJobId, type NodeId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
 import { TokenBucket } from '../../util/token-bucket.ts';
-import type {
-  DrainQuestion,
-  JobAnswer,
-  JobQuestion,
-  QueryMessage,
-  ReadQuestion,
-  SteerQuestion,
-} from '../../protocol/job-query.ts';
-import type { StreamMux } from '../../protocol/stream-mux.ts';
+import type { DrainQuestion, JobAnswer, JobQuestion, QueryMessage, ReadQuestion } from '../../protocol/job-query.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { OutputSink } from './output-sink.ts';
 import { errorAnswer, type OwnJobs } from './own-jobs.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
+import type { OwnSteering } from './own-steering.ts';
 
 /** Questions of one member that may be unanswered at once, `wait` and followed reads included. */
 const OPEN_PER_PEER_MAX = 128;
@@ -22,17 +15,16 @@ const READS_PER_PEER_MAX = 32;
 /** Lists and counts are limited because each one looks at every job that is kept. */
 const LISTS_PER_S = 10;
 const LISTS_BURST = 40;
+/** Members with one of these roles in this node's own trust set may list, read and cancel the jobs here. */
+const MAY_ASK = ['submit', 'admin'] as const;
 
-export interface JobAnswersOptions {
-  readonly log: Logger;
-  readonly jobs: OwnJobs;
-  /** Whether this node's own trust set gives the member the role `submit` or `admin`. */
-  readonly mayAsk: (node: NodeId) => boolean;
-  /** Removes a member's projects and the output of its commands. Tells how many projects stay, being in use. */
-  readonly forget: (node: NodeId) => Promise<number>;
-  readonly drain: (from: NodeId, question: DrainQuestion) => JobAnswer;
-  readonly steer: (from: NodeId, question: SteerQuestion) => Promise<JobAnswer>;
-  readonly peer: (node: NodeId) => { readonly mux: StreamMux; send(message: QueryMessage): boolean } | null;
+export interface JobAnswersOptions extends ThisNode {
+  readonly own: OwnJobs;
+  readonly ownSteering: Pick<OwnSteering, 'answer'>;
+  readonly executorJobs: { forget(node: NodeId): Promise<void> };
+  /** `forget` removes a member's projects, and tells how many stay, being in use. */
+  readonly projects: { forget(node: NodeId): Promise<number> };
+  readonly drain: { answer(from: NodeId, question: DrainQuestion): JobAnswer };
 }
 
 type Ask = Extract<QueryMessage, { t: 'query.ask' }>;
@@ -70,7 +62,8 @@ export class PeerAnswers {
 
   /** Why the question is not answered; null if it is. Counts questions for lists against their limit. */
   #refusal(from: NodeId, open: ReadonlyMap<number, unknown>, { id, question }: Ask): JobAnswer | null {
-    if (!this.#options.mayAsk(from)) {
+    const member = this.#options.mesh().trust.members.get(from);
+    if (!MAY_ASK.some((role) => member?.roles.includes(role))) {
       return errorAnswer('not_permitted', 'only members with the role submit or admin are told of jobs');
     }
     if (open.has(id)) return errorAnswer('bad_argument', `question ${id} is open already`);
@@ -117,7 +110,7 @@ export class PeerAnswers {
   }
 
   #send(to: NodeId, id: number, answer: JobAnswer): void {
-    this.#options.peer(to)?.send({ t: 'query.answer', id, answer });
+    this.#options.link(to)?.send({ t: 'query.answer', id, answer });
   }
 
   async #answer(from: NodeId, question: JobQuestion, dropped: AbortSignal): Promise<JobAnswer> {
@@ -125,7 +118,8 @@ export class PeerAnswers {
       case 'read':
         return this.#read(from, question, dropped);
       case 'forget': {
-        const kept = await this.#options.forget(from);
+        await this.#options.executorJobs.forget(from);
+        const kept = await this.#options.projects.forget(from);
         if (kept === 0) return { kind: 'records', records: [], more: 0, dropped_ms: null };
         const what = kept === 1 ? 'the files of a project are' : `the files of ${kept} projects are`;
         return errorAnswer(
@@ -134,17 +128,17 @@ export class PeerAnswers {
         );
       }
       case 'steer':
-        return this.#options.steer(from, question);
+        return this.#options.ownSteering.answer(from, question);
       case 'drain':
       case 'stranded':
-        return this.#options.drain(from, question);
+        return this.#options.drain.answer(from, question);
       default:
-        return this.#options.jobs.answer(question, dropped);
+        return this.#options.own.answer(question, dropped);
     }
   }
 
   async #read(from: NodeId, question: ReadQuestion, dropped: AbortSignal): Promise<JobAnswer> {
-    const mux = this.#options.peer(from)?.mux;
+    const mux = this.#options.link(from)?.mux;
     if (mux?.canOpen([question.stream_id]) !== true) {
       return errorAnswer('bad_argument', 'the stream of the question is in use, or there are too many');
     }
@@ -154,7 +148,7 @@ export class PeerAnswers {
     const drop = (): void => sink.abort();
     dropped.addEventListener('abort', drop);
     try {
-      const answer = await this.#options.jobs.read(question, sink);
+      const answer = await this.#options.own.read(question, sink);
       if (answer.kind === 'error') sink.abort();
       else sink.end();
       return answer;

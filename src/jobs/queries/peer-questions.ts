@@ -1,19 +1,13 @@
 import { type ErrorCode, MeshError } from '../../util/errors.ts';
 import type { NodeId } from '../../util/ids.ts';
 import { Pending } from '../../platform/pending-requests.ts';
-import type { JobAnswer, JobQuestion, QueryMessage } from '../../protocol/job-query.ts';
+import type { JobAnswer, JobQuestion } from '../../protocol/job-query.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 
 /** Unanswered questions of this node to all members together. */
 const OPEN_MAX = 1024;
 /** How long questions wait for the next link. When both ends dial, one of the two links is closed at once. */
 const RELINK_MS_MAX = 1000;
-
-export interface JobQuestionsOptions {
-  /** @returns false if there is no link */
-  readonly send: (to: NodeId, message: QueryMessage) => boolean;
-  readonly nameOf: (node: NodeId) => string;
-  readonly relinkMs?: number;
-}
 
 interface Asked {
   readonly node: NodeId;
@@ -28,19 +22,21 @@ const unreachable = (message: string): JobAnswer => ({ kind: 'error', code: 'job
  * nor `steer`.
  */
 export class PeerQuestions {
-  readonly #options: JobQuestionsOptions;
+  readonly #node: ThisNode;
+  readonly #relinkMs: number;
   readonly #open = new Pending<number, JobAnswer, Asked>();
   /** Members whose next link is expected within a moment, with the timer that ends the wait. */
   readonly #awaitedLinks = new Map<NodeId, NodeJS.Timeout>();
   #lastId = 0;
 
-  constructor(options: JobQuestionsOptions) {
-    this.#options = options;
+  constructor(node: ThisNode, relinkMs = RELINK_MS_MAX) {
+    this.#node = node;
+    this.#relinkMs = relinkMs;
   }
 
   /** @param waitMs null: no limit while the link lasts @param signal gives the question up */
   ask(node: NodeId, question: JobQuestion, waitMs: number | null, signal?: AbortSignal): Promise<JobAnswer> {
-    const { send, nameOf } = this.#options;
+    const { link, mesh } = this.#node;
     if (signal?.aborted === true) return Promise.resolve(unreachable('nobody waits for the answer'));
     if (this.#open.size >= OPEN_MAX) {
       const message = `more than ${OPEN_MAX} questions to other nodes at once; ask again`;
@@ -48,13 +44,13 @@ export class PeerQuestions {
     }
     const id = ++this.#lastId;
     const giveUp = (why: 'timeout' | 'abort'): JobAnswer => {
-      send(node, { t: 'query.drop', id });
-      const late = `${nameOf(node)} did not answer within ${(waitMs ?? 0) / 1000} s`;
+      link(node)?.send({ t: 'query.drop', id });
+      const late = `${mesh().nameOf(node)} did not answer within ${(waitMs ?? 0) / 1000} s`;
       return unreachable(why === 'timeout' ? late : 'nobody waits for the answer');
     };
     const answer = this.#open.wait(id, { node, question }, { waitMs, signal, giveUp });
-    if (!send(node, { t: 'query.ask', id, question }) && !this.#mayWait({ node, question }))
-      this.#open.settle(id, unreachable(`${nameOf(node)} is not reachable`));
+    if (link(node)?.send({ t: 'query.ask', id, question }) !== true && !this.#mayWait({ node, question }))
+      this.#open.settle(id, unreachable(`${mesh().nameOf(node)} is not reachable`));
     return answer;
   }
 
@@ -69,11 +65,11 @@ export class PeerQuestions {
 
   /** Called after this node's start: questions to the member wait for its first link as they would after a lost one. */
   linkExpected(node: NodeId): void {
-    this.#awaitLink(node, `${this.#options.nameOf(node)} is not reachable`);
+    this.#awaitLink(node, `${this.#node.mesh().nameOf(node)} is not reachable`);
   }
 
   linkDown(node: NodeId): void {
-    const text = `${this.#options.nameOf(node)} is not reachable: the link to it was lost`;
+    const text = `${this.#node.mesh().nameOf(node)} is not reachable: the link to it was lost`;
     this.#awaitLink(node, text);
     this.#open.settleAll(unreachable(text), (asked) => asked.node === node && !this.#mayWait(asked));
   }
@@ -83,7 +79,7 @@ export class PeerQuestions {
     this.#stopAwaitingLink(node);
     for (const [id, { node: of, question }] of this.#open.entries()) {
       // If this link is gone again already, `linkDown` follows and settles the question.
-      if (of === node) this.#options.send(node, { t: 'query.ask', id, question });
+      if (of === node) this.#node.link(node)?.send({ t: 'query.ask', id, question });
     }
   }
 
@@ -95,7 +91,7 @@ export class PeerQuestions {
       this.#open.settleAll(unreachable(text), (asked) => asked.node === node);
     };
     // This timer must not keep the daemon alive when it ends.
-    this.#awaitedLinks.set(node, setTimeout(giveUp, this.#options.relinkMs ?? RELINK_MS_MAX).unref());
+    this.#awaitedLinks.set(node, setTimeout(giveUp, this.#relinkMs).unref());
   }
 
   #mayWait({ node, question }: Asked): boolean {

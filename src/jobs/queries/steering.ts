@@ -5,24 +5,17 @@ import { pause } from '../../platform/pause.ts';
 import type { ApiParams } from '../../protocol/control-socket.ts';
 import type { JobAnswer } from '../../protocol/job-query.ts';
 import { type Steered, type Steering, STEERING_PROTOCOL } from '../../protocol/steering.ts';
-import type { JobDirectory } from './job-directory.ts';
-import { errorOf, type PeerQuestions } from './peer-questions.ts';
+import { errorOf } from './peer-questions.ts';
 import { endOf } from './merge-lists.ts';
 import { errorAnswer } from './own-jobs.ts';
 import type { OwnSteering } from './own-steering.ts';
+import type { JobOutputOptions } from './job-output.ts';
 
 const ANSWER_MS_MAX = 10_000;
 const TRY_AGAIN_MS = 200;
 const PLACES_MAX = 256;
 
-export interface JobSteeringOptions {
-  readonly self: () => NodeId;
-  readonly own: OwnSteering;
-  readonly directory: JobDirectory;
-  readonly questions: PeerQuestions;
-  /** Null without a link. */
-  readonly protocolOf: (node: NodeId) => number | null;
-}
+export type JobSteeringOptions = JobOutputOptions & { readonly ownSteering: OwnSteering };
 
 /** Where a job's command runs. */
 interface Place {
@@ -94,10 +87,10 @@ export class JobSteering {
   }
 
   async #answerOf({ job, attempt, node, name }: Place, steering: Steering, signal: AbortSignal): Promise<JobAnswer> {
-    const { self, own, questions, protocolOf } = this.#options;
+    const { self, ownSteering, questions, link } = this.#options;
     const question = { kind: 'steer', job, attempt, steering } as const;
-    if (node === self()) return own.answer(node, question);
-    const protocol = protocolOf(node);
+    if (node === self()) return ownSteering.answer(node, question);
+    const protocol = link(node)?.protocol ?? null;
     if (protocol === null) return errorAnswer('job_unreachable', `${name}, where job ${job} runs, is out of reach`);
     if (protocol >= STEERING_PROTOCOL) return questions.ask(node, question, ANSWER_MS_MAX, signal);
     const text = `${name} has an earlier release of meshwork, whose jobs can't be attached to or stopped: update it`;

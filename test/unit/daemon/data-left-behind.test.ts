@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import type { MeshId, NodeId } from '../../../src/util/ids.ts';
 import { DataLeftBehind, type DataLeftBehindOptions } from '../../../src/daemon/data-left-behind.ts';
 import { ended, jobRecord } from '../../fixtures/job-record.ts';
+import { fakeNode } from '../../fixtures/this-node.ts';
 
 const MESH = 'm'.repeat(52) as MeshId;
 const [SELF, DESK, TOWER, GONE] = ['s', 'd', 't', 'g'].map((char) => char.repeat(52) as NodeId) as [
@@ -17,18 +18,22 @@ function dataLeftBehind(options: Partial<DataLeftBehindOptions> = {}) {
   const asked: NodeId[] = [];
   const mesh = { id: MESH, trust: { members: new Map([SELF, DESK, TOWER].map((id) => [id, {}])) } };
   const settled = new DataLeftBehind({
-    self: () => SELF,
-    mesh: () => ({ ...mesh, links: { peers: [{ id: DESK }] } }) as never,
-    nameOf: (node) => NAMES[node] ?? '',
-    submitted: () => [ranOn(SELF), ranOn(DESK), ranOn(GONE)],
-    executor: { records: () => [jobRecord({ ...ended, mesh: MESH, origin_id: DESK }), ranOn(SELF)] },
-    sentTo: () => [TOWER],
+    ...fakeNode({
+      self: () => SELF,
+      mesh: () => ({ ...mesh, links: { peers: [{ id: DESK }] } }),
+      nameIfKnown: (node: NodeId) => NAMES[node] ?? '',
+      config: { jobs: { keep_days: 7 } },
+    }),
+    originJobs: { records: () => [ranOn(SELF), ranOn(DESK), ranOn(GONE)] },
+    executorJobs: { records: () => [jobRecord({ ...ended, mesh: MESH, origin_id: DESK }), ranOn(SELF)] },
+    projects: { sentTo: [TOWER] },
     files: { list: async () => ({ workspaces: [{ origin: TOWER, bytes: 2048 } as never] }) },
-    askToForget: async (node) => {
-      asked.push(node);
-      return node === DESK ? null : 'it is not reachable';
+    jobs: {
+      askToForget: async (node) => {
+        asked.push(node);
+        return node === DESK ? null : 'it is not reachable';
+      },
     },
-    keepDays: 7,
     ...options,
   });
   return { settled, asked };
@@ -54,7 +59,7 @@ test('with --purge the others remove it, and who does not is named with the reas
 });
 
 test('says nothing where nothing is left, and keeps nobody where the disk fails', async () => {
-  const none = { submitted: () => [], sentTo: () => [], executor: { records: () => [] } };
+  const none = { originJobs: { records: () => [] }, projects: { sentTo: [] }, executorJobs: { records: () => [] } };
   const empty = { list: async () => ({ workspaces: [] }) };
   expect(await dataLeftBehind({ ...none, files: empty }).settled.settle(false)).toEqual([]);
   const broken = { list: () => Promise.reject(new Error('EIO')) };

@@ -37,17 +37,22 @@ function rig(
     home,
     audit: { append: (entry: AuditEntry) => void audit.push(entry) },
     self: () => SELF,
+    name: 'here',
     mesh: () => ({
       trust: { members: new Map(members as never) },
+      members: [...NAMES].map(([id, name]) => ({ id, facts: { name }, state: 'alive' })),
       links: { peers: links, get: (node: NodeId) => links.find(({ id }) => id === node) ?? null },
     }),
-    nodes: () => [...NAMES].map(([id, name]) => ({ id, name, state: 'alive' })),
-    ask: (node: NodeId, question: DrainQuestion) => {
-      asked.push(`${question.kind} ${NAMES.get(node)}`);
-      return Promise.resolve(answer(node, question));
+    jobs: {
+      questions: {
+        ask: (node: NodeId, question: DrainQuestion) => {
+          asked.push(`${question.kind} ${NAMES.get(node)}`);
+          return Promise.resolve(answer(node, question));
+        },
+      },
     },
-    stranded: () => 1,
-    onChanged: () => (told += 1),
+    origin: { strandedBy: () => 1 },
+    state: { tellLoad: () => (told += 1) },
   } as unknown as DrainControlOptions;
   return { options, control: new DrainControl(options), home, audit, asked, told: () => told };
 }
@@ -74,7 +79,7 @@ describe('this node', () => {
     const members = options.mesh().trust.members as unknown as Map<NodeId, { roles: readonly Role[] }>;
     const byDesk = new DrainControl({
       ...options,
-      mesh: () => ({ ...options.mesh(), trust: { members: members.set(DESK, { roles: ['admin'] }) } as never }),
+      mesh: () => ({ trust: { members: members.set(DESK, { roles: ['admin'] }) } }) as never,
     });
     expect(control.answer(DESK, { kind: 'drain', drain: true })).toMatchObject({ code: 'not_permitted' });
     expect([control.isDrained, audit]).toEqual([false, []]);

@@ -19,8 +19,7 @@ test('apply drops the advice that it has just followed, and tells what still has
       returns: { catchUp: async () => late },
       service: { scanRequest: () => ({}), noteApplied: () => undefined },
     },
-    find: () => [{ job: JOB, state: 'finished', error: null }],
-    noteApplied: () => undefined,
+    originJobs: { find: () => [{ job: JOB, state: 'finished', error: null }], noteApplied: () => undefined },
   };
   const requests = new ProjectRequests(options as unknown as ProjectRequestsOptions);
   const applied = await requests.apply({ job: JOB }, new AbortController().signal);

@@ -1,15 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import {
-  type AttemptKey,
-  base32,
-  type JobId,
-  type LeaseId,
-  makeJobId,
-  type MeshId,
-  type NodeId,
-} from '../../../../src/util/ids.ts';
+import { type AttemptKey, base32, type JobId, type LeaseId, makeJobId, type NodeId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { Executor } from '../../../../src/jobs/rules/executor/executor.ts';
 import { AttemptJournal } from '../../../../src/jobs/executor/attempt-journal.ts';
@@ -25,6 +17,7 @@ import { PLAIN_ATTEMPT } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { FACTS, LOAD, NO_REQUIREMENTS } from '../rules/scheduling/nodes.ts';
 import { JoinedMuxes, numbered } from '../../protocol/joined-muxes.ts';
+import { fakeNode } from '../../../fixtures/this-node.ts';
 
 const folder = temporaryFolders();
 const nodeId = (number: number): NodeId => base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;
@@ -137,24 +130,23 @@ class Rig {
       newLeaseId: () => 'a'.repeat(26) as LeaseId,
     });
     this.executors = new ExecutorService({
-      loop: this.loop,
+      ...fakeNode({
+        loop: this.loop,
+        audit: { append: ({ event }: AuditEntry) => void this.audited.push(event) },
+        runner: () => runner,
+        self: () => SELF,
+        facts: () => FACTS,
+        nameIfKnown: () => 'other',
+        mesh: () => ({ id: 'm'.repeat(52) }),
+        home: { path: home, gitIdentities: '/nowhere' },
+        probe: { managers: { loginFor: (_job: string, login: object) => login } },
+      }),
       executor,
-      log: silentLogger,
-      audit: { append: ({ event }) => void this.audited.push(event), close: () => undefined },
-      origin: () => this.#end(),
-      placeOfParent: () => null,
-      runner: () => runner,
+      jobLinks: { origin: () => this.#end() },
+      projects: { placeOfParent: () => null },
+      originJobs: { environmentOf: () => null },
       check: () => Promise.resolve({ ok: true, cwd: '/work', toolsFound: [] }),
       attempts: this.attempts,
-      self: () => ({ self: SELF, facts: FACTS, nameOf: () => 'other' }),
-      mesh: () => 'm'.repeat(52) as MeshId,
-      login: { env: {}, home: '/', user: 'u', warning: null },
-      user: null,
-      endTree: () => Promise.resolve(),
-      homeOfJobs: null,
-      submitterHere: () => null,
-      home: { gitIdentities: '/nowhere' },
-      exec: { mode: 'shell', deny: [], env_allow: [], timeout_max_s: 0, output_max_bytes: 0 },
       ...(workspaces === null ? {} : { workspaces }),
     });
     this.restored = this.executors.restore();

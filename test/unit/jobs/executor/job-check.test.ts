@@ -3,6 +3,7 @@ import type { NodeId } from '../../../../src/util/ids.ts';
 import { configSchema } from '../../../../src/settings/config-schema.ts';
 import { checkJob, type JobCheckContext } from '../../../../src/jobs/executor/job-check.ts';
 import type { Role } from '../../../../src/protocol/trust.ts';
+import { fakeNode } from '../../../fixtures/this-node.ts';
 
 const [SELF, OTHER] = ['a'.repeat(52) as NodeId, 'b'.repeat(52) as NodeId];
 
@@ -16,11 +17,13 @@ function rig(
   let looks = 0;
   const member = (node: NodeId, of: Role[]) => [node, { node, spki: '', name: null, roles: of, expiresWallMs: null }];
   const context = {
-    self: () => SELF,
-    trust: () => ({ members: new Map([member(SELF, roles.self), member(OTHER, roles.other)] as never) }),
-    submitOnly: () => submitOnly,
-    isGoingDown: () => false,
-    isDrained: () => drained,
+    ...fakeNode({ self: () => SELF }),
+    mesh: () => ({
+      trust: { members: new Map([member(SELF, roles.self), member(OTHER, roles.other)] as never) },
+      submitOnly,
+    }),
+    daemon: { isGoingDown: false },
+    drain: { isDrained: drained },
     config: configSchema.parse({ exec: { accept, env_allow: envAllow } }),
     directories: { resolve: () => ((looks += 1), Promise.resolve({ ok: true, cwd: '/secret' })) },
     probe: { findTool: () => ((looks += 1), Promise.resolve(null)), facts: () => ({ tools: {} }) },

@@ -7,14 +7,13 @@ import type { NodeProbe } from '../../../../src/platform/machine/system-probe.ts
 import type { JobId, NodeId } from '../../../../src/util/ids.ts';
 import { classListsWith } from '../../../../src/commands/rules/classify.ts';
 import { reserveMessage } from '../../../../src/jobs/rules/scheduling/slot-search.ts';
-import type { TrustSet } from '../../../../src/mesh/rules/trust/trust-set.ts';
-import type { Config } from '../../../../src/settings/config-schema.ts';
 import { checkJob, requiredTools, toolsHere } from '../../../../src/jobs/executor/job-check.ts';
 import { checkCommand, prepareJob } from '../../../../src/jobs/origin/job-preparation.ts';
 import type { Command, CwdEvidence, JobSpec } from '../../../../src/protocol/job-spec.ts';
 import type { JobMessageOf } from '../../../../src/protocol/jobs.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { PLAIN_JOB } from '../../../fixtures/plain-spec.ts';
+import { fakeNode } from '../../../fixtures/this-node.ts';
 
 const folder = temporaryFolders();
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
@@ -169,13 +168,9 @@ describe('the executor', () => {
     };
     const verdict = await checkJob(
       {
-        self: () => SELF,
-        trust: () => ({ members }) as unknown as TrustSet,
-        submitOnly: () => false,
-        isGoingDown: () => false,
-        isDrained: () => false,
-        login: { env: {} },
-        config: { exec } as unknown as Config,
+        ...fakeNode({ self: () => SELF, mesh: () => ({ trust: { members }, submitOnly: false }), config: { exec } }),
+        daemon: { isGoingDown: false },
+        drain: { isDrained: false },
         directories: {
           resolve: () => Promise.resolve(options.found ?? { ok: true, cwd: '/srv/project/x' }),
         } as unknown as LocalDirectories,

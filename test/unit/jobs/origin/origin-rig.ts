@@ -16,6 +16,7 @@ import { lineSpec } from '../../../fixtures/plain-spec.ts';
 import { candidate, FACTS, idOf, LOAD, RULES, self } from '../rules/scheduling/nodes.ts';
 import { submissionOf } from '../rules/scheduling/origin-world.ts';
 import { JoinedMuxes } from '../../protocol/joined-muxes.ts';
+import { fakeNode } from '../../../fixtures/this-node.ts';
 
 export const BETA = idOf('beta');
 export const HERE = idOf('here');
@@ -90,24 +91,24 @@ export class OriginRig {
       random: seededRandom(1),
       rerunObstacle: (job) => this.service.rerunObstacle(job),
     });
+    const mesh = { id: MESH, links: { probe: () => undefined } };
+    const timings = { clientMs: options.clientGraceMs ?? 10_000 };
     this.service = new OriginService({
-      loop,
-      log,
+      ...fakeNode({ loop, log, self: () => HERE, name: 'here', mesh: () => mesh, factsOf: () => FACTS, timings }),
       origin: this.origin,
       store: this.store,
-      self: () => ({ id: HERE, name: 'here', mesh: MESH }),
-      executor: () => {
-        const { link } = this;
-        if (link === null) return null;
-        return { mux: link.first, send: (message) => this.sent.push(message) > 0 };
+      jobLinks: {
+        executor: () => {
+          const { link } = this;
+          if (link === null) return null;
+          return { mux: link.first, send: (message) => this.sent.push(message) > 0 };
+        },
       },
-      factsOf: () => FACTS,
       prepare: async (job, spec) => {
         await options.preparing?.();
         return { ...submissionOf(1, { target: spec.target }), job, command: spec.command };
       },
-      onFinished: (record) => this.finished.push(record.job),
-      clientGraceMs: options.clientGraceMs ?? 10_000,
+      history: { projectOf: (cwd) => cwd, onFinished: (record) => this.finished.push(record.job) },
       ...(options.projects === undefined ? {} : { projects: options.projects }),
     });
   }

@@ -1,7 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { describe, expect, test, vi } from 'vitest';
 import type { JobId, NodeId } from '../../../../src/util/ids.ts';
-import { silentLogger } from '../../../../src/util/log.ts';
 import { PeerAnswers } from '../../../../src/jobs/queries/peer-answers.ts';
 import { JobDirectory } from '../../../../src/jobs/queries/job-directory.ts';
 import { unknownEnds } from '../../../../src/jobs/queries/merge-lists.ts';
@@ -17,6 +16,7 @@ import type { JobRecord } from '../../../../src/protocol/job-record.ts';
 import type { StreamMux } from '../../../../src/protocol/stream-mux.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
 import { loopbackMuxes } from '../../../../src/jobs/job-links.ts';
+import { fakeNode } from '../../../fixtures/this-node.ts';
 
 const idOf = (name: string) => name.repeat(52) as NodeId;
 const jobId = (tail: string) => `01ARZ3NDEK${tail.padEnd(16, 'Z')}` as JobId;
@@ -56,28 +56,28 @@ class FakeNode implements OriginJobs, ExecutorJobs, OwnOutput {
 
   constructor(name: string, net: Net) {
     this.id = idOf(name);
-    const self = () => this.id;
+    const roles = (id: NodeId) => ({ roles: net.unwelcome.has(id) ? [] : ['submit'] });
+    const members = () => new Map([...net.nodes.keys()].map((id) => [id, roles(id)]));
+    const node = fakeNode({
+      self: () => this.id,
+      name,
+      mesh: () => ({ trust: { members: members() }, nameOf: (id: NodeId) => id.slice(0, 1) }),
+      link: (id: NodeId) => net.peer(this.id, id),
+    });
     const jobs = { records: (prefix: string) => this.asExecutor.filter(({ job }) => job.startsWith(prefix)) };
     const executor: ExecutorJobs = { ...jobs, droppedAt: () => null, cancel: (job) => this.#cancelAttempt(job) };
-    const own = new OwnJobs({ self, nodeName: name, origin: this, executor, output: this, only: () => null });
-    this.questions = new PeerQuestions({
-      send: (to, message) => net.send(this.id, to, message),
-      nameOf: (node) => node.slice(0, 1),
-      relinkMs: RELINK_MS,
-    });
+    const own = new OwnJobs({ ...node, originJobs: this, executorJobs: executor, output: this, only: () => null });
+    this.questions = new PeerQuestions(node, RELINK_MS);
     this.answers = new PeerAnswers({
-      log: silentLogger,
-      jobs: own,
-      mayAsk: (node) => !net.unwelcome.has(node),
-      forget: () => Promise.resolve(this.stillUsed),
-      steer: () => Promise.reject(new Error('no test steers a job')),
-      drain: () => ({ kind: 'drain', changed: true }),
-      peer: (node) => net.peer(this.id, node),
+      ...node,
+      own,
+      executorJobs: { forget: () => Promise.resolve() },
+      projects: { forget: () => Promise.resolve(this.stillUsed) },
+      ownSteering: { answer: () => Promise.reject(new Error('no test steers a job')) },
+      drain: { answer: () => ({ kind: 'drain', changed: true }) },
     });
-    const members = () => net.others(this.id).map((id) => ({ id, name: id.slice(0, 1) }));
-    this.directory = new JobDirectory({ self, own, questions: this.questions, members });
-    const muxOf = (node: NodeId) => net.peer(this.id, node)?.mux ?? null;
-    this.output = new JobOutput({ self, own, directory: this.directory, questions: this.questions, muxOf });
+    this.directory = new JobDirectory({ ...node, own, questions: this.questions });
+    this.output = new JobOutput({ ...node, own, directory: this.directory, questions: this.questions });
   }
 
   records = (): readonly JobRecord[] => this.asOrigin;

@@ -1,10 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { makeJobId, type JobId, type MeshId, type NodeId } from '../../../../src/util/ids.ts';
+import { makeJobId, type JobId, type MeshId } from '../../../../src/util/ids.ts';
 import type { OutputSink } from '../../../../src/jobs/queries/output-sink.ts';
 import { OwnJobs } from '../../../../src/jobs/queries/own-jobs.ts';
 import type { PlainQuestion } from '../../../../src/protocol/job-query.ts';
 import type { JobRecord } from '../../../../src/protocol/job-record.ts';
 import { ended, jobRecord } from '../../../fixtures/job-record.ts';
+import { fakeNode } from '../../../fixtures/this-node.ts';
 
 const [BEFORE, NOW] = ['b', 'n'].map((char) => char.repeat(52) as MeshId);
 const jobId = (number: number): JobId => makeJobId(number, new Uint8Array(16));
@@ -20,17 +21,16 @@ function jobsTold(only: MeshId | null) {
   const droppedAt = (_: string, mesh: MeshId | null): number | null => (mesh === null || mesh === BEFORE ? 7 : null);
   const cancel = (job: JobId): boolean => cancelled.push(job) > 0;
   const jobs = new OwnJobs({
-    self: (): NodeId => SELF,
-    nodeName: 'a',
+    ...fakeNode({ self: () => SELF, name: 'a' }),
     only: () => only,
-    origin: {
+    originJobs: {
       records: () => submitted,
       find: of(submitted),
       droppedAt,
       cancel,
       wait: async (job) => of(submitted)(job)[0] ?? null,
     },
-    executor: { records: of(ran), droppedAt, cancel },
+    executorJobs: { records: of(ran), droppedAt, cancel },
     output: { read: async () => ({ ok: true, from: 0, next_offset: 1, ended: true }) },
   });
   const ask = (question: PlainQuestion) => jobs.answer(question, new AbortController().signal);

@@ -1,0 +1,242 @@
+import { join } from 'node:path';
+import { createDiscovery } from '../mesh/discovery/discovery.ts';
+import { PathViews } from '../processes/views/path-views.ts';
+import { KNOWN_TOOLS } from '../platform/machine/version-questions.ts';
+import { compatible, pinSatisfied } from '../commands/rules/tools/compatible-versions.ts';
+import { messageOf, stackOf } from '../util/errors.ts';
+import type { NodeId, LeaseId } from '../util/ids.ts';
+import { Executor } from '../jobs/rules/executor/executor.ts';
+import { Origin } from '../jobs/rules/scheduling/origin.ts';
+import type { ToolRules } from '../commands/rules/placement-request.ts';
+import { haveOnePlatform } from '../protocol/facts.ts';
+import type { JobMessage } from '../protocol/jobs.ts';
+import { ExplainService, type ExplainBasis } from './control/explain.ts';
+import { MeshJobs } from '../jobs/queries/mesh-jobs.ts';
+import { DrainControl } from './drain-control.ts';
+import { AttemptJournal } from '../jobs/executor/attempt-journal.ts';
+import { checkJob } from '../jobs/executor/job-check.ts';
+import { RunnerHost } from '../jobs/executor/runner-host.ts';
+import { ExecutorService } from '../jobs/executor/executor-service.ts';
+import { isForExecutor, JobLinks } from '../jobs/job-links.ts';
+import { DataLeftBehind } from './data-left-behind.ts';
+import { LocalProjects } from './local-projects.ts';
+import { JoinAndLeave, type MeshSeed } from '../mesh/join-and-leave.ts';
+import { Mesh, type MeshOptions } from '../mesh/mesh.ts';
+import { nodeViews, unheardMembers } from './node-views.ts';
+import { EnvironmentPassing } from '../jobs/origin/sent-environment.ts';
+import { JobStore } from '../jobs/origin/job-store.ts';
+import { prepareJob, type PreparationContext } from '../jobs/origin/job-preparation.ts';
+import type { ServerAccess } from '../commands/local-servers.ts';
+import { OriginService } from '../jobs/origin/origin-service.ts';
+import { OwnLoad } from './own-load.ts';
+import { timingsOfConfig } from '../settings/config-schema.ts';
+import { MachineLoop, nowMs } from '../platform/machine-loop.ts';
+import { VERSION } from '../util/version.ts';
+import { PortService } from '../ports/port-service.ts';
+import type { LocalDirectories } from '../platform/machine/directory-proofs.ts';
+import type { LoadedIdentity } from '../mesh/identity/identity.ts';
+import type { Random } from '../util/random.ts';
+import type { ClassLists } from '../commands/rules/classify.ts';
+import type { HistoryStore } from '../jobs/origin/history-store.ts';
+import type { OpenAuditLog } from '../mesh/audit/audit-log.ts';
+import type { OriginServiceOptions } from '../jobs/origin/active-job.ts';
+import type { ThisNode } from '../mesh/this-node.ts';
+import { SyncThread } from '../sync/thread/sync-thread.ts';
+import type { CompatFiles } from '../compat/thread-interface.ts';
+
+const TOOL_RULES: ToolRules = { compatible, pinSatisfied, isCatalogued: (tool) => KNOWN_TOOLS.has(tool) };
+const DAY_MS = 86_400_000;
+
+/** What the daemon has opened and found out before it joins the parts of its node. */
+export interface NodeSetup extends Pick<ThisNode, 'home' | 'config' | 'log' | 'name' | 'login' | 'user'> {
+  readonly audit: OpenAuditLog;
+  readonly probe: ThisNode['probe'];
+  readonly launcher: ThisNode['launcher'];
+  readonly lists: ClassLists;
+  readonly directories: LocalDirectories;
+  readonly identity: LoadedIdentity;
+  readonly random: Random;
+  readonly history: HistoryStore;
+  readonly newLeaseId: () => LeaseId;
+  readonly runnerPath: string;
+  readonly mdnsWorkerUrl: URL;
+  readonly workspaceWorkerUrl: URL;
+  /** The options of `up`. A daemon that is not `detached` is started again by whatever started it. */
+  readonly startedWith: { readonly flags: readonly string[]; readonly detached: boolean };
+}
+
+/** All parts of this node, in the order in which they are made. */
+export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
+  readonly daemon: { readonly isGoingDown: boolean };
+  readonly prepare: OriginServiceOptions['prepare'];
+  state: OwnLoad;
+  drain: DrainControl;
+  control: JoinAndLeave;
+  runnerHost: RunnerHost;
+  jobLinks: JobLinks;
+  thread: SyncThread<CompatFiles>;
+  files: SyncThread<CompatFiles>['files'];
+  views: PathViews;
+  projects: LocalProjects;
+  environments: EnvironmentPassing;
+  ports: PortService;
+  /** The pure scheduler, and the service that carries out what it decides. */
+  origin: Origin;
+  originJobs: OriginService;
+  explain: ExplainService;
+  /** The pure rules of slots and attempts, and the service that carries out what they decide. */
+  executor: Executor;
+  executorJobs: ExecutorService;
+  jobs: MeshJobs;
+}
+
+/**
+ * Makes the parts of a node. Each gets this one record, and its options name the neighbours that it takes from it. A
+ * constructor, and a copy of the record, may use only parts that were made earlier; a kept record has them all.
+ */
+export function joinParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeParts {
+  const { home, config, log, login, user, launcher, random, history } = setup;
+  const node: Omit<ThisNode, keyof NodeSetup> & Pick<NodeParts, 'prepare'> = {
+    timings: timingsOfConfig(config),
+    loop: new MachineLoop((error) => log.error('a step failed', { error: messageOf(error), stack: stackOf(error) })),
+    self: () => parts.control.id,
+    mesh: () => parts.control.mesh,
+    link: (id) => node.mesh().links.get(id),
+    runner: () => parts.runnerHost.runner,
+    facts: () => parts.state.facts(),
+    factsOf: (id) => (id === node.self() ? node.facts() : (node.mesh().member(id)?.facts ?? null)),
+    nameIfKnown: (id) => node.mesh().member(id)?.facts?.name ?? '',
+    hasThisPlatform: (id) => haveOnePlatform(node.facts(), node.factsOf(id)),
+    prepare: (job, spec, environment) => prepareJob(job, spec, preparationContext(parts), environment),
+  };
+  const parts = { ...setup, ...node, daemon } as NodeParts;
+  parts.state = new OwnLoad(parts);
+  parts.drain = new DrainControl(parts);
+  const settleDataLeftBehind = (purge: boolean) => new DataLeftBehind(parts).settle(purge);
+  parts.control = new JoinAndLeave({ ...parts, startMesh: meshStarter(parts), settleDataLeftBehind });
+  parts.runnerHost = new RunnerHost({ ...parts, onLost: (message) => parts.executorJobs.runnerLost(message) });
+  parts.jobLinks = new JobLinks(parts, (from, message) => receiveJobMessage(parts, from, message));
+  parts.thread = new SyncThread({
+    folder: home.workspaces,
+    home: login.home,
+    env: login.env,
+    user,
+    quotaBytes: config.workspaces.quota_bytes,
+    workerUrl: setup.workspaceWorkerUrl,
+    log,
+  });
+  parts.files = parts.thread.files;
+  const madeList = join(home.workspaces, 'folders-made');
+  parts.views = new PathViews({ user, madeList, elsewhere: launcher.elsewhere, log });
+  parts.projects = new LocalProjects(parts);
+  const { service: projects, secrets } = parts.projects;
+  parts.environments = new EnvironmentPassing({ ...parts, projects, secrets });
+  parts.ports = new PortService({ ...parts, running: () => parts.executorJobs.trees });
+  const basis = { rules: TOOL_RULES, random, historyOf: history.of };
+  parts.origin = newOrigin(parts, basis);
+  const kept = { log, keepMax: config.jobs.keep_max, keepDays: config.jobs.keep_days, wallMs: () => Date.now() };
+  parts.originJobs = new OriginService({ ...parts, store: JobStore.open(home.originJournal, kept) });
+  parts.explain = new ExplainService(parts.origin, basis, parts.originJobs.send);
+  parts.executor = newExecutor(parts);
+  parts.executorJobs = newExecutorService(parts);
+  parts.jobs = new MeshJobs(parts);
+  return parts;
+}
+
+function preparationContext(parts: NodeParts): PreparationContext {
+  const { environments, link, ports, projects } = parts;
+  const servers: ServerAccess = {
+    sent: (submitted) => environments.sent(submitted),
+    isOlder: (node) => link(node) !== null && ports.tunnels.linkTo(node) === null,
+  };
+  return { ...parts, projects: projects.service, servers };
+}
+
+function newOrigin(parts: NodeParts, basis: ExplainBasis): Origin {
+  const { timings, self, mesh, link, state } = parts;
+  return new Origin({
+    ...basis,
+    timings,
+    nodes: () => nodeViews(mesh(), self(), state.facts(), state.load(), nowMs()),
+    unheard: () => unheardMembers(mesh(), self()),
+    settledAtMs: () => mesh().settledAtMs,
+    isMember: (node) => node === self() || mesh().trust.members.has(node),
+    heardAtMs: (node) => link(node)?.heardAtMs() ?? null,
+    rerunObstacle: (job) => parts.originJobs.rerunObstacle(job),
+    endsWithClient: (job) => parts.originJobs.endsWithClient(job),
+    homeward: () => parts.originJobs.homeward,
+  });
+}
+
+function newExecutor(parts: NodeParts): Executor {
+  const { config, timings, runner, state } = parts;
+  return new Executor({
+    ...parts,
+    slots: 0,
+    load: () => state.load(),
+    instance: () => runner()?.instance ?? 'none',
+    reconnectMs: timings.reconnectMs,
+    share: { onBattery: config.share.on_battery, yieldToOwner: config.share.yield_to_owner },
+    memoryOf: (attempt) => parts.executorJobs.memory.now(attempt),
+  });
+}
+
+function newExecutorService(parts: NodeParts): ExecutorService {
+  const { jobs } = parts.config;
+  const bounds = {
+    ageMsMax: jobs.keep_days * DAY_MS,
+    bytesMax: jobs.keep_max_bytes,
+    attemptsMax: jobs.keep_max,
+    logBytesMax: jobs.output_max_bytes,
+  };
+  return new ExecutorService({
+    ...parts,
+    attempts: AttemptJournal.open(parts.home.executorJournal, bounds, parts.log),
+    check: (from, reserve) => checkJob(parts, from, reserve, parts.jobLinks.origin(from)),
+    workspaces: parts.projects.sessions,
+  });
+}
+
+function receiveJobMessage({ executorJobs, explain, originJobs }: NodeParts, from: NodeId, message: JobMessage): void {
+  if (isForExecutor(message)) executorJobs.receive(from, message);
+  else if (!explain.receive(from, message)) originJobs.receive(from, message);
+}
+
+/** Its result starts this node's part in a mesh, and ends commands here of nodes that are no members of it. */
+function meshStarter(parts: NodeParts): (seed: MeshSeed) => Promise<Mesh> {
+  let selfBefore: NodeId | null = null;
+  return async (seed) => {
+    const { config, log, self, views, state, originJobs, executorJobs, jobs, projects, ports } = parts;
+    const endForeign = ({ trust: { members } }: Mesh): void => {
+      executorJobs.endForeign((node) => members.has(node));
+      ports.tunnels.cutAll((node) => members.has(node));
+    };
+    const options: MeshOptions = {
+      ...parts,
+      ...seed,
+      productVersion: VERSION,
+      ownPaths: () => views.trouble === null,
+      listen: { host: config.listen.host, port: seed.port ?? config.listen.port },
+      peers: [...config.peers, ...seed.peers],
+      discovery: config.mdns ? createDiscovery({ workerUrl: parts.mdnsWorkerUrl, log }) : null,
+      onJob: (from, message) => receiveJobMessage(parts, from, message),
+      onQuery: (from, message) => jobs.receive(from, message),
+      onWorkspace: (from, message) => projects.receive(from, message),
+      onPort: (from, message) => ports.receive(from, message),
+      onPeerUp: (peer) => {
+        for (const part of [originJobs, jobs.questions, projects, ports.tunnels]) part.linkUp(peer);
+      },
+      onPeerDown: (peer, heardAtMs) => {
+        for (const part of [originJobs, executorJobs, projects, jobs]) part.linkDown(peer, heardAtMs);
+      },
+      onChanged: () => originJobs.nodesChanged(),
+      onRevoked: () => endForeign(parts.mesh()),
+    };
+    const mesh = await Mesh.start(options, state.facts(), state.load());
+    // Jobs may be left from an earlier mesh, or from a node that was revoked while this daemon did not run.
+    endForeign(mesh);
+    if (selfBefore !== null && selfBefore !== self()) originJobs.linkDown(selfBefore);
+    selfBefore = self();
+    return mesh;
+  };
+}

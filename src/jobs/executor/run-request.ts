@@ -1,0 +1,65 @@
+import { MS_PER_SECOND } from '../../util/units.ts';
+import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
+import { type Command, executionOf } from '../../protocol/job-spec.ts';
+import { groupOrder } from './group-items.ts';
+import type { ExecutorServiceOptions } from './executor-options.ts';
+import type { Applied } from '../../commands/environment/job-context.ts';
+import { environmentHere, jobEnvironment } from '../../commands/environment/job-environment.ts';
+import { droppedByShell, isOfMacLoader, shellStart } from '../../util/shell-start.ts';
+import { isUsualHome } from '../../settings/home-paths.ts';
+import type { ResolvedRun } from './executor-streams.ts';
+
+type Variables = Readonly<Record<string, string>>;
+export type RunEffect = Extract<ExecutorEffect, { kind: 'run' }>;
+
+/**
+ * Describes an attempt to the runner. The options of `Execution` pass unchanged, so a new one needs no line here.
+ * @param applied what the command gets of its caller's context
+ */
+export function runRequestOf(node: ExecutorServiceOptions, effect: RunEffect, applied: Required<Applied>): ResolvedRun {
+  const { start, cwd, isShipped } = effect;
+  const { job, attempt, spec } = start;
+  const { exec } = node.config;
+  const place = (isShipped ? node.workspaces?.placeOf({ job, attempt }) : node.projects.placeOfParent(job)) ?? null;
+  const shownCwd = isShipped ? (place?.cwd ?? cwd) : (place?.fromTree(cwd) ?? cwd);
+  const env = { ...environmentOf(node, effect, shownCwd), ...applied.variables };
+  const entered = (one: Command): Command => {
+    const inner = withContext(one, applied.lines, env, place !== null);
+    return place?.enter(inner, shownCwd, Object.keys(spec.env)) ?? inner;
+  };
+  const timeoutMs = Math.min(spec.timeout_ms ?? Infinity, exec.timeout_max_s * MS_PER_SECOND || Infinity);
+  return {
+    job,
+    attempt,
+    ...executionOf(spec),
+    ...(spec.group === undefined ? { command: entered(spec.command) } : groupOrder(spec.group, entered)),
+    env,
+    cwd,
+    timeout_ms: timeoutMs === Infinity ? null : timeoutMs,
+    output_bytes_max: exec.output_max_bytes === 0 ? null : exec.output_max_bytes,
+    user: node.user,
+  };
+}
+
+/** The submitter's environment for a job of this account on this node, else one that is built on the login's. */
+export function environmentOf(node: ExecutorServiceOptions, { from, start }: RunEffect, cwd: string): Variables {
+  const { job, spec } = start;
+  const { login, user, config, probe } = node;
+  // Commands need MESHWORK_HOME to find this daemon, unless that is the usual one.
+  const home = user !== null || isUsualHome(node.home) ? null : node.home.path;
+  const submitter = from === node.self() && user === null ? node.originJobs.environmentOf(job) : null;
+  if (submitter !== null) return environmentHere(submitter, spec, { job, cwd, home });
+  return { ...jobEnvironment(probe.managers.loginFor(job, login), spec, { job, home }, config.exec), PWD: cwd };
+}
+
+/**
+ * The command behind a shell that sets its limits, so that these bind nothing but the command.
+ * @param passesShell it is started through the shell of a view, after which its functions must be set again
+ */
+export function withContext(command: Command, lines: readonly string[], env: Variables, passesShell: boolean): Command {
+  const losesLoader = command.kind === 'line' && Object.keys(env).some(isOfMacLoader);
+  const carried = passesShell || losesLoader || lines.length > 0 ? droppedByShell(env) : [];
+  return lines.length + carried.length === 0
+    ? command
+    : { kind: 'argv', argv: shellStart(command, { last: lines, carried }) };
+}

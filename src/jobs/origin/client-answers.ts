@@ -1,0 +1,78 @@
+import { MeshError } from '../../util/errors.ts';
+import type { JobId } from '../../util/ids.ts';
+import type { Origin } from '../rules/scheduling/origin.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import { awayText } from '../rules/node-away-text.ts';
+import { runObjectOf } from '../rules/run-object.ts';
+import { itemOf } from './groups.ts';
+import { noticesOf, type ActiveJob, type OriginServiceOptions, factsOfJob } from './active-job.ts';
+import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/slot-search.ts';
+import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
+import { liveRecordOf } from './job-records.ts';
+import type { OutputBytes } from './origin-streams.ts';
+import { wayBackAhead } from '../../commands/environment/job-context.ts';
+
+/** How long a background submission waits until nodes have answered, or count as silent. */
+const FIRST_ANSWER_MS_MAX = RESERVE_TIMEOUT_MS + 500;
+
+/** The record of an unfinished job as of now. */
+export function recordOfActive(node: OriginServiceOptions, active: ActiveJob, atMs = nowMs()): JobRecord {
+  const record = recordOfStage(node, active, atMs);
+  const away = node.origin.awayOf(active.job, atMs);
+  return away === null ? record : { ...record, detail: awayText(away), away };
+}
+
+function recordOfStage(node: OriginServiceOptions, active: ActiveJob, atMs: number): JobRecord {
+  const { job, entry, stage, streams, lastItem } = active;
+  // A group that goes on is shown with the one command that still runs.
+  const { spec } = lastItem === undefined ? active : itemOf(active, lastItem);
+  if (stage.at === 'returning') return stage.reported;
+  const { ports = [], notices: ofPorts = [] } = node.ports?.origin.of(job) ?? {};
+  const notices = [...ofPorts, ...noticesOf(active)];
+  const facts = { ...factsOfJob(node, entry, spec), notices };
+  const view = stage.at === 'scheduled' ? node.origin.view(job, atMs) : null;
+  const record = liveRecordOf(view, { ...facts, received: streams?.received ?? null }, atMs);
+  if (ports.length > 0) return { ...record, ports };
+  return stage.at === 'reading' && stage.waitsFor !== undefined ? { ...record, detail: stage.waitsFor } : record;
+}
+
+/** Answers the client's `submit` with the job as it is now. The client hears no more of it. */
+export function answerUnfinished(node: OriginServiceOptions, active: ActiveJob): void {
+  const { stage } = active;
+  const back = stage.at === 'scheduled' && stage.sent === null ? (stage.context?.ports?.back ?? []) : [];
+  const run = runObjectOf(recordOfActive(node, active));
+  active.client?.resolve(back.length === 0 ? run : { ...run, notices: [...run.notices, wayBackAhead(back)] });
+  active.client = null;
+}
+
+/** Waits while nodes are asked for a slot, so that the client's only answer can say whether the job got one. */
+export async function waitForFirstAnswer(origin: Origin, active: ActiveJob, result: Promise<RunObject>): Promise<void> {
+  const { client } = active;
+  const isAsked = (): boolean => origin.view(active.job, nowMs())?.state === 'reserving';
+  if (client === null || !isAsked()) return;
+  let timer: NodeJS.Timeout | undefined;
+  const answered = new Promise<void>((resolve) => {
+    timer = setTimeout(resolve, FIRST_ANSWER_MS_MAX);
+    const onEvent = (event: JobEvent | GroupEvent): void => {
+      client.onEvent(event);
+      if (!isAsked()) resolve();
+    };
+    active.client = { ...client, onEvent };
+  });
+  await Promise.race([answered, result]);
+  clearTimeout(timer);
+}
+
+/** The answer for a client that comes back to a job that has ended or gone to the background. */
+export function lateAnswer(job: JobId, record: JobRecord | null, received: OutputBytes): RunObject {
+  if (record === null) {
+    throw new MeshError('job_unknown', `no job ${job} was under way here; what became of it is not known`);
+  }
+  const object = runObjectOf(record);
+  const missing = record.stdout_bytes - received.stdout + (record.stderr_bytes - received.stderr);
+  if (record.state !== 'finished' || missing <= 0) return object;
+  const notice = `${missing} bytes of output came while nobody read: \`${ownCommand(`logs ${job}`)}\` has them`;
+  return { ...object, notices: [...object.notices, notice] };
+}

@@ -1,0 +1,248 @@
+import { messageOf } from '../../util/errors.ts';
+import type { JobId, NodeId, AttemptKey } from '../../util/ids.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
+import { itemIdOf } from '../../protocol/groups.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import type { AttemptPlace, JobResult, OriginEffect } from '../rules/scheduling/origin-job.ts';
+import type { JobRecord } from '../../protocol/job-record.ts';
+import type { ItemEnd } from '../../protocol/jobs.ts';
+import { endedByDown } from '../rules/node-away-text.ts';
+import { runObjectOf } from '../rules/run-object.ts';
+import { takeLateNews, timeHereOf } from './local-time-estimate.ts';
+import {
+  begunEvent,
+  begunItems,
+  type EndedResult,
+  itemOf,
+  itemResults,
+  outcomeForChanges,
+  resultSoFar,
+  withReturned,
+} from './groups.ts';
+import { lateRecordOf, outcomeText, recordOf, withNotice } from './job-records.ts';
+import { noticesOf, placeEntryOf, type ActiveJob, type OriginParts, factsOfJob } from './active-job.ts';
+import type { Returned } from '../../sync/origin/job-ends.ts';
+import { RepeatedNotices } from '../../sync/origin/repeated-notices.ts';
+
+/** How many acknowledgements per node are repeated. Fewer than this can be lost with one link. */
+const ACKS_MAX = 64;
+const ACKED_NODES_MAX = 256;
+
+/** Ends the jobs that were submitted here: brings changes back, writes records, answers clients and tells executors. */
+export class OriginEnds {
+  readonly #options: OriginParts;
+  /** The last acknowledgements of each executor. Those lost with a link are repeated over the next one. */
+  readonly #acked = new RecentMap<NodeId, readonly AttemptKey[]>(ACKED_NODES_MAX);
+  readonly #standing = new RepeatedNotices();
+
+  constructor(options: OriginParts) {
+    this.#options = options;
+  }
+
+  /** Finishes a job. If it ended where its files had been sent, its changes are brought back before it is finished. */
+  finish(job: JobId, result: JobResult): void {
+    const active = this.#options.jobs.get(job);
+    // Work that fails because this daemon stops is not the job's end: the next daemon finds the job in the journal.
+    if (active === undefined || active.stage.at === 'returning' || this.#options.isReleased()) return;
+    this.#options.ports?.origin.forget(job);
+    const returns = this.#options.projects?.returns;
+    const ends = result.kind === 'ended' && active.spec.group !== undefined ? begunItems(result) : null;
+    const items =
+      ends === null || result.kind !== 'ended' ? [] : this.#itemRecords(active, itemResults(result, ends, true));
+    if (ends !== null) active.client?.onEvent(begunEvent(ends.length, ends));
+    const record = this.#recordOf(active, result);
+    if (result.kind !== 'ended' || returns === undefined || returns.nodeOf(result.ended) !== result.place.node) {
+      const lost = result.kind === 'unknown' ? this.#adviceOnLoss(active, result.place) : [];
+      this.#closeItems(active, items);
+      return this.#closeJob(active, lost.reduce(withNotice, record), result);
+    }
+    const { name } = result.place;
+    const detail = `brings changes back from ${name}`;
+    const open = { finished_ms: null, return_code: null, signal: null, reason: null, error: null } as const;
+    const isNodeDown = endedByDown(record);
+    active.stage = { at: 'returning', reported: { ...record, ...open, state: 'syncing', detail }, isNodeDown };
+    active.client?.onEvent({ kind: 'state', state: 'syncing', node: name, detail });
+    active.steps?.enter('returning', nowMs());
+    active.streams?.finish();
+    const awaited = ends?.filter((_, at) => !this.#options.store.finished.has(itemIdOf(job, at)));
+    const outcome = outcomeForChanges(awaited ?? []) ?? result.ended.outcome;
+    void this.#finishWithChanges(
+      active,
+      [record, ...items],
+      result,
+      returns.bringBack({ ...result.ended, outcome, isNodeDown }),
+    );
+  }
+
+  /** Lets the items of a group finish that have ended before its last one, which goes on. */
+  async onLastRuns(active: ActiveJob, ended: readonly ItemEnd[]): Promise<void> {
+    const { origin, projects, isReleased } = this.#options;
+    const result = resultSoFar(active.job, origin.view(active.job, nowMs()));
+    if (result === null || active.lastItem !== undefined || ended.length >= (active.spec.group?.commands.length ?? 0))
+      return;
+    active.lastItem = ended.length;
+    active.client?.onEvent({ ...begunEvent(ended.length + 1, ended), is_slow: true });
+    const items = this.#itemRecords(active, itemResults(result, ended, false));
+    const outcome = outcomeForChanges(ended);
+    const hasTree = projects?.returns.nodeOf(result.ended) === result.place.node;
+    if (outcome === undefined || !hasTree) return this.#closeItems(active, items);
+    const returned = await projects.returns.bringBackPart(result.ended, itemIdOf(active.job, 0), outcome);
+    // If their changes did not come, these items wait for the round at the end of the group.
+    if (!isReleased() && returned.missing === null)
+      this.#closeItems(
+        active,
+        items.map((item) => withReturned(item, returned)),
+      );
+  }
+
+  #itemRecords(group: ActiveJob, results: readonly EndedResult[]): JobRecord[] {
+    const most = group.spec.group?.commands.length;
+    return results
+      .slice(0, most)
+      .map((result, at) => ({ ...this.#recordOf(itemOf(group, at), result), group: group.job }));
+  }
+
+  /** Writes the records of items, unless they have one already, and tells the client. */
+  #closeItems(group: ActiveJob, items: readonly JobRecord[]): void {
+    const { store } = this.#options;
+    for (const [index, item] of items.entries()) {
+      const known = store.finished.get(item.job);
+      if (known === undefined) store.note({ e: 'finished', record: item });
+      group.client?.onEvent({ kind: 'item', index, run: runObjectOf(known ?? item) });
+      if (known === undefined) this.#onRecorded(item, itemOf(group, index));
+    }
+  }
+
+  /** The one command that helps with a job of unknown outcome, if any does. */
+  #adviceOnLoss({ job, spec }: ActiveJob, { node, name }: AttemptPlace): readonly string[] {
+    const ofChanges = this.#options.projects?.returns.lost(job, node, spec.durable) ?? [];
+    if (ofChanges.length > 0 || this.#options.jobLinks.executor(node) !== null) return ofChanges;
+    return [`once ${name} is back, \`${ownCommand(`wait ${job}`)}\` says what that node knows of its end`];
+  }
+
+  /** Closes the job once its changes are here or can't be had, unless another daemon takes it over. */
+  async #finishWithChanges(
+    active: ActiveJob,
+    [record, ...items]: readonly [JobRecord, ...JobRecord[]],
+    result: JobResult,
+    returning: Promise<Returned>,
+  ): Promise<void> {
+    const returned = await returning;
+    if (this.#options.isReleased()) return;
+    this.#closeItems(
+      active,
+      items.map((item) => withReturned(item, returned)),
+    );
+    // The record has an error of its own, which does not say where the changes are.
+    const isLeft = returned.missing !== null && endedByDown(record) && result.kind === 'ended';
+    const left = isLeft ? (this.#options.projects?.returns.lost(active.job, result.place.node) ?? []) : [];
+    this.#closeJob(active, left.reduce(withNotice, withReturned(record, returned)), result);
+  }
+
+  #recordOf(active: ActiveJob, result: JobResult): JobRecord {
+    const { job, entry, spec, stage, end, streams } = active;
+    const root = this.#options.history?.projectOf(spec.cwd) ?? spec.cwd;
+    const where = `${root} ${result.kind === 'ended' ? result.place.node : ''}`;
+    return recordOf(result, {
+      ...factsOfJob(this.#options, entry, spec),
+      job,
+      notices: noticesOf(active),
+      staysHere: stage.at === 'scheduled' ? stage.staysHere : null,
+      onFailure: stage.at === 'scheduled' ? (stage.passed?.onFailure ?? []) : [],
+      due: (standing) => this.#standing.dueFor(job, spec.command, where, standing, nowMs()),
+      cancelAsked: end !== null,
+      lostBecause: end?.lostBecause ?? null,
+      received: streams?.received ?? null,
+      unread: streams?.unread ?? [],
+      finishedMs: Date.now(),
+    });
+  }
+
+  /** Writes the job's record, lets the executor forget the attempt, and answers the client. */
+  #closeJob(active: ActiveJob, ended: JobRecord, result: JobResult): void {
+    const { jobs, store, projects } = this.#options;
+    const { job, spec, end, streams, client } = active;
+    const news = client === null || result.kind !== 'ended' ? [] : takeLateNews(ended.project, store);
+    // Without a client, as after a restart, only the journal can tell that the input was empty.
+    const hadInput = streams?.hasStdin === true ? streams.hasInput : spec.stdin && active.entry.stdin_bytes !== 0;
+    const wasFed = hadInput && spec.terminal === null;
+    const record = {
+      ...news.reduce(withNotice, ended),
+      trace: active.steps?.trace(nowMs()),
+      ...(wasFed ? { again: undefined } : {}),
+    };
+    jobs.delete(job);
+    if (result.kind === 'unknown') {
+      const place = placeEntryOf(result.place);
+      store.note({ e: 'loose', job, attempt: record.attempt, place, unwanted: end !== null || !spec.durable });
+    }
+    store.note({ e: 'finished', record });
+    projects?.finished(job, result.kind === 'ended' ? result.place.node : null);
+    if (result.kind === 'ended') this.ackWritten(result.place.node, job, result.ended.attempt, spec.durable);
+    streams?.finish();
+    const hereMs = client === null ? null : timeHereOf(record, spec.cwd, store);
+    const object = { ...runObjectOf(record), ...(hereMs === null ? {} : { here_ms: hereMs }) };
+    // The record's texts are cut off, but the waiting client gets every reason of every node.
+    const isRefusal = result.kind === 'refused';
+    client?.resolve(isRefusal ? { ...object, error: { code: result.code, message: result.message } } : object);
+    this.#onRecorded(record, active);
+  }
+
+  #onRecorded(record: JobRecord, { spec, streams }: ActiveJob): void {
+    if (spec.group === undefined) this.#options.history?.onFinished(record, spec, streams?.hasInput === true);
+    this.#options.answerWaits(record.job);
+  }
+
+  /** An attempt ended after it had been given up. Its outcome counts only if the job's own is unknown. */
+  onLateEnd({ loose, ended }: Extract<OriginEffect, { kind: 'late' }>): void {
+    const { job, attempt, place } = loose;
+    const { jobs, store } = this.#options;
+    const active = jobs.get(job);
+    const record = store.finished.get(job);
+    const notice = `attempt ${attempt} on ${place.name} ended after all (${outcomeText(ended.outcome)}); it does not count`;
+    const held = this.#options.projects?.returns.hold(ended) ?? null;
+    const isNews = ended.outcome.kind !== 'unknown' || held !== null;
+    if (isNews && active !== undefined) active.notices = [...active.notices, notice];
+    else if (isNews && record !== undefined) {
+      const at = { finishedMs: Date.now(), cancelAsked: loose.unwanted };
+      // A result of another attempt stays, and so does a cancellation while the job waited for another attempt.
+      const isSuperseded = record.attempts > attempt || record.reason !== 'unknown';
+      const reported = isSuperseded
+        ? withNotice(record, notice)
+        : { ...lateRecordOf(record, place, ended, at), untold: true as const };
+      store.note({ e: 'late', record: held === null ? reported : withNotice(reported, held) });
+    }
+    store.note({ e: 'settled', job, attempt });
+    this.ackWritten(place.node, job, attempt, true);
+  }
+
+  repeatAcks(node: NodeId): void {
+    const acked = this.#acked.get(node) ?? [];
+    this.#acked.delete(node);
+    for (const { job, attempt } of acked) this.ack(node, job, attempt);
+  }
+
+  /** Lets the executor forget the attempt. With `waitForDisk`, the journal must be on the disk first. */
+  ackWritten(node: NodeId, job: JobId, attempt: number, waitForDisk: boolean): void {
+    if (waitForDisk) void this.#ackOnceOnDisk(node, job, attempt);
+    // After the answer to the client, who waits for it.
+    else setImmediate(() => this.ack(node, job, attempt));
+  }
+
+  async #ackOnceOnDisk(node: NodeId, job: JobId, attempt: number): Promise<void> {
+    try {
+      await this.#options.store.sync();
+      this.ack(node, job, attempt);
+    } catch (error) {
+      this.#options.log.warn('an end is not acknowledged', { job, error: messageOf(error) });
+    }
+  }
+
+  /** Lets the executor forget the attempt, and remembers that for `repeatAcks`. */
+  ack(node: NodeId, job: JobId, attempt: number): void {
+    this.#acked.set(node, [...(this.#acked.get(node) ?? []), { job, attempt }].slice(-ACKS_MAX));
+    const isSent = this.#options.jobLinks.executor(node)?.send({ t: 'job.ack', job, attempt });
+    if (isSent !== true) this.#options.log.debug('not sent: no link', { to: node, message: 'job.ack' });
+  }
+}
