@@ -7,8 +7,9 @@ import type { TerminalSize } from '../protocol/job-spec.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 import { closeQuietly } from './pipe-pool.ts';
 import { isIdInUse } from '../platform/signals.ts';
-import { failed, type Program } from './program-search.ts';
-import { type Exit, type ForkPlace, prepareProgram, type Spawned, startFailure, withUmask } from './spawn.ts';
+import { failed } from './program-search.ts';
+import { type Exit, type Spawned, startFailure } from './spawn.ts';
+import { type Start, describeLaunch } from './launch-description.ts';
 
 /** The part of the library used here. Without an encoding it passes bytes on, although its types say otherwise. */
 interface Library {
@@ -55,31 +56,17 @@ const END_OF_INPUT = Buffer.from([4]);
 const FULL_MS = 2;
 
 /** Starts a command on its own pseudo-terminal, as `spawnCommand` does with pipes. All output is stdout. */
-export async function spawnTerminal(
-  order: RunnerRun,
-  found: Program,
-  size: TerminalSize,
-  inPlace: ForkPlace,
-  log: Logger,
-): Promise<Spawned> {
+export async function spawnTerminal(start: Start, size: TerminalSize, log: Logger): Promise<Spawned> {
+  const { order } = start;
   const library = await loadLibrary(log);
   if (library === null) return failed(NO_TERMINALS);
-  // The library sets uid and gid, but keeps root's supplementary groups. So setpriv is used.
-  const program = await prepareProgram(order, found, { hasSockets: false, idsBySetpriv: true });
-  if ('kind' in program) return program;
+  const launch = await describeLaunch(start, 'terminal');
+  if ('kind' in launch) return launch;
+  const { file, args, cwd, env } = launch;
+  const screen = { name: env['TERM'] ?? TERM_USUAL, cols: size.columns, rows: size.rows };
   try {
-    const terminal = withUmask(order.umask, () =>
-      inPlace(() =>
-        library.spawn(program.file, [...program.args], {
-          name: program.env['TERM'] ?? TERM_USUAL,
-          cols: size.columns,
-          rows: size.rows,
-          cwd: order.cwd,
-          env: withoutGpgTty(program.env),
-          encoding: null,
-        }),
-      ),
-    );
+    const options = { ...screen, cwd, env: withoutGpgTty(env), encoding: null };
+    const terminal = launch.around(() => library.spawn(file, [...args], options));
     const held = holdOpen(terminal, log);
     if (order.user !== null && process.geteuid?.() === 0) giveTo(order.user, terminal, log);
     return endsOf(terminal, held, log);

@@ -5,7 +5,7 @@ import { DURATION_MS_MAX } from '../../util/units.ts';
 import { closeQuietly, type PipePool } from '../pipe-pool.ts';
 import type { ControlGroup, ControlGroups } from '../control-groups.ts';
 import { findProgram, type Lookup, type NotStarted, type Program } from '../program-search.ts';
-import { type Exit, type ForkPlace, pipesNeeded, type ProcessOrder, type Spawned, spawnCommand } from '../spawn.ts';
+import { type Exit, pipesNeeded, type Spawned, spawnCommand } from '../spawn.ts';
 import {
   LEFTOVER_COMPUTE_MS_MAX,
   LEFTOVER_GRACE_MS,
@@ -31,6 +31,7 @@ import { type Cause, outcomeOf } from './outcome.ts';
 import { offsetIn } from './output-log.ts';
 import { OutputPump, StdinPump } from './pumps.ts';
 import { CommandSteering } from './steering.ts';
+import type { ForkPlace, ProcessOrder } from '../launch-description.ts';
 
 const CANCELLED_DRAIN_MS = 1000;
 /** How long a launcher may take to give its job up, once the command has had its time to end. */
@@ -291,7 +292,8 @@ export class Attempt {
     this.#group = group;
     const inPlace: ForkPlace = (fork) =>
       group === null ? fork() : groups.around(group, fork, () => (this.#group = null));
-    if (this.#size !== null) return spawnTerminal(this.#order, program, this.#size, inPlace, log);
+    const start = { order: this.#order, program, inPlace };
+    if (this.#size !== null) return spawnTerminal(start, this.#size, log);
     const pipes = await pool.take(pipesNeeded(this.#order));
     if (this.#cause !== null) {
       for (const pipe of pipes ?? []) {
@@ -300,7 +302,7 @@ export class Attempt {
       }
       return null;
     }
-    const spawned = await spawnCommand(this.#order, program, pipes, inPlace, log);
+    const spawned = await spawnCommand(start, pipes, log);
     if (spawned.kind === 'spawned' || !wasKnown) return spawned;
     // An earlier item may have removed the program or the directory, which a new search tells.
     this.#programs.clear();

@@ -3,6 +3,7 @@ import { filled, quoted } from '../../../util/shell-text.ts';
 import { cookieOf } from '../../process-tree.ts';
 import { IGNORE_SIGNALS } from '../../views/view-scripts.ts';
 import type { RunnerRun } from '../../../protocol/runner.ts';
+import { optionLines } from '../../launch-description.ts';
 import BEGIN from './begin.sh' with { type: 'text' };
 
 /** The folder that a command makes before it begins. Making it succeeds once, on whatever machine. */
@@ -21,13 +22,12 @@ export function jobScript(order: RunnerRun, { folder, command, env: given }: Non
   const unwanted = Object.keys(order.env).filter((name) => isName(name) && !(name in env) && !name.startsWith('SLURM'));
   return [
     filled(BEGIN, { folder: quoted(folder), cwd: quoted(order.cwd), ...NAMES }),
-    `umask ${order.umask.toString(8)}`,
     // `command` keeps the shell alive if it has a variable read-only.
     ...['OLDPWD', ...unwanted].map((name) => `command unset ${name} 2>/dev/null`),
     ...Object.entries(env).flatMap(([name, value]) =>
       isName(name) ? `command export ${name}=${quoted(value)} 2>/dev/null` : [],
     ),
-    ...(order.merge ? ['exec 2>&1'] : []),
+    ...optionLines(order, 'script'),
     `exec ${shellStart(command, { carried: droppedByShell(env) })
       .map(quoted)
       .join(' ')}\n`,

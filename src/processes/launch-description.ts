@@ -1,0 +1,145 @@
+/**
+ * Says once how a command's process is started. Each `Way` only carries this description out.
+ * A view is no further way: it wraps the command in programs that pass on what their process was given.
+ */
+import { failed, findExecutable, type NotStarted, type Program } from './program-search.ts';
+import { COOKIE_NAME, cookieOf } from './process-tree.ts';
+import type { JobId } from '../util/ids.ts';
+import { droppedByShell, shellStart } from '../util/shell-start.ts';
+import type { RunnerRun } from '../protocol/runner.ts';
+
+/** The order for one process. For an item of a group, it has that item's command and id. */
+export type ProcessOrder = RunnerRun & {
+  readonly item?: JobId;
+  /** A file that is named after the attempt, see MARK_DESCRIPTOR. */
+  readonly mark?: string;
+};
+
+/** Calls `fork`, and nothing else, in the surroundings that the child should inherit, such as a control group. */
+export type ForkPlace = <T>(fork: () => T) => T;
+
+/** A command whose program has been found. */
+export interface Start {
+  readonly order: ProcessOrder;
+  readonly program: Program;
+  readonly inPlace: ForkPlace;
+}
+
+/** What to execute, as which user and in which environment. */
+interface Executable extends Program {
+  readonly ids: { readonly uid: number; readonly gid: number } | null;
+  readonly env: RunnerRun['env'];
+}
+
+/** `sockets` stand in where no real pipes can be made. `script` runs on another machine, through a cluster's launcher. */
+type Way = 'pipes' | 'sockets' | 'terminal' | 'script';
+
+interface ProcessOption {
+  /** The shell line that sets the option, which works in every way; null if the order does not ask for it. */
+  line(order: RunnerRun): string | null;
+  /** The ways that set the option by themselves, and so spare the command a shell. */
+  readonly builtInto?: readonly Way[];
+}
+
+/** The options that reach the process. A new one is a field of `executionSchema`, and an entry here with its line. */
+const OPTIONS: readonly ProcessOption[] = [
+  { line: ({ umask }) => `umask ${umask.toString(8)}`, builtInto: ['pipes', 'sockets', 'terminal'] },
+  { line: ({ merge }) => (merge ? 'exec 2>&1' : null), builtInto: ['pipes', 'terminal'] },
+];
+
+/** The lines that a shell must run before it becomes the command. */
+export const optionLines = (order: RunnerRun, way: Way): string[] =>
+  OPTIONS.flatMap(({ line, builtInto = [] }) => (builtInto.includes(way) ? [] : (line(order) ?? [])));
+
+/** Describes the start of a child of this process, which must be forked inside `around`; or says why none can start. */
+export async function describeLaunch(
+  { order, program, inPlace }: Start,
+  way: Exclude<Way, 'script'>,
+): Promise<(Executable & { readonly around: ForkPlace }) | NotStarted> {
+  // The library of terminals sets uid and gid, but keeps root's supplementary groups. So setpriv is used.
+  const executable = await asUser(behindShell(program, optionLines(order, way), order.env), order, way === 'terminal');
+  if ('kind' in executable) return executable;
+  const cookie = { ...cookieOf(order), [COOKIE_NAME]: order.item ?? order.job };
+  const env = { ...executable.env, ...shellLevelOf(order, way === 'sockets'), ...cookie };
+  return { ...executable, env, around: (fork) => withUmask(order.umask, () => inPlace(fork)) };
+}
+
+function behindShell(program: Program, first: readonly string[], env: RunnerRun['env']): Program {
+  if (first.length === 0) return program;
+  const { cwd, file, args } = program;
+  const [shell = '', ...words] = shellStart(
+    { kind: 'argv', argv: [file, ...args] },
+    { first, carried: droppedByShell(env) },
+  );
+  return { cwd, file: shell, argv0: 'sh', args: words };
+}
+
+/** Sets this process's umask while it forks, because no spawn function takes one. Forking is synchronous. */
+function withUmask<T>(umask: number, fork: () => T): T {
+  const own = process.umask(umask);
+  try {
+    return fork();
+  } finally {
+    process.umask(own);
+  }
+}
+
+/**
+ * A `bash -c` with no shell above it reads ~/.bashrc if its stdin is a socket, or if a variable of sshd is set: it takes
+ * itself for a remote login. SHLVL says that there is one above. Unlike `--norc`, it also reaches a bash that the
+ * command starts, as make and npm do.
+ */
+function shellLevelOf({ env, stdin_stream: stdin }: RunnerRun, hasSockets: boolean): RunnerRun['env'] {
+  const seemsRemote = (hasSockets && stdin !== null) || 'SSH_CLIENT' in env || 'SSH2_CLIENT' in env;
+  return seemsRemote && !/^[1-9]\d?$/.test(env['SHLVL'] ?? '') ? { SHLVL: '1' } : {};
+}
+
+/** Variables by which the submitter can make programs load code (ld.so(8)). setpriv starts as root, so it gets none. */
+const LOADER_VARIABLE =
+  /^(?:LD_.*|GLIBC_.*|MALLOC_.*|GCONV_PATH|GETCONF_DIR|HOSTALIASES|LANGUAGE|LOCALDOMAIN|LOCPATH|NIS_PATH|NLSPATH|RESOLV_HOST_CONF|RES_OPTIONS|TMPDIR|TZDIR)$/;
+
+/**
+ * Decides how to run the command as the job's user: by uid and gid, with which Node.js clears all supplementary groups,
+ * or through setpriv(1) if the user has some. This starts as root without LOADER_VARIABLEs, which env(1) adds then.
+ */
+async function asUser(program: Program, order: RunnerRun, idsBySetpriv: boolean): Promise<Executable | NotStarted> {
+  const { user, env } = order;
+  const ownUid = process.geteuid?.() ?? 0;
+  if (user === null || (user.uid === ownUid && ownUid !== 0)) return { ...program, env, ids: null };
+  if (ownUid !== 0) {
+    return failed(`this daemon is not root, so it cannot run commands as user ${user.uid}. Nothing was run.`);
+  }
+  const groups = [...new Set(user.groups)].filter((group) => group !== user.gid);
+  if (groups.length === 0 && !idsBySetpriv) return { ...program, env, ids: { uid: user.uid, gid: user.gid } };
+  const setpriv = await findExecutable('setpriv', process.env['PATH'], '/');
+  if (setpriv.kind !== 'found') {
+    return failed(
+      `setpriv (util-linux), which sets the supplementary groups of user ${user.uid}, is not here. Nothing was run.`,
+    );
+  }
+  // setpriv searches PATH as well. So a command found by its bare name is passed by that name, which keeps its argv[0].
+  const name = program.argv0.includes('/') ? program.file : program.argv0;
+  const envCall = await envCallFor(env, name);
+  if (envCall === null) {
+    return failed(`"${name}" cannot be run with loader variables such as LD_PRELOAD as another user. Nothing was run.`);
+  }
+  const held = groups.length === 0 ? ['--clear-groups'] : ['--groups', groups.join(',')];
+  const ids = ['--reuid', String(user.uid), '--regid', String(user.gid), ...held];
+  return {
+    cwd: program.cwd,
+    file: setpriv.file,
+    argv0: 'setpriv',
+    args: [...ids, '--', ...envCall, name, ...program.args],
+    env: Object.fromEntries(Object.entries(env).filter(([variable]) => !LOADER_VARIABLE.test(variable))),
+    ids: null,
+  };
+}
+
+/** Makes the env(1) call that adds each LOADER_VARIABLE. Null if env(1) is missing or would misread `name`. */
+async function envCallFor(env: RunnerRun['env'], name: string): Promise<readonly string[] | null> {
+  const settings = Object.entries(env).filter(([variable]) => LOADER_VARIABLE.test(variable));
+  if (settings.length === 0) return [];
+  const setter = await findExecutable('env', process.env['PATH'], '/');
+  if (setter.kind !== 'found' || name.includes('=')) return null;
+  return [setter.file, '--', ...settings.map(([variable, value]) => `${variable}=${value}`)];
+}
