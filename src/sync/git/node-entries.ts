@@ -31,7 +31,7 @@ export function noteNodeEntries(places: GitPlaces, paths: readonly string[]): vo
 /**
  * Lists the paths that count as tracked. A noted one counts only while its file is just what the index has, since that
  * content goes along with the repository anyway.
- * @param reading is told of each file on which the answer depends
+ * @param reading is called with each file on which the answer depends
  */
 export function consentedIn(index: GitIndex, top: string, places: GitPlaces, reading: (file: string) => string) {
   reading(nodeEntriesFile(places));

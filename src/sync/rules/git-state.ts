@@ -3,7 +3,7 @@ import { allowedValues, describesDisk } from '../../protocol/sync/git-config.ts'
 import { foldersAbove } from './round/path-states.ts';
 
 /**
- * A state is all of a repository but its objects, in byte strings. These are its keys and their values:
+ * The pure rules for syncing git work on states: all of a repository but its objects, as a map of byte strings.
  * - `HEAD` and `refs/…`: an object, or `ref: refs/…`
  * - `index:PATH`: `MODE OBJECT STAGE FLAGS` for each stage, joined by commas. The flags are `a` (assume-unchanged),
  *   `s` (skip-worktree) and `i` (intent-to-add)

@@ -45,7 +45,7 @@ export interface ScanHere extends Scan {
 
 /** Scans one folder repeatedly, and caches the hashes of its files across restarts of the daemon. */
 export interface Scanner<Rules, Seen extends Scan> {
-  /** One look at a time; others wait. @returns `no_project` if the root is missing or can't be read */
+  /** One scan at a time; others wait. @returns `no_project` if the root is missing or can't be read */
   scan(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>>;
   /** The entry of the last scan or note, if `stat` shows that the file has not changed since; else null. */
   known(path: string, stat: Stats): Entry | null;

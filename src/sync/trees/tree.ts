@@ -168,10 +168,7 @@ export class Tree {
     return join(this.meta, 'uncollected');
   }
 
-  /**
-   * Advances `restedMs`, unless the tree has the only copy of files. These must count as new if the agreed state is
-   * lost.
-   */
+  /** Advances `restedMs`, unless the tree has files that exist nowhere else: these must keep counting as new. */
   #touchRested(): void {
     if (this.#record.holdsOnlyCopies === true) return;
     writeFileSync(join(this.meta, 'rested'), '');

@@ -53,7 +53,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       vi.restoreAllMocks();
     });
 
-    it('come home, are told, and are taken back', async () => {
+    it('come home, are reported, and are taken back', async () => {
       const { job, returned } = await run(
         'chmod 700 full empty logs; echo 2 > full/a; mkdir -m 1777 new; mkdir -m 2750 shared',
       );
@@ -98,7 +98,7 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       typed(root, 'git log --format=%s | grep -qx 3');
     });
 
-    it('are not taken for a lock of the user after a look that came while a round worked in the folder', async () => {
+    it('are not taken for a lock of the user after a scan that came while a round worked in the folder', async () => {
       await run('chmod 0 full');
       const round = new TreeFolders(root, null, 'theirs');
       round.enter('full');

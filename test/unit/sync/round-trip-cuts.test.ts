@@ -63,7 +63,7 @@ describe('a line is appended here, the link is cut during `place`, and the job e
   });
 });
 
-it('takes no number of lost looks for a restore', async () => {
+it('takes no number of lost scans for a restore', async () => {
   const { root, job, cut } = await liveJob();
   for (const isDelivered of [true, true, false, true, false]) await cut('look', isDelivered);
   sh(job.tree, 'echo there >> f');

@@ -360,7 +360,7 @@ describe('a tree whose repository has lost objects', () => {
     expect((await mesh.run(root, line)).stdout).toBe(ask(root, line));
   });
 
-  it('is told of with a remedy if its commit was never here', async () => {
+  it('is reported with a remedy if its commit was never here', async () => {
     const root = temporaryFolder();
     sh(root, REPOSITORY);
     const mesh = new RoundTrips(temporaryFolder());

@@ -64,7 +64,7 @@ describe('a command that moves ignored files there', () => {
     expect((await mesh.run(root, 'wc -c < dist/large', { ignored })).stdout).toBe('2000\n');
   });
 
-  it('keeps a way back for what went into a folder that no round looks at', async () => {
+  it('keeps a way back for what went into a folder that scans leave out', async () => {
     const { mesh, roots } = await projectsThere([
       'mv build .turbo',
       'mkdir node_modules; mv build/x.o build/link node_modules/',

@@ -216,7 +216,7 @@ describe('a step', () => {
     expect(runs()).toHaveLength(1);
   });
 
-  it('of several lines or a long one is told in short', async () => {
+  it('of several lines or a long one is reported in short', async () => {
     const lines = ['echo one', `echo ${'x'.repeat(200)}`];
     const first = await run([{ ...STEP, run: ['set -e', ...lines].join('\n'), makes: [] }]);
     expect(first.ok && first.value.notices[0]).toMatch(/^prepared there: `echo one; echo x{80,90}…` \(/);
@@ -232,7 +232,7 @@ describe('a step', () => {
     expect(runs()).toEqual([`${tree} ci`, `${tree}/a b ci`, `${tree}/a b ci`]);
   });
 
-  it('is told as it begins: one that is quiet for long comes after one that was, and the origin sees it go on', async () => {
+  it('is reported as it begins, so that the origin sees progress between two long silent steps', async () => {
     const quiet = { ...STEP, run: 'sleep 0', tool: '', inputs: [], makes: ['none'] };
     const lines: string[] = [];
     mkdirSync(join(tree, 'b\u001b'));
@@ -352,7 +352,7 @@ describe('an environment of Python', () => {
 });
 
 describe('a failure', () => {
-  it('is told with the command, its exit code and its last lines; the next job tries again', async () => {
+  it('is reported with the command, its exit code and its last lines; the next job tries again', async () => {
     await run();
     put('package-lock.json', 'second');
     const error = await failure([STEP], { env: { FAIL: '3' } });

@@ -39,7 +39,7 @@ it.each([
   ['cd build && cat .env', '', ['build/.env', '.env']],
   ['docker run --env-file=./.env x', 'build', ['build/.env', '.env']],
   ['make', '', ['.env']],
-])('a secret in an ignored folder is told to a command that names it: %s', (line, folder, told) => {
+])('a secret in an ignored folder is reported to a command that names it: %s', (line, folder, told) => {
   const scan = { undecided: ['.env'], withheldInside: ['build/.env', 'build/other.key'] };
   expect(withheldFrom(scan, typed(line), '/p', folder)).toEqual(told);
 });

@@ -32,7 +32,7 @@ it('tells the versions of yarn apart by the header of the lockfile', async () =>
   expect(await planned({ 'yarn.lock': '# …\n\n__metadata:\n' }, ['yarn.lock'])).toEqual(['yarn install --immutable']);
 });
 
-it('looks at what filled node_modules where there are several lockfiles', async () => {
+it('checks what filled node_modules where there are several lockfiles', async () => {
   const locks = { 'yarn.lock': '# yarn lockfile v1\n', 'package-lock.json': '{}' };
   const by = (mark: string) => planned({ ...locks, [`node_modules/${mark}`]: '' }, Object.keys(locks));
   expect(await by('.package-lock.json')).toEqual(['npm ci']);

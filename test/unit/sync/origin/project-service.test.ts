@@ -76,7 +76,7 @@ class Rig {
   }
 }
 
-test('a project is looked at only where its files may be sent', async () => {
+test('a project is scanned only where its files may be sent', async () => {
   const rig = new Rig();
   expect(await rig.terms({ sync: null })).toBeNull();
   expect(await rig.terms({ target: { kind: 'local' } })).toBeNull();
@@ -145,7 +145,7 @@ test('a large build folder counts only for nodes to which it passes, and a resti
   expect([terms?.bytesTo(COLD), terms?.lackedBy(COLD)]).toEqual([3000, null]);
 });
 
-test('bytes are those that a node lacks; where products are is told', async () => {
+test('bytes are those that a node lacks; the node with the products is reported', async () => {
   const rig = new Rig();
   rig.scan = ok({ ...SURVEY, warm: [lacking(7)] });
   rig.registry.sentTo(rig.project, WARM);
@@ -190,7 +190,7 @@ test('a command that stays here is told that what it names was made elsewhere', 
   expect(told('./dist/x', { kind: 'node', node: 'there' })).toBeNull();
 });
 
-test('what a job needs outside of its project keeps it here before any file is looked at, unless a node is named', async () => {
+test('what a job needs outside of its project keeps it here before any file is scanned, unless a node is named', async () => {
   const rig = new Rig();
   const outside = { code: 'files', text: 'it names ../x, outside the project' } as const;
   const termsFor = (target: JobSpec['target']) => {

@@ -20,7 +20,7 @@ test('jobs that wait for the same tree share one round, and a project has one ro
   expect(rig.mostAtOnce).toBe(1);
 });
 
-test('200 short jobs share their rounds, and only a handful of those look at every file', async () => {
+test('200 short jobs share their rounds, and only a handful of those check every file', async () => {
   const rig = newRig();
   const waiting = numbersTo(200);
   const grants = await Promise.all(waiting.map((number) => rig.submit(number)));
@@ -99,7 +99,7 @@ test.each([
   },
 );
 
-test('what the closing round finds is told to the next job in that tree', async () => {
+test('what the closing round finds is reported to the next job in that tree', async () => {
   const rig = newRig();
   await rig.start(1, 'gamma');
   await rig.start(2);

@@ -46,7 +46,7 @@ test('who asks while a scan is under way shares the next one; other projects do 
   expect(begun).toHaveLength(4);
 });
 
-test('a scan that fails is told to those who wait for it, not to those after it', async () => {
+test('a scan that fails is reported to those who wait for it, not to those after it', async () => {
   let fails = true;
   const queue = new ScanQueue({
     survey: () => (fails ? Promise.reject(new Error('broken')) : Promise.resolve(ok(SURVEY))),

@@ -77,7 +77,7 @@ test('progress counts files and megabytes, and estimates the time left only afte
 const MINUTE_MS = 60_000;
 const make: Command = { kind: 'argv', argv: ['make'] };
 
-test('what is so of a project is told with its first job, to whoever asks git, and again after a while', () => {
+test('a standing notice of a project is shown with its first job, to whoever asks git, and again after a while', () => {
   const standing = new RepeatedNotices();
   const due = (job: number, nowMs: number, command: Command = make, project = 'p') =>
     standing.dueFor(jobId(job), command, project, ['one', 'two'], nowMs);

@@ -118,7 +118,7 @@ function matcherOf(gitignores: Iterable<readonly [string, string]>): IgnoreMatch
   return matcher;
 }
 
-test('judges as git does, in trees with ignore files at any depth', () => {
+test('matches as git does, in trees with ignore files at any depth', () => {
   fc.assert(
     fc.property(
       fc.array(path, { minLength: 3, maxLength: 12 }),
@@ -157,7 +157,7 @@ test('judges as git does, in trees with ignore files at any depth', () => {
   );
 });
 
-test('patterns that a plain search would try for years are judged', () => {
+test('patterns that a plain search would try for years are matched', () => {
   const long = 'a'.repeat(255);
   const deep = Array.from({ length: 2000 }, () => 'a').join('/');
   const texts = ['*a*a*a*a*a*a*a*a*b', `${'**/a/'.repeat(100)}b`, `/${'*a'.repeat(120)}b`, `a${'*'.repeat(5000)}b`];
@@ -178,7 +178,7 @@ test('patterns that a plain search would try for years are judged', () => {
   }
 });
 
-test('very long patterns are judged too', () => {
+test('very long patterns are matched too', () => {
   const many = 100_000;
   const texts = ['*/', '[', '[a', '[a]*', String.raw`\ `, ' ', '?', String.raw`[\]`].map(
     (part) => `${part.repeat(many)}x`,

@@ -113,7 +113,7 @@ describe('recipes', () => {
 });
 
 describe('the table', () => {
-  it('has each lockfile among the inputs, and folders that are told by it', () => {
+  it('has each lockfile among the inputs, and folders that are recognised by it', () => {
     for (const { tool, locks, inputs, makes, onlyBesideLock } of RECIPES) {
       const isInput = (lock: string): boolean =>
         inputs.some((input) => (typeof input === 'string' ? input === lock : input.test(lock)));
@@ -173,7 +173,7 @@ describe('a monorepo', () => {
     ]);
   });
 
-  it('refuses more steps than can be told', () => {
+  it('refuses more steps than a message holds', () => {
     const names = Array.from({ length: PREPARE_STEPS_MAX + 1 }, (_, at) => `p${at}`);
     const message = refusal(
       names.map((name) => `${name}/node_modules`),
@@ -189,7 +189,7 @@ describe('which package manager', () => {
     ({ locks, makes }) => makes.includes('node_modules') && both.some((lock) => locks.includes(lock)),
   );
 
-  it.each(rivals)('is told by its marks where there are several lockfiles: $run', (used) => {
+  it.each(rivals)('is recognised by its marks where there are several lockfiles: $run', (used) => {
     expect(steps(['node_modules'], both, {}, { '': used })[0]?.run).toBe(used.run);
   });
 

@@ -17,7 +17,7 @@ it.each([
     src/.deps/a.Po .libs/a.la .nyc_output/a.json html/.buildinfo .tsbuildinfo .pytest_cache/README.md
     .data/out.json .cache/a/b.json .results/junit.xml .tmp/report.txt`,
   ),
-])('judges %s as %s', (path, verdict) => {
+])('classifies %s as %s', (path, verdict) => {
   expect(classifyToolConfig(path)).toBe(verdict);
 });
 

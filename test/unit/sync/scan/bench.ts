@@ -19,7 +19,7 @@ export function valueOf<T>(result: Result<T, ScanRefusal>): T {
   return result.value;
 }
 
-/** A project in a home directory of its own, with a looker that stays. */
+/** A project in a home directory of its own, with a scanner that stays. */
 export class Bench {
   readonly home: string;
   readonly root: string;
@@ -65,12 +65,12 @@ export class Bench {
     return valueOf(await this.scanner.scan(this.request(asked), depth));
   }
 
-  /** The first look of a new looker, at the project or a folder of it. */
+  /** The first scan of a new scanner, at the project or a folder of it. */
   async fresh(asked: Asked = {}, root = this.root, env = this.env): Promise<ScanHere> {
     return valueOf(await this.newScanner(root, env).scan(this.request(asked, root), 'thorough'));
   }
 
-  /** Looks at the same folder as an executor would. */
+  /** Scans the same folder as an executor would. */
   async asThere(here: ScanHere, more: Partial<RulesThere> = {}, root = this.root): Promise<Scan> {
     const rules = {
       rules: treeRulesSchema.parse(here.treeRules),

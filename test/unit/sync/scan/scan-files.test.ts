@@ -27,7 +27,7 @@ const NOBODY = 65_534;
 
 afterEach(() => void vi.useRealTimers());
 
-/** Sets the clock by which looks tell whether a change lies in the present tick of the disk. */
+/** Sets the clock by which scans tell whether a change lies in the present tick of the disk. */
 function setClock(made: Bench, path: string, laterMs: number): void {
   vi.useFakeTimers({ toFake: ['Date'], now: lstatSync(made.at(path)).ctimeMs + laterMs });
 }
@@ -35,7 +35,7 @@ function setClock(made: Bench, path: string, laterMs: number): void {
 const pathsWith = ({ entries }: Scan, field: string): string[] =>
   [...entries].flatMap(([path, entry]) => (field in entry ? [path] : [])).toSorted();
 
-test('what is unchanged stays the same object, and earlier looks stay as they were', async () => {
+test('what is unchanged stays the same object, and earlier scans stay as they were', async () => {
   const made = new Bench(temporary(), { a: '1', 'in/b': '2', 'node_modules/x': '' });
   const first = await made.scan();
   const second = await made.scan();
@@ -51,7 +51,7 @@ test('what is unchanged stays the same object, and earlier looks stay as they we
   expect(third.out).toBe(first.out);
 });
 
-test('a note holds at once, in later looks and after a restart, until the file changes', async () => {
+test('a note holds at once, in later scans and after a restart, until the file changes', async () => {
   const made = new Bench(temporary(), { '.gitignore': 'out/\n' }, []);
   symlinkSync('a', made.at('link'));
   const first = await made.scan();
@@ -106,7 +106,7 @@ test('times are exact microseconds, rounded down', () => {
   expect(timeUsOf(file, { mtimeMs: -5.5 })).toBe(0);
 });
 
-test('hard links name the first path as their twin, also in a watched look', async () => {
+test('hard links name the first path as their twin, also in a watched scan', async () => {
   const made = new Bench(temporary(), { 'in/b': '1', other: '' });
   utimesSync(made.at('in/b'), 1e6, 1e6);
   setClock(made, 'in/b', 3000);

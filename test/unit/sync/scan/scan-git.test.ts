@@ -253,7 +253,7 @@ test('a folder whose repository is about another one goes without .git', async (
   expect(scan.facts.notices.join()).toMatch(/another folder \(core\.worktree\).*\.git stays here/);
 });
 
-test('of joined folders only the parts are looked at, and a missing part is no deletion', async () => {
+test('of joined folders only the parts are scanned, and a missing part is no deletion', async () => {
   const made = new Bench(temporary(), { 'a/app/.gitignore': '*.o\n', 'a/app/x.o': '', 'a/other': '', 'dep/y.o': '' });
   made.write({ 'dep/node_modules/z': '', 'third/z': '', '.meshworkignore': 'y.o\n' });
   made.git('init', '-q', 'a/app');

@@ -11,7 +11,7 @@ const project = (files: Readonly<Record<string, string>>, tracked: readonly stri
   new Bench(temporary(), files, tracked);
 const dependenciesOf = ({ facts }: ScanHere): string[] => facts.dependencies.map(({ folder }) => folder);
 
-/** Looks here, and checks that an executor would class every entry alike. */
+/** Scans here, and checks that an executor would class every entry alike. */
 async function scanBoth(made: Bench, asked: Asked = {}): Promise<ScanHere> {
   const scan = await made.scan(asked);
   const there = await made.asThere(scan);
