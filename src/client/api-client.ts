@@ -25,7 +25,7 @@ export const COME_BACK_MS = DEFAULT_TIMINGS.restoreMs;
 const COME_BACK_POLL_MS = 50;
 /** What reading and writing fail with if the other side has closed the socket. */
 const CUT_OFF: readonly string[] = ['ECONNRESET', 'EPIPE'];
-/** How a daemon refuses a method, or an option of one, that its release does not have: zod's words for wire/api.ts. */
+/** How a daemon of an older release refuses an unknown method or option: these are zod's error messages. */
 const UNKNOWN = /^(method: Invalid discriminator value|Unrecognized keys?: )/;
 
 /** The connection of the CLI and the MCP server to the daemon. Jobs and followed logs survive a restart of it. */
@@ -61,7 +61,7 @@ export class ApiClient {
       try {
         return (await connection.request(method, params, () => undefined)) as ApiResults[M];
       } catch (error) {
-        // A wait without a limit goes on at the next daemon. Every other request is the caller's to repeat.
+        // Only a wait without a limit is repeated at the next daemon. Callers repeat other requests themselves.
         const waitsForEnd = method === 'wait' && 'wait_ms' in params && params.wait_ms === null;
         if (!waitsForEnd || !connection.closed || !connection.mayComeBack)
           throw olderDaemon(error, connection) ?? error;
@@ -133,14 +133,14 @@ export async function connectNextDaemon(home: Pick<Home, 'controlSocket' | 'rest
     try {
       return await connectDaemon(home.controlSocket, 'cli');
     } catch (error) {
-      // The daemon that goes down may still have taken the connection.
+      // The daemon that is shutting down may still have accepted the connection.
       const isGone =
         error instanceof MeshError &&
         (['daemon_not_running', 'lost'].includes(error.code) || CUT_OFF.includes(systemCodeOf(error.cause)));
       const since = ifThere(() => statSync(home.restarting), UNSEEN)?.mtimeMs ?? 0;
       const isComing = Math.abs(Date.now() - since) < COME_BACK_MS;
       if (!isGone || (isLastTry && !isComing)) throw error;
-      // The next daemon removes the file once it listens, which may have been after this try.
+      // The next daemon removes the restart marker once it listens, which may have been after this try.
       isLastTry = !isComing;
     }
     if (!isLastTry) await pause(COME_BACK_POLL_MS);

@@ -1,3 +1,4 @@
+// Verifies the hash chain of the audit log, even while a daemon is appending to it.
 import { pause } from '../platform/pause.ts';
 import { type AuditCheck, checkAudit } from '../mesh/audit/audit-chain.ts';
 import type { Home } from '../settings/home-paths.ts';
@@ -13,7 +14,7 @@ export async function verifyAudit({ auditLog }: Home, lastWritten: () => Promise
   for (let tries = 1; ; tries++) {
     const written = await lastWritten();
     const check = checkAudit(auditLog, { written });
-    // A fault of the file stays; what a line looks like while it is written does not.
+    // A real fault persists, but a half-written line is complete after a pause.
     const mayBeWriting = check.endsCut || (written !== null && check.faults.length > 0);
     if (!mayBeWriting || tries === TRIES_MAX) return check;
     await pause(WRITING_MS);

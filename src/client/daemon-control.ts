@@ -1,3 +1,4 @@
+// Finds the daemon of a MESHWORK_HOME, or starts one: as a detached process or through the system's service manager.
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -47,7 +48,7 @@ export async function checkSettings(home: Home, flags: ConfigFlags): Promise<voi
 /** The command line of a daemon, as `up` or a service manager starts it; the group is its home. */
 const DAEMON_LINE = / --home (.+) up --foreground(?: |$)/;
 
-/** Finds another home where this user's node runs, lest a program without MESHWORK_HOME start a second. Null: go on. */
+/** Finds another home in which this user's node runs, so that no second node is started by mistake; else null. */
 export function nodeElsewhere(home: Home): string | null {
   if (!isUsualHome(home) || existsSync(home.identity)) return null;
   for (const { pid, line } of system.ownCommandLines()) {

@@ -1,2 +1,2 @@
-/** Apart from `daemon.ts`, so that a hook of a coding agent loads little. */
+/** A separate file, so that a coding agent's hook can find MESHWORK_HOME without loading the daemon's code. */
 export { ensureHome, resolveHome, type Home } from '../settings/home-paths.ts';

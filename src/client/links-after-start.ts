@@ -8,7 +8,7 @@ import type { ApiClient } from './api-client.ts';
 const LINKS_MS_MAX = 8000;
 const RECHECK_MS = 100;
 
-/** Waits until a new daemon has dialled each peer, or is linked to it. @returns notices about those that it can't reach */
+/** Waits until a new daemon has dialled or linked each peer. @returns notices about the unreachable ones */
 export async function linkNotices(api: ApiClient): Promise<string[]> {
   const isOpen = ({ state, reachable, dials }: PeerFindings): boolean =>
     state !== 'left' && !reachable && (dials.length === 0 || dials.some(({ kind }) => kind === 'linked'));
@@ -19,7 +19,7 @@ export async function linkNotices(api: ApiClient): Promise<string[]> {
   }
   const peers = report.peers.filter(({ state }) => state !== 'left');
   const unlinked = peers.filter(({ reachable }) => !reachable).map(({ name }) => name);
-  // macOS lets connections in, so a peer that has dialled first is linked although this node could not dial it.
+  // macOS may block only outgoing connections, so a peer can be linked although this node could not dial it.
   const barred = peers.filter(({ dials }) => mayBeBarred(dials) && dials.every(({ kind }) => kind !== 'linked'));
   const names = [
     ...barred.map(({ name }) => name),

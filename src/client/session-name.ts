@@ -1,6 +1,6 @@
 import { terminalOf } from '../platform/system/linux.ts';
 
-/** The daemon takes no longer name. */
+/** The longest name that the daemon accepts. */
 const SESSION_CHARS_MAX = 128;
 
 /** Variables in which coding agents name their session. Codex comes first: it may have been started by Claude Code. */
@@ -9,7 +9,7 @@ const AGENT_SESSIONS = [
   ['claude', 'CLAUDE_CODE_SESSION_ID'],
 ] as const;
 
-/** Names the session that submits jobs, since sessions take turns: by a coding agent's session, else the terminal. */
+/** Names the submitter, for fair turns in the queue: by a coding agent's session, or else by the terminal. */
 export function sessionOf(env: Readonly<Record<string, string | undefined>>, otherwise: string): string {
   for (const [agent, variable] of AGENT_SESSIONS) {
     const id = env[variable];

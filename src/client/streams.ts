@@ -7,7 +7,7 @@ export type OutputHandler = (bytes: Uint8Array) => void | Promise<void>;
 /** What an output handler threw, or why stdin cannot be read. */
 export type Fault = { readonly error: unknown } | null;
 
-/** One output of a job, over one connection after the other. Once its handler has failed, the rest is dropped. */
+/** Reads one output of a job, across reconnections. Once its handler has failed, the rest is dropped. */
 export class OutputReader {
   readonly #handler: OutputHandler;
   readonly #onFault: () => void;

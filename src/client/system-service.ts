@@ -18,13 +18,13 @@ import { daemonArguments, MALLOC_ARENAS } from '../settings/daemon-flags.ts';
 import { type Home, isUsualHome } from '../settings/home-paths.ts';
 import { writeJsonFile } from '../platform/json-file.ts';
 
-/** How long to wait until the manager sees that the daemon has ended. It would start no other before. */
+/** How long to wait until the service manager notices that the daemon has ended. Only then will it start another. */
 const SEEN_MS_MAX = 5000;
 const RECHECK_MS = 50;
 const HASH_CHARS = 12;
 /** More than any unit or property list with a long PATH. */
 const UNIT_BYTES_MAX = 16 * KIB;
-/** Folders of PATH that belong to one shell or project, and so not into a service. */
+/** Folders of PATH that belong to one shell or project, and so must not go into a service. */
 const PASSING_FOLDER = /\/fnm_multishells\/|\/node_modules\/\.bin$|^(?!\/)/;
 const CONTROL = /\p{Cc}/u;
 
@@ -74,7 +74,7 @@ function readRecord(home: Home): ServiceRecord | null {
   }
 }
 
-/** The service that starts this node's daemon, installed or not. */
+/** Installs, starts and removes the systemd or launchd service of this node's daemon. */
 export class SystemService {
   readonly #home: Home;
   readonly #host: ServiceHost;

@@ -1,2 +1,2 @@
-/** Apart from the other types for clients, since it brings the validation code along. */
+/** The invitation token's decoder for clients. It is kept out of types.ts, because it loads the validation code. */
 export { decodeToken } from '../protocol/pairing.ts';

@@ -16,7 +16,10 @@ import { type ClientEnvironment, type JobContext, type JobSpec, PORTS_MAX } from
 import { SmallFileReader } from '../platform/small-file-reader.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
-/** A command may need servers of this machine, such as a database. It leaves only if their ports can lead back here. */
+/**
+ * Finds the servers on localhost that a command may need, such as a database. The command may run elsewhere only if
+ * tunnels can lead their ports back here.
+ */
 
 /** Caches the ports that an environment or a list of files names. The jobs of a batch share both. */
 const PORTS = new WeakMap<object, NamedPort[]>();
@@ -32,7 +35,7 @@ interface Leaving {
   readonly variables: ClientEnvironment;
   readonly calls: readonly ToolCall[];
   readonly classified: { readonly servesOrWatches: boolean };
-  /** Null if no files are sent. `settings` are those of the survey. */
+  /** Null if no files are sent. `settings` are the project's settings files, as the scan found them. */
   readonly sent: { readonly root: string; readonly settings: readonly string[] } | null;
   readonly terms: WorkspaceTerms | null;
   readonly isNamed: boolean;
@@ -46,7 +49,7 @@ export interface ServerAccess {
 }
 
 interface Served {
-  /** The terms of the job's project, with what the servers add to them. */
+  /** The terms of the job's project, extended by the restrictions that the servers cause. */
   readonly workspace: WorkspaceTerms | null;
   /** Why the command should stay, if a port can't lead back; else null. */
   readonly served: StaysHere | null;
@@ -70,7 +73,7 @@ async function portsInFiles({ calls, sent }: Leaving): Promise<NamedPort[]> {
   const named = calls.flatMap(({ invocation: { argv }, folder }) =>
     argv.flatMap(({ text }) => (/\.\w+$/.test(text) ? resolve(folder, text.replace(/^-[\w-]+=/, '')) : [])),
   );
-  // A secret that is sent is among the settings.
+  // A secret file that is sent is already listed among the settings files.
   const plain = [...new Set(named)].filter((path) => isAtOrBelow(root, path) && classifySecret(path, true) === 'plain');
   const ofSettings = PORTS.get(settings) ?? (await portsIn(settings));
   PORTS.set(settings, ofSettings);
@@ -93,7 +96,7 @@ export async function withServers(leaving: Leaving, access: ServerAccess | undef
   const needed = [...inherited, ...ofLine].filter(({ port }) => listening.has(port));
   const [first] = needed;
   if (first === undefined) return { ...NOT_SERVED, workspace: terms };
-  // Only the terms of a project can keep automatic routing from nodes of older releases.
+  // Automatic routing can avoid nodes of older releases only through the terms of a project.
   const mayLead = access !== undefined && spec.ports !== 'none' && (terms !== null || isNamed);
   const knownThere = mayLead ? [...localPortsNamedBy(access.sent(leaving)), ...ofLine] : [];
   const usable = knownThere.filter(({ port, isUsual }) => isUsual && listening.has(port));

@@ -1,3 +1,4 @@
+// Finds the files outside the project that a command reads or changes, which tie the command to this machine.
 import { tmpdir } from 'node:os';
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { escapeControls } from '../util/escape.ts';
@@ -10,27 +11,27 @@ import { UNREADABLE, whenThere } from '../platform/if-there.ts';
 import { userFiles } from '../platform/user-files.ts';
 import { directoryFrom } from './tools/tool-calls.ts';
 
-/** How many paths of one command are checked on the disk. Further ones are judged by their names. */
+/** How many paths of one command are checked on the disk. Further ones are classified by their names alone. */
 const CHECKS_MAX = 64;
 const FOUND_MAX = 3;
 const LINKS_MAX = 8;
 const WORD_CHARS_MAX = 80;
 const UNKNOWN = '…';
 
-/** Where a job runs: its directory, and the real paths of the folders that travel, its own first. */
+/** Where a job runs: its directory, and the real paths of the synced folders, beginning with its own. */
 export interface Place {
   readonly roots: readonly string[];
   readonly cwd: string;
 }
 
-/** Why a command stays here. `there` says what happens if a node runs it anyway; null if there is nothing to tell. */
+/** Why a command is tied to this machine. `there` warns what happens if another node runs it anyway, or is null. */
 export interface Tie {
   readonly reason: StaysHere;
   readonly there: ((node: string) => string) | null;
 }
 
 /**
- * Finds the files that lie outside the folders that travel, except files of the system that are only read.
+ * Finds the files that lie outside the synced folders, except files of the system that are only read.
  * @returns at most FOUND_MAX files, as written or relative to the directory
  */
 export async function filesOutside({ roots, cwd }: Place, files: readonly NamedFile[]): Promise<string[]> {
@@ -64,7 +65,7 @@ export async function filesOutside({ roots, cwd }: Place, files: readonly NamedF
 
 /** Resolves the links in a path. @returns null if the word is probably no path, or names a file of a system package */
 async function placeOnDisk(place: string, file: NamedFile): Promise<string | null> {
-  // Removing a link leaves alone what it leads to.
+  // Removing a link does not affect its target.
   const isItself = file.access === 'remove' && !file.path.endsWith('/');
   const { real, missing } = await nearest(isItself ? dirname(place) : place);
   const whole = join(real, ...missing, isItself ? basename(place) : '');
@@ -153,7 +154,7 @@ export function whatItSurelyChanges({ roots, cwd }: Place, files: readonly Named
 export const lacking = (reason: StaysHere | null): Tie | null =>
   reason && { reason, there: (node) => `on ${node} that is something else, or missing` };
 
-/** What to tell a user who has named a node for a command that would have stayed here. */
+/** The warnings for a user who has named a node for a command that would otherwise have stayed here. */
 export function noticesThere(tied: Tie | null, { installer }: Pick<LineNeeds, 'installer'>, node: string): string[] {
   const reported = tied?.there ? [`${tied.reason.text}: ${tied.there(node)}`] : [];
   if (installer === null || tied?.there === theirOwn) return reported;

@@ -1,3 +1,4 @@
+// Reads a project's package.json scripts and the files that pin its tool versions, such as `.nvmrc`.
 import { join } from 'node:path';
 import { z } from 'zod';
 import { parseJson } from '../util/json.ts';
@@ -30,7 +31,6 @@ export async function readPins(folder: string, reader = new SmallFileReader()): 
 
 const manifestSchema = z.object({ scripts: z.record(z.string(), z.unknown()) });
 
-/** Empty if the text is no valid package.json. */
 function scriptsOf(manifest: string): Record<string, string> {
   const all = Object.entries(manifestSchema.safeParse(parseJson(manifest)).data?.scripts ?? {});
   return Object.fromEntries(all.flatMap(([name, line]) => (typeof line === 'string' ? [[name, line]] : [])));

@@ -2,12 +2,12 @@ import { CONTAINER_CLIENTS, NEED_ACCOUNTS } from './rules/environment/server-too
 import type { Invocation } from './rules/command-walk.ts';
 import type { ViewNeeds } from '../protocol/sync/tree-session.ts';
 
-/** A view's wrappers are found by its PATH alone, so a client that is found in another way would miss its own. */
+/** A view's wrappers are found only through PATH, so a program that is found in another way bypasses its wrapper. */
 const isHindered = ({ name, onPath, privatePath }: Invocation): boolean =>
   NEED_ACCOUNTS.includes(name) || (CONTAINER_CLIENTS.includes(name) && !onPath && !privatePath);
 
 /**
- * Finds the programs of a command that a view hinders.
+ * Finds the programs of a command that don't work in a view.
  * @param required tools that the submitter requires @param own what the command's words and package scripts run
  * @param all also what its makefiles and shell scripts run
  */

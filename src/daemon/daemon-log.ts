@@ -1,3 +1,4 @@
+// The daemon's log file, with rotation by size and a rate limit for each kind of line.
 import pino from 'pino';
 import type { LogFields, Logger } from '../util/log.ts';
 import { RecentMap } from '../util/recent-map.ts';

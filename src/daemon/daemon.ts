@@ -55,12 +55,12 @@ export async function runDaemon(options: DaemonOptions): Promise<number> {
     isHomeUsable = true;
     const lock = await acquireLock(home.lock, { holderAnswers: () => isAnotherAnswering(home) });
     try {
-      // The file is about an earlier start, unless this daemon is detached: then it is the file of its own stderr.
+      // The start report is left from an earlier start, unless this daemon is detached: then it is its own stderr.
       if (!flags.detached) rmSync(home.startReport, { force: true });
       return await runInLockedHome(options);
     } finally {
       lock.release();
-      // This waits a turn, so that the reason of a failed start is told first.
+      // Deferred, so that the reason of a failed start is reported first.
       setImmediate(dieIfBlocked);
     }
   } catch (thrown) {
@@ -157,7 +157,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   }
 }
 
-/** Has new commands wait for the next daemon. */
+/** Writes a marker that makes new clients wait for the next daemon. */
 function noteRestart(home: Home, log: Logger): void {
   try {
     writeFileSync(home.restarting, '');

@@ -18,7 +18,7 @@ export interface DataLeftBehindOptions extends ThisNode {
   readonly files: Pick<ExecutorFiles, 'list'>;
 }
 
-/** Finds what this node and the others keep of each other when this node leaves its mesh. */
+/** Reports or removes the data that this node and the others store for each other, when this node leaves its mesh. */
 export class DataLeftBehind {
   readonly #options: DataLeftBehindOptions;
 
@@ -38,7 +38,7 @@ export class DataLeftBehind {
     }
   }
 
-  /** Tells what is kept here and elsewhere, or with `purge` has other nodes remove what they keep of this one. */
+  /** Reports what is stored here and elsewhere or, with `purge`, asks other nodes to delete this node's data. */
   async #settle(purge: boolean): Promise<string[]> {
     const elsewhere = this.#elsewhere();
     if (purge) return this.#removeFrom(elsewhere);
@@ -48,7 +48,6 @@ export class DataLeftBehind {
     return [...here, `${this.#names(elsewhere)} may keep ${OURS}: ${remedy}`];
   }
 
-  /** Has all linked nodes delete what they keep of this one. @param known nodes that this one has used */
   async #removeFrom(known: readonly NodeId[]): Promise<string[]> {
     const { mesh, jobs } = this.#options;
     const linked = mesh().links.peers.map(({ id }) => id);
@@ -70,7 +69,6 @@ export class DataLeftBehind {
     return [...new Set([...ranOn, ...projects.sentTo])].filter((node) => node !== self() && members.has(node));
   }
 
-  /** Lines for people about what this node keeps of others. */
   async #keptHere(): Promise<string[]> {
     const { self, mesh, executorJobs, files, config } = this.#options;
     const keepDays = config.jobs.keep_days;

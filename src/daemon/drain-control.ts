@@ -31,7 +31,7 @@ export interface DrainControlOptions extends ThisNode {
   readonly state: Pick<OwnLoad, 'tellLoad'>;
 }
 
-/** Makes this node, or for an admin another one, refuse others' new jobs until `undrain`, also over restarts. */
+/** Carries out `drain` and `undrain`. A drained node refuses new jobs of other nodes, even after a restart. */
 export class DrainControl {
   readonly #options: DrainControlOptions;
   #isDrained: boolean;

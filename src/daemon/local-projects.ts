@@ -34,7 +34,7 @@ import { RoundQueue } from '../sync/origin/round-queue.ts';
 
 const DAY_MS = 86_400_000;
 const SWEEP_MS = 3_600_000;
-/** Late enough that no job waits for the workspace thread because of it. */
+/** The first cleanup comes late enough that it does not delay jobs, which need the same thread. */
 const FIRST_SWEEP_MS = 60_000;
 
 export interface LocalProjectsOptions extends ThisNode {
@@ -45,7 +45,7 @@ export interface LocalProjectsOptions extends ThisNode {
   readonly executorJobs: Pick<ExecutorService, 'runningJobs' | 'postLease'>;
 }
 
-/** Files of projects at this node: of its own projects as an origin, and of other nodes' as an executor. */
+/** Connects the sync parts of this node: for its own projects as an origin, and for others' as an executor. */
 export class LocalProjects implements ProjectCarrier {
   readonly service: ProjectService;
   readonly secrets: SecretDecisions;
@@ -149,7 +149,7 @@ export class LocalProjects implements ProjectCarrier {
     }
   }
 
-  /** Begins the work that goes by the clock: rounds with trees in which jobs run, and sweeping. */
+  /** Starts the timers: for rounds with trees in which jobs run, and for cleaning up. */
   start(): void {
     this.returns.shelveHeld();
     this.#ticker.wake();
@@ -241,7 +241,7 @@ export class LocalProjects implements ProjectCarrier {
   }
 
   async #tidyIfIdle(): Promise<void> {
-    // Preparations are no jobs, but need these folders as well.
+    // Preparation commands are not jobs, but they need these folders as well.
     const { executorJobs, views } = this.#options;
     if (this.sessions.isIdle && executorJobs.runningJobs.length === 0) await views.tidy();
   }

@@ -1,3 +1,4 @@
+// Describes the nodes of the mesh for placement and for `meshwork status`.
 import type { NodeId } from '../util/ids.ts';
 import { namesOf } from '../util/text.ts';
 import type { NodeView, UnheardMember } from '../jobs/rules/scheduling/candidate.ts';

@@ -36,7 +36,7 @@ interface Measured {
   readonly hasCapacity: boolean;
 }
 
-/** Knows this node's facts, settings and load; tells the mesh the load. Keeps the machine awake for others' jobs. */
+/** Measures this node's load and reports it to the mesh. Also keeps the machine awake while others' jobs run. */
 export class OwnLoad {
   readonly #options: OwnStateOptions;
   readonly #wakeLock: WakeLock;
@@ -56,13 +56,11 @@ export class OwnLoad {
     this.#history = new LoadHistory(options.home.loadHistory, options.log);
   }
 
-  /** Tells the mesh of this node's load from now on. */
   start(): void {
     this.#reportState();
     this.#stopSampling = every(SAMPLE_MS, () => this.#reportState());
   }
 
-  /** Ends the reports of this node's load, and lets the machine sleep again. */
   stop(): void {
     this.#stopSampling?.();
     this.#history.write();
@@ -78,7 +76,7 @@ export class OwnLoad {
     const { config, name } = this.#options;
     const detected = this.#detected;
     if (detected === null) throw new MeshError('internal', 'facts are read before the node has started');
-    // Placement reads them several times for each job.
+    // The facts are cached, because placement reads them several times for each job.
     this.#facts ??= { ...detected, name, version: VERSION, slots: slotCount(config, detected.cores) };
     return this.#facts;
   }
@@ -152,14 +150,13 @@ export class OwnLoad {
     };
   }
 
-  /** Tells the mesh this node's load, with the slots that are free for jobs of others. */
   tellLoad(): void {
     const { mesh, executor, drain } = this.#options;
     const slotsFree = drain.isDrained ? 0 : executor.slotsFreeFor(null, nowMs());
     mesh().loadSampled({ ...this.load(), slots_free: slotsFree });
   }
 
-  /** Tells the mesh this node's load, and if it slept or has new addresses. Keeps it awake for jobs of others. */
+  /** Reports this node's load, a sleep and new addresses to the mesh. Keeps the machine awake for others' jobs. */
   #reportState(): void {
     const { mesh, executor, config } = this.#options;
     const [wallMs, monotonicMs] = [Date.now(), nowMs()];

@@ -58,7 +58,7 @@ export class ProjectRequests {
     const unwarnedSinceMs = paths === undefined ? askedMs : undefined;
     const taken = await this.#take({ job, direction: 'apply', unwarnedSinceMs, followsRound }, paths);
     const { error = null } = this.#options.originJobs.find(job)[0] ?? {};
-    // Stored records of jobs tell lost changes from lost output only by these words.
+    // In a stored record, only this wording distinguishes lost changes from lost output.
     if (late === null && taken === null && error?.code === 'incomplete' && error.message.startsWith('what it changed'))
       throw new MeshError('nothing_to_apply', `what job ${job} changed is not kept any more; nothing was changed`);
     // What the late round put on the shelf has been applied since, or is among the conflicts.
@@ -85,7 +85,7 @@ export class ProjectRequests {
     await projects.followRenamed(cwd);
     const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)), 'any');
     const isFinished = originJobs.find(job)[0]?.state === 'finished';
-    // Looking must not change the project, so only a round that would hold the job's changes back is run for it.
+    // `diff` must not change the project, so it runs a round only if that round would hold the job's changes back.
     const pendingNotice = projects.returns.pendingNotice(job);
     const late =
       offset > 0 || !isFinished ? null : (pendingNotice ?? (await projects.returns.catchUp(job).catch(messageOf)));
@@ -259,7 +259,7 @@ export class ProjectRequests {
     if (state === 'finished' && records.some((record) => record.state !== 'finished')) {
       throw new MeshError('nothing_to_apply', `job ${job} has not finished; nothing was changed`);
     }
-    // Rounds know an item only by its group.
+    // Rounds know only the id of a group, not those of its items.
     return records[0]?.group ?? (job as JobId);
   }
 }

@@ -10,7 +10,7 @@ import { keepNotesOfLeftovers, removeLeftovers } from '../sync/repository/stale-
 import { codeOf, ThreadCalls, type ThreadMessage, type ThreadSettings } from '../sync/thread/thread-messages.ts';
 import { AllExecutorOperations } from '../compat/origins/thread/old-trees.ts';
 
-/** Entry point of the thread that works on projects' files: a bundle of its own, started by `workspace-thread.ts`. */
+/** Entry point of the worker thread that reads and writes projects' files. It is built as a bundle of its own. */
 
 assert(parentPort !== null, 'this file runs as a thread of the daemon');
 const port = parentPort;

@@ -21,7 +21,7 @@ const FOR_EXECUTOR: ReadonlySet<JobMessage['t']> = new Set([
 /** Messages for the executor come from origins, the others are answers of executors. */
 export const isForExecutor = ({ t }: JobMessage): boolean => FOR_EXECUTOR.has(t);
 
-/** Connects this node's origin with executors, and its executor with origins. */
+/** Routes job messages and streams between origins and executors, over a link or, within this node, in memory. */
 export class JobLinks {
   readonly #node: ThisNode;
   readonly #receive: Receive;
@@ -50,7 +50,7 @@ export class JobLinks {
 
 /** This node as its own executor: two muxes joined in memory, so that local jobs go the same way as remote ones. */
 export function loopbackMuxes(): { readonly origin: StreamMux; readonly executor: StreamMux } {
-  // Frames are handed over in a later turn: a stream handler is never called from inside its own write.
+  // Frames are delivered asynchronously, so a stream handler is never called from inside its own write.
   const deliverTo =
     (target: () => StreamMux): SendFrame =>
     (header, payload) => {

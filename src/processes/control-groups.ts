@@ -10,7 +10,7 @@ import { system } from '../platform/system/this-system.ts';
 /** File in MESHWORK_HOME that says where the groups are. After a crash, the next runner may run in another group. */
 const PLACE_FILE = 'runner-groups';
 const TRIAL_NAME = 'trial';
-/** After a pause, a move takes 12 to 15 ms (measured). If so many in a row are slower, commands run without groups. */
+/** Moving into a group takes 12 to 15 ms (measured). After several slower moves in a row, groups are not used. */
 const SLOW_MS = 100;
 const SLOW_COUNT_MAX = 10;
 
@@ -59,7 +59,6 @@ export class ControlGroups {
     }
   }
 
-  /** Removes all groups that are empty. */
   close(): void {
     if (this.#state.kind !== 'open') return;
     const { base } = this.#state;
@@ -150,7 +149,7 @@ function ensureGroup(folder: string): void {
   }
 }
 
-/** Groups by name that a killed runner of this MESHWORK_HOME has left. */
+/** The control groups, by name, that a killed runner of this MESHWORK_HOME has left behind. */
 export function groupsLeft(home: string, log: Logger): ReadonlyMap<string, ControlGroup> {
   const groups = new Map<string, ControlGroup>();
   try {

@@ -16,15 +16,15 @@ export interface OtherMachines {
 
 /** How this node starts commands: as its own children, or on other machines by a program such as `srun`. */
 export interface Launcher {
-  /** Null if commands run on this machine. Else they get no links or ports here. */
+  /** Null if commands run on this machine. Otherwise they get no links to trees and no forwarded ports here. */
   readonly elsewhere: OtherMachines | null;
   /** The node's load, given that of this machine. */
   load(own: Load): Load;
-  /** A request for a slot, as the executor is to judge it. */
+  /** Adapts a request for a slot before the executor checks it. */
   asked(reserve: Reserve): Reserve;
   /** Why such a command can't be started now. */
   refusals(reserve: Reserve): readonly Reason[];
-  /** What the runner is to run for a command. */
+  /** Turns a command into the order for the runner. */
   order<T extends Launchable>(request: T): T;
   /** Why a command that was started does not run yet, in a few words; undefined if it does, or nobody knows. */
   waitOf(attempt: AttemptKey): string | undefined;

@@ -141,7 +141,7 @@ function whenPipesMade(shell: ChildProcess): Promise<void> {
     shell.once('error', reject);
     shell.once('exit', (code) => reject(new Error(`it exited with ${code}`)));
     shell.stdout?.once('data', () => resolve());
-    // The shell may end first. Nothing of it is needed any more then.
+    // The shell may end first. Nothing more is needed from it then.
     shell.stdin?.on('error', reject);
   });
 }

@@ -19,9 +19,9 @@ export const ATTEMPT_NAME = 'MW_ATTEMPT';
  * is named after its attempt. Scripts use none above 9 by themselves.
  */
 export const MARK_DESCRIPTOR = 19;
-/** How long processes that outlive their command, as in `tee >(gzip)`, may write nothing before they get TERM. */
+/** How long processes that outlive their command, as in `tee >(gzip)`, may stay silent before they get TERM. */
 export const LEFTOVER_SETTLE_MS = 200;
-/** How long they may compute what a pipe gave them, as in `> >(sort)`, without writing anything. */
+/** How long such processes may work on their piped input, as in `> >(sort)`, without writing anything. */
 export const LEFTOVER_COMPUTE_MS_MAX = 600_000;
 export const LEFTOVER_GRACE_MS = 500;
 
@@ -41,7 +41,7 @@ export interface JobTree extends AttemptKey {
   readonly leaderPid: number | null;
 }
 
-/** The variables by which the processes of an attempt are found: each child inherits them. */
+/** The "cookie": variables that every child inherits, and by which the processes of an attempt are found. */
 export function cookieOf({ job, attempt }: AttemptKey): Readonly<Record<string, string>> {
   const cookie = { [COOKIE_NAME]: job };
   return attempt === 1 ? cookie : { ...cookie, [ATTEMPT_NAME]: attemptName({ job, attempt }) };
@@ -112,7 +112,7 @@ export class ProcessTree {
   /** Finds the job's living processes. Reads every process of the machine, or only those from `fromPid` to `toPid`. */
   async scan(fromPid?: number, toPid?: number): Promise<ProcessRow[]> {
     const grouped = new Set(this.#group?.pids());
-    // The table comes last, so that it is new when its processes get signals.
+    // The process table is read last, so that it is fresh when its processes get signals.
     const [environmentOf, marks] = await Promise.all([system.environments(), system.filesAt(MARK_DESCRIPTOR)]);
     this.#lastTable = withRowsOf((await system.processes(fromPid, toPid)).rows, grouped);
     const isOurs = (row: ProcessRow): boolean =>
@@ -205,7 +205,7 @@ export class ProcessTree {
   }
 }
 
-/** Finds processes that outlive their leader. Mostly there are none, which a look at the newest pids shows quickly. */
+/** Finds processes that outlive their leader. Mostly there are none, which a scan of the newest pids shows quickly. */
 export async function leftBehind(
   hunt: Pick<ProcessTree, 'scan'>,
   leaderPid: number,
@@ -223,13 +223,13 @@ export async function leftBehind(
       const members = await hunt.scan();
       if (members.length > 0) return members;
     }
-    // A process may have ended before it was looked at, and have started another one just before.
+    // A process may have started another one and ended, just before the scan reached it.
     seen = last;
   }
   return hunt.scan();
 }
 
-/** Within this time pids can't have begun anew. */
+/** Pids can't wrap around within this time. */
 const wrapMs = (): number => (PIDS_MIN_MS * pidCount()) / PIDS_MIN;
 
 /** Adds the rows of those `pids` that the table lacks, because it was read only for a range of pids. */

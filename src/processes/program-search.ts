@@ -19,7 +19,7 @@ export interface Program {
 export const failed = (message: string): NotStarted => ({ kind: 'failed', message });
 
 /**
- * Finds the program that an order means, and sees that its directory can be entered.
+ * Finds the program of an order, and checks that its directory can be entered.
  * @param known the files that were found for earlier items of a group, by name. They are not searched for again
  */
 export async function findProgram(order: RunnerRun, known: Map<string, Lookup>): Promise<Program | NotStarted> {

@@ -130,7 +130,6 @@ export class RunnerClient implements RunnerProcess {
     notRun('the command and its environment exceed 1 MiB. Nothing was run.');
   }
 
-  /** Takes over an attempt that an earlier daemon has started. */
   adopt(name: AttemptKey, handlers: RunHandlers): void {
     const open = this.#open.get(attemptName(name));
     if (open === undefined || open.handlers !== null) {
@@ -192,7 +191,6 @@ export class RunnerClient implements RunnerProcess {
     return this.#steers.wait(id, null);
   }
 
-  /** Answers all requests that the runner will not answer any more. */
   #settleRequests(): void {
     this.#reads.settleAll(NO_RUNNER_READ);
     this.#stdins.settleAll(null);
@@ -400,7 +398,7 @@ export class RunnerClient implements RunnerProcess {
   }
 }
 
-/** Reports an attempt that was not run, and ends its streams. Both happen only after the caller has returned. */
+/** Reports an attempt that was not run, and ends its streams. Both happen asynchronously. */
 function endUnstarted(mux: StreamMux, request: RunRequest, handlers: RunHandlers, message: string): void {
   setImmediate(() => {
     for (const stream of [request.stdout_stream, request.stderr_stream]) {

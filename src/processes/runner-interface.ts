@@ -28,9 +28,9 @@ export type SteerEnd = Steered | 'ended' | 'older';
 
 export type ReadRequest = Omit<RunnerRead, 't'>;
 
-/** The companion process with the processes, pipes and output logs of jobs. It outlives the daemon. */
+/** The daemon's interface to the runner: the separate process that owns commands and logs, and outlives the daemon. */
 export interface Runner {
-  /** Names this process of the runner. Another one knows nothing of its attempts. */
+  /** Identifies this runner process. A later runner knows nothing of its attempts. */
   readonly instance: string;
   /** When its last message came, on the clock of performance.now(). */
   readonly heardAtMs: number;
@@ -44,7 +44,7 @@ export interface Runner {
   adopt(name: AttemptKey, handlers: RunHandlers): void;
   /** Ends the process tree: SIGTERM, after 5 s SIGKILL. Unknown attempts are ignored. */
   cancel(job: JobId, attempt: number, signal?: StopSignal): void;
-  /** `onEnd` is called once, after the last byte. A read that `holds` replaces the last one, unseen by the command. */
+  /** `onEnd` is called once, after the last byte. A read that `holds` silently replaces the previous such read. */
   read(request: ReadRequest, onEnd: (end: ReadEnd) => void): void;
   /** Makes the attempt durable. From now on it waits for no reader. */
   detach(name: AttemptKey): void;

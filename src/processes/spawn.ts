@@ -46,7 +46,7 @@ export async function spawnCommand(start: Start, pipes: readonly Pipe[] | null, 
     if ('kind' in launch) return launch;
     const { file, args, argv0, cwd, env, ids } = launch;
     const stdio = [...ends.childStdio(), ...ends.markStdio(order.mark)];
-    // Not by execa, which takes 60 % longer (measured) and ends processes itself.
+    // execa is not used here: it takes 60 % longer (measured) and ends processes by itself.
     const child = launch.around(() => spawn(file, args, { argv0, cwd, env, detached: true, stdio, ...ids }));
     if (child.pid === undefined) return startFailure(await spawnError(child), order);
     return ends.spawned(child.pid, child);

@@ -42,7 +42,7 @@ const NO_TERMINALS =
   'without --omit=optional). Nothing was run.';
 /** At this much unread output the terminal is paused. It is large because an exit loses output of a paused one. */
 const READ_AHEAD_BYTES = 1024 * 1024;
-/** The library tells of an exit only once no process has the terminal. So this code looks for it, ever less often. */
+/** The library reports an exit only once no process holds the terminal. So this code polls, ever less often. */
 const POLL_MS_MIN = 4;
 const POLL_MS_MAX = 50;
 const POLL_SHARE_OF_AGE = 0.05;
@@ -164,7 +164,6 @@ function type(terminal: Terminal, bytes: Uint8Array, done: (error?: Error) => vo
   done();
 }
 
-/** Makes streams of a terminal, like those of pipes. */
 function endsOf(terminal: Terminal, heldFd: number | null, log: Logger): Spawned {
   let isOver = false;
   let chunks = 0;

@@ -16,11 +16,11 @@ export const PEERS_MAX = 64;
 export const SHELF_PATHS_MAX = 10_000;
 export const ESTIMATES_MAX = 20_000;
 export const INVITE_TTL_MS_MAX = 24 * 3_600_000;
-/** How long a membership that ends may last. Receivers tolerate a day, so that less would mean little. */
+/** The shortest term of a membership. Receivers tolerate a day of clock skew, so less would mean little. */
 const TERM_MS_MIN = 86_400_000;
 const TERM_MS_MAX = 3650 * 86_400_000;
 const address = z.string().min(1).max(300);
-/** A node's name, or the beginning of its id. Whoever looks it up judges it, and a frame bounds its length. */
+/** A node's name, or the beginning of its id. The lookup validates it, and the frame size bounds its length. */
 const typedNode = z.string();
 
 export const submitParamsSchema = z.object({
@@ -35,7 +35,7 @@ export const submitParamsSchema = z.object({
 const jobName = z.string().min(1).max(64);
 
 const absolutePath = z.string().max(PATH_CHARS_MAX).startsWith('/');
-/** Files or folders to which `apply` or `undo` keeps. Without them: all that the job changed. */
+/** The files or folders to which `apply` or `undo` is limited. Without them: all that the job changed. */
 const shelfPaths = z.array(absolutePath).min(1).max(SHELF_PATHS_MAX).optional();
 /** Without `job`: the last job that changed files in the project around `cwd`. */
 const jobInProject = { job: jobName.optional(), cwd: absolutePath };
@@ -110,7 +110,7 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('workspaces', z.object({})),
   /** `names` are those that `workspaces` shows. An empty list removes all trees that no job uses. */
   request('workspaces_rm', z.object({ names: z.array(z.string().min(1).max(300)).max(PEERS_MAX) })),
-  /** A project that is run on that node, and of which nothing is kept once it `is_over` or this client has gone. */
+  /** The tiny project of `doctor --try` on that node. It is deleted once it `is_over` or this client has gone. */
   request(
     'passing_project',
     z.object({ root: z.string().max(PATH_CHARS_MAX), node: nodeIdSchema, is_over: z.boolean() }),
@@ -138,7 +138,7 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
     z.object({
       token: z.string().max(4096),
       peers: z.array(address).max(PEERS_MAX),
-      /** Addresses of the inviter that hold for the pairing and the first link alone, such as that of a tunnel. */
+      /** Addresses of the inviter that are valid only for the pairing and the first link, such as that of a tunnel. */
       passing_peers: z.array(address).max(PEERS_MAX).optional(),
       submit_only: z.boolean(),
       /** The name that the node has from its next start on. */
@@ -207,7 +207,7 @@ export type JobEvent =
 
 /** What the client of a group is told. Events may be repeated, and all come before the group's own result. */
 export type GroupEvent =
-  /** So many items have begun, and no more will. `sizes` has the bytes of stdout and stderr of each but the last. */
+  /** This many items have started, and no more will. `sizes` has the output bytes of each but the last. */
   | {
       readonly kind: 'begun';
       readonly count: number;
@@ -296,7 +296,7 @@ export interface ExplainCandidate {
   /** Bytes of the project that the node lacks; null if no files are sent. */
   readonly sync_bytes: number | null;
   readonly chosen: boolean;
-  /** Present if the command would wait for memory there: what the commands that run there leave of it. */
+  /** Present if the command would wait for memory there: how much the running commands leave free. */
   readonly memory_room_bytes?: number;
 }
 

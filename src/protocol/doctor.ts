@@ -1,6 +1,6 @@
 import type { MemberState } from './membership.ts';
 
-/** One line of `meshwork doctor`. */
+/** One line of `meshwork doctor`. This file has the types of that command's report. */
 export interface Check {
   readonly name: string;
   readonly node: string;
@@ -39,7 +39,7 @@ export interface PeerFindings {
   readonly overloaded_ms: number | null;
 }
 
-/** What `doctor` asks the daemon, for the client to judge. Texts that may be null say what is wrong, if anything is. */
+/** The daemon's report, which the client of `doctor` evaluates. A nullable text says what is wrong, if anything. */
 export interface DoctorReport {
   readonly id: string;
   readonly name: string;

@@ -10,7 +10,7 @@ export const GROUP_MS_MAX = 1000;
 /** An item that runs for so long is the last of its group, so that the others need not wait for it. */
 export const SLOW_ITEM_MS = 250;
 
-/** An item's place follows the time in its id, so that a short beginning tells it from the others. */
+/** An item's index follows the time in its id, so that a short prefix distinguishes it from the other items. */
 const [PLACE_AT, PLACE_END] = [10, 12];
 const GROUPS_OWN_PLACE = 'ZZ';
 
@@ -29,7 +29,7 @@ export const itemIndexOf = (item: JobId): number =>
   ULID_ALPHABET.indexOf(item.charAt(PLACE_AT)) * ULID_ALPHABET.length +
   ULID_ALPHABET.indexOf(item.charAt(PLACE_AT + 1));
 
-/** Lists have the items of a group that has ended. They have the group itself only if the fate of items is unknown. */
+/** Job lists show the items of an ended group. They show the group itself only if its items' outcomes are unknown. */
 export const isListed = (record: {
   job: JobId;
   group?: JobId | undefined;

@@ -1,3 +1,4 @@
+// The handshake of a link between two nodes: WebSocket subprotocols, headers and the first message.
 import { z } from 'zod';
 import { parseJson } from '../util/json.ts';
 import { isMeshId, type MeshId, NODE_NAME_CHARS_MAX } from '../util/ids.ts';

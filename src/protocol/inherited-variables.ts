@@ -1,3 +1,4 @@
+// Which of the submitter's variables every job inherits, and how exported bash functions and make's flags are treated.
 type Variables = Readonly<Record<string, string | undefined>>;
 
 const INHERITED = /^(LANG|LC_[A-Z]+|TZ|TERM|CI|NODE_ENV)$/;

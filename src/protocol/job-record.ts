@@ -114,7 +114,7 @@ const resultShape = mapFields(RESULT_FIELDS, (field) => fieldSchema(field, TYPES
   [Name in ResultName]: SchemaOf<ResultFields[Name], (typeof TYPES)[ResultFields[Name]['type']]>;
 };
 
-/** What a node tells of a job: the run object without output. If the origin can't be reached, the executor answers. */
+/** What a node reports of a job: the run object without output. The executor answers if the origin is out of reach. */
 export const jobRecordSchema = z.object({
   job: jobIdSchema,
   origin_id: nodeIdSchema,
@@ -155,7 +155,7 @@ export const jobRecordSchema = z.object({
   stopped: z.literal(true).optional(),
   /** Absent while its node is in reach. */
   away: awaySchema.optional(),
-  /** The job's result came late, and no later command of its project has told the user so yet. */
+  /** The job's result came late, and no later command of its project has reported that to the user yet. */
   untold: z.literal(true).optional(),
 });
 export type JobRecord = z.infer<typeof jobRecordSchema>;

@@ -1,3 +1,4 @@
+// The schemas that describe a job: its command, requirements, environment and sync options.
 import { z } from 'zod';
 import { GROUP_ITEMS_MAX } from './groups.ts';
 import { isJobId } from '../util/ids.ts';
@@ -41,7 +42,7 @@ export const commandSchema = z.discriminatedUnion('kind', [
 ]);
 export type Command = z.infer<typeof commandSchema>;
 
-/** The items of a group, see base/groups.ts. With `halts`, an item that fails is the last one. */
+/** The items of a group, see groups.ts. With `halts`, an item that fails is the last one. */
 const groupSchema = z.object({ commands: z.array(commandSchema).min(1).max(GROUP_ITEMS_MAX), halts: z.boolean() });
 export type Group = z.infer<typeof groupSchema>;
 /** If a job has a group, its own command only describes the items, and is not run. */
@@ -184,7 +185,7 @@ export const jobSpecSchema = z.object({
   avoid: z.array(nodeIdSchema).max(AVOID_MAX),
   /** The `map` or `parallel_execute` that the job is an item of. `diff`, `undo` and `apply` accept this id, too. */
   batch: z.string().refine(isJobId).optional(),
-  /** Which ports are led through the link: none, or only those that lead back here. Absent: both kinds. */
+  /** Which ports are tunnelled: none, or only those that lead back to the origin. Absent: both directions. */
   ports: z.enum(['none', 'back']).optional(),
   /**
    * The command is the user's shell. It is live and needs no slot or preparation. If no project is sent, it starts in
@@ -194,7 +195,7 @@ export const jobSpecSchema = z.object({
 });
 export type JobSpec = z.infer<typeof jobSpecSchema>;
 
-/** The origin's evidence that a directory is the same at both nodes (docs/placement.md). The executor judges it. */
+/** The origin's evidence that a directory is the same at both nodes (docs/placement.md). The executor checks it. */
 export const cwdEvidenceSchema = z.object({
   path,
   /** The path relative to the submitter's home; '' is the home, null a path outside. */

@@ -61,7 +61,7 @@ const REASON_CODES = [
   'sync',
   'other',
 ] as const;
-/** Why a node can't or won't take a job. All reasons are told, not just the first. */
+/** Why a node can't or won't take a job. All reasons are reported, not just the first. */
 const reasonSchema = z.object({ code: z.enum(REASON_CODES), text: z.string().max(REASON_CHARS_MAX) });
 export type Reason = z.infer<typeof reasonSchema>;
 
@@ -135,7 +135,7 @@ export const attemptResultSchema = runResultSchema.extend({
   /** What the attempt changed in its tree; null if no project was sent. */
   changes: changePackSchema.nullable(),
   ...mapFields(MEASURED_FIELDS, () => z.number().nonnegative().optional()),
-  /** For people: what it changed in dependencies that the executor made itself, and that so don't go home. */
+  /** A notice about changes to dependencies that the executor installed itself. Those changes are not synced back. */
   changed_dependencies: z.string().max(REASON_CHARS_MAX).optional(),
 });
 
@@ -179,7 +179,7 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     cwd: cwdEvidenceSchema,
     /** The user named this node, so `cwd` is translated to a directory here instead of proven to be the same one. */
     explicit: z.boolean(),
-    /** The project's files will be sent (wire/workspace.ts), so `cwd` need not exist at the executor. */
+    /** The project's files will be sent (sync/tree-session.ts), so `cwd` need not exist at the executor. */
     workspace: z.boolean(),
     /** The job that submitted this one. It lends its slot if it runs at this executor and no other is free. */
     parent: jobIdSchema.nullable(),
@@ -198,11 +198,11 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     cwd: z.string().max(4096),
     /** True if nothing proves that `cwd` has the same files as the origin's directory: the user only named this node. */
     other_directory: z.boolean().optional(),
-    /** For people, to follow the executor's name: how it differs from what the command would find at its origin. */
+    /** How the executor differs from the origin for this command, as phrases to follow its name in a message. */
     differs: z.array(z.string().max(REASON_CHARS_MAX)).max(SETTINGS_MAX).optional(),
     load: loadSchema,
   }),
-  /** Executor → origin: refuses, with all reasons. `full`: there may be room later, as `job.slot_free` then tells. */
+  /** Executor → origin: refuses, with all reasons. `full`: a slot may come free, which `job.slot_free` announces. */
   z.object({
     t: z.literal('job.refused'),
     ...attemptShape,

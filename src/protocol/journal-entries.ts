@@ -12,7 +12,9 @@ const at_ms = z.number();
 /** The mesh in which a job was submitted. The first release did not write it. */
 const mesh = meshIdSchema.optional();
 
-/** Values of `--env` and of the environment are in a file of their own until the job has ended (`job-values.ts`). */
+/**
+ * Values of `--env` and of the environment are in a file of their own until the job has ended (`variable-files.ts`).
+ */
 const values_apart = z.literal(true).optional();
 
 const placeEntrySchema = z.strictObject({

@@ -26,10 +26,10 @@ export const LOAD_FIELDS = {
   /** Linux PSI `cpu some avg10` in percent; null if the kernel doesn't measure it. */
   psi_cpu_some_avg10: { kind: 'percent', nullable: true },
   slots_free: { kind: 'count' },
-  /** Judged by the node's own limits (`overloaded.*` in config.toml). */
+  /** Decided by the node's own limits (`overloaded.*` in config.toml). */
   overloaded: { kind: 'flag' },
   draining: { kind: 'flag', later: true },
-  /** Memory that the commands which run there leave for a further one. Absent if any may start. */
+  /** The memory that the running commands leave for a further one. Absent if any command may start. */
   memory_room_bytes: { kind: 'bytes', later: true },
   /**
    * Says for people why commands wait in the node's cluster, or why the cluster takes none. It is '' if all is well,

@@ -94,7 +94,7 @@ export const memberMessageSchema = z.discriminatedUnion('t', [
     t: z.literal('member.records'),
     items: z.array(recordItemSchema).min(1).max(RECORDS_PER_MESSAGE_MAX),
   }),
-  /** Tells a member what the sender holds it for. The member answers with a record of a higher incarnation. */
+  /** Tells a member that the sender lists it as suspect or dead. The member refutes that with a higher incarnation. */
   z.object({
     t: z.literal('member.accuse'),
     incarnation,
@@ -105,6 +105,6 @@ export type MemberMessage = z.infer<typeof memberMessageSchema>;
 export type MemberMessageOf<T extends MemberMessage['t']> = Extract<MemberMessage, { t: T }>;
 
 export interface DialAddress extends MemberAddress {
-  /** `host` and `port` are those of ssh (0: as its settings say). Known to this node alone, by its user. */
+  /** `host` and `port` are those of ssh (0: as its settings say). Such an address is never sent to other nodes. */
   readonly ssh?: true;
 }

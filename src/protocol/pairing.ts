@@ -1,3 +1,4 @@
+// The invitation token, and the messages by which a new node joins a mesh with it.
 import { z } from 'zod';
 import { assert } from '../util/assert.ts';
 import { base32, isInviteId, isMeshId, isNodeId, type InviteId, type MeshId, type NodeId } from '../util/ids.ts';

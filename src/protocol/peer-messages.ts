@@ -17,7 +17,7 @@ export type PeerMessage =
 
 const ISSUE_CHARS_MAX = 200;
 
-/** Parses a control message. After an error the link should be closed. */
+/** Parses any control message between two linked nodes. After an error the link should be closed. */
 export function parsePeerMessage(json: string): Result<PeerMessage, string> {
   let raw: unknown;
   try {

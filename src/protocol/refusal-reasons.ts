@@ -1,3 +1,4 @@
+// Helpers for the reasons with which a node refuses a job.
 import { ownCommand } from '../util/meshwork-command.ts';
 import { REASON_CHARS_MAX, REASONS_MAX, type Reason } from './jobs.ts';
 

@@ -6,8 +6,8 @@ import { steeredSchema, steeringSchema } from './steering.ts';
 
 /**
  * Messages on `runner.sock`. In StreamMux the daemon is `first`, and only it opens streams, by naming them in orders.
- * The methods of ports/runner.ts explain the orders of the same names. The runner imports only types from here and
- * checks orders by hand (src/processes/runner/orders.ts), because zod would cost memory and time at its start.
+ * The methods of the interface `Runner` explain the orders of the same names. The runner imports only types from here
+ * and checks orders by hand (src/processes/runner/orders.ts), because zod would cost memory and time at its start.
  */
 const ORDER_CHARS_MAX = 40;
 const userId = z.int().min(0).max(0xffff_fffe);

@@ -36,7 +36,7 @@ export const steeredSchema = z.object({
   /** The modes that are set at its terminal (src/util/terminal-modes.ts); null if it has no terminal. */
   modes: z.array(z.string().max(NAME_CHARS_MAX)).max(MODES_MAX).nullable(),
   stopped: z.boolean(),
-  /** For people: why the asker may only look. The executor's daemon adds it. */
+  /** Why the asker may only watch, as a message for the user. The executor's daemon adds it. */
   barred: z.string().max(TEXT_CHARS_MAX).optional(),
 });
 export type Steered = z.infer<typeof steeredSchema>;

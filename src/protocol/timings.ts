@@ -1,4 +1,4 @@
-/** Waits whose lengths depend on each other. Those that concern a single module stay there. */
+/** The timeouts whose lengths depend on each other. Those that concern a single module are defined there. */
 import { MS_PER_SECOND } from '../util/units.ts';
 
 /** Each node tells its linked peers its load this often, and sooner where it changed much. */
@@ -42,14 +42,13 @@ export interface Timings extends Patience {
   readonly impossibleMs: number;
   /** A daemon that starts waits this long for the clients of foreground jobs that its predecessor left. */
   readonly clientMs: number;
-  /** Queued jobs wait this long for the nodes that they need after a restart: of this daemon, or in a batch of theirs. */
-  readonly restoreMs: number;
   /**
-   * An executor that was told to end a command has to say within this that it is gone: SIGTERM, the grace time,
-   * SIGKILL, the way back.
+   * Queued jobs wait this long for a node that they need, after this daemon restarted or, in a batch, that node did.
    */
+  readonly restoreMs: number;
+  /** How long an executor has to confirm that it ended a command: SIGTERM, the grace time, SIGKILL and the reply. */
   readonly cancelMs: number;
-  /** The same where the executor is out of reach, so that the order may never arrive. */
+  /** Like `cancelMs`, for an executor that is out of reach, so that the order may never arrive. */
   readonly cancelAwayMs: number;
 }
 

@@ -54,7 +54,7 @@ const grantSchema = z.object({
   by: nodeIdSchema,
   /** Milliseconds since 1970 on the signer's clock, for people only. */
   at: wallMs,
-  /** Milliseconds since 1970. Receivers judge it by their own clock, with a day of tolerance. */
+  /** Milliseconds since 1970. Receivers check it by their own clock, with a day of tolerance. */
   expires: wallMs.optional(),
   sig: z.string().regex(SIGNATURE_BASE64),
 });

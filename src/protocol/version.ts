@@ -1,3 +1,4 @@
+// The protocol versions that this release speaks, and how messages are trimmed for older nodes.
 import { ownCommand } from '../util/meshwork-command.ts';
 
 /** Version of the messages within one MESHWORK_HOME. It stays at 1: each side ignores fields that it does not know. */
@@ -53,7 +54,8 @@ export const UNRELEASED_TEXT = `does not understand the messages of the protocol
 
 /**
  * Fields that messages got after the first release, by protocol version and message. A dot leads into a field or list.
- * Nodes of earlier versions don't get them, so each must be optional, and who relies on one checks the link's version.
+ * Nodes of earlier versions don't get them, so each must be optional, and code that relies on one must check the link's
+ * version.
  */
 export type LaterFields = Readonly<Record<number, Readonly<Record<string, readonly string[]>>>>;
 

@@ -9,7 +9,7 @@ import type { Waiting } from './waiting-items.ts';
 export type BatchApi = Pick<ApiClient, 'submit' | 'call' | 'closed'>;
 
 export interface JobOutput extends Omit<JobIo, 'stdin'> {
-  /** Called when another execution counts, so that this output is not wanted. */
+  /** Called when the other copy of the job has won, so that this output is not wanted. */
   readonly discard?: () => void;
 }
 
@@ -32,7 +32,7 @@ interface Copy<O> {
   runningSinceMs: number | null;
 }
 
-/** One started job of a batch. If it is idempotent and slow, it may run elsewhere as well, and the first end counts. */
+/** One started job of a batch. A slow, idempotent job may get a second copy elsewhere; the first to end wins. */
 export class Job<T, O extends JobOutput> {
   readonly item: T;
   readonly estimateMs: number | null;

@@ -32,7 +32,7 @@ export interface BatchPlan<T, O extends JobOutput> extends JobSource<T, O> {
   readonly onEnd?: (job: Job<T, O>, run: RunReport) => void;
   /** Called for one job after the other in the order of the items. The job may still run: see `Job.ended`. */
   readonly print: (job: Job<T, O>) => Promise<void>;
-  /** True while outputs that wait to be printed have no room: then only the job that is printed next may start. */
+  /** True while the buffer for unprinted output is full. Only the job that is printed next may start then. */
   readonly isFull?: () => boolean;
 }
 
@@ -133,7 +133,6 @@ export class Batch<T, O extends JobOutput> {
     };
   }
 
-  /** Reads items until their end or `stop`, as long as fewer than WINDOW_MAX wait to be printed. */
   async #readItems(): Promise<void> {
     try {
       for await (const item of this.#plan.items) {
@@ -185,7 +184,6 @@ export class Batch<T, O extends JobOutput> {
     this.#dispatch.flush();
   }
 
-  /** Counts a job that has ended, stops the batch if `halt` is reached, and starts the next jobs. */
   #onJobEnd(job: Job<T, O>, run: RunReport): void {
     this.#running.delete(job);
     this.#chosenAsLongest.delete(job);
@@ -212,7 +210,7 @@ export class Batch<T, O extends JobOutput> {
     this.#wakeWaiting();
   }
 
-  /** Has `run` throw the first such error, after the running jobs have ended by themselves. */
+  /** Makes `run` throw the first such error, after the running jobs have ended by themselves. */
   #fail(error: unknown): void {
     this.#fault ??= { error };
     this.stop(false);

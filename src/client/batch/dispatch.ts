@@ -7,9 +7,9 @@ import { GroupSizes, SHORT_ITEM_MS } from './group-sizes.ts';
 
 /** How many items wait here to be put into groups. */
 const LINE_MAX = 1024;
-/** Few groups wait for a slot, since the next one is better sized when more is known. */
+/** Only a few groups wait for a slot, because later ones can be sized from more measurements. */
 const GROUPS_WAITING_MAX = 2;
-/** While a batch may yet prove short, only so many single jobs wait for a slot: each costs as much as a group. */
+/** Until the items have proved short or long, only this many single jobs wait: each costs as much as a group. */
 const FIRST_WAITING_MAX = 4;
 /** The commands of a group must fit into one line, also when each is quoted. */
 const GROUP_CHARS_MAX = 24_000;
@@ -26,7 +26,7 @@ export interface DispatchPlan {
   /** Whether short items may go in groups. All items then differ by their commands alone. */
   readonly groups: boolean;
   readonly halts: boolean;
-  /** Called when there may be room for further jobs, although no item has ended. */
+  /** Called when further jobs may be submitted, although no item has ended. */
   readonly onCapacity: () => void;
 }
 
@@ -34,7 +34,7 @@ interface Item extends GroupMember {
   /** Its place in the order in which the items were submitted. */
   readonly place: number;
   spec: JobSpec;
-  /** It goes as a job of its own. */
+  /** True if the item is submitted as a job of its own. */
   isAlone: boolean;
   isCancelled: boolean;
   /** Null while it waits here. */
@@ -106,7 +106,7 @@ export class Dispatch {
     };
   }
 
-  /** Sends what waits here, as far as there is room. */
+  /** Submits the items that wait here, as far as the limits allow. */
   flush(): void {
     while (this.#jobs.size < this.#plan.width) {
       const count = this.#nextCount();
@@ -199,12 +199,12 @@ export class Dispatch {
       item.job = null;
       item.isAlone ||= wasInVain;
       item.isCancelled ||= this.#isStopped;
-      // They overtake later items at the daemon, too: output is printed in order, and that of later ones has to wait.
+      // Returned items get a higher priority: output is printed in order, so later items have to wait for them.
       item.spec = { ...item.spec, priority: Math.min(PRIORITY_MAX, item.spec.priority + 1) };
       item.io.onEvent?.({ kind: 'state', state: 'queued', node: null, detail: 'waits for a slot' });
       if (item.isCancelled) endUnsent(item);
     }
-    // If later items took all room and then waited for their output to be printed, an earlier one would never be sent.
+    // They go first: if later items filled the buffer while waiting to be printed, an earlier one would never be sent.
     this.#line = [...items.filter(({ isCancelled }) => !isCancelled), ...this.#line].sort((a, b) => a.place - b.place);
     this.#plan.onCapacity();
   }

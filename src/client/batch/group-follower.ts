@@ -5,7 +5,7 @@ import type { GroupEvent, JobEvent } from '../types.ts';
 
 type Handler = JobIo['onStdout'];
 
-/** Deals one output of a group out to its items. It keeps the bytes until it is told where each item's output ends. */
+/** Splits one output of a group among its items. It buffers the bytes until it learns where each item's ends. */
 class OutputDealer {
   readonly #handlers: readonly Handler[];
   readonly #onDealt: () => void;
@@ -23,7 +23,7 @@ class OutputDealer {
     return this.#pending?.[index] === 0;
   }
 
-  /** Only the first call counts. What it deals out is not waited for, since it is in memory anyway. */
+  /** Only the first call counts. The bytes are passed on without back pressure, since they are in memory anyway. */
   setSizes(sizes: readonly number[]): void {
     this.#pending ??= [...sizes];
     for (const bytes of this.#kept.splice(0)) void this.take(bytes);
@@ -46,7 +46,7 @@ class OutputDealer {
   };
 }
 
-/** For an item that may lack output. Only the group's result says whether output has not come here, and where it is. */
+/** Adds the group's error to an item's result, because only the group's result says whether output was lost. */
 function withLossOf({ error, notices }: RunReport, run: RunReport): RunReport {
   const isLost = error?.code === 'incomplete' && run.error === undefined;
   return { ...run, notices: [...new Set([...run.notices, ...notices])], ...(isLost && { success: false, error }) };
@@ -101,7 +101,7 @@ export class GroupFollower<M extends GroupMember> {
     };
   }
 
-  /** Call this with the group's own result. Unless a command has ended, it stands for that of each member which has none. */
+  /** Call this with the group's result. Unless a command has ended, members without a result of their own get it. */
   finish(whole: RunReport): void {
     for (const dealer of this.#dealers) dealer.setSizes([]);
     const lost = new MeshError('lost', "this machine's daemon has no record of how it ended");

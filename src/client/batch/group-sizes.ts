@@ -4,15 +4,15 @@ import { GROUP_ITEMS_MAX, GROUP_MS_MAX } from '../../protocol/groups.ts';
 export const SHORT_ITEM_MS = 100;
 /** A group is planned for less than it may take, so that it seldom has to give items back. */
 const PLANNED_MS = 0.6 * GROUP_MS_MAX;
-/** Less work than this is not worth another job, with its look at the project's files. */
+/** Less work than this is not worth another job, since each job scans the project's files. */
 const JOB_MS = 100;
-/** The batch sees slots only as its jobs get them, so at first it assumes so many. */
+/** The batch learns the number of slots only as its jobs get them, so at first it assumes this many. */
 const SLOTS_MIN = 4;
 const SAMPLES_MIN = 4;
 const SAMPLES_MAX = 16;
 /** After so many groups that ran nothing, the batch does without groups. */
 const IN_VAIN_MAX = 3;
-/** When a batch halts, each group that runs may still begin the rest of its items. */
+/** The largest group of a batch that may halt, since a running group still starts the rest of its items. */
 const HALTING_ITEMS_MAX = 16;
 
 /** Decides how many items of a batch go into the next group, by how long the latest ones took. */

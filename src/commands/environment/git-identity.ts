@@ -1,3 +1,4 @@
+// Carries the submitter's git identity (`user.name` and `user.email`) to commands that run on another node.
 import { createHash } from 'node:crypto';
 import {
   chmodSync,
@@ -41,7 +42,7 @@ function globalFiles({ HOME: home = '', XDG_CONFIG_HOME: xdg, GIT_CONFIG_GLOBAL:
   return named === undefined ? [`${xdg || `${home}/.config`}/git/config`, `${home}/.gitconfig`] : [named];
 }
 
-/** The settings of files in git's order, with all that they include, whether the condition for that holds or not. */
+/** Reads git's config files in git's order, with every file that they include, whatever the include's condition. */
 async function settingsIn(
   files: readonly string[],
   home: string,
@@ -73,7 +74,7 @@ const isConditional = (settings: readonly GitSetting[]): boolean =>
 const answers = new RecentMap<string, Promise<Identity | undefined>>(ANSWERS_MAX);
 
 /**
- * The name and address that a caller has in git outside of a repository's own settings. Only git can judge an
+ * The name and address that a caller has in git outside of a repository's own settings. Only git can evaluate an
  * `includeIf`, so if the files have one, git is asked once for each directory and state of the files.
  */
 export async function identityOf(env: Variables, cwd: string, reader: SmallFileReader): Promise<Identity | undefined> {

@@ -20,7 +20,7 @@ interface Repository {
   readonly shared: string;
 }
 
-/** For each variable: what it names, and the place that git uses without the variable (null if there is none). */
+/** For each git variable: what it names, and the path that git uses without it (null if there is none). */
 const PLACES: Readonly<Record<string, readonly [what: string, usual: (of: Repository) => string | null]>> = {
   GIT_DIR: ['repository', ({ own }) => own],
   GIT_WORK_TREE: ['work tree', ({ top }) => top],
@@ -41,7 +41,7 @@ interface InHook {
 
 /**
  * Why git's variables keep a command from all other nodes, even from a named node; null if they don't.
- * @param roots the folders that travel; null if no files are sent
+ * @param roots the folders that are synced; null if no files are sent
  * @param inherited the submitter's variables. A different value, as from `--env`, is meant for the other node
  */
 export async function whatGitHolds(

@@ -53,7 +53,7 @@ interface Starting extends ContextTarget {
   readonly identities: IdentityFiles;
 }
 
-/** Texts for people. Each is shown after the node's name. */
+/** Messages for the user. Each is shown after the node's name. */
 interface Checked {
   readonly notices?: readonly string[];
   readonly refusals?: readonly string[];
@@ -61,7 +61,7 @@ interface Checked {
 
 export interface Applied {
   readonly variables?: Variables;
-  /** Lines for the shell that becomes the command. */
+  /** Shell lines that run just before the shell executes the command. */
   readonly lines?: readonly string[];
 }
 
@@ -75,7 +75,7 @@ interface Item<T> {
   check?(value: T, at: ContextTarget): Checked | Promise<Checked>;
   /** Applies the item at the node that starts the command. */
   apply(value: T, at: Starting): Applied | Promise<Applied>;
-  /** What the command lacks on a node of a release without this record, in words for a notice. */
+  /** What the command will lack on a node that is too old for `JobContext`, as phrases for a notice. */
   lacking?(value: T, command: Command): readonly string[];
 }
 
@@ -133,7 +133,7 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
       const ofAccount = [env['TERMINFO'], `${env['HOME']}/.terminfo`, ...(env['TERMINFO_DIRS']?.split(':') ?? [])];
       const folders = [...TERMINFO_FOLDERS, ...ofAccount.filter((folder) => folder?.startsWith('/'))];
       for (const known of [type, ...USUAL_TERMINALS]) {
-        // An entry lies under its first letter, which macOS writes as a hexadecimal number (term(5)).
+        // A terminfo entry is filed under its first letter, which macOS writes as a hexadecimal number (term(5)).
         for (const letter of [known.charAt(0), known.charCodeAt(0).toString(16)]) {
           for (const folder of folders)
             if (await reader.exists(`${folder}/${letter}/${known}`)) return { variables: { TERM: known } };
@@ -191,9 +191,9 @@ function functionsToSend(command: Command, all: Functions, ofLogin: Functions): 
 }
 
 const LED_BACK = 'back to this machine while the command runs';
-/** Whether a node's notice says that it opens a way to a server here. Users must hear that before each command. */
+/** Whether a node's notice announces a tunnel to a server here. Users must see that before each command. */
 export const isAboutWayBack = (notice: string): boolean => notice.endsWith(LED_BACK);
-/** The same for a client that leaves before its job starts. */
+/** Announces the tunnels in advance, for a client that leaves before its job starts. */
 export const wayBackAhead = (ports: readonly number[]): string =>
   `another node that takes the job leads its ${onLocalhost(ports)} ${LED_BACK}`;
 
@@ -201,7 +201,7 @@ const onLocalhost = (ports: readonly number[]): string => namesOf(ports.map((por
 const notLedBack = (ports: readonly number[]): string =>
   `can't lead its ${onLocalhost(ports)} back to this machine, since that is taken or not allowed there`;
 
-/** A function can stand for any program and hide any words, so a node that restricts commands takes none. */
+/** A shell function can replace any program and hide any arguments, so a node that restricts commands takes none. */
 function settingAgainstFunction(name: string, exec: ContextTarget['exec']): string | null {
   if (exec.mode !== 'shell') return 'mode';
   if (exec.deny.length > 0) return 'deny';
@@ -238,7 +238,7 @@ export async function applyContext(context: JobContext, at: Starting, isHere: bo
 export const knowsContext = (link: { readonly protocol?: number } | null): boolean =>
   (link?.protocol ?? CONTEXT_PROTOCOL) >= CONTEXT_PROTOCOL;
 
-/** For a node of a release that does not know the record: the zone goes as a variable, and a notice names the rest. */
+/** For a node that is too old for `JobContext`: the time zone goes as a variable, and a notice lists the rest. */
 export function withoutContext(context: JobContext, command: Command) {
   const lacking = itemsIn(context, false).flatMap(([item, value]) => item.lacking?.(value, command) ?? []);
   const zone = context.zone?.name ?? context.zone?.rule;

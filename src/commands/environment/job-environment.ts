@@ -1,3 +1,4 @@
+// Builds the environment variables of a command, for jobs of other nodes and for jobs of this node.
 import type { JobId } from '../../util/ids.ts';
 import { functionIn, isInheritedVariable, withoutWrappers } from '../../protocol/inherited-variables.ts';
 import { withUsableLocales } from '../rules/environment/locales.ts';
@@ -32,7 +33,7 @@ export function jobEnvironment(
     env['PATH'] = [...new Set([...spec.path_first, ...(env['PATH'] ?? '').split(':')])].join(':');
   }
   for (const [name, value] of Object.entries({ ...spec.odd_env, ...spec.env })) {
-    // Functions come only with the context of a job, where `exec.deny` is held against them.
+    // Functions are accepted only in a job's context, where they are checked against `exec.deny`.
     if (!isOfMeshwork(name) && functionIn(name) === '' && maySet(name, rules)) env[name] = value;
   }
   return { ...withUsableLocales(env, login.locales ?? [], spec.named_locales), ...meshworkVariables(place) };

@@ -1,3 +1,4 @@
+// Finds the submitter's time zone, so that a command on another node shows the same local time.
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import { type JobContext, ZONE_NAME, ZONE_RULE } from '../../protocol/job-spec.ts';
@@ -9,7 +10,7 @@ const SYSTEM_ZONE = '/etc/localtime';
 const ZONE_FOLDERS = ['/usr/share/zoneinfo', '/etc/zoneinfo', '/usr/lib/zoneinfo'];
 const UTC: Zone = { name: 'UTC', rule: 'UTC0' };
 
-/** A file of a zone ends with today's rule, in the form that TZ takes without any data (RFC 8536, 3.3). */
+/** A zone file ends with the current rule, in a form that TZ accepts without any zone data (RFC 8536, 3.3). */
 async function ruleIn(file: string, reader: SmallFileReader): Promise<string | null> {
   const rule = (await reader.text(file))?.split('\n').at(-2) ?? '';
   return ZONE_RULE.test(rule) ? rule : null;

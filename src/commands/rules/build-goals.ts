@@ -1,6 +1,7 @@
+// Extracts the goals from command lines of build tools (make, Gradle, Maven, sbt), for matching by class patterns.
 import { type CommandArg, lookup, type Operands, operandsOf } from '../../settings/rules/command-pattern.ts';
 
-/** Returns further names by which a list may call a goal. */
+/** Returns the other names by which a class pattern may refer to a goal. */
 type NamesOf = (goal: string) => readonly string[];
 
 const asTyped: NamesOf = () => [];

@@ -1,3 +1,5 @@
+// Sorts a command into a class, which decides whether it is worth running elsewhere: `bound` (must stay on this
+// machine), `heavy`, `other` or `light`.
 import { assert } from '../../util/assert.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import {
@@ -34,7 +36,7 @@ interface ClassedPattern {
 
 type PatternTable = Pick<ReadonlyMap<string, readonly ClassedPattern[]>, 'get'>;
 
-/** If any pattern of the settings fits, the built-in patterns are not asked. */
+/** The class patterns in use. If a pattern of the settings matches, the built-in patterns are ignored. */
 export interface ClassLists {
   readonly settings: PatternTable;
   readonly builtIn: PatternTable;
@@ -56,7 +58,7 @@ function compilePatterns(patterns: Partial<ClassPatterns>): Result<PatternTable,
   return ok(table);
 }
 
-/** After so many questions an index of the built-in patterns is worth its making. A hook of an agent asks fewer. */
+/** After this many lookups, indexing the built-in patterns pays off. An agent's hook makes fewer. */
 const LOOKUPS_BEFORE_INDEX = 32;
 
 /** The table of built-in patterns. `get` reads only those of its tool, but all after LOOKUPS_BEFORE_INDEX calls. */
@@ -162,7 +164,7 @@ export interface Containers {
   /** As they are called on the PATH. */
   readonly tools: readonly string[];
   readonly makesImages: boolean;
-  /** No other part of the command is bound. */
+  /** True if the container tools are the only reason why the command is bound. */
   readonly areAllThatBinds: boolean;
 }
 
@@ -195,7 +197,7 @@ function purposeOfWalk({ invocations }: Walk, { lists }: ClassContext): Purpose 
 function containersOf({ invocations, unseen }: Walk, { lists }: ClassContext): Containers | null {
   const used = invocations.filter((one) => isContainerTool(one) && (one.onPath || one.privatePath));
   if (used.length === 0) return null;
-  // Who has put the tool on the list of bound commands wants it to stay.
+  // If the user's settings list the tool as bound, the user wants it to stay here.
   const binds = (one: Invocation): boolean =>
     classifyInvocation(one, lists, false)?.class === 'bound' &&
     (!isContainerTool(one) || matchClass(lists.settings, one.name, one.args) !== null);
@@ -292,7 +294,7 @@ function watches(name: string, args: readonly CommandArg[]): boolean {
 /** Makes one short line without control characters, because the text holds words of the command. */
 function shorten(text: string): string {
   const oneLine = text.replace(/\s+/g, ' ');
-  // To look for control characters of all scripts takes a millisecond the first time.
+  // The ASCII test comes first, because compiling the Unicode pattern takes a millisecond.
   const plain = /^[ -~]*$/.test(oneLine) ? oneLine : oneLine.replace(/[\p{C}]/gu, '?');
   return plain.length <= CLASS_REASON_CHARS_MAX ? plain : `${plain.slice(0, CLASS_REASON_CHARS_MAX - 1)}…`;
 }

@@ -1,3 +1,5 @@
+// Walks a shell line without running it, and lists the commands in it with their folders and variables. The walk
+// follows wrappers, functions, `bash -c` and package scripts.
 import { canonicalName, baseName, type CommandArg } from '../../settings/rules/command-pattern.ts';
 import {
   forEachChild,
@@ -35,7 +37,7 @@ import {
 const UNWRAP_DEPTH_MAX = 24;
 /** Levels of a syntax tree that are followed. Each `$(…)` within another takes five. Deeper ones count as `unseen`. */
 const TREE_LEVELS_MAX = 320;
-/** Commands looked at in one line, scripts included. A line without scripts holds fewer. */
+/** The most commands that are examined in one line, scripts included. A line without scripts holds fewer. */
 const INVOCATIONS_MAX = 65_536;
 const SCRIPTS_MAX = 64;
 const CALLS_MAX = 16;
@@ -102,7 +104,7 @@ export const typedIn = ({ invocations, otherWords }: Walk): Typed => ({
 export interface WalkContext {
   /** Returns the text of a script in package.json of the working directory. */
   readonly scripts: (name: string) => string | null;
-  /** The same for a directory that `cd` chose (see `directoryAt`). Without it, scripts there are judged by name. */
+  /** Like `scripts`, for a directory that `cd` chose (see `directoryAt`). Without it, only script names are used. */
   readonly scriptsAt?: (directory: string, name: string) => string | null;
   /** The variables of the command's caller. */
   readonly env?: Readonly<Record<string, string>>;
@@ -252,7 +254,6 @@ class Walker implements Walk {
     this.level -= 1;
   }
 
-  /** Notes the words that belong to no command, and the variables that a node sets. */
   private noteWords(node: SyntaxNode, scope: Scope): void {
     if (node.type === 'Redirect' && node.target !== undefined) {
       this.addOtherWords([node.target], scope, node.operator);
@@ -309,7 +310,6 @@ class Walker implements Walk {
     if (assignments.length > 0) scope.assigned = before;
   }
 
-  /** Adds one command, and follows those that it runs. */
   followArgv(words: readonly CommandArg[], scope: Scope, input: Input, mayBeFunction = true): void {
     const argv = expandFirst(words, scope);
     const first = argv[0];
@@ -414,7 +414,7 @@ class Walker implements Walk {
     }
   }
 
-  /** Follows a package script with its pre and post scripts. An unknown one is judged by its name, or as a program. */
+  /** Follows a package script with its pre and post scripts. An unknown one is classified by name, or as a program. */
   private followScript(call: ScriptCall, argv: readonly CommandArg[], scope: Scope): void {
     const settled = this.context.settled?.(baseName(argv[0]?.text ?? ''), argv.slice(1)) === true;
     if (settled) return this.addInvocation(argv, scope, NOTHING);
@@ -456,7 +456,6 @@ class Walker implements Walk {
     }
   }
 
-  /** The text of a script in package.json of the scope's directory; null if it is not known. */
   private scriptText(call: ScriptCall, scope: Scope): string | null {
     if (call.elsewhere) return null;
     if (scope.directory === null) return this.context.scripts(call.name);
@@ -464,7 +463,7 @@ class Walker implements Walk {
     return this.context.scriptsAt?.(scope.directory, call.name) ?? null;
   }
 
-  /** Follows the scripts that npm-run-all and its short forms name. One with `*` is judged by its name. */
+  /** Follows the scripts that npm-run-all and its short forms name. A pattern with `*` is classified by its name. */
   private followScriptNames(args: readonly CommandArg[], scope: Scope): void {
     const inner: Scope = { ...fork(scope), depth: scope.depth + 1 };
     for (const { text } of args) {
@@ -549,7 +548,6 @@ function expandFirst(words: readonly CommandArg[], scope: Scope): readonly Comma
   return [...split.map((text) => ({ ...literal(text), written: first?.text ?? '' })), ...rest];
 }
 
-/** Applies what a builtin changes for later commands: the directory, PATH, or variables. */
 function applyBuiltin(name: string, args: readonly CommandArg[], scope: Scope): void {
   if (name === 'cd' || name === 'pushd' || name === 'popd') {
     const to = args.find((arg) => !/^-./.test(arg.text)) ?? { text: '~', dynamic: name !== 'cd' };

@@ -173,7 +173,7 @@ const bound = [
   ...of('php artisan', 'migrate, tinker, queue:work, db:seed'),
 ];
 
-/** Heavy commands that are run for their verdict. */
+/** Heavy commands that are run for their pass or fail result, not for the files that they make. */
 const checks = [
   // tests
   ...list(`jest, vitest, vitest run, mocha, ava, tap, tape, jasmine, c8, nyc, uvu, bats, shellspec, shunit2, node --test
@@ -195,7 +195,7 @@ const checks = [
     credo, dialyzer, elm-format, elm-test, buildifier, taplo, lint-staged, lefthook run, cloc, tokei, scc`),
 ];
 
-/** Heavy programs that scripts such as `./configure` call by the hundred, or several in one pipe. They get no shim. */
+/** Heavy programs that scripts such as `./configure` call hundreds of times, or within one pipe. They get no shim. */
 export const smallSteps: readonly string[] = list(`gcc, g++, cc, c++, clang, clang++, cpp, ld, lld, gold, mold, as, nasm
   yasm, ar, icc, icx, nvcc, hipcc, emcc, em++, rustc, rustdoc, gfortran, tar, zip, unzip, gzip, gunzip, pigz, unpigz, bzip2
   bunzip2, pbzip2, lbzip2, xz, unxz, pixz, zstd, unzstd, lz4, lzma, brotli, cpio, rsync, dd, split, shred`);
@@ -349,7 +349,7 @@ export const defaultClassPatterns: Readonly<Record<'bound' | 'heavy' | 'other' |
 
 const asText = (patterns: readonly string[]): string => `\n${patterns.join('\n')}\n`;
 
-/** The same as text: each pattern stands between two line ends, so that those of a tool are found at once. */
+/** The patterns as one text per class, one pattern per line, so that those of a tool are found by a text search. */
 export const defaultClassTexts: Readonly<Record<keyof typeof defaultClassPatterns | 'live' | 'checks', string>> = {
   checks: asText(checks),
   live: asText(live),

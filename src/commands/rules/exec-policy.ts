@@ -92,7 +92,7 @@ function deniedBy(walk: Walk, deny: readonly string[]): Result<never, Reason> | 
     : null;
 }
 
-/** Allows a plain command if `allow` has it and all commands that it runs in its turn, as `env` does. */
+/** Allows a plain command if `allow` lists it and every command that it wraps, as `env` does. */
 function checkPlainCommand(command: Command, walk: Walk, allow: readonly string[]): Result<null, Reason> {
   if (walk.unseen || walk.invocations.length === 0) {
     return refuse('denied', 'this node runs plain commands only, and this is none');

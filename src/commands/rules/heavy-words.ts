@@ -20,7 +20,7 @@ export function heavyWords(): HeavyWords {
   });
   for (const { name, weight } of patterns) if (weight === 1) programs.add(name);
   const tools = new Set(['node']);
-  // `node --run SCRIPT` stands in no list.
+  // `node --run SCRIPT` is in none of the lists.
   const goals = new Set(['--run']);
   for (const { name, operands, options } of patterns) {
     if (programs.has(name)) continue;

@@ -1,3 +1,4 @@
+// Finds the commands that another command runs: through a wrapper, a shell, an interpreter, `find -exec` and so on.
 import {
   type CommandArg,
   type CommandClass,
@@ -14,7 +15,7 @@ export interface Verdict {
   readonly reason: string;
 }
 
-/** The commands that a command runs in its turn, as argvs and as shell lines. */
+/** The commands that a command runs, as argvs and as shell lines. */
 export interface Insight {
   readonly argvs: readonly (readonly CommandArg[])[];
   readonly lines: readonly string[];
@@ -88,7 +89,7 @@ function isQuery(name: string, args: readonly CommandArg[]): boolean {
   return name === 'command' && /^-[pvV]*[vV]/.test(args[0]?.text ?? '');
 }
 
-/** In `hatch run docs:serve` the word may be a task of the project, judged by its name. Null if that tells nothing. */
+/** In `hatch run docs:serve` the word may be a task of the project. Classifies it by name; null if that fails. */
 function taskVerdict(runner: string, word: string): Verdict | null {
   const task = word.replace(/^.*#/, '');
   const found = /\.\w+$/.test(task) ? 'other' : classOfScriptName(task);
@@ -149,7 +150,6 @@ const unseenProgram = (name: string): Verdict => ({
   reason: `\`${name}\` runs a program that another command writes, unseen: bound`,
 });
 
-/** Adds `./` to the name of a script, so that it is not looked for on PATH. */
 function asPath(argv: readonly CommandArg[]): readonly CommandArg[] {
   const [first, ...rest] = argv;
   if (first === undefined || first.text.includes('/')) return argv;
@@ -291,7 +291,7 @@ export const RUNNERS: ReadonlyMap<string, readonly string[]> = lookup({
   composer: ['run', 'run-script'],
 });
 
-/** Judges goals by their names, like package scripts whose text is unknown. Null if the names tell nothing. */
+/** Classifies goals by their names, like package scripts whose text is unknown. Null if the names tell nothing. */
 function runnerVerdict(name: string, args: readonly CommandArg[]): Verdict | null {
   const end = args.findIndex(({ text }) => text === '--');
   // Goals may also come as `nox --session=docs` or `tox -e lint,docs`.

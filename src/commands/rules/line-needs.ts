@@ -1,3 +1,4 @@
+// Works out from a command's arguments which files it reads, writes or removes, and which tools it needs.
 import { canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
 import type { Invocation, OtherWord, Walk } from './command-walk.ts';
 import { toolsOf } from './tools/needed-tools.ts';
@@ -40,7 +41,7 @@ export interface LineNeeds {
 
 export const isChange = ({ access }: NamedFile): boolean => !['search', 'read', 'name'].includes(access);
 
-/** A word with what is done to it, and the directories that it may be relative to. */
+/** An argument, what the program does with it, and the directories that it may be relative to. */
 interface Use {
   readonly word: CommandArg;
   readonly role: Role;
@@ -145,7 +146,7 @@ function usesOf(invocation: Invocation, isOwn: (word: CommandArg) => boolean): U
   const here = moves.at(-1) ?? HERE;
   const isSure = isUtility || moved.some((folder) => folder.startsWith(FILLED_IN.unknown));
   const worksHere: Use = { word: { ...here, paths: moved }, role: isSure ? 'write' : 'name', folders };
-  // `ln -s a b` writes its directory only if `b` is missing.
+  // `ln -s a b` writes into its working directory only if `b` is missing.
   const isHereWritten = program.operands.endsWith('here') && !(name === 'ln' && operands.length > 1);
   if (isUtility ? isHereWritten : !transparent) uses.push(worksHere);
   if (hereDoc !== null && program.code !== undefined) uses.push({ word: plain(hereDoc), role: 'code', folders });

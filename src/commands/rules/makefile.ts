@@ -19,7 +19,7 @@ const EXPORT = /^export[ \t]+(\w+(?: \w+)*)/;
 const BUILT_IN = { MAKE: 'make', CURDIR: '.', SHELL: '/bin/sh' };
 const IF_UNSET: ReadonlyMap<string, string> = new Map(Object.entries({ DESTDIR: '', RM: 'rm -f' }));
 const OF_ENVIRONMENT = 'environment.';
-/** Without a recipe, make compiles an object, a program without an ending, and whatever needs a source or an object. */
+/** Targets that make may build by a built-in rule: objects, programs without an extension, and computed names. */
 const BY_OWN_RULE = /\.o$|\$|^[^.]+$/;
 const ELSEWHERE = /^[~/]/;
 const SOURCE = /\.(?:[co]|cc|cpp|cxx)$/;
@@ -40,7 +40,7 @@ export interface Recipes {
   readonly exported: Variables;
 }
 
-/** The variables of a makefile, with those of the environment as a fallback. */
+/** Expands the variables of a makefile, with those of the environment as a fallback. */
 class MakeVariables {
   readonly own = new Map(Object.entries(BUILT_IN));
   readonly exported = new Set<string>();
@@ -110,7 +110,7 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
   const found = linesFor(goals.length > 0 ? goals : [variables.expand(first).trim()], byTarget);
   const taken = new Set<string>();
   if (found.mayCompile) variables.expand('$(CC) $(CXX)', undefined, taken);
-  // A folder of the system at the start of the PATH may lead past a view's wrapper of docker.
+  // A system folder at the start of the PATH may bypass a view's wrapper of docker.
   const isPathSet = variables.own.get('PATH')?.startsWith('/') === true;
   const exported = [...variables.exported].filter((name) => variables.own.has(name)).slice(0, LINES_MAX);
   return {

@@ -1,3 +1,4 @@
+// Recognises calls of package scripts, such as `npm run build`, and guesses a script's class from its name.
 import { lookup, operandsOf, type CommandArg, type CommandClass } from '../../settings/rules/command-pattern.ts';
 
 export interface ScriptCall {
@@ -94,7 +95,6 @@ function argsAfter(script: string, args: readonly CommandArg[]): readonly Comman
   return at < 0 ? [] : withoutDashes(args.slice(at + 1));
 }
 
-/** The words without the first `--`, which a package manager removes. */
 function withoutDashes(rest: readonly CommandArg[]): readonly CommandArg[] {
   const dashes = rest.findIndex((arg) => arg.text === '--');
   return dashes < 0 ? rest : [...rest.slice(0, dashes), ...rest.slice(dashes + 1)];

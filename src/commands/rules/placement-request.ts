@@ -1,3 +1,4 @@
+// `PlacementRequest`: everything that placement needs to know about a command in order to choose its node.
 import type { NodeId } from '../../util/ids.ts';
 import { type Facts, haveOnePlatform } from '../../protocol/facts.ts';
 import type { Requirements, Target } from '../../protocol/job-spec.ts';
@@ -45,7 +46,7 @@ export interface PlacementRequest {
   readonly staysHere?: StaysHere;
 }
 
-/** Whether the user has decided where the job runs, so that what it might miss there is only told. */
+/** Whether the user has chosen where the job runs. What it might miss there is then only a warning. */
 export const isChosen = ({ target, mustLeave }: Pick<PlacementRequest, 'target' | 'mustLeave'>): boolean =>
   target.kind === 'node' || mustLeave === 'requirement';
 
@@ -72,7 +73,7 @@ export interface WorkspaceTerms {
   readonly needsOwnPath: string | null;
   /** Why the files can't be sent to any other node; null if they can. */
   readonly refused: { readonly code: 'too_large' | 'needs_prepare' | 'sync'; readonly text: string } | null;
-  /** The same for one node: it can't take the dependencies as they are, and no recipe makes them. */
+  /** Like `refused`, for one node: it can't use the dependencies as they are, and no recipe installs them. */
   readonly refusedBy?: (node: NodeId) => WorkspaceTerms['refused'];
   /** Bytes of the project's files that a node lacks. */
   readonly bytesTo: (node: NodeId) => number;
@@ -84,13 +85,13 @@ export interface WorkspaceTerms {
   readonly imagesAt: NodeId | null;
   /** The project's settings let this command run on any platform. */
   readonly runsAnywhere: boolean;
-  /** They let tests and checks do so, whether this command is one or not. */
+  /** The project's settings let tests and checks run on any platform, whether this command is one or not. */
   readonly checksRunAnywhere: boolean;
   /** Whether the command is run for machine code that could not come home from that node. */
   readonly buildsInVain: (node: NodeId) => boolean;
 }
 
-/** Of a project that may be sent to any node, and of which no node has anything yet or lacks anything large. */
+/** The terms of a project that may go to any node, and that has no products or large missing files anywhere. */
 export const SENT_ANYWHERE: WorkspaceTerms = {
   staysHere: null,
   needsOwnPath: null,
@@ -116,6 +117,6 @@ export interface ToolRules {
   /** Versions are never ''. */
   compatible(tool: string, here: string, there: string): boolean;
   pinSatisfied(pin: string, version: string, tool: string): boolean;
-  /** Whether every node looks for the tool. If so, a node whose facts don't list it lacks it. */
+  /** Whether every node probes for the tool. If so, a node whose facts don't list it lacks it. */
   isCatalogued(tool: string): boolean;
 }

@@ -82,7 +82,7 @@ export const UTILITIES: ReadonlyMap<string, Program> = table({
   ditto: { operands: 'read* write' },
   cp: { operands: 'read* write', write: TARGET, text: '-S --suffix', with: { [TARGET]: READS } },
   mv: { operands: 'remove* write', write: TARGET, text: '-S --suffix', with: { [TARGET]: { operands: 'remove*' } } },
-  // What a link leads to may be written through it later in the line.
+  // A later part of the line may write to the link's target through the link.
   ln: { operands: 'name* write here', write: TARGET, text: '-S --suffix', with: { [TARGET]: { operands: 'name*' } } },
   install: {
     operands: 'read* write',

@@ -19,9 +19,9 @@ const COMPILERS =
   node-gyp cmake-js napi prebuildify maturin`);
 /** These build, unless all the goals that they are given are checks. */
 const GOAL_BUILDERS = words('make ninja samu scons waf b2 just task');
-/** These do so unless their subcommand is a check. */
+/** These build, unless their subcommand is a check. */
 const BUILDERS = words('meson bazel bazelisk buck buck2 xmake xcodebuild');
-/** These build by one of BUILDING. */
+/** These build if their subcommand is one of BUILDING. */
 const TOOLCHAINS = words('cargo cross go swift zig stack cabal dune dotnet crystal odin tauri');
 const BUILDING = words('build b rustc zigbuild clean build-exe build-lib cc c++ v2-build publish');
 const BUILD_SCRIPT = /^(?:build|compile|make|bootstrap|autogen)(?:$|[-_.])/;
@@ -30,7 +30,7 @@ const CHECK_NAME =
   /(?:^|[-_:./])(?:tests?|checks?|lint|typecheck|spec|unit|integration|e2e|verify|validate|coverage|cov|clippy|vet|nextest|runtest|analyze)(?:$|[-_:./A-Z])/;
 const BUILD_NAME = /(?:^|[-_:.])(?:build|compile)(?:$|[-_:.])/;
 const isCheckName = (name: string): boolean => CHECK_NAME.test(name) && !BUILD_NAME.test(name);
-/** Words among the goals of make that are none: `CC=gcc`, and the number of `-j 4`. */
+/** Arguments of make that are not goals: `CC=gcc`, and the number in `-j 4`. */
 const NO_GOAL = /=|^\d+$/;
 
 /** @param pattern the built-in pattern that fits the invocation, if one does */
@@ -62,7 +62,7 @@ const TASK_TAKERS = words(`node python ruby perl php deno bun tsx mvn gradle ant
   hatch rye rails turbo nx rush composer manage.py`);
 const takesTasks = (tool: string): boolean => TASK_TAKERS.has(tool) || TOOLCHAINS.has(tool) || BUILDERS.has(tool);
 
-/** The words of a command that may be paths. In `cargo build`, `docker buildx build` and `npm run build`, `build` is none. */
+/** The arguments that may be paths. In `cargo build` or `npm run build`, `build` is a task and not a path. */
 export function wordsWithoutTask({ name, args, argv }: Invocation): string[] {
   const tool = canonicalName(name);
   const { operands } = operandsOf(tool, args);

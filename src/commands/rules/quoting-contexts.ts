@@ -1,3 +1,4 @@
+// Finds out how a shell would read each placeholder of a command template, so that `map` can quote what it inserts.
 import { forEachChild, type SyntaxNode } from 'unbash';
 import { parseShellLine } from './shell-line.ts';
 

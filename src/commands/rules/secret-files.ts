@@ -1,7 +1,7 @@
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, isUtf8 } from '../../util/byte-text.ts';
 
-/** Only untracked files are judged: what git tracks is in every clone already. Paths are bytes as in TreePath. */
+/** Recognises untracked files that look like secrets; tracked ones are in every clone. Paths are bytes (TreePath). */
 
 const KEY_FILE = /\.(?:key|p12|pfx|pkcs12|p8|ppk|jks|keystore|kdbx|asc\.key|ovpn|mobileprovision)$/;
 /** ssh-keygen(1)'s names; the public half ends in .pub. */
@@ -51,7 +51,7 @@ const FROM_ENVIRONMENT = /[:=]\s*["']?\$\{?[A-Za-z_]\w*[^}\s]*\}?["']?\s*$/gm;
 /** With `content`, the file has to be read: see `holdsSecret`. */
 type SecretVerdict = 'secret' | 'content' | 'plain';
 
-/** Judges an untracked file by its name. A `.key` file among test data is plain, unless it `isIgnored`. */
+/** Classifies an untracked file by its name. A `.key` file among test data is plain, unless it `isIgnored`. */
 export function classifySecret(path: string, isIgnored: boolean): SecretVerdict {
   const name = nameOf(path).toLowerCase();
   if (MAYBE_SECRET.has(name)) return 'content';
@@ -92,7 +92,7 @@ export class DecidedSecrets {
   constructor(decisions: Readonly<Record<string, SecretDecision>>) {
     const all = Object.entries(decisions);
     this.sent = all.filter(([, decision]) => decision === 'send').map(([path]) => asBytes(path));
-    // A key does not tell whether it is text or bytes, so it is taken for both.
+    // A key may be text or bytes, and does not show which, so it is stored in both forms.
     this.#byPath = new Map([...all.map(([path, decision]) => [bytesOfText(path), decision] as const), ...all]);
   }
 

@@ -1,3 +1,4 @@
+// Parses shell lines with the library `unbash`, and guards against its slow cases and the errors that it overlooks.
 import {
   forEachChild,
   parse,

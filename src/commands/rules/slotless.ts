@@ -21,7 +21,7 @@ export function isSlotless(
   const { invocations } = classified;
   const text = command.kind === 'line' ? command.line : command.argv.join(' ');
   if (terminal !== null && invocations.some((one) => isInteractiveShell(one, true))) return true;
-  // A server in the background is there for the work in the foreground, such as tests.
+  // A server that is started in the background serves work in the foreground, such as tests, which needs a slot.
   if (classified.servesOrWatches) return !BACKGROUND.test(text) && !invocations.some(followsNothing);
   return classified.class === 'light' && !invocations.some(({ name }) => LASTING.has(name)) && !LOOP.test(text);
 }

@@ -42,7 +42,7 @@ export const pathsOf = ({ text, paths }: CommandArg): Paths => paths ?? [text];
 const isAnchored = (path: string): boolean => /^(?:\/|\0[~.t?])/.test(path);
 const staysBelow = (path: string): boolean => !isAnchored(path) && !/(?:^|[/\s])\.\.|\s\//.test(path);
 
-/** Bounds a list of paths. If it is too long, the paths below the directory become NAMES, or else all are UNKNOWN. */
+/** Bounds a list of paths. If it is too long, paths below the directory become NAMES, or else all become UNKNOWN. */
 export function few(paths: Paths): Paths {
   if (paths.some((path) => path.length > PATH_CHARS_MAX)) return UNKNOWN;
   if (paths.length <= 1) return paths;
@@ -146,7 +146,7 @@ function parameterPaths({ parameter, prefix, operation }: ParameterExpansionPart
     return value?.flatMap((path) => (path === '' || path === FILLED_IN.ofCaller ? other : path)) ?? other;
   }
   if (operation.type === 'Remove' && operation.operator === '##' && operation.operand.text === '*/') return NAMES;
-  // What is cut off the end leaves the beginning, which tells where the path leads.
+  // Removing a suffix keeps the beginning of the value, which shows where the path leads.
   if (operation.type === 'Remove' && operation.operator.startsWith('%')) {
     const end = operation.operand.value;
     return (value ?? UNKNOWN).map((path) => (path.endsWith(end) ? path.slice(0, path.length - end.length) : path));

@@ -13,12 +13,12 @@ const OF_A_MANAGER = /\/(?:shims|versions|installs|toolchains|fnm\w*|\.cargo)\//
 interface Calling {
   readonly probe: Pick<NodeProbe, 'toolsOf'>;
   readonly caller: ToolCaller;
-  /** Root of the project whose files travel; null: none do. */
+  /** The root of the project whose files are synced; null if none are. */
   readonly root: string | null;
 }
 
 /**
- * Finds a command's tools and their versions with its caller's PATH. Tools in the project travel with it, so other
+ * Finds a command's tools and their versions with its caller's PATH. Tools in the project are synced with it, so other
  * nodes needn't have them.
  * @param wanted `tools`, and those that the job requires by name
  */
@@ -50,7 +50,7 @@ export async function toolsAsCalled(
       versionsHere['python3'] = version;
     }
   }
-  // Who has switched to another version than the project pins, as by `nvm use`, means that one.
+  // A user who has switched to another version than the project pins, as by `nvm use`, wants that version.
   const overruled = [...found].flatMap(([name, { path: file, version }]) =>
     OF_A_MANAGER.test(file ?? '') &&
     !pinSatisfied((Object.hasOwn(caller.pins, name) && caller.pins[name]) || '', version, name)

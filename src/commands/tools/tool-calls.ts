@@ -1,3 +1,4 @@
+// Lists the programs that a command runs, by also reading the makefiles and shell scripts that it calls.
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { RecentMap } from '../../util/recent-map.ts';
@@ -54,7 +55,7 @@ const JOINED_OPTIONS = /^-[BbdeikLmnpqRrSstw]*([Cf])(.*)$/;
 const TAKES_VARIABLES = new Set(['make', 'cmake', 'configure']);
 const TAKES_FOLDER = new Set('make cargo go git npm pnpm yarn bun uv poetry mvn gradle'.split(' '));
 
-/** What the text of a file ran the last time, by its path and goals. */
+/** Caches what each makefile or script runs, by its path and goals. */
 const walks = new RecentMap<string, { readonly of: string; readonly found: Followed }>(WALKS_KEPT_MAX);
 
 /** Lists the programs that these commands run, as far as makefiles and shell scripts tell. */
@@ -107,7 +108,6 @@ function callOf(invocation: Invocation, from: string, inherited: Variables, home
   return { name, program, words, operands: operandsOf(program, args).operands, folder, invocation, variables, taken };
 }
 
-/** Resolves a path that is absolute, relative to `cwd`, or begins with `~`. */
 export function directoryFrom(cwd: string, named: string): string {
   if (named === '~' || named.startsWith('~/')) return join(homedir(), named.slice(1));
   return isAbsolute(named) ? resolve(named) : resolve(cwd, named);

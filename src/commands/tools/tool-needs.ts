@@ -20,7 +20,7 @@ import { filesOutside, type Place, type Tie } from '../outside-files.ts';
 import type { ToolCall } from './tool-calls.ts';
 import { STORES, type Surroundings } from './tool-stores.ts';
 
-/** Looks on the disk for what TOOL_READS says of a command's tools. */
+/** Finds what a command's tools need from outside the project, by checking on the disk what TOOL_READS lists. */
 
 const MANIFESTS_MAX = 256;
 const TEXTS_MAX = 3;
@@ -49,7 +49,7 @@ const LOCKERS =
 const LOCKING =
   /^chpst (?:.* )?-[lL]|^parallel (?:.* )?--(?:semaphore|id)|^\S+ (?:-\S+ )*-[cer] [^]*\b(?:(?:flock|lockf|FileLock)\(|LOCK_EX)/;
 
-/** A lock is kept by one machine's system, so on another node it would exclude nobody who holds it here. */
+/** A file lock works on one machine only, so on another node it would not exclude those who hold it here. */
 export function whatLocks({ calls }: Caller): Tie | null {
   const call = calls.find(({ program, words }) => LOCKERS.test(program) || LOCKING.test([program, ...words].join(' ')));
   if (call === undefined) return null;
@@ -67,7 +67,7 @@ async function foldersOutside(place: Place, { calls }: Caller): Promise<string[]
   return found.length === 0 ? [] : [`it runs a tool in ${namesOf([...new Set(found)])}, outside the project`];
 }
 
-/** Says what the tools need of this machine that does not go along with the project. */
+/** Describes what the tools need from this machine that is not synced with the project. */
 async function toolNeeds({ roots, cwd }: Place, { calls, reader, env, machine }: Caller): Promise<string[]> {
   const isInProject = (path: string): boolean => roots.some((root) => isAtOrBelow(root, path));
   const around: Surroundings = {
@@ -141,7 +141,7 @@ class ManifestWalk {
     this.#around = around;
   }
 
-  /** @returns what the first of them needs that does not go along; null if none does */
+  /** @returns the first thing that these manifests need and that is not synced; null if there is none */
   async follow(
     folder: string,
     name: string,

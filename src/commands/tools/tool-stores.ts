@@ -1,3 +1,4 @@
+// Checks whether a command depends on what tools have stored on this machine, such as Maven's local repository.
 import { userInfo } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { ToolReads } from '../rules/tools/tool-reads.ts';
@@ -7,7 +8,7 @@ import type { SmallFileReader } from '../../platform/small-file-reader.ts';
 import type { SettingsSubject } from './user-settings.ts';
 import type { ToolCall } from './tool-calls.ts';
 
-/** Where a call runs, and how to look around there. */
+/** Where a call runs, with the helpers for reading files there. */
 export interface Surroundings {
   readonly reader: SmallFileReader;
   readonly env: Readonly<Record<string, string>>;

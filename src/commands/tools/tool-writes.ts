@@ -27,7 +27,7 @@ const STRING_OR_COMMENT = /"(?:[^"\\\n]|\\.){0,1024}"|'[^'\n]{0,1024}'|(?<![^\s,
 interface Asked {
   readonly reader: SmallFileReader;
   readonly env: Variables;
-  /** The real paths of the folders that travel. */
+  /** The real paths of the synced folders. */
   readonly roots: readonly string[];
 }
 

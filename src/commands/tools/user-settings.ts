@@ -8,7 +8,7 @@ import type { Facts } from '../../protocol/facts.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
 
-/** Compares the settings that tools have in the submitter's home with those in the executor's. Only hashes travel. */
+/** Compares the settings that tools have in the submitter's home with those in the executor's. Only hashes are sent. */
 
 type Environment = Readonly<Record<string, string>>;
 
@@ -16,7 +16,7 @@ const HASH_CHARS = 16;
 const KEYS_SHOWN_MAX = 3;
 /** Stands for all settings of a file that can't be read whole. No other file counts as the same. */
 const UNREAD = 'too large to be compared';
-/** Stands for the settings for which a message has no room. */
+/** Stands for the settings that don't fit into a message. */
 const FURTHER = 'further settings';
 
 /** Whose settings are read, and for which words of a command. */
@@ -28,7 +28,7 @@ export interface SettingsSubject {
   readonly isForOlder?: boolean;
 }
 
-/** Settings for the machine's own target of Rust count, although no command names it. */
+/** Adds the machine's own Rust target to the words, since its settings count although no command names it. */
 const withTarget = ({ words, machine: { os, arch } }: SettingsSubject): string[] => [
   ...words,
   `${arch === 'arm64' ? 'aarch64' : 'x86_64'}-${os === 'darwin' ? 'apple-darwin' : 'unknown-linux-gnu'}`,
@@ -54,7 +54,7 @@ export function settingsIn(
   const hashes = new Map<string, string>();
   for (const [whole, value] of form === 'toml' ? tomlEntries(text) : form(text)) {
     const key = whole.slice(0, SETTING_CHARS_MAX);
-    // Secrets are told by the names of variables, so `nexusPass` and `env.A_TOKEN.value` are written like those.
+    // Secrets are recognised by variable names, so `nexusPass` and `env.A_TOKEN.value` are converted to that style.
     const name = whole.replace(/\.value$/, '').replaceAll(/[.-]|(?<=[a-z])(?=[A-Z])/g, '_');
     if (!counts(key, withTarget(subject), value) || looksSecret(name.slice(-SETTING_CHARS_MAX), value)) continue;
     // A key may come several times, as the properties of Maven's profiles do.

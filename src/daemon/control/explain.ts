@@ -84,7 +84,7 @@ export class ExplainService {
     const keep = (id: NodeId, reasons: readonly Reason[]): void => {
       if (reasons.length > 0) refusals.set(id, reasons);
     };
-    // Bound commands are not sent with their project, unless a node is named. Then its directory there does not matter.
+    // Bound commands are sent with their project only to a named node. Their directory there does not matter then.
     const isNoMatter = ({ code }: Reason): boolean =>
       request.jobClass === 'bound' && request.mustLeave === undefined && (code === 'files' || code === 'cwd_missing');
     const ordered = first.kind === 'candidates' ? first.ordered : [];
@@ -93,7 +93,7 @@ export class ExplainService {
       ...ordered.map(async (node) => keep(node.id, await this.#ask(node.id, submission, node))),
       ...outAlready.map(async (id) => {
         const reasons = await this.#ask(id, submission);
-        // A real job would not ask this node: its silence is no reason against it, and what is known is no refusal.
+        // A real job would not ask this node, so neither its silence nor an already known reason counts as a refusal.
         const known = first.rejected.find((node) => node.id === id)?.reasons ?? [];
         keep(
           id,

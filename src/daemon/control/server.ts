@@ -224,7 +224,7 @@ class ControlSession {
   }
 
   #refusal(request: ApiRequest): ApiErrorBody | null {
-    // A client at its limit must still be able to cancel jobs. Cancelling is answered at once, so it never adds up.
+    // A client at its limit must still be able to cancel jobs. A cancel is answered at once, so none pile up.
     if (this.#requestsOpen >= REQUESTS_OPEN_MAX && request.method !== 'cancel') {
       return { code: 'limit', message: `more than ${REQUESTS_OPEN_MAX} requests at once; nothing was run` };
     }

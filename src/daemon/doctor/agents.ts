@@ -23,7 +23,7 @@ export async function claudeFinding(userHome: string, searchPath: string): Promi
   }
   const places = [settings, ...Object.values(tableOf(tableOf(settings)['projects']))];
   const servers = places.flatMap((place) => tableOf(tableOf(place)['mcpServers'])['meshwork'] ?? []);
-  // The plugin brings its own, and is looked at by itself.
+  // The plugin brings its own MCP server, and is checked separately.
   const hasPlugin = lstatSync(join(userHome, '.claude/skills/meshwork'), { throwIfNoEntry: false }) !== undefined;
   if (servers.length === 0) {
     return hasPlugin ? null : well(NAME, `does not use meshwork; \`${ownCommand('setup claude')}\` sets that up`);

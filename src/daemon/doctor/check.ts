@@ -1,8 +1,9 @@
+// Helpers that build the lines of `meshwork doctor`: a pass, a fault or a piece of advice.
 import type { Check } from '../../protocol/doctor.ts';
 
 export type Finding = Omit<Check, 'node'>;
 
-/** With its keys in the order of docs/cli.md. */
+/** Turns a finding into a check of one node, with its keys in the order of docs/cli.md. */
 export const checkOf = (node: string, { name, ok, found, remedy }: Finding): Check => ({
   name,
   node,
@@ -13,7 +14,7 @@ export const checkOf = (node: string, { name, ok, found, remedy }: Finding): Che
 
 export const well = (name: string, found: string): Finding => ({ name, ok: true, found, remedy: null });
 
-/** No fault, and still worth doing. */
+/** A finding that is no fault, but has a remedy that is worth applying. */
 export const advice = (name: string, found: string, remedy: string): Finding => ({ name, ok: true, found, remedy });
 
 export const fault = (name: string, found: string, remedy: string | null = null): Finding => ({

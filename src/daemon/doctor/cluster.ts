@@ -9,7 +9,7 @@ import { advice, commandIn, fault, type Finding, well } from './check.ts';
 
 const NAME = 'cluster';
 const PROBE_WAIT_S = 10;
-/** What srun says of a job that it has taken, and for which no machine became free in time. */
+/** What srun prints if Slurm accepted a job, but no machine became free in time. */
 const BUSY = /nodes are busy/;
 
 /** Whether `exec.launcher` can start commands. With Slurm, a tiny job looks for MESHWORK_HOME. Null without a launcher. */

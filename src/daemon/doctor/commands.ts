@@ -1,3 +1,4 @@
+// `doctor`'s checks of how this node runs commands: project paths, control groups, the login environment and git.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { resolveExecUser } from '../../platform/machine/exec-user.ts';
@@ -27,7 +28,7 @@ const FORBIDDING: readonly (readonly [key: string, value: string, allowed: strin
   ['kernel.unprivileged_userns_clone', '0', '1', 'The kernel'],
   ['user.max_user_namespaces', '0', '10000', 'The kernel'],
 ];
-/** It is read at each boot, after Ubuntu's own 10-apparmor.conf. */
+/** This file is read at each boot, after Ubuntu's own 10-apparmor.conf. */
 const SETTINGS_FILE = '/etc/sysctl.d/60-meshwork.conf';
 /** The programs are missing, or are those of BusyBox, which can't make a view for an ordinary account. */
 const LACKS_PROGRAMS = /BusyBox|unrecognized option|unknown capability|ENOENT|not (found|installed)/;
@@ -74,7 +75,7 @@ export function controlGroupFinding(report: DoctorReport | null): Finding {
     : well('control groups', `none (${trouble}): a process that hides from its command may outlive it`);
 }
 
-/** Looks at the login environment that a daemon would get if it started now, and at git in it. */
+/** Checks the login environment that a daemon would get if it started now, and the git in it. */
 export async function loginFindings(execUser: string, report: DoctorReport | null): Promise<Finding[]> {
   const user = await resolveExecUser(execUser, process.env);
   const capture = async (): Promise<LoginEnvironment & { readonly tookMs: number }> => {
@@ -83,7 +84,7 @@ export async function loginFindings(execUser: string, report: DoctorReport | nul
     return { ...login, tookMs: performance.now() - startMs };
   };
   const first = await capture();
-  // The machine may have been busy with something else.
+  // A slow first result is measured again, since the machine may have been busy with something else.
   const login = first.warning === null && first.tookMs > LOGIN_MS_MAX ? await capture() : first;
   return [loginFinding(login, login.tookMs, report), await gitFinding(login.env)];
 }
@@ -123,7 +124,7 @@ async function installing(name: string, path: string): Promise<string | null> {
 async function gitFinding(env: LoginEnvironment['env']): Promise<Finding> {
   const path = env['PATH'] ?? '';
   const file = await findExecutable('git', path);
-  // macOS has a program of that name which only offers to install git.
+  // macOS has a stub named git, which only offers to install the real one.
   const version = file === null ? null : await outputOf({ file, args: ['--version'], env, timeoutMs: GIT_MS_MAX });
   if (version !== null) return well('git', version.trim());
   const found = `is not on the PATH of a login shell (${path}): files that git ignores are sent like all others`;

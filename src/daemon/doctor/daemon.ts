@@ -54,7 +54,7 @@ const otherVersionText = (version: string): string =>
 function connectFailure(home: Home, error: unknown): Finding {
   if (!(error instanceof MeshError) || error.code !== 'daemon_not_running') {
     const pid = holderOf(home.lock);
-    // Its jobs run on in the runner, as after a crash.
+    // Killing the daemon is safe: its jobs go on in the runner, as after a crash.
     const remedy = pid === null ? null : `kill -KILL ${pid}; ${ownCommand('up')}`;
     return fault(DAEMON, `does not answer: ${messageOf(error)}`, remedy);
   }

@@ -1,3 +1,4 @@
+// `doctor`'s checks of free disk space, and of the limits on open files and processes.
 import { existsSync, readFileSync, realpathSync, statfsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { ownCommand } from '../../util/meshwork-command.ts';
@@ -6,7 +7,7 @@ import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import { fault, type Finding, well } from './check.ts';
 
-/** What commands and their output should find free; of a small disk a share of it. */
+/** The free space that commands and their output should find. On a small disk, a share of the disk suffices. */
 const FREE_BYTES_MIN = 64 * MIB;
 const FREE_SHARE_MIN = 1 / 8;
 const FREE_FILES_MIN = 1000;
@@ -15,7 +16,7 @@ const OPEN_FILES_MIN = 1024;
 /** The system counts all processes and threads of the account. */
 const PROCESSES_MIN = 512;
 
-/** Room on the disks that hold MESHWORK_HOME and the trees of other nodes' projects, which may lie elsewhere. */
+/** Checks the free space on the disks of MESHWORK_HOME and of other nodes' project trees, which may differ. */
 export function diskFindings({ path, trees }: Home): Finding[] {
   const places = [path, trees].map(existing);
   const isOther = statSync(places[0] ?? '/').dev !== statSync(places[1] ?? '/').dev;

@@ -20,9 +20,9 @@ import { diskFindings, limitsFinding } from './disk-space.ts';
 import { TRIAL, trialChecks } from './trial.ts';
 
 /**
- * Checks this machine, its agents and each peer; changes nothing.
+ * Runs `meshwork doctor`: checks this machine, its agents and each peer, and changes nothing.
  * @param agents checks what `meshwork setup` set up
- * @param trial with it, a tiny project is run on each node, unless it is aborted
+ * @param trial if given, a tiny project is run on each node until this signal aborts
  */
 export async function examine(
   home: Home,
@@ -38,7 +38,7 @@ export async function examine(
   try {
     const settings = await settingsFindings(home);
     const config = settings.config ?? configSchema.parse({});
-    // The check of the home says if it cannot be read.
+    // An unreadable home is ignored here, because the check of the home reports it.
     const node = report?.name ?? nodeName(config, firstHostName(home, ['ENOENT', 'ENOTDIR', 'EACCES']));
     const steps: readonly [name: string, run: () => Findings][] = [
       ['disk', () => diskFindings(home)],
@@ -107,7 +107,7 @@ const nameFindings = ({ id, name, peers }: DoctorReport): readonly Finding[] =>
     fault('names', text, commandIn(text)),
   );
 
-/** A mesh without an admin is a fault. One with a single admin is none, since each mesh begins so. */
+/** A mesh without an admin is a fault. A single admin is not, since every mesh begins with one. */
 export function adminFinding({ admins, peers, name }: Pick<DoctorReport, 'admins' | 'peers' | 'name'>): Finding {
   if (peers.length === 0) return well('admins', 'this node is a mesh of its own');
   const [only, ...others] = admins;

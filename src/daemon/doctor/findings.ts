@@ -9,7 +9,7 @@ import { localNetworkAdvice } from '../../platform/local-network-advice.ts';
 import { programHash } from '../../platform/program-hash.ts';
 import type { NodeParts } from '../node-parts.ts';
 
-/** The daemon loads this file when it starts. An upgrade may replace the program later. */
+/** The hash is taken when the daemon starts, because an upgrade may replace the program later. */
 const program = programHash();
 
 /** What this node knows of itself and its peers, for `doctor`. Null in `views` and `runner`: nothing is wrong. */
@@ -34,7 +34,7 @@ export function findingsOf(parts: NodeParts): DoctorReport {
     audit_last: audit.lastHash(),
     local_network: localNetworkAdvice(parts.facts().os),
     peers: [...trust.members.keys()].filter((id) => id !== self).map((id) => peerFindings(mesh, id, nameOf(id))),
-    // Some give all nodes the same list, which then names each node itself, too.
+    // Some users give all nodes the same list of peers, so a node's own address is left out.
     unanswered: config.peers
       .filter(({ host, port }) => port !== mesh.port || !isOwnHost(host))
       .flatMap((address) => watch.answersOf(targetOf(address)))

@@ -1,3 +1,4 @@
+// `doctor`'s checks of each peer: link, version, clock, load, and whether it accepts jobs.
 import { messageOf } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { formatDuration } from '../../util/units.ts';
@@ -13,7 +14,7 @@ import { checkOf, commandIn, fault, type Finding, well } from './check.ts';
 /** Tools such as make compare times of files, and invitations run out after minutes. */
 const CLOCK_MS_MAX = 5000;
 const ANSWERS_SHOWN_MAX = 4;
-/** Reasons of a node's owner, or such that pass by themselves. */
+/** Refusals that are not faults: the node's owner chose them, or they are temporary. */
 const NO_FAULTS: ReadonlySet<string> = new Set([
   'not_accepted',
   'exec_off',
@@ -106,7 +107,7 @@ export async function whyTakesNone(
   const { candidates, rejected, error } = answer;
   if (candidates.some((one) => one.id === id)) return null;
   const reasons = rejected.find((one) => one.id === id)?.reasons ?? [];
-  // The reason itself names a command that admins alone can carry out.
+  // The original text is replaced, because it advises a command that only admins can run.
   const drained = 'is drained: it takes no new jobs of others';
   const texts = reasons.map(({ code, text }) => (code === 'draining' ? drained : text));
   return {

@@ -1,3 +1,4 @@
+// `doctor`'s checks of the settings files, MESHWORK_HOME and the audit log.
 import { accessSync, constants, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
@@ -22,7 +23,7 @@ export async function settingsFindings(home: Home): Promise<{
 }> {
   const ofProject = await projectSettingsFaults();
   try {
-    // An error about the settings themselves would have people correct them.
+    // Access is checked first: an error about the settings would wrongly make the user correct their content.
     ifThere(() => accessSync(home.config, constants.R_OK), ['ENOENT', 'ENOTDIR']);
     const { config, warnings } = loadConfig(home.config, process.env);
     const wrong = [...warnings.map((warning) => fault('settings', warning)), ...ofProject];

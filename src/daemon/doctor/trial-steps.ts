@@ -19,7 +19,7 @@ export interface StepEnd {
   readonly root: string;
 }
 
-/** One thing that `doctor --try` tries, by one job. */
+/** One feature that `doctor --try` tests, with one job. */
 export interface Step {
   readonly name: string;
   /** For any POSIX `sh`. */
@@ -82,7 +82,7 @@ export const STEPS: readonly Step[] = [
   },
   {
     name: 'cancel',
-    // A child of the command tells of its signal. If none comes, it ends by itself.
+    // A child of the command reports the signal that it gets. If none comes, it ends by itself.
     script: `(trap 'echo ended; exit' TERM; sleep 90 & echo ${READY}; wait) & trap wait TERM; wait`,
     whenReady: 'cancel',
     hasWorked: ({ result, stdout }) => result.reason === 'cancelled' && stdout.includes('ended'),

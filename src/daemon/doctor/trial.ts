@@ -14,10 +14,10 @@ import { checkOf, commandIn, fault, type Finding, well } from './check.ts';
 import { NOTHING, whyTakesNone } from './peers.ts';
 import { FILES, READY, type Step, type StepEnd, STEPS, writeProject } from './trial-steps.ts';
 
-/** The check of a node on which the trial was not made, or not to its end. */
+/** The name of the check that is reported for a node on which the trial was skipped or not completed. */
 export const TRIAL = 'trial';
 const STEP_MS_MAX = 45_000;
-/** How often a job that has not started is looked at: its node may be busy for hours. */
+/** How often a job that has not started is checked: its node may be busy for hours. */
 const QUEUE_MS = 3000;
 const CANCEL_MS_MAX = 10_000;
 const OUTPUT_CHARS_SHOWN = 160;
@@ -86,7 +86,7 @@ async function tryAll(trial: Trial): Promise<Finding[]> {
   return findings;
 }
 
-/** A finding with the name TRIAL says that no further step is of use. */
+/** Runs one step. A finding named TRIAL means that further steps would be useless. */
 async function tryStep(trial: Trial, step: Step): Promise<Finding> {
   const spec = specOf(trial, step);
   const { job, hasStarted, ended } = submit(trial, step, spec);
@@ -130,7 +130,7 @@ const specOf = ({ node, root }: Trial, { script, stdin, terminal }: Step): JobSp
   sync: root === null ? null : { root, include: [], exclude: [], outputs: [], returns: true, clean: false },
 });
 
-/** Submits a step's job, and plays its user. */
+/** Submits a step's job, and acts as its user: types keys or cancels it. */
 function submit({ api, root }: Trial, { stdin, whenReady }: Step, spec: JobSpec) {
   const input = new PassThrough();
   if (stdin !== undefined) input.end(stdin);

@@ -21,7 +21,7 @@ const CHECK_BLOCKED_MS = 10_000;
 type Variables = ContextTarget['env'];
 export const NOTHING_APPLIED: Required<Applied> = { variables: {}, lines: [] };
 
-/** Gives the commands that run here the context of their callers. */
+/** Applies the submitter's context (such as limits, locale and shell functions) to commands that run here. */
 export class CallerContexts {
   readonly #options: ExecutorServiceOptions;
   readonly #identities: IdentityFiles;
@@ -42,7 +42,7 @@ export class CallerContexts {
     }
   }
 
-  /** Adds to a verdict what this node refuses of a context, and what it can't give. */
+  /** Extends a verdict with the parts of the submitter's context that this node refuses or can't provide. */
   async #verify(verdict: Verdict, { context, command }: JobMessageOf<'job.reserve'>, from: NodeId): Promise<Verdict> {
     if (context === undefined || !verdict.ok) return verdict;
     const { config, login } = this.#options;
@@ -88,7 +88,7 @@ export class CallerContexts {
 
   #leadBack(from: NodeId, job: JobId | null): ContextTarget['leadBack'] {
     const { launcher, self } = this.#options;
-    // This machine's localhost is not that of a command on another one.
+    // A command that runs on a cluster's machine has a different localhost than this daemon.
     const ports = launcher.elsewhere === null ? this.#options.ports?.executor : undefined;
     return from === self() ? undefined : async (back) => (await ports?.leadBack(from, job, back)) ?? back;
   }

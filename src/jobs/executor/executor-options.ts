@@ -1,3 +1,4 @@
+// What `ExecutorService` needs from the rest of the daemon, and what it offers to job queries.
 import type { JobId, MeshId, NodeId } from '../../util/ids.ts';
 import type { ExecutorInput } from '../rules/executor/executor-state.ts';
 import type { Executor } from '../rules/executor/executor.ts';
@@ -27,7 +28,7 @@ export interface ExecutorServiceOptions extends ThisNode {
 
 /** Jobs of which an attempt runs here, or ran here and is still kept. */
 export interface ExecutorJobs {
-  /** The jobs whose ids begin with `prefix`, each as its newest attempt here tells it. */
+  /** The jobs whose ids begin with `prefix`. Each record is built from the job's newest attempt here. */
   records(prefix: string, endedSinceMs?: number): readonly JobRecord[];
   /** @param only the mesh that the job must be of; null: any */
   droppedAt(prefix: string, only: MeshId | null): number | null;

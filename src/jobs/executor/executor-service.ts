@@ -34,7 +34,7 @@ import { type RunEffect, runRequestOf, environmentOf } from './run-request.ts';
 
 /** How often attempts that are too old are dropped, besides at each attempt's end. */
 const RETENTION_MS = 600_000;
-/** An origin that comes back while the runner restarts waits in steps of this length, then does without the output. */
+/** While the runner restarts, a reconnecting origin is retried at this interval, and finally gets no output. */
 const RUNNER_WAIT_MS = 250;
 const RUNNER_WAITS_MAX = 40;
 /** How long the jobs of an origin that leaves may take to end, and how often that is checked. */
@@ -48,7 +48,7 @@ interface Deadline extends AttemptKey {
   readonly atMs: number;
 }
 
-/** Carries out the executor's effects: checks reservations, runs attempts, tells origins, keeps the journal. */
+/** Runs jobs on this node: carries out the effects of the `Executor` state machine, and writes the journal. */
 export class ExecutorService implements ExecutorJobs {
   readonly memory: MemoryWatch;
   readonly items: GroupItems;
@@ -61,7 +61,7 @@ export class ExecutorService implements ExecutorJobs {
   /** Attempts that are given to the runner once it answers, with the effects that must wait until then. */
   readonly #held = new Map<string, ExecutorEffect[]>();
   readonly #deadlines = new Map<string, Deadline>();
-  /** Attempts that were ended without the runner. It will report their ends later. */
+  /** Attempts that this daemon killed because the runner was silent. The runner will report their ends later. */
   readonly #endedAlone = new Set<string>();
   readonly #refusals: RefusalTrail;
   #idle: (() => void)[] = [];
@@ -104,7 +104,7 @@ export class ExecutorService implements ExecutorJobs {
     });
   }
 
-  /** Otherwise the processes here are a launcher's, whose memory, ports and age say nothing of the command. */
+  /** False with a launcher: the local processes are then the launcher's, and say nothing about the command. */
   get #startsChildren(): boolean {
     return this.#options.launcher.elsewhere === null;
   }
@@ -181,7 +181,7 @@ export class ExecutorService implements ExecutorJobs {
     return new Promise((resolve) => this.#idle.push(resolve));
   }
 
-  /** Waits until nothing runs and the origins in reach have acknowledged all ends, which they do once changes are home. */
+  /** Waits until nothing runs and all reachable origins have fetched their changes and acknowledged their results. */
   async whenEndsTaken(waitMsMax: number): Promise<void> {
     const { attempts, jobLinks } = this.#options;
     const isOpen = ({ from, end }: AttemptFacts): boolean =>
@@ -310,7 +310,7 @@ export class ExecutorService implements ExecutorJobs {
     this.#refusals.append(by, { event: 'refused', job, attempt, by, command: textOf(command), outcome });
   }
 
-  /** Gives an attempt to the runner once that answers. A silent one might run the command much later. */
+  /** Starts an attempt only once the runner answers: a silent runner might start the command much later. */
   #askToRun(effect: RunEffect): void {
     const { from, start, isShipped } = effect;
     const link = this.#options.jobLinks.origin(from);
@@ -384,7 +384,7 @@ export class ExecutorService implements ExecutorJobs {
       onEnded: (result) => this.#onRunnerEnded(by, result),
     });
     const input = inputOf(spec);
-    // Written while the runner is at work already.
+    // The audit entry is written while the runner is already starting the command.
     this.#options.audit.append({ event: 'start', ...by, command, cwd, user: login.user, ...(input && { input }) });
     return null;
   }
@@ -411,7 +411,7 @@ export class ExecutorService implements ExecutorJobs {
     this.#ended({ ...key, by }, { ...emptyResult({ kind, code: null, signal: null }), lost: true });
   }
 
-  /** Joins an attempt to its origin that came back. While the runner restarts, tries again later. */
+  /** Reconnects an attempt with its origin after a lost link. While the runner restarts, tries again later. */
   #attach(effect: Extract<ExecutorEffect, { kind: 'attach' }>, triesLeft: number): void {
     const { job, attempt } = effect.attach;
     const link = this.#options.jobLinks.origin(effect.from);
@@ -465,7 +465,7 @@ export class ExecutorService implements ExecutorJobs {
     this.#recordEnd(by, { ...result, changes, ...(await workspaces.changedDependencies(by)) });
   }
 
-  /** Writes an attempt's end to the journals, frees its workspace and slot, and has the origin told. */
+  /** Writes an attempt's end to the journals, frees its workspace and slot, and notifies the origin. */
   #recordEnd(by: EndedBy, result: AttemptResult): void {
     this.#running.delete(attemptName(by));
     this.#deadlines.delete(attemptName(by));
@@ -503,7 +503,6 @@ const inputOf = ({ terminal, stdin }: AttemptSpec): 'terminal' | 'stdin' | null 
 
 type EndedBy = AttemptKey & { readonly by: NodeId };
 
-/** Has the runner delete the result and the output of an attempt. */
 function forgetAt(runner: Runner, key: AttemptKey): void {
   runner.acknowledge(attemptKey(key));
   runner.drop(attemptKey(key));

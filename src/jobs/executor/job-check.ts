@@ -23,7 +23,7 @@ export interface JobCheckContext extends ThisNode {
   readonly directories: LocalDirectories;
 }
 
-/** Whether this origin may run this command here, and where. The policy is only for jobs of other nodes. */
+/** Checks whether an origin may run a command here, and in which directory. The policy binds only other nodes. */
 export async function checkJob(
   context: JobCheckContext,
   from: NodeId,

@@ -47,7 +47,7 @@ function exitCodeOfSignal(signal: string): number | null {
   return number === undefined ? null : 128 + number;
 }
 
-/** A job's record as its executor knows it; the origin's is better. @param attempts of one job, the newest last */
+/** Builds a job's record from the executor's data. The origin's record is preferred. @param attempts newest last */
 export function recordOfAttempts(attempts: readonly AttemptFacts[], node: ThisNode): JobRecord | null {
   const newest = attempts.at(-1);
   if (newest === undefined) return null;

@@ -15,14 +15,14 @@ export interface RunnerHostOptions extends ThisNode {
   readonly onLost: (message: string) => void;
 }
 
-/** Acknowledges the attempts that a new runner found of one that died: their ends were reported when that died. */
+/** Acknowledges attempts that a new runner inherited from a dead one. Their ends have been reported already. */
 function acknowledgeKept(runner: Runner): void {
   for (const name of runner.kept) {
     runner.adopt(name, { onStarted: () => undefined, onEnded: () => runner.acknowledge(name) });
   }
 }
 
-/** Keeps one runner running beside the daemon. */
+/** Starts the runner (the separate process that owns all commands), and restarts it if it dies. */
 export class RunnerHost {
   readonly #options: RunnerHostOptions;
   #runner: RunnerProcess | null = null;
@@ -82,7 +82,6 @@ export class RunnerHost {
     this.#runner = null;
   }
 
-  /** Starts a runner in the place of the one that died. If that fails, tries again later. */
   async #replaceRunner(): Promise<void> {
     try {
       const runner = await this.#connect();

@@ -1,3 +1,4 @@
+// The origin's in-memory state of an unfinished job, and the options of the classes that share this state.
 import type { JobId, NodeId } from '../../util/ids.ts';
 import type { AttemptPlace, JobTerms, LooseAttempt, OriginInput } from '../rules/scheduling/origin-job.ts';
 import type { Origin } from '../rules/scheduling/origin.ts';
@@ -82,7 +83,7 @@ export type JobStage =
   | { readonly at: 'reading'; readonly waitsFor?: string }
   | {
       readonly at: 'scheduled';
-      /** The fault of the project's files that makes automatic routing keep the job here; null if there is none. */
+      /** The problem with the project's files that makes automatic routing keep the job here; null if there is none. */
       readonly staysHere: StaysHere | null;
       readonly context: JobContext | undefined;
       /** The attempt that the streams belong to; null if there is none, or if the link to its node is down. */
@@ -127,7 +128,7 @@ export interface ActiveJob {
   lastItem?: number;
   notices: readonly string[];
   stage: JobStage;
-  /** Null if an earlier daemon had accepted the job: it alone knew of the first steps. */
+  /** Null for a job of an earlier daemon, because the times of its first steps were not stored. */
   readonly steps: StepTimes | null;
 }
 
@@ -152,14 +153,13 @@ export const keptFrom = (
   steps,
 });
 
-/** The caller then ends the job. The first reason stays. @param lostBecause null if its client cancelled it */
+/** Marks a job to be ended; the first reason wins. @param lostBecause null if its client cancelled it */
 export function markToEnd(active: ActiveJob, lostBecause: string | null): void {
   active.end ??= { lostBecause };
 }
 
 export const sentOf = ({ stage }: ActiveJob): Sent | null => (stage.at === 'scheduled' ? stage.sent : null);
 
-/** All notices for people as of now, including those about the latest attempt. */
 export function noticesOf({ notices, stage }: ActiveJob): readonly string[] {
   const ofAttempt = stage.at === 'scheduled' ? [...stage.syncNotices, ...(stage.passed?.notices ?? [])] : [];
   return [...notices, ...ofAttempt.filter((one) => !notices.includes(one))];

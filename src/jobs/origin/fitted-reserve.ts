@@ -6,14 +6,14 @@ import { type JobMessage, type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } 
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { JobLink } from '../executor/executor-streams.ts';
 
-/** Fits a request for a slot to what the release at the other end of `link` knows. */
+/** Adapts a `job.reserve` request to the protocol version of the node at the other end of `link`. */
 export function fittedReserve(
   reserve: JobMessageOf<'job.reserve'>,
   link: JobLink | null,
   context: JobContext | undefined,
 ): JobMessage {
   const { command, settings } = reserve;
-  // A node that would not get the functions has no programs of their names either, so it refuses.
+  // An older node can't receive shell functions. Requiring them as programs makes that node refuse the job.
   const named = knowsContext(link) ? [] : Object.keys(namedFunctions(command, context?.functions ?? {}));
   return {
     ...reserve,

@@ -127,7 +127,7 @@ export class OriginEffects {
     }
   }
 
-  /** Opens the client's streams. When stdin ends, the journal is told, so that another daemon can take the job over. */
+  /** Opens the client's streams. The end of stdin is journalled, so that another daemon can take the job over. */
   openClientStreams(active: ActiveJob, client: ClientStreams, passedOnEarlier?: PassedOn): OriginStreams {
     const { job } = active;
     const onEnded = (bytes: number): void => {
@@ -136,13 +136,11 @@ export class OriginEffects {
     return new OriginStreams(client, { onEnded }, passedOnEarlier);
   }
 
-  /** Closes the client's streams; the job goes on without a reader. */
   letReaderGo(active: ActiveJob): void {
     active.streams?.finish(true);
     active.streams = null;
   }
 
-  /** Tells the executor that a foreground job goes on in the background, and closes the client's streams. */
   detach(active: ActiveJob): void {
     const sent = sentOf(active);
     if (sent !== null) this.send(sent.node, { t: 'job.detach', job: active.job, attempt: sent.attempt });
@@ -189,7 +187,7 @@ export class OriginEffects {
     store.note({ e: 'started', job, attempt, place: placeEntryOf(place), queue_ms: queueMs });
     const sent: Sent = { node: place.node, attempt, mux: executor.mux, by: 'start' };
     active.stage.sent = sent;
-    // The user hears of a way to a server here before the command starts. Without that notice, none is opened.
+    // The user must be told of a tunnel to a local server before the command starts. No notice means no tunnel.
     const wayBack = place.differs?.find(isAboutWayBack);
     const notice = wayBack && `${place.name} ${wayBack}`;
     if (notice) active.client?.onEvent({ kind: 'state', state: 'syncing', node: place.name, detail: notice, notice });
@@ -211,7 +209,7 @@ export class OriginEffects {
       if (!isSent) notWritten('the link is down');
     };
     if (!active.spec.durable) return send();
-    // A job in the background may outlive this daemon. The disk must say that the job may have started, before it does.
+    // A background job may outlive this daemon, so the journal must record its start before it really starts.
     store.sync().then(
       () => (this.#isCurrent(active, sent) ? send() : notWritten('the link went down')),
       (error: unknown) => notWritten(`the journal of jobs cannot be written: ${messageOf(error)}`),
@@ -258,7 +256,7 @@ export class OriginEffects {
     });
   }
 
-  /** Sends on the stdin that the command lacks. If part of it is gone, the job is ended. */
+  /** Resends the stdin that the command has not received. If part of that is no longer buffered, ends the job. */
   #onAttached(active: ActiveJob, { running, stdin_offset: offset }: JobMessageOf<'job.attached'>): void {
     if (!running || active.streams === null) return;
     if (!active.streams.started(offset)) {
@@ -329,7 +327,7 @@ export class OriginEffects {
     return this.#options.jobs.get(active.job) === active && sentOf(active) === sent && sent?.mux.isDead === false;
   }
 
-  /** A port here that leads to a job on that very node need not lead back: the command finds the server there. */
+  /** A local port that is forwarded to a job on the same node needs no tunnel back: the server is there already. */
   #contextAt(node: NodeId, context: JobContext | undefined): JobContext | undefined {
     if (context?.ports === undefined) return context;
     const back = context.ports.back.filter((port) => this.#options.ports?.origin.leadsTo(node, port) !== true);

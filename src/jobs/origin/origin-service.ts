@@ -96,7 +96,7 @@ export class OriginService implements OriginJobs {
     return this.#options.store.notices;
   }
 
-  /** Also those of an earlier daemon that wait for their clients, and those called unknown that run on within reach. */
+  /** Includes restored jobs that wait for their clients, and jobs reported as unknown that turned out to run on. */
   get openJobs(): readonly JobId[] {
     return [...this.#jobs.keys(), ...this.#restore.waiting, ...this.#options.origin.resumedJobs];
   }
@@ -223,7 +223,7 @@ export class OriginService implements OriginJobs {
     return this.#endJob(this.#groupEndingWith(job)?.job ?? job, null);
   }
 
-  /** The group whose last item this is, while that goes on. */
+  /** The running group whose last item has this id. */
   #groupEndingWith(item: JobId): ActiveJob | undefined {
     const group = this.#jobs.get(groupIdOf(item));
     return group?.lastItem === itemIndexOf(item) ? group : undefined;
@@ -263,7 +263,7 @@ export class OriginService implements OriginJobs {
     }
   }
 
-  /** Ends a job that had been called unknown and runs on. @returns false if the job is none of these */
+  /** Ends a job that was reported as unknown but is still running. @returns false if the job is not such a job */
   #endResumed(job: JobId): boolean {
     const { origin, store } = this.#options;
     if (!origin.resumedJobs.includes(job)) return false;
@@ -332,7 +332,7 @@ export class OriginService implements OriginJobs {
     return this.#asOfNow(record, this.#options.origin.resumedJobs);
   }
 
-  /** A finished job whose unknown outcome may still come is told as running while its node says that it runs. */
+  /** Shows a job with an unknown outcome as running, as long as its executor says that it runs. */
   #asOfNow(record: JobRecord, resumed: readonly JobId[]): JobRecord {
     const isResumed = record.reason === 'unknown' && resumed.includes(record.job);
     return isResumed ? resumedRecordOf(record, Date.now()) : record;
@@ -376,7 +376,7 @@ export class OriginService implements OriginJobs {
     active.client?.onEvent({ kind: 'state', state: 'syncing', node, detail: notice, notice });
   }
 
-  /** The job's held changes were all applied here, so its record advises that no more. */
+  /** Removes the advice to run `meshwork apply` from the job's record, since all held changes were applied. */
   noteApplied(job: JobId): void {
     const { store } = this.#options;
     const record = store.finished.get(job);
@@ -398,7 +398,7 @@ export class OriginService implements OriginJobs {
 
   linkDown(node: NodeId): void {
     this.#post({ kind: 'link_down', node });
-    // A node that was stopped is not back in a moment, and what a job that was cut short has changed is held anyway.
+    // Don't wait for a stopped node: it won't be back soon, and the changes of an interrupted job are held anyway.
     for (const { job, stage } of this.#jobs.values()) {
       const isOver = stage.at === 'returning' && stage.isNodeDown && stage.reported.executed_on_id === node;
       if (isOver) this.#options.projects?.returns.giveUp(job);
@@ -443,7 +443,6 @@ export class OriginService implements OriginJobs {
     if (this.#jobs.get(job) === active) answerUnfinished(this.#options, active);
   }
 
-  /** Gives the job to the scheduler with what placement needs to know, or ends it as refused. */
   async #prepare(active: ActiveJob): Promise<void> {
     const { job, spec, entry } = active;
     // The job may have been cancelled while its entry was written.
@@ -494,7 +493,6 @@ export class OriginService implements OriginJobs {
     for (const record of this.#options.store.finished.values()) yield this.#asOfNow(record, resumed);
   }
 
-  /** Answers all who wait for the end of this job, or until no job is unfinished. */
   #answerWaits(ended: JobId): void {
     for (const [settle, job] of this.#waits) if (job === ended) settle();
     if (this.openJobs.length === 0) for (const settle of this.#idle.splice(0)) settle();

@@ -55,7 +55,7 @@ export class OriginRestore {
     }
   }
 
-  /** Called when the client of a job is back; the caller resumes the job. Null if it does not wait for a client. */
+  /** Hands out the entry of a job whose client has reconnected; null if the job is not waiting for a client. */
   takeForClient(job: JobId): OpenEntry | null {
     const entry = this.#waiting.get(job) ?? null;
     this.#waiting.delete(job);
@@ -98,7 +98,6 @@ export class OriginRestore {
     this.#turn = this.#turn.then(() => this.#resume(active));
   }
 
-  /** Hands the job to the scheduler, or ends it if it is marked for that, lacks stdin or can't be prepared. */
   async #resume(active: ActiveJob): Promise<void> {
     const { job, entry, spec } = active;
     const { jobs, post, ends } = this.#options;

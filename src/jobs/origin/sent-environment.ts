@@ -44,20 +44,20 @@ export interface PassedEnvironment {
   readonly at: (cwd: string) => Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first' | 'named_locales'>;
 }
 
-/** What to say of a node whose release takes no variables with such names. */
+/** The notice for a node whose release can't receive variables with unusual names. */
 export function oddNamesLost(link: { readonly protocol?: number }, odd: AttemptSpec['odd_env']): string[] {
   if (odd === undefined || !isBeforeProtocol4(link)) return [];
   const names = namesOf(Object.keys(odd));
   return [`runs an older meshwork, so the command did not get your ${names}: install the newest there`];
 }
 
-/** Decides which variables of a submitter go to another node: no secrets without consent, and none right only here. */
+/** Decides which variables go to another node: no secrets without consent, and none that are only valid here. */
 export class EnvironmentPassing {
   readonly #options: EnvironmentPassingOptions;
   readonly #standing = new RepeatedNotices();
   #topNames: ReadonlySet<string> = new Set();
   #topNamesMs = Number.NEGATIVE_INFINITY;
-  /** The jobs of a batch have one environment, which takes half a millisecond to look through. */
+  /** A cache for batches, whose jobs share one environment. Filtering it takes half a millisecond. */
   #last: { readonly of: Submitter; readonly reported: string; readonly passed: PassedOn } | null = null;
 
   constructor(options: EnvironmentPassingOptions) {

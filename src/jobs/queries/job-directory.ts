@@ -23,16 +23,16 @@ import { errorOf, type PeerQuestions } from './peer-questions.ts';
 import { withWaits } from './queue-reasons.ts';
 import type { ThisNode } from '../../mesh/this-node.ts';
 
-/** How long a member may take to answer where the answer can do without it. */
+/** How long to wait for a member whose answer is optional. */
 const ANSWER_MS_MAX = 2000;
-/** How long a member may take if its silence would mean "no such job". Busy machines stand still for less. */
+/** How long to wait for a member whose silence would mean "no such job". Longer than a busy machine stalls. */
 const SURE_ANSWER_MS_MAX = 10_000;
 /** A `wait` is asked in slices of this length, so that a link that hangs is noticed. */
 const WAIT_SLICE_MS = 20_000;
 /** How often to look for a job whose nodes are all out of reach, and for how long. */
 const RECHECK_MS = 500;
 export const UNREACHABLE_MS_MAX = 60_000;
-/** Once a job's origin has answered, or several jobs fit, other nodes have this long to claim it or to name more. */
+/** After a job's origin has answered, or several jobs match, other nodes have this long to add their answers. */
 const CLAIMS_MS = 100;
 const PREFIX_CHARS_MIN = 4;
 const PREFIX = /^[0-9A-HJKMNP-TV-Z]{4,26}$/;
@@ -89,7 +89,7 @@ export class JobDirectory {
     return (await this.locate(name, signal)).record;
   }
 
-  /** Finds the job whose id begins with `name`, and who told of it. @throws `job_unknown`, `job_ambiguous`, … */
+  /** Finds the job whose id begins with `name`, and who reported it. @throws `job_unknown`, `job_ambiguous`, … */
   async locate(name: string, signal: AbortSignal): Promise<ReportedRecord> {
     const prefix = name.trim().toUpperCase();
     if (!PREFIX.test(prefix)) {
@@ -141,7 +141,7 @@ export class JobDirectory {
     if (record.state === 'finished') {
       throw new MeshError('job_finished', `job ${job} ${endOf(record)}; nothing was done`);
     }
-    // The node that told of the job comes first: it is the origin, even if its id has changed since, or the executor.
+    // Ask the node that reported the job first: it is the origin (even if its id has changed) or the executor.
     const targets = new Set([by, record.origin_id, record.executed_on_id ?? by]);
     let failure: JobAnswer | null = null;
     for (const node of targets) {

@@ -85,7 +85,7 @@ export class JobOutput {
     return current;
   }
 
-  /** The record as the mesh tells it now, or `record` itself if no node in reach knows the job. */
+  /** The job's current record from the mesh, or `record` itself if no reachable node knows the job. */
   async #refresh(record: JobRecord, signal: AbortSignal): Promise<JobRecord> {
     try {
       return await this.#options.directory.find(record.job, signal);

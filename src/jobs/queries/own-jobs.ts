@@ -25,7 +25,7 @@ export interface OwnJobsOptions extends ThisNode {
   readonly output: OwnOutput;
   readonly ownSteering?: { isStopped(attempt: AttemptKey): boolean };
   readonly state?: { loadOfDay(seconds: number): Promise<LoadOfDay> };
-  /** The mesh whose jobs are told: other members learn nothing of the meshes that this node was in before. Null: all. */
+  /** Only jobs of this mesh are reported, so that members learn nothing about earlier meshes. Null: all jobs. */
   readonly only: () => MeshId | null;
 }
 

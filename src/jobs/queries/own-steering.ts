@@ -13,7 +13,7 @@ const STOPPED_MAX = 1024;
 
 export type OwnSteeringOptions = ThisNode & { readonly executorJobs: ExecutorJobs };
 
-/** Lets this node and other members steer the commands that run here, as far as they may. */
+/** Applies keys, stop and continue ("steering") to the commands that run here, if the asking node is allowed to. */
 export class OwnSteering {
   readonly #options: OwnSteeringOptions;
   readonly #audited = new RecentMap<string, true>(AUDITED_MAX);
@@ -23,7 +23,7 @@ export class OwnSteering {
     this.#options = options;
   }
 
-  /** Whether the command is stopped, as the runner has last told this daemon. */
+  /** Whether the command is stopped, according to the runner's last report. */
   isStopped(attempt: AttemptKey): boolean {
     return this.#stopped.has(attemptName(attempt));
   }

@@ -25,7 +25,7 @@ interface Place {
   readonly name: string;
 }
 
-/** Brings what a client asks of a running job to its executor, wherever the job was submitted. */
+/** Forwards a client's keys, stop and continue ("steering") to the executor of any running job of the mesh. */
 export class JobSteering {
   readonly #options: JobSteeringOptions;
   /** Where jobs run is remembered, so that typed keys neither wait for a search of the mesh nor need the origin. */

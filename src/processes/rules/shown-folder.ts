@@ -1,4 +1,4 @@
-/** A folder of the tree, and the path at which commands see it. */
+/** A folder of a synced tree, and the path at which commands see it in their view. */
 export interface ShownFolder {
   readonly folder: string;
   readonly path: string;

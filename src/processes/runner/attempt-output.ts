@@ -6,16 +6,16 @@ import { type CutBy, LogReader, type ReadOrder } from './log-reader.ts';
 import type { Offsets } from './log-segment.ts';
 import { offsetIn, OutputLog, type OutputStream } from './output-log.ts';
 
-/** How far a foreground command may be ahead of its reader before its pipe rests, until half of that is read. */
+/** How far a foreground command may get ahead of its reader. Its pipe is then paused until half of that is read. */
 export const AHEAD_BYTES_MAX = 1024 * 1024;
-/** The same while the reader's link is lost and may come back, and for terminals, which are better not paused. */
+/** The limit while the reader's link is lost and may return, and for terminals, which are better not paused. */
 export const FAR_AHEAD_BYTES_MAX = 32 * 1024 * 1024;
-/** Output that is kept behind a reader's place: a lost link may take what two sockets had under way. */
+/** How much output is kept behind a reader's position: a lost link may drop what two sockets had in flight. */
 const KEPT_BEHIND_BYTES = 2 * STREAM_CREDIT_BYTES_MAX;
 
 type OutputOrder = Pick<RunnerRun, 'log_bytes_max' | 'durable' | 'terminal'>;
 
-/** The place of a reader that must not miss a byte. It outlives the reader's link, for the next reader. */
+/** The position of a "holding" reader, which must not miss a byte. It outlives the link, for the next reader. */
 interface Holder {
   reader: LogReader | null;
   offset: number;
@@ -28,7 +28,7 @@ export interface OutputHandlers {
   readonly onReaderGone: (stream: LogStream) => void;
 }
 
-/** An attempt's log and its readers, which hold the command back unless it runs in the background (`durable`). */
+/** An attempt's output log and its readers. Slow readers pause the command, unless it runs in the background. */
 export class AttemptOutput {
   readonly log: OutputLog;
   readonly #holders = new Map<LogStream, Holder>();
@@ -96,7 +96,7 @@ export class AttemptOutput {
     reader.start();
   }
 
-  /** Called when the link of the readers is lost: their places are kept for the next ones. */
+  /** Called when the link of the readers is lost: their positions are kept for the next readers. */
   park(): void {
     for (const holder of this.#holders.values()) {
       const { reader } = holder;
@@ -113,7 +113,7 @@ export class AttemptOutput {
     this.#handlers.onCapacity();
   }
 
-  /** Cuts off the readers that have not taken everything, and drops their places. */
+  /** Cuts off the readers that have not read everything, and drops their positions. */
   abandon(): void {
     this.park();
     this.#holders.clear();
@@ -123,7 +123,7 @@ export class AttemptOutput {
     this.log.end(result);
   }
 
-  /** If the reader itself closed the stream, gives up its place. After a lost link, the place is kept. */
+  /** If the reader itself closed the stream, drops its position. After a lost link, the position is kept. */
   #onHolderEnd(stream: LogStream, holder: Holder, reader: LogReader, cutBy: CutBy): void {
     if (holder.reader !== reader) return;
     holder.reader = null;

@@ -67,7 +67,7 @@ interface RunningCommand {
  *         └─ cannot start (126, 127, spawn_failed), cancelled meanwhile ──► ended
  *
  * Each item of a group goes this way in turn. If several causes end a command, the result names the first. An attempt
- * does not depend on its readers or on a daemon: AttemptOutput and Service deal with those.
+ * does not depend on its readers or on a daemon: AttemptOutput and DaemonConnection deal with those.
  */
 export class Attempt {
   #order: ProcessOrder;
@@ -186,14 +186,13 @@ export class Attempt {
     this.#command?.steering.resize(size);
   }
 
-  /** Never rejects. Before the command has a process, only a look has any effect. */
+  /** Never rejects. Before the command has a process, only `look` has any effect. */
   async steer(steering: Steering): Promise<Steered> {
     await this.#command?.steering.steer(steering, this.output.isDurable ? null : this.#size);
     const state = this.#command?.steering.state ?? { modes: this.#size === null ? null : [], stopped: false };
     return { ...state, offset: offsetIn(this.output.log.ends, 'merged') };
   }
 
-  /** Called when the link of the command's reader is lost. */
   park(): void {
     this.output.park();
     this.#stdin?.park();
@@ -206,7 +205,6 @@ export class Attempt {
     return this.#stdin.open(mux, stream) ? bytes : null;
   }
 
-  /** Closes the pipe whose only reader has gone. */
   #onReaderGone(stream: LogStream): void {
     const launch = this.#launch;
     this.#items?.close();
@@ -357,8 +355,9 @@ export class Attempt {
   }
 
   /**
-   * Ends processes that the command left, once the job's output rests and none works on what a pipe gave it, as in
-   * `> >(sort)`. @returns how many it ended
+   * Ends the processes that the command left behind, once they are silent and none is still working on piped input, as
+   * in `> >(sort)`.
+   * @returns how many it ended
    */
   async #endLeftovers(hunt: ProcessTree, found: readonly ProcessRow[], mayWait: () => boolean): Promise<number> {
     let left = found;
@@ -385,7 +384,6 @@ export class Attempt {
     return this.#pumps.reduce((sum, pump) => sum + pump.bytes, 0);
   }
 
-  /** Waits for the command's last output. */
   async #finish(outcome: Outcome, leftRunning: number, durationMs: number): Promise<RunResult> {
     for (const pump of this.#pumps) {
       if (this.#command === null) pump.end();

@@ -66,7 +66,7 @@ export class Attempts {
     return this.#running.get(attemptName(key))?.attempt;
   }
 
-  /** Keeps unacknowledged results of earlier runners, and ends their processes, such as all in the groups `left`. */
+  /** Loads the unacknowledged results of earlier runners, and ends their processes, including all in `left`. */
   restore(left: ReadonlyMap<string, ControlGroup>): void {
     for (const name of readdirSync(this.#journal)) {
       const key = parseAttemptName(name);

@@ -100,7 +100,6 @@ export class DaemonConnection {
     for (const stranger of this.#strangers.keys()) stranger.close('another is served');
   }
 
-  /** Accepts a connection, and closes it if it does not show the key in time. */
   #onConnection(socket: Socket): void {
     if (this.#strangers.size >= STRANGERS_MAX) {
       socket.destroy();

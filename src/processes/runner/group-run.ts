@@ -4,9 +4,9 @@ import type { JobId } from '../../util/ids.ts';
 import type { Command, Group } from '../../protocol/job-spec.ts';
 import type { ItemEnd, RunResult } from '../../protocol/jobs.ts';
 
-/** With more output than this an item is the last one, since a client keeps output until it knows whose it is. */
+/** An item with more output than this is the last one, since a client buffers output until it knows its item. */
 const OUTPUT_BYTES_MAX = 1024 * 1024;
-/** While the last item runs, the daemon is told so this often: a link or a daemon may have lost the message. */
+/** While the last item runs, the daemon is notified this often: a link or a daemon may have lost the message. */
 const TELL_AGAIN_MS = 1000;
 
 /**

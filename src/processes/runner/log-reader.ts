@@ -104,7 +104,6 @@ export class LogReader implements LogFollower {
     this.#onStreamEnd(null);
   }
 
-  /** Refuses an offset beyond the end of the log. */
   #startOrRefuse(): void {
     const end = offsetIn(this.#log.ends, this.stream);
     if (this.#isDone) return;
@@ -122,7 +121,6 @@ export class LogReader implements LogFollower {
     this.#handlers.onProgress?.();
   }
 
-  /** Sends from the disk until the stream is busy, has been ended, or the end of the log is reached. */
   #sendFromDisk(): void {
     if (this.#isPumping || this.#atTail) return;
     this.#isPumping = true;
@@ -141,7 +139,6 @@ export class LogReader implements LogFollower {
     return !this.#isDone && !this.#atTail && this.#nextOffset === null;
   }
 
-  /** Sends one block, or ends the stream at its limit, the end of the log, or a gap. */
   #sendNext(): void {
     const bytesLeft = this.#limit - this.#cursor.offset;
     if (bytesLeft <= 0) return this.#endStream(this.#cursor.offset);
@@ -192,7 +189,7 @@ export type CursorRead =
   /** Bytes up to `to` were dropped; the cursor now stands after them. */
   | { readonly kind: 'gap'; readonly to: number };
 
-/** A place in a log from which one stream is read. Methods throw if the file system fails or a segment is damaged. */
+/** A read position in one stream of a log. Methods throw if the file system fails or a segment is damaged. */
 export class LogCursor {
   readonly #log: OutputLog;
   readonly #stream: LogStream;
@@ -314,7 +311,6 @@ export class LogCursor {
     return block.subarray(0, taken);
   }
 
-  /** Notes how long the record is, and whether it belongs to the stream. Throws if its header is damaged. */
   #startRecord(kind: number, length: number): void {
     const isSound = kind >= RECORD_STDOUT && kind <= RECORD_RESULT && length > 0 && length <= RECORD_BYTES_MAX;
     if (!isSound) throw new Error(`${this.#segment?.path ?? 'a log'} is damaged after byte ${this.#at}`);

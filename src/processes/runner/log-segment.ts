@@ -76,7 +76,7 @@ export interface SegmentTail {
   readonly result: string | null;
 }
 
-/** Reads a segment's records. Of a torn last one, it keeps the output that exists, and cuts the file off after it. */
+/** Reads a segment's records. If the last one is torn, keeps the output that it has and truncates the file there. */
 export function mendSegment(path: string, base: Offsets): SegmentTail {
   const fd = openSync(path, 'r+');
   try {

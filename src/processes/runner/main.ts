@@ -1,4 +1,4 @@
-/** The runner owns the processes and pipes of commands (docs/decisions.md), and can outlive the daemon it serves. */
+/** Entry point of the runner, which owns the processes and pipes of commands and can outlive its daemon. */
 import { randomBytes } from 'node:crypto';
 import { closeSync, readdirSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import path from 'node:path';

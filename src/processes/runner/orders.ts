@@ -4,7 +4,7 @@ import type { ItemEnd, Outcome, RunResult } from '../../protocol/jobs.ts';
 import type { RunnerRefused, RunnerRun, ToRunner } from '../../protocol/runner.ts';
 import type { Steering } from '../../protocol/steering.ts';
 
-/** Checks orders without zod, which would take most of the runner's memory. A test compares it with wire/runner.ts. */
+/** Validates orders without zod, which would take most of the runner's memory. A test compares it with the schemas. */
 type Fields = Readonly<Record<string, unknown>>;
 type Check<T> = (value: unknown) => value is T;
 type Checks<T> = { readonly [K in keyof T]-?: Check<T[K]> };

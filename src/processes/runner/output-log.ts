@@ -132,7 +132,7 @@ export class OutputLog {
     for (const follower of this.#followers) follower.appended(stream, chunk, place);
   }
 
-  /** Writes the result, the last record, for which even a full disk often has room. Else it stays in memory. */
+  /** Writes the result as the last record, which often fits even on a full disk. Otherwise it stays in memory. */
   end(result: string): void {
     if (this.#isEnded) return;
     const payload = Buffer.from(result, 'utf8');
@@ -164,7 +164,7 @@ export class OutputLog {
     let bytes = 0;
     let count = 0;
     for (const segment of this.#segments) {
-      // After a gap the head is over.
+      // The head ends at the first gap.
       if (segment.number !== count || segment.memory !== null) break;
       bytes += segment.bytes;
       if (count > 0 && bytes > this.#bytesMax / 2) break;
@@ -224,7 +224,7 @@ export class OutputLog {
     }
   }
 
-  /** Throws if the disk has only its reserve left. Looks only now and then, and not at all for a log's first bytes. */
+  /** Throws if only the disk's reserve is left. Checks only now and then, and not at all for a log's first bytes. */
   #checkDiskSpace(bytes: number): void {
     if (this.#bytes + bytes <= UNRESERVED_BYTES) return;
     this.#uncheckedBytes += bytes;

@@ -99,7 +99,6 @@ export class OutputPump {
     this.#source?.resume();
   }
 
-  /** Logs output up to the limit, and holds the command back if it is too far ahead of its readers. */
   #onData(chunk: Uint8Array): void {
     if (this.#sourceEnded) return;
     if (this.#onDropped !== null) return this.#onDropped();
@@ -158,7 +157,8 @@ export class StdinPump {
     const incoming = mux.openIncoming(stream, 0, {
       onData: (bytes) => this.#onData(incoming, bytes),
       onEnd: () => this.#onEnd(incoming),
-      // A pipe can't tell that input was cut off, so the command sees its end. Whoever cut it decides about the job.
+      // A pipe can't signal that input was cut off, so the command sees a normal end. The sender decides the job's
+      // fate.
       onAbort: () => {
         if (!mux.isDead) this.#onEnd(incoming);
       },

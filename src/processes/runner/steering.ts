@@ -86,7 +86,7 @@ export class CommandSteering {
     }
   }
 
-  /** Resolves once the terminal has taken the keys. A command with pipes gets none: its stdin is its submitter's. */
+  /** Resolves once the terminal has taken the keys. A command without a terminal gets none. */
   async #type({ typist, count, keys }: Extract<Steering, { act: 'type' }>): Promise<void> {
     const { stdin } = this.#command;
     if (this.#modes === null || stdin === null) return;

@@ -6,7 +6,9 @@ import { ifThere, UNSEEN, whenThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import { userFiles } from '../../platform/user-files.ts';
 
-/** Lists and removes what was made outside of MESHWORK_HOME to show other nodes' projects at their own paths. */
+/**
+ * Tracks and removes the folders and links that were made outside MESHWORK_HOME to show projects at their own paths.
+ */
 export class MadePaths {
   readonly #list: string;
   /** By path, since two commands may ask for the same link at once. */

@@ -48,7 +48,7 @@ export interface PathView {
   /**
    * Wraps a command so that it runs in this view. The resulting process becomes the command itself, with its pid.
    * @param cwd as the user typed it, which becomes PWD. The process enters it by the project's own path
-   * @param named variables that the submitter has set for this command, which no server's replace
+   * @param named variables that the submitter has set for this command, which the view must not replace
    */
   enter(command: Command, cwd: string, named?: readonly string[]): Command;
   /** @param lingers the runner may still begin items of a group in it */
@@ -89,7 +89,7 @@ interface Known {
   usedAtMs: number;
 }
 
-/** Makes the views in which this node runs commands of other nodes' projects. Commands of one tree share a view. */
+/** Manages views: mount namespaces in which a synced tree appears at its origin's path. A tree's commands share one. */
 export class PathViews {
   readonly #options: PathViewsOptions;
   readonly #made: MadePaths;
@@ -127,7 +127,7 @@ export class PathViews {
     }
   }
 
-  /** Entering a view takes other programs than making it. Rejects with what they have said. */
+  /** Tests entering a view, which needs other programs than making one. Rejects with their error output. */
   async #tryCommand(view: PathView): Promise<void> {
     const entered = view.enter({ kind: 'argv', argv: ['true'] }, '/');
     const [file = '', ...args] = entered.kind === 'argv' ? entered.argv : [];

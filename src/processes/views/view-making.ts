@@ -12,7 +12,7 @@ import OWN_VIEW from './own-view.sh' with { type: 'text' };
 
 /** An ordinary account can't make this path, as it can't make /Users, so the trial needs all that a view may need. */
 const TRIAL_PATH = '/meshwork-trial';
-/** Drops what `--keep-caps` has given an ordinary account. Root was given nothing, and so needs only BusyBox. */
+/** Drops the capabilities that `--keep-caps` gave a non-root account. Root got none, and so needs only BusyBox. */
 const dropRights = ({ isRoot }: ViewPlan): string => (isRoot ? '' : 'setpriv --inh-caps=-all --ambient-caps=-all');
 
 /**
@@ -77,7 +77,7 @@ export function holderArguments(plan: ViewPlan): string[] {
 export const serverVariables = (named: readonly string[]): [string, string][] =>
   SERVER_VARIABLES.filter(([name]) => !named.includes(name));
 
-/** The words of a process that is in a view already, and becomes the command. @param variables as NAME=VALUE */
+/** The command line that runs a command inside a view that it has already entered. @param variables as NAME=VALUE */
 export function wordsInView(
   command: Command,
   cwd: string,
@@ -96,8 +96,8 @@ export interface OwnView {
 }
 
 /**
- * The words of a command that first makes a view for itself alone. It needs nothing of the machine that wrote these
- * words but the shared disk.
+ * The command line that first makes a private view and then runs the command. It may run on another machine, which
+ * needs only the shared disk.
  */
 export function wordsWithOwnView(
   { plan, port }: OwnView,

@@ -1,3 +1,4 @@
+// The schemas for what a job changed in its project, as results and messages report it.
 import { z } from 'zod';
 import { manifestHashSchema } from './manifest.ts';
 

@@ -1,3 +1,4 @@
+// Finds the ports of localhost that a command's variables, arguments or files refer to.
 import type { ClientEnvironment } from '../../../protocol/job-spec.ts';
 import { describesMachine } from './variable-tables.ts';
 
@@ -56,7 +57,7 @@ export function localPortsNamedBy(variables: ClientEnvironment): NamedPort[] {
 /** A word that says where a program is to listen. */
 const TO_LISTEN = /(?:^| )(?:--?(?:bind|listen)[\w-]{0,16}[ =]\S+|(?:--\w+=)?0\.0\.0\.0\b)/g;
 
-/** The same in a program's words. @param serves the command is a server, whose bare addresses are its own */
+/** Finds local ports in a program's arguments. @param serves it is a server, so bare addresses are its own */
 export function localPortsInWords(program: string, words: readonly string[], serves: boolean): NamedPort[] {
   const text = words
     .filter((word) => !serves || word.includes('://'))
@@ -68,7 +69,7 @@ export function localPortsInWords(program: string, words: readonly string[], ser
 /** `NAME=value`, `name: value` and `"name": "value",`. */
 const SETTING = /^\s*(?:export |- )?["']?([\w.-]+)["']?\s*[=:]\s*["']?([^\s"',]*)/;
 
-/** The same in a file, whose lines count like variables. A host goes with the port that is set next to it. */
+/** Finds local ports in a file, whose lines count as variables. A host pairs with the port that is set next to it. */
 export function localPortsInFile(file: string, text: string): NamedPort[] {
   const lines = MENTION.test(text) ? text.split('\n').filter((line) => !/^\s*(?:#|\/\/|;|$)/.test(line)) : [];
   const settings = lines.map((line) => SETTING.exec(line)?.slice(1) ?? []);

@@ -1,3 +1,4 @@
+// Replaces a submitter's locale by one that the executor has.
 const LOCALE_VARIABLE =
   /^(?:LANG|LC_(?:ALL|CTYPE|COLLATE|MESSAGES|MONETARY|NUMERIC|TIME|ADDRESS|IDENTIFICATION|MEASUREMENT|NAME|PAPER|TELEPHONE))$/;
 const UTF8 = /(?:^|\.)utf-?8(?:@|$)/i;

@@ -1,3 +1,4 @@
+// Finds paths in the values of environment variables, and translates those in the project for another node.
 import { isSystemPath } from '../system-paths.ts';
 
 /** Finds paths in values: `/x`, `a=/x`, `-I/x`, `file:///x`, `/x:/y`, but not `https://host/x` and `host:/x`. */

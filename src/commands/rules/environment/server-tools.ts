@@ -1,3 +1,4 @@
+// Build tools such as Gradle, Bazel and sccache leave servers running, which must not be shared between views.
 /**
  * A command sees its project at the origin's path in a view. A server that was started outside, or in another view,
  * finds other files at that path. This table says for each tool how its commands are kept from such a server.
@@ -5,7 +6,7 @@
 
 /** Every command in a view has this variable. It names a folder with a short path that only this view has. */
 export const VIEW_VARIABLE = 'MW_VIEW';
-/** In the texts of the table, these stand for that folder, for one on the disk that goes with the tree, and for a port. */
+/** Placeholders in the table: the view's own folder, a lasting folder beside the tree, and a port. */
 const [OWN, KEPT, PORT] = ['<own>', '<kept>', '<port>'];
 
 interface ServerTool {
@@ -13,7 +14,7 @@ interface ServerTool {
   readonly variables?: Readonly<Record<string, string>>;
   /** Words that are appended to variables. */
   readonly appended?: Readonly<Record<string, string>>;
-  /** For programs that no variable steers: the shell line that runs instead. `$mw_program` is the real program. */
+  /** For programs that no variable controls: the shell line that runs instead. `$mw_program` is the real program. */
   readonly wrapper?: { readonly programs: string; readonly line: string };
   /** A shell line that runs before each command. `$mw_root` is the project's path. */
   readonly before?: string;
@@ -43,7 +44,7 @@ const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
   mvnd: { variables: { MVND_DAEMON_STORAGE: `${OWN}/mvnd` }, sign: 'org.mvndaemon.mvnd.common.MavenDaemon' },
   sbt: { variables: { SBT_GLOBAL_SERVER_DIR: `${OWN}/sbt` } },
   Bazel: {
-    // Bazel takes `--version` only as its one word.
+    // Bazel accepts `--version` only as its sole argument.
     wrapper: {
       programs: 'bazel bazelisk',
       line: `[ "$*" = --version ] || set -- --output_user_root=${KEPT}/bazel "$@"`,
@@ -98,7 +99,7 @@ export interface ServerPlaces {
 export const withPlaces = (text: string, places: ServerPlaces): string =>
   text.replaceAll(/<(own|kept|port)>/g, (_, name: keyof ServerPlaces) => places[name]);
 
-/** A submitter's variables without those that lead to its own servers: a command elsewhere has other ones. */
+/** Removes the variables that point to the submitter's own build servers, which a command elsewhere can't use. */
 export function withoutServers(variables: Readonly<Record<string, string>>): Record<string, string> {
   const [own = '', rest] = [variables[VIEW_VARIABLE], { ...variables }];
   delete rest[VIEW_VARIABLE];
@@ -112,7 +113,7 @@ export function withoutServers(variables: Readonly<Record<string, string>>): Rec
   return rest;
 }
 
-/** These hand the paths of mounts to a daemon, which no view can have for itself. */
+/** These programs pass mount paths to a daemon, which runs outside of every view. */
 export const CONTAINER_CLIENTS = 'docker docker-compose nerdctl podman podman-compose'.split(' ');
-/** These need other accounts than the one that a view of an ordinary account has. */
+/** These programs need other accounts, but the view of a non-root account has only that one account. */
 export const NEED_ACCOUNTS = 'sudo doas su pkexec podman podman-compose buildah'.split(' ');

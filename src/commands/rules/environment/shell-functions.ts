@@ -1,3 +1,4 @@
+// Finds the exported bash functions that a command calls.
 import { exportedFunctions, type Functions } from '../../../protocol/inherited-variables.ts';
 import type { ClientEnvironment, Command } from '../../../protocol/job-spec.ts';
 
@@ -20,7 +21,7 @@ export function namedFunctions(command: Command, functions: Functions): Function
   return Object.fromEntries([...named].toReversed());
 }
 
-/** Puts the definitions of the functions that a command names before it, so that their bodies are judged, too. */
+/** Prepends the definitions of the functions that a command names, so that their bodies are analysed, too. */
 export function withDefinitions(command: Command, variables: ClientEnvironment | null): Command {
   const named = Object.entries(namedFunctions(command, exportedFunctions(variables ?? {})));
   if (named.length === 0) return command;

@@ -1,3 +1,4 @@
+// Tables of the environment variables that are not sent to other nodes, by the reason why not.
 /** These describe one machine, login or terminal, so they would be wrong on another node. */
 const MACHINE_OR_SESSION = [
   'HOME USER USERNAME LOGNAME MAIL SHELL SHLVL PWD OLDPWD _ HOSTNAME HOSTTYPE OSTYPE MACHTYPE INIT_CWD',
@@ -14,7 +15,7 @@ const MACHINE_OR_SESSION = [
   'VSCODE_* INSIDE_EMACS NVIM NVIM_* VIM VIMRUNTIME',
   'CLAUDECODE CLAUDE_* CODEX_* CURSOR_* GEMINI_CLI GEMINI_CLI_* OPENCODE OPENCODE_* AI_AGENT ANTHROPIC_BASE_URL',
   'MCP_TIMEOUT MCP_TOOL_TIMEOUT',
-  // What git tells its hooks of this one repository.
+  // The variables by which git describes this repository to its hooks.
   'GIT_DIR GIT_WORK_TREE GIT_INDEX_FILE GIT_OBJECT_DIRECTORY GIT_ALTERNATE_OBJECT_DIRECTORIES GIT_EXEC_PATH GIT_ASKPASS',
   'GIT_COMMON_DIR GIT_QUARANTINE_PATH',
 ].join(' ');
@@ -58,11 +59,11 @@ const matcherOf = (names: string, flags = ''): ((name: string) => boolean) => {
 };
 
 export const describesMachine = matcherOf(MACHINE_OR_SESSION);
-/** Of those, the ones that people set for a command. They have done so if one names a place in the project. */
+/** The machine variables that users may set for one command. A value inside the project shows that they did. */
 export const mayBeChosen = matcherOf('*_ASKPASS GNUPGHOME XDG_*_HOME TMPDIR TMP TEMP ZDOTDIR KRB5CCNAME');
 export const keepsTools = matcherOf(TOOL_PLACES);
 
-/** Rust's targets for WebAssembly and bare hardware. Without one, a node would build for itself, and say nothing. */
+/** Rust targets for WebAssembly and bare metal. If one were not sent, the node would silently build for itself. */
 const NO_PLATFORM = /^(?:wasm\d+[\w-]*|[\w.-]+-none(?:-\w+)?)$/;
 
 const isOfToolchain = matcherOf(TOOLCHAIN);

@@ -112,7 +112,6 @@ function asdfPins(line: string): (readonly [string, string | null])[] {
   return tool === 'rustc' ? rustPins(version) : [[tool, prefix(version)]];
 }
 
-/** The first line that is neither empty nor a comment. */
 const firstLine = (text: string): string =>
   text
     .split('\n')

@@ -1,3 +1,4 @@
+// Lists the executables that a node must have on its PATH to run a command line.
 import { canonicalName, lookup } from '../../../settings/rules/command-pattern.ts';
 import type { Invocation } from '../command-walk.ts';
 

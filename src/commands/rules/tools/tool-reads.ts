@@ -16,7 +16,7 @@ export interface ToolReads {
   /** By their paths from the tool's directory, or from a folder of the project above that. */
   readonly manifests?: Readonly<Record<string, Manifest>>;
   readonly settings?: readonly UserSettings[];
-  /** What this machine has stored for the tool; `src/commands/tools/tool-stores.ts` knows how to look there. */
+  /** Which of the tool's stores on this machine to check; see `src/commands/tools/tool-stores.ts`. */
   readonly store?: 'node_modules' | 'maven' | 'mavenLocal' | 'lfs' | 'go by ssh';
   /** Where the tool puts its output. */
   readonly outputs?: readonly Choice[];
@@ -31,7 +31,7 @@ export interface Choice {
   /** The choice counts only if the project has one of these files, in the tool's folder or above. */
   readonly needs?: Files;
   /**
-   * Finds the option in the call's words. If it is given, the choice is skipped: `needsOf` judges the option's value.
+   * Finds the option in the call's words. If it is given, the choice is skipped: `needsOf` checks the option's value.
    */
   readonly option?: RegExp;
   readonly variables?: string;

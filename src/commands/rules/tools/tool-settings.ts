@@ -31,14 +31,14 @@ const sections: UserSettings['form'] = (text) =>
   });
 export const withoutComments = (xml: string): string => xml.replaceAll(/<!--[^]*?(?:-->|$)/g, '');
 
-/** Words in the keys of all tools for mirrors, the network, logins, caches, folders of the machine, and chatter. */
+/** Words that mark a setting as irrelevant to results: mirrors, network, logins, caches, local folders, verbosity. */
 const NO_RESULT = new RegExp(
   `(?:^|[^a-z])(?:${`registry registries mirror proxy noproxy timeout retry retries maxsockets concurrency concurrent jobs
     ssl tls ca cafile cert certfile keyfile keyring trusted auth username login email author cache store
     nodedir disturl binary-site global-dir global-bin-dir tmp unicode color colors
     progress loglevel logs fund notifier telemetry`.replaceAll(/\s+/g, '|')})(?![a-z])`,
 );
-/** Makes the rule that all keys count, but for those and the given ones. */
+/** Makes a rule by which all keys count, except those that match NO_RESULT or the given pattern. */
 const allBut =
   (harmless: RegExp) =>
   (key: string): boolean => {

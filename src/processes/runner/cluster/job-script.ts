@@ -14,7 +14,7 @@ const NAMES = { begun: BEGUN, signalPrefix: SIGNAL_PREFIX, ignoreSignals: IGNORE
 
 /**
  * The script that becomes the command on the other machine. It holds the variables, since the launcher would take some
- * for its own options, and since everybody on a login machine can read the words of a process.
+ * for its own options, and since everybody on a login machine can read the arguments of a process.
  */
 export function jobScript(order: RunnerRun, { folder, command, env: given }: NonNullable<RunnerRun['launch']>): string {
   const env = { ...given, ...cookieOf(order) };

@@ -12,7 +12,7 @@ import type { RunnerRun } from '../../../protocol/runner.ts';
 import { BEGUN, jobScript, SIGNAL_PREFIX } from './job-script.ts';
 import { type LaunchedEnd, launchedEnd } from './launched-end.ts';
 
-/** How often to look whether the command has begun: ever less often, since it may wait for days. */
+/** How often to check whether the command has begun. The interval grows, since it may wait for days. */
 const POLL_MS_MIN = 20;
 const POLL_MS_MAX = 1000;
 const POLL_GROWTH = 1.2;

@@ -25,7 +25,7 @@ interface Seen {
   readonly needed: string;
 }
 
-/** What became of a command, given the end of its launcher. */
+/** Derives a command's outcome from the exit and the messages of its launcher. */
 export function launchedEnd({ exit, hasBegun, said, needed }: Seen): LaunchedEnd {
   const lines = (said ?? '').split(/\r?\n/).filter((line) => line !== '' && !ROUTINE.test(line));
   const words = lines
