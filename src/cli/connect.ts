@@ -1,4 +1,4 @@
-import { MeshError } from '../util/errors.ts';
+import { hasCode, nullOn } from '../util/errors.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import { ensureDaemon, type Home } from '../client/daemon-control.ts';
@@ -23,10 +23,7 @@ export async function withApi<T>(open: Connect, use: (api: ApiClient) => Promise
 }
 
 /** Turns the error that no daemon runs into null, and throws all others. */
-export function ifDown(error: unknown): null {
-  if (error instanceof MeshError && error.code === 'daemon_not_running') return null;
-  throw error;
-}
+export const ifDown = nullOn('daemon_not_running');
 
 export interface StartOptions {
   /** Flags of `up` for a daemon that this call starts. */
@@ -54,12 +51,7 @@ export async function withDaemon<T>(
     return await use(api);
   } catch (error) {
     // After a time-out, the daemon may still be at work, such as linking to the mesh that it joined.
-    if (
-      started &&
-      !staysUp &&
-      !api.closed &&
-      (isPassing || !(error instanceof MeshError && error.code === 'timeout'))
-    ) {
+    if (started && !staysUp && !api.closed && (isPassing || !hasCode(error, 'timeout'))) {
       await bringDown(api, false);
       await stopService(context.home);
       process.stderr.write('the daemon that was started for this has ended again\n');

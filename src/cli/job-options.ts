@@ -8,6 +8,7 @@ import type { Command, JobSpec, Requirements, SyncSpec, Target } from '../client
 import { exportedFunctions } from '../protocol/inherited-variables.ts';
 import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
 import { sessionOf } from '../client/session-name.ts';
+import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX, PRIORITY_MAX, RETRIES_MAX } from '../protocol/limits.ts';
 import { isUtf8, quote, wellFormed } from './argument-bytes.ts';
 import { CAPABILITY } from './command-words.ts';
 import { commandText } from './map/map-arguments.ts';
@@ -42,9 +43,6 @@ export interface JobOptions extends SyncOptions {
   /** Set by `meshwork shell`. */
   readonly isShell?: boolean;
 }
-
-const RETRIES_MAX = 10;
-const PRIORITY_MAX = 100;
 
 /** Adds the options that `run`, `map` and `explain` share, and for `run` those that `map` lacks. */
 export function addJobOptions(program: Program, kind: 'run' | 'map'): Program {
@@ -259,9 +257,6 @@ export interface SyncOptions {
   readonly live?: boolean;
 }
 
-const GLOBS_MAX = 64;
-const GLOB_CHARS_MAX = 1024;
-
 export function addSyncOptions(program: Program): void {
   program
     .option('--sync <dir>', 'use this folder as the project, or send it as well if it is elsewhere (../dep)')
@@ -331,7 +326,8 @@ function givenOptions(options: SyncOptions): string[] {
 }
 
 function checkedGlobs(flag: string, globs: readonly string[] = []): string[] {
-  if (globs.length > GLOBS_MAX) throw badArgument(`${flag} is given ${globs.length} times: at most ${GLOBS_MAX}`);
+  if (globs.length > OUTPUT_GLOBS_MAX)
+    throw badArgument(`${flag} is given ${globs.length} times: at most ${OUTPUT_GLOBS_MAX}`);
   for (const glob of globs) {
     if (glob === '') throw badArgument(`${flag} is empty: give a pattern, such as 'build/**'`);
     if (glob.length > GLOB_CHARS_MAX)

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { JOB_ID_CHARS } from '../util/ids.ts';
 import { PORT_MAX } from '../util/units.ts';
 import { MeshError } from '../util/errors.ts';
 import { escapeControls } from '../util/escape.ts';
@@ -8,7 +9,6 @@ import { colourWanted, printAnswer, printJson, printLine, terminalColumns } from
 import { cutToWidth, headerOf, painter, textTable, widthOf } from './text-table.ts';
 import { example, type Wiring } from './command-context.ts';
 
-const JOB_ID_CHARS = 14;
 const COMMAND_CELLS_MIN = 12;
 
 export function addPortsCommand(program: Command, { context, act }: Wiring): void {

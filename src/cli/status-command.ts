@@ -1,4 +1,4 @@
-import { MeshError } from '../util/errors.ts';
+import { hasCode, MeshError } from '../util/errors.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import type { JobRecord, StatusReport } from '../client/types.ts';
@@ -67,7 +67,7 @@ async function jobsToShow(api: ApiClient, { nodes }: StatusReport): Promise<read
     return (await api.call('jobs', { all: false })).jobs;
   } catch (error) {
     // A command inside a job may look at the mesh, but not at other jobs.
-    if (error instanceof MeshError && error.code === 'not_permitted') return [];
+    if (hasCode(error, 'not_permitted')) return [];
     throw error;
   }
 }

@@ -1,5 +1,5 @@
 import { statSync } from 'node:fs';
-import { MeshError, systemCodeOf } from '../util/errors.ts';
+import { hasCode, MeshError, systemCodeOf } from '../util/errors.ts';
 import { DEFAULT_TIMINGS } from '../protocol/timings.ts';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import { pause } from '../platform/pause.ts';
@@ -113,7 +113,7 @@ export class ApiClient {
         if (this.#ended) connection.close();
         return connection;
       } catch (error) {
-        if (error instanceof MeshError && error.code === 'protocol_mismatch') throw error;
+        if (hasCode(error, 'protocol_mismatch')) throw error;
         await pause(COME_BACK_POLL_MS);
       }
     }

@@ -5,7 +5,7 @@ import { homedir } from 'node:os';
 import { isTable, parseJson } from '../util/json.ts';
 import { withoutShims } from '../util/paths.ts';
 import { environmentOf } from '../platform/system/linux.ts';
-import { MeshError, messageOf, type ErrorCode } from '../util/errors.ts';
+import { type ErrorCode, MeshError, messageOf, nullOn } from '../util/errors.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import { pause } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
@@ -80,13 +80,8 @@ export async function ensureDaemon(
   return launch(home, client, options);
 }
 
-async function connectIfRunning(home: Home, client: 'cli' | 'mcp'): Promise<ApiClient | null> {
-  try {
-    return await connectDaemon(home.controlSocket, client);
-  } catch (error) {
-    if (error instanceof MeshError && error.code === 'daemon_not_running') return null;
-    throw error;
-  }
+function connectIfRunning(home: Home, client: 'cli' | 'mcp'): Promise<ApiClient | null> {
+  return connectDaemon(home.controlSocket, client).catch(nullOn('daemon_not_running'));
 }
 
 interface Starting {

@@ -1,4 +1,5 @@
 import { availableParallelism } from 'node:os';
+import { splitAtEquals } from '../util/text.ts';
 import { withoutShims } from '../util/paths.ts';
 import { MeshError } from '../util/errors.ts';
 import {
@@ -53,7 +54,7 @@ export function environmentOf(
 ): Pick<JobSpec, 'env' | 'named_env'> {
   const env = inheritedVariables(here);
   const names = new Set<string>();
-  for (const [name, given] of Array.isArray(named) ? named.map(splitPair) : Object.entries(named)) {
+  for (const [name, given] of Array.isArray(named) ? named.map(splitAtEquals) : Object.entries(named)) {
     const value = given ?? here[name];
     const fault =
       variableNameFault(name) ?? (value === undefined ? `${name} is not set here; give ${name}=VALUE` : null);
@@ -64,9 +65,4 @@ export function environmentOf(
   }
   const sent = withoutJobServer(withoutShims(env), availableParallelism);
   return names.size === 0 ? { env: sent } : { env: sent, named_env: [...names] };
-}
-
-function splitPair(item: string): [string, string | undefined] {
-  const equals = item.indexOf('=');
-  return equals < 0 ? [item, undefined] : [item.slice(0, equals), item.slice(equals + 1)];
 }

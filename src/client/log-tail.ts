@@ -1,4 +1,5 @@
-import { MeshError } from '../util/errors.ts';
+import { NEWLINE } from '../util/text.ts';
+import { hasCode } from '../util/errors.ts';
 import { KIB } from '../util/units.ts';
 import type { ApiClient } from './api-client.ts';
 import type { LogsRequest } from './logs.ts';
@@ -7,7 +8,6 @@ type Log = Pick<LogsRequest, 'job' | 'stream'>;
 
 /** The piece at the end of a log that is read first. Each piece before it is twice as long as the one after. */
 const FIRST_PIECE_BYTES = 64 * KIB;
-const NEWLINE = 0x0a;
 
 /** Finds the offset of the last `lines` lines of a log. It reads backwards from the end, only as far as needed. */
 export async function offsetOfTail(api: ApiClient, log: Log, lines: number): Promise<number> {
@@ -34,8 +34,8 @@ async function sizeOf(api: ApiClient, log: Log): Promise<number> {
     return (await api.logs(request, { onBytes: () => undefined })).next_offset;
   } catch (error) {
     // The job is unknown, or has not written yet. The caller's read from offset 0 will tell which.
-    if (error instanceof MeshError && error.code === 'job_unknown') return 0;
-    if (!(error instanceof MeshError) || error.code !== 'offset_out_of_range') throw error;
+    if (hasCode(error, 'job_unknown')) return 0;
+    if (!hasCode(error, 'offset_out_of_range')) throw error;
     // The refusal names no size if the job has not begun.
     return Number(SIZE_TEXT.exec(error.message)?.[1] ?? 0);
   }

@@ -1,4 +1,4 @@
-import { MeshError, messageOf } from '../util/errors.ts';
+import { errorCodeOf, messageOf } from '../util/errors.ts';
 import type { RunObject } from '../protocol/control-socket.ts';
 import { NO_RECORD, runObjectOf } from '../jobs/rules/run-object.ts';
 
@@ -6,7 +6,7 @@ export type RunReport = Omit<RunObject, 'job_id'> & { readonly job_id: string | 
 
 /** The run object of a command that was refused or lost. Its keys are in the order of docs/cli.md. */
 export function refusalReport(error: unknown, cwd: string | null): RunReport {
-  const code = error instanceof MeshError ? error.code : 'internal';
+  const code = errorCodeOf(error);
   const lost = code === 'lost';
   const reason = lost ? 'lost' : code === 'cancelled' ? 'cancelled' : 'refused';
   const notices = lost ? ['the command may have run, wholly or in part: look before it is run again'] : [];

@@ -1,7 +1,5 @@
 import { terminalOf } from '../platform/system/linux.ts';
-
-/** The longest name that the daemon accepts. */
-const SESSION_CHARS_MAX = 128;
+import { SUBMITTER_CHARS_MAX } from '../protocol/limits.ts';
 
 /** Variables in which coding agents name their session. Codex comes first: it may have been started by Claude Code. */
 const AGENT_SESSIONS = [
@@ -13,7 +11,7 @@ const AGENT_SESSIONS = [
 export function sessionOf(env: Readonly<Record<string, string | undefined>>, otherwise: string): string {
   for (const [agent, variable] of AGENT_SESSIONS) {
     const id = env[variable];
-    if (id !== undefined && id !== '') return `${agent}:${id}`.slice(0, SESSION_CHARS_MAX);
+    if (id !== undefined && id !== '') return `${agent}:${id}`.slice(0, SUBMITTER_CHARS_MAX);
   }
   return terminalOf() ?? otherwise;
 }

@@ -6,7 +6,7 @@ import type { NodeId } from '../util/ids.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import { quoteWord } from '../commands/rules/package-runner.ts';
 import { lookupNode } from '../mesh/rules/node-lookup.ts';
-import { replaceFile, syncFolder } from '../platform/replace-file.ts';
+import { replaceFile, flushPath } from '../platform/replace-file.ts';
 import type { ApiParams, DrainReport } from '../protocol/control-socket.ts';
 import type { DrainQuestion, JobAnswer } from '../protocol/job-query.ts';
 import { errorOf, type PeerQuestions } from '../jobs/queries/peer-questions.ts';
@@ -81,7 +81,7 @@ export class DrainControl {
     if (drain) replaceFile(home.drained, drainedFileContent(), { flush: true });
     else {
       rmSync(home.drained, { force: true });
-      syncFolder(dirname(home.drained));
+      flushPath(dirname(home.drained));
     }
     this.#isDrained = drain;
     audit.append({ event: 'trust', by, outcome: drain ? 'drained this node' : 'undrained this node' });

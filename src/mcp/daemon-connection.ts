@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { MeshError, messageOf } from '../util/errors.ts';
+import { hasCode, MeshError, messageOf } from '../util/errors.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import type { SettingsReport } from '../client/types.ts';
 
@@ -61,7 +61,7 @@ export class DaemonConnection {
     try {
       return await question(daemon, false);
     } catch (error) {
-      if (!(error instanceof MeshError && error.code === 'lost')) throw error;
+      if (!hasCode(error, 'lost')) throw error;
       return question(await this.daemon(), true);
     }
   }
@@ -89,7 +89,7 @@ export class DaemonConnection {
         void this.#watch(api);
         return { api, settings: mcp };
       } catch (error) {
-        const goingDown = error instanceof MeshError && error.code === 'lost';
+        const goingDown = hasCode(error, 'lost');
         if (!goingDown || tries >= TRIES_MAX) throw error;
         await delay(TRY_AGAIN_MS);
       }

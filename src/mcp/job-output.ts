@@ -1,4 +1,4 @@
-import { MeshError } from '../util/errors.ts';
+import { hasCode, MeshError } from '../util/errors.ts';
 import { gapText } from '../client/logs.ts';
 import type { JobRecord, LogStream } from '../client/types.ts';
 import type { DaemonApi } from './daemon-connection.ts';
@@ -48,7 +48,7 @@ export async function outputless(api: DaemonApi, wish: OutputWish, why: unknown)
     record = await api.call('job', { job: wish.job });
   } catch (error) {
     // The first error is about what the caller asked for, so it says more than this one.
-    throw error instanceof MeshError && error.code === 'lost' ? error : why;
+    throw hasCode(error, 'lost') ? error : why;
   }
   return {
     notices: jobNotices(record),

@@ -1,7 +1,8 @@
-import { closeSync, constants, mkdirSync, openSync, readdirSync, rmSync, statSync, writeSync } from 'node:fs';
+import { closeSync, constants, mkdirSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { MIB } from '../util/units.ts';
 import { ifThere } from '../platform/if-there.ts';
+import { writeWhole } from '../platform/file-bytes.ts';
 
 /** Size limit of one file. The result still shows the end of a longer output. */
 export const OUTPUT_FILE_BYTES_MAX = 64 * MIB;
@@ -29,13 +30,9 @@ export class OutputFile {
 
   /** Leaves out bytes beyond the limit, see `truncated`. @throws system errors such as ENOSPC */
   write(bytes: Uint8Array): void {
-    let rest = bytes.subarray(0, this.bytesMax - this.#bytes);
-    this.#truncated ||= rest.byteLength < bytes.byteLength;
-    while (rest.byteLength > 0) {
-      const written = writeSync(this.#descriptor, rest);
-      this.#bytes += written;
-      rest = rest.subarray(written);
-    }
+    const kept = bytes.subarray(0, this.bytesMax - this.#bytes);
+    this.#truncated ||= kept.byteLength < bytes.byteLength;
+    this.#bytes += writeWhole(this.#descriptor, kept);
   }
 
   close(): void {

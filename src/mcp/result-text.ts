@@ -1,8 +1,7 @@
+import { JOB_ID_CHARS } from '../util/ids.ts';
 import { isTable } from '../util/json.ts';
 import type { JsonDocument } from './tool.ts';
 
-/** Shown characters of an id: enough to tell jobs of one millisecond apart, and tools accept them. */
-const JOB_ID_CHARS = 14;
 const NODE_ID_CHARS = 10;
 const LONG_JOB_ID = /(?<=job_id ")[0-9A-Z]{26}(?=")/g;
 const NOTED_MS_MIN = 1000;

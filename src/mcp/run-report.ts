@@ -1,3 +1,4 @@
+import { countOf } from '../util/text.ts';
 import { formatSize } from '../util/units.ts';
 import { changeCounts } from '../client/changes.ts';
 import { refusalReport, type RunReport } from '../client/refusal.ts';
@@ -176,9 +177,7 @@ function leftNotice(changes: Changes, node: string | null): string[] {
   if (count === 0) return [];
   const named = changes.left_there
     .slice(0, LEFT_NAMED_MAX)
-    .map(
-      (left) => `${path(left.path)} (${left.files} ${left.files === 1 ? 'file' : 'files'}, ${formatSize(left.bytes)})`,
-    );
+    .map((left) => `${path(left.path)} (${countOf(left.files, 'file')}, ${formatSize(left.bytes)})`);
   const more = count > named.length ? ` and ${count - named.length} more` : '';
   return [`git-ignored products stayed on ${node ?? 'that machine'}: ${named.join(', ')}${more}; outputs brings them`];
 }

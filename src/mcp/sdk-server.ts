@@ -15,7 +15,7 @@ import {
   RootsListChangedNotificationSchema,
   type Tool as ListedTool,
 } from '@modelcontextprotocol/sdk/types.js';
-import { MeshError, messageOf } from '../util/errors.ts';
+import { errorCodeOf, messageOf } from '../util/errors.ts';
 import { formatDuration, MIB } from '../util/units.ts';
 import { pause } from '../platform/pause.ts';
 import { jobResource, type JobResources } from './job-tools.ts';
@@ -159,7 +159,7 @@ function serveResources(server: Server, resources: JobResources): void {
     try {
       return await ask();
     } catch (error) {
-      const code = error instanceof MeshError ? error.code : 'internal';
+      const code = errorCodeOf(error);
       const text = clip(shown(`${code}: ${messageOf(error)}`), RESOURCE_ERROR_CHARS_MAX);
       throw new McpError(code.startsWith('job_') ? RESOURCE_NOT_FOUND : ErrorCode.InternalError, text);
     }

@@ -6,21 +6,19 @@ import { DURATION_MS_MAX, KIB, MIB, MS_PER_SECOND } from '../util/units.ts';
 import type { Command, Target } from '../client/types.ts';
 import { environmentOf, type JobTemplate, jobTemplateOf } from '../client/job-spec.ts';
 import { sessionOf } from '../client/session-name.ts';
+import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../protocol/limits.ts';
+import { CAPABILITIES_MAX, PATH_CHARS_MAX } from '../protocol/job-spec.ts';
 import type { DaemonSettings } from './daemon-connection.ts';
 import { refusedRun } from './run-report.ts';
 import type { JsonDocument, Tool, ToolContext, ToolParts, ToolResult } from './tool.ts';
 
 /** The contract asks for at least 1,000. The limit bounds the memory for one call's results. */
 export const COMMANDS_MAX = 2000;
-const PATH_CHARS_MAX = 4096;
-const CAPABILITIES_MAX = 32;
 const CAPABILITY_CHARS_MAX = 200;
 const VARIABLES_MAX = 256;
 const TIMEOUT_S_MAX = Math.floor(DURATION_MS_MAX / MS_PER_SECOND);
 const ISSUES_SHOWN_MAX = 5;
 const JOB_ID_CHARS_MAX = 200;
-const OUTPUTS_MAX = 64;
-const GLOB_CHARS_MAX = 1024;
 /** More than a result can show. Clients may ask for more than they get. */
 const READ_BYTES_MAX = MIB;
 const DEFAULT_READ_BYTES = 32 * KIB;
@@ -76,7 +74,7 @@ const placementShape = {
     .describe('Capabilities that the node must have, such as "tool:docker", "gpu" or "label:KEY=VALUE".'),
   outputs: z
     .array(z.string().min(1).max(GLOB_CHARS_MAX))
-    .max(OUTPUTS_MAX)
+    .max(OUTPUT_GLOBS_MAX)
     .optional()
     .describe(
       'Globs, relative to cwd, of git-ignored files to bring back whatever their size or platform, such as ["dist/**"]. Other changes return by themselves.',

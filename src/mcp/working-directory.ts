@@ -1,7 +1,8 @@
 import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { homedir } from 'node:os';
-import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path';
+import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { isAtOrBelow } from '../util/paths.ts';
 import { MeshError } from '../util/errors.ts';
 import { err, ok, type Result } from '../util/result.ts';
 import { UNREADABLE, whenThere } from '../platform/if-there.ts';
@@ -52,7 +53,7 @@ export class WorkingDirectory {
     const named = await realFolders([...clientRoots, ...roots]);
     const projects = await Promise.all([own, ...(await realFolders(clientRoots))].map((base) => this.#project(base)));
     const allowed = [...new Set([...projects.flat(), ...named])];
-    if (allowed.some((folder) => isWithin(folder, real))) return ok(path);
+    if (allowed.some((folder) => isAtOrBelow(folder, real))) return ok(path);
     const where =
       allowed.length === 0 ? `${project} is no project of its own` : `commands run in ${allowed.join(', ')}`;
     return refuse(
@@ -66,7 +67,7 @@ export class WorkingDirectory {
     if (base === null) return [];
     const repository = await repositoryAround(base);
     const home = (await folderAt(this.#userHome)) ?? this.#userHome;
-    const isProject = (folder: string): boolean => !isWithin(folder, home);
+    const isProject = (folder: string): boolean => !isAtOrBelow(folder, home);
     const worktrees = [...(repository?.worktrees ?? []), ...(repository === null ? [] : [repository.top])];
     return [...new Set([base, ...worktrees])].filter(isProject);
   }
@@ -110,11 +111,6 @@ async function folderAt(path: string): Promise<string | null> {
 }
 
 const orNull = <T>(read: Promise<T>): Promise<T | null> => whenThere(read, UNREADABLE);
-
-function isWithin(folder: string, path: string): boolean {
-  const between = relative(folder, path);
-  return between === '' || !(between === '..' || between.startsWith('../') || isAbsolute(between));
-}
 
 /** A git repository, read from its files without running git (gitrepository-layout(5), git-worktree(1)). */
 interface Repository {

@@ -1,3 +1,4 @@
+import { DAY_MS } from '../util/units.ts';
 import type { LoadedIdentity } from './identity/identity.ts';
 import { type Genuine, isSigned, nodeIdOf } from './identity/signatures.ts';
 import { WebSocketTransport } from './transport/peer-transport.ts';
@@ -498,7 +499,7 @@ export const adminCount = ({ members }: TrustSet): number =>
   [...members.values()].filter(({ roles }) => roles.includes('admin')).length;
 
 /** Long grants are renewed earlier: less time is left of them only if no admin does that. */
-const TERM_SHORT_MS = 3 * 86_400_000;
+const TERM_SHORT_MS = 3 * DAY_MS;
 
 /** Warns if this membership was revoked (`reportedBy` is a member that says so), has ended or ends soon; else null. */
 export function termNotice(

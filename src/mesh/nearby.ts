@@ -1,10 +1,11 @@
+import { HOUR_MS } from '../util/units.ts';
 import { RecentMap } from '../util/recent-map.ts';
 import type { PeerHint } from './discovery/discovery-interface.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 
 const NEARBY_MAX = 64;
 /** A machine that vanished without a goodbye is noticed when all are asked, at least once in two hours. */
-const NEARBY_MS = 2.5 * 3_600_000;
+const NEARBY_MS = 2.5 * HOUR_MS;
 
 interface Seen {
   readonly name: string;

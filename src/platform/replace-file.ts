@@ -26,7 +26,7 @@ export function replaceFile(path: string, content: Content, { flush = false }: R
     rmSync(temporaryOf(path), { force: true });
     throw error;
   }
-  if (flush) syncFolder(dirname(path));
+  if (flush) flushPath(dirname(path));
 }
 
 /** Writes `temporaryOf(path)`, for callers that rename it to `path` themselves. @throws as `replaceFile` does */
@@ -58,8 +58,8 @@ export async function replaceFileMeanwhile(path: string, content: string): Promi
   }
 }
 
-/** Flushes a folder. Without this a power cut may undo a rename in it. */
-export function syncFolder(path: string): void {
+/** Flushes a file or a folder. Without this a power cut may undo a rename in a folder. */
+export function flushPath(path: string): void {
   const fd = openSync(path, 'r');
   try {
     fsyncSync(fd);

@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import fs, { type Stats } from 'node:fs';
 import { join } from 'node:path';
+import { shortened } from '../util/text.ts';
 import { messageOf } from '../util/errors.ts';
 import { escapeControls } from '../util/escape.ts';
 import { isAtOrBelow } from '../util/paths.ts';
@@ -248,7 +249,7 @@ const SHOWN_CHARS_MAX = 100;
 
 /** Says why something waits for a path, and what a person can do. */
 export const blockedText = (path: string): string =>
-  `waits for ${escapeControls(path.length > SHOWN_CHARS_MAX ? `${path.slice(0, SHOWN_CHARS_MAX)}…` : path)}, which does not answer: a mount may be dead, or macOS asks on its screen for access`;
+  `waits for ${escapeControls(shortened(path, SHOWN_CHARS_MAX))}, which does not answer: a mount may be dead, or macOS asks on its screen for access`;
 
 /** The work that `tellIfBlocked` waits for. */
 const watched = new Set<{ readonly near: string }>();

@@ -1,4 +1,6 @@
 import { z } from 'zod';
+import { DAY_MS } from '../util/units.ts';
+import { INVITE_TTL_MS_MAX } from './limits.ts';
 import type { ResultName } from './result-fields.ts';
 import type { ArchName, OsName } from './facts.ts';
 import type { Changes } from './sync/changes.ts';
@@ -15,10 +17,9 @@ import { nodeIdSchema } from './trust.ts';
 export const PEERS_MAX = 64;
 export const SHELF_PATHS_MAX = 10_000;
 export const ESTIMATES_MAX = 20_000;
-export const INVITE_TTL_MS_MAX = 24 * 3_600_000;
 /** The shortest term of a membership. Receivers tolerate a day of clock skew, so less would mean little. */
-const TERM_MS_MIN = 86_400_000;
-const TERM_MS_MAX = 3650 * 86_400_000;
+const TERM_MS_MIN = DAY_MS;
+const TERM_MS_MAX = 3650 * DAY_MS;
 const address = z.string().min(1).max(300);
 /** A node's name, or the beginning of its id. The lookup validates it, and the frame size bounds its length. */
 const typedNode = z.string();

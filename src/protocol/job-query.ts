@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { countOf } from '../util/text.ts';
 import { jobRecordSchema, wallMsSchema } from './job-record.ts';
 import { attemptShape, jobIdSchema, streamIdSchema } from './jobs.ts';
 import { steeredSchema, steeringSchema } from './steering.ts';
@@ -110,4 +111,4 @@ export const queryMessageSchema = z.discriminatedUnion('t', [
 export type QueryMessage = z.infer<typeof queryMessageSchema>;
 
 /** A client reads a log's size from these words of a refusal. Earlier releases send them, too, so they must stay. */
-export const sizeText = (bytes: number): string => `has ${bytes} ${bytes === 1 ? 'byte' : 'bytes'};`;
+export const sizeText = (bytes: number): string => `has ${countOf(bytes, 'byte')};`;

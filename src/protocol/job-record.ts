@@ -11,7 +11,8 @@ import {
 import { ARCH_NAMES, OS_NAMES } from './facts.ts';
 import { changesSchema } from './sync/changes.ts';
 import { ATTEMPTS_MAX, jobIdSchema, REASON_CHARS_MAX } from './jobs.ts';
-import { PATH_CHARS_MAX, PORTS_MAX, portSchema, SUBMITTER_CHARS_MAX } from './job-spec.ts';
+import { PATH_CHARS_MAX, PORTS_MAX, portSchema } from './job-spec.ts';
+import { SUBMITTER_CHARS_MAX } from './limits.ts';
 import { meshIdSchema, nodeIdSchema } from './trust.ts';
 
 export const SHOWN_COMMAND_CHARS_MAX = 2000;

@@ -4,6 +4,7 @@ import { GROUP_ITEMS_MAX } from './groups.ts';
 import { isJobId } from '../util/ids.ts';
 import { FUNCTION_NAME } from './inherited-variables.ts';
 import { PORT_MAX } from '../util/units.ts';
+import { PRIORITY_MAX, RETRIES_MAX, SUBMITTER_CHARS_MAX } from './limits.ts';
 import { ARCH_NAMES, OS_NAMES } from './facts.ts';
 import { nodeIdSchema } from './trust.ts';
 
@@ -15,10 +16,6 @@ export const ENV_NAMES_MAX = 256;
 export const ENV_VALUE_CHARS_MAX = 65_536;
 export const PATH_CHARS_MAX = 4096;
 export const CAPABILITIES_MAX = 32;
-export const RETRIES_MAX = 10;
-/** Jobs with a higher priority go first. The default is 0. */
-export const PRIORITY_MAX = 100;
-export const SUBMITTER_CHARS_MAX = 128;
 export const AVOID_MAX = 8;
 export const TERMINAL_CELLS_MAX = 10_000;
 /** How deep jobs may submit jobs. A job that no other job submitted is at 0. */

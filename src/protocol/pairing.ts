@@ -150,7 +150,6 @@ const PAIR_REFUSALS = [
   'limit',
   'internal',
 ] as const;
-export type PairRefusalCode = (typeof PAIR_REFUSALS)[number];
 
 export const pairReplySchema = z.discriminatedUnion('t', [
   z.object({

@@ -1,9 +1,10 @@
 // Helpers for the reasons with which a node refuses a job.
+import { bounded } from '../util/text.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import { REASON_CHARS_MAX, REASONS_MAX, type Reason } from './jobs.ts';
 
 export function reasonOf(code: Reason['code'], text: string): Reason {
-  return { code, text: text.length <= REASON_CHARS_MAX ? text : `${text.slice(0, REASON_CHARS_MAX - 1)}…` };
+  return { code, text: bounded(text, REASON_CHARS_MAX) };
 }
 
 /** Cuts a list to the REASONS_MAX that a message may carry. The last reason then counts the others. */

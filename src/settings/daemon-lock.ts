@@ -5,7 +5,7 @@ import { dirname } from 'node:path';
 import { z } from 'zod';
 import { parseJson } from '../util/json.ts';
 import { readPidNamespace } from '../platform/system/linux.ts';
-import { MeshError, messageOf, systemCodeOf } from '../util/errors.ts';
+import { hasCode, MeshError, messageOf, systemCodeOf } from '../util/errors.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import { fileFault } from '../platform/file-fault.ts';
 import { ifThere, UNREADABLE } from '../platform/if-there.ts';
@@ -80,7 +80,7 @@ async function takeOver(path: string, dead: Holder, options: LockOptions, depth:
   try {
     right = await acquire(`${path}.${dead.nonce}`, options, depth + 1);
   } catch (error) {
-    if (!(error instanceof MeshError) || error.code !== 'already_running') throw error;
+    if (!hasCode(error, 'already_running')) throw error;
     // Another process is removing the dead holder's file right now.
     await new Promise((resolve) => setImmediate(resolve));
     return;

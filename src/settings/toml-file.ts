@@ -2,7 +2,7 @@ import { closeSync, constants, fstatSync, openSync, readFileSync } from 'node:fs
 import { parse as parseToml, TomlError } from 'smol-toml';
 import type { z } from 'zod';
 import { textOfBytes, unifiedText } from '../util/byte-text.ts';
-import { editDistance } from '../util/text.ts';
+import { editDistance, shortened } from '../util/text.ts';
 import { messageOf, systemCodeOf } from '../util/errors.ts';
 import { err, ok, type Result } from '../util/result.ts';
 import { MIB } from '../util/units.ts';
@@ -104,7 +104,7 @@ export function valueAt(values: Table, path: readonly string[]): unknown {
 
 export function shownValue(value: unknown): string {
   const text = JSON.stringify(value) ?? String(value);
-  return text.length > SHOWN_CHARS_MAX ? `${text.slice(0, SHOWN_CHARS_MAX)}…` : text;
+  return shortened(text, SHOWN_CHARS_MAX);
 }
 
 export interface KnownSettings {

@@ -73,6 +73,22 @@ export class MeshError extends Error {
   }
 }
 
+export const hasCode = <Code extends ErrorCode>(
+  error: unknown,
+  ...codes: Code[]
+): error is MeshError & { code: Code } => error instanceof MeshError && codes.some((code) => code === error.code);
+
+/** The code to report for anything that was thrown. */
+export const errorCodeOf = (error: unknown): ErrorCode => (error instanceof MeshError ? error.code : 'internal');
+
+/** For the `catch` of a promise: turns an error with this code into null, and throws all others. */
+export const nullOn =
+  (code: ErrorCode) =>
+  (error: unknown): null => {
+    if (hasCode(error, code)) return null;
+    throw error;
+  };
+
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

@@ -1,5 +1,8 @@
 import { escapeControls } from './escape.ts';
 
+/** The byte that ends a line. */
+export const NEWLINE = 0x0a;
+
 const NAMES_SHOWN_MAX = 8;
 const NAME_CHARS_MAX = 160;
 
@@ -35,3 +38,21 @@ export const BYTE_ORDER_MARK = '\uFEFF';
 
 export const withoutMark = (text: string): string =>
   text.startsWith(BYTE_ORDER_MARK) ? text.slice(BYTE_ORDER_MARK.length) : text;
+
+/** The first `charsMax` characters, and `…` if there are more. */
+export const shortened = (text: string, charsMax: number): string =>
+  text.length > charsMax ? `${text.slice(0, charsMax)}…` : text;
+
+/** Like `shortened`, but the `…` counts, too: for texts whose length a schema bounds. */
+export const bounded = (text: string, charsMax: number): string =>
+  text.length > charsMax ? shortened(text, charsMax - 1) : text;
+
+/** `1 file`, `2 files`. */
+export const countOf = (count: number, one: string, several = `${one}s`): string =>
+  `${count} ${count === 1 ? one : several}`;
+
+/** Splits `NAME=VALUE` at the first `=`. Without one, the value is undefined. */
+export function splitAtEquals(text: string): [string, string | undefined] {
+  const at = text.indexOf('=');
+  return at < 0 ? [text, undefined] : [text.slice(0, at), text.slice(at + 1)];
+}

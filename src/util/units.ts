@@ -1,7 +1,8 @@
 import { err, ok, type Result } from './result.ts';
 
-export const DAY_MS = 86_400_000;
 export const MS_PER_SECOND = 1000;
+export const HOUR_MS = 3600 * MS_PER_SECOND;
+export const DAY_MS = 24 * HOUR_MS;
 export const KIB = 1024;
 export const MIB = 1024 * KIB;
 export const GIB = 1024 * MIB;
@@ -12,8 +13,8 @@ const DURATION_UNITS: readonly (readonly [name: RegExp, ms: number])[] = [
   [/^(ms|milliseconds?)$/i, 1],
   [/^(s|secs?|seconds?)$/i, MS_PER_SECOND],
   [/^(m|mins?|minutes?)$/i, 60 * MS_PER_SECOND],
-  [/^(h|hrs?|hours?)$/i, 3600 * MS_PER_SECOND],
-  [/^(d|days?)$/i, 86_400 * MS_PER_SECOND],
+  [/^(h|hrs?|hours?)$/i, HOUR_MS],
+  [/^(d|days?)$/i, DAY_MS],
 ];
 
 /** The longest duration that a 32-bit timer can hold, in milliseconds. */
@@ -39,7 +40,7 @@ export function durationMs(text: string): number | null {
 
 function durationInRange(ms: number, text: string): Result<number, string> {
   if (ms > 0 && ms <= DURATION_MS_MAX) return ok(Math.ceil(ms));
-  const days = Math.floor(DURATION_MS_MAX / 86_400_000);
+  const days = Math.floor(DURATION_MS_MAX / DAY_MS);
   return err(
     `"${text}" is ${ms > 0 ? `too long: give ${days}d at most` : 'too short: give more than 0'}, such as 1h30m`,
   );

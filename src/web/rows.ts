@@ -1,3 +1,4 @@
+import { shortened } from '../util/text.ts';
 import { escapeControls } from '../util/escape.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import type { JobRecord } from '../client/types.ts';
@@ -5,8 +6,7 @@ import type { Result, Row } from './api-types.ts';
 
 const TEXT_CHARS_MAX = 300;
 
-const brief = (text: string): string =>
-  escapeControls(text.length > TEXT_CHARS_MAX ? `${text.slice(0, TEXT_CHARS_MAX)}…` : text, '\n\t');
+const brief = (text: string): string => escapeControls(shortened(text, TEXT_CHARS_MAX), '\n\t');
 
 function resultOf(record: JobRecord): Result {
   if (record.state !== 'finished') return record.state === 'running' || record.duration_ms > 0 ? 'running' : 'waiting';

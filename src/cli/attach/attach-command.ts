@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import type { Command } from 'commander';
-import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
+import { hasCode, MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { TerminalModes } from '../../util/terminal-modes.ts';
 import { pause, within } from '../../platform/pause.ts';
@@ -112,8 +112,8 @@ async function inspectJob(api: ApiClient, job: string): Promise<Steered | null> 
   try {
     return await api.call('steer', { job, steering: { act: 'look' } });
   } catch (error) {
-    if (error instanceof MeshError && error.code === 'job_finished') return null;
-    if (!(error instanceof MeshError) || error.code !== 'protocol_mismatch') throw error;
+    if (hasCode(error, 'job_finished')) return null;
+    if (!hasCode(error, 'protocol_mismatch')) throw error;
     throw new MeshError(error.code, `${error.message}. \`${ownCommand(`logs -f ${job}`)}\` shows its output`, error);
   }
 }

@@ -1,4 +1,4 @@
-import { MeshError, messageOf } from '../../util/errors.ts';
+import { hasCode, messageOf } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import type { JobHandle } from '../../client/api-client.ts';
 import type { JobOptions } from '../job-options.ts';
@@ -20,8 +20,7 @@ export function controlJob(job: JobHandle, terminal: LentTerminal | null, { isSh
   const leave = (): void =>
     void job.detach().catch((error: unknown) => {
       // `lost` is not reported here: either the job has ended first, or the job's result reports the lost connection.
-      if (!(error instanceof MeshError && error.code === 'lost'))
-        printError(`the shell can't be left: ${messageOf(error)}`);
+      if (!hasCode(error, 'lost')) printError(`the shell can't be left: ${messageOf(error)}`);
     });
   // In a shell, people press Ctrl-C again and again to end its command, not the shell.
   const ends = isShell === true ? { cancel: null, leave } : { cancel: () => job.cancel(), leave: null };

@@ -1,3 +1,4 @@
+import { NEWLINE } from '../../util/text.ts';
 import { MeshError } from '../../util/errors.ts';
 import { escapeControls } from '../../util/escape.ts';
 import type { ApiClient } from '../../client/api-client.ts';
@@ -25,7 +26,6 @@ import { HeldJob } from './map-batch.ts';
 import { Spool } from './spool.ts';
 
 const ALL = 'all';
-const NEWLINE = 0x0a;
 
 /** The mesh, if `--on` means each of its nodes; else null. A node that is named `all` wins. */
 export async function meshIfAll(connect: Connect, { on, isShell }: JobOptions): Promise<StatusReport | null> {

@@ -4,6 +4,7 @@ import { MeshError, messageOf } from '../../util/errors.ts';
 import { formatSize, MIB, MS_PER_SECOND } from '../../util/units.ts';
 import type { RunReport } from '../../client/refusal.ts';
 import { exitCodeOf } from '../run/exit-code.ts';
+import { writeWhole } from '../../platform/file-bytes.ts';
 
 /** The format of GNU parallel's `--joblog`, so that what reads those logs reads ours. */
 const HEADER = 'Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand';
@@ -117,7 +118,7 @@ export class Joblog {
     const stat = fstatSync(this.#fd);
     const line = Buffer.from(`${joblogLine(entry)}\n`);
     try {
-      for (let at = 0; at < line.length;) at += writeSync(this.#fd, line, at);
+      writeWhole(this.#fd, line);
     } catch (error) {
       if (stat.isFile()) ftruncateSync(this.#fd, stat.size);
       throw new MeshError('io', `--joblog ${this.#path}: ${messageOf(error)}`, error);

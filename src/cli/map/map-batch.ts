@@ -1,3 +1,4 @@
+import { NEWLINE, shortened } from '../../util/text.ts';
 import { MeshError } from '../../util/errors.ts';
 import type { RunReport } from '../../client/refusal.ts';
 import type { JobEvent, JobSpec, StopSignal } from '../../client/types.ts';
@@ -231,7 +232,7 @@ export class MapBatch {
       stderr: writerTo(process.stderr),
       end: ({ error, job_id: job, notices }) => {
         bar?.clear();
-        const name = arg.length > NAME_CHARS_MAX ? `${arg.slice(0, NAME_CHARS_MAX)}…` : arg;
+        const name = shortened(arg, NAME_CHARS_MAX);
         if (error !== undefined) printError(`${name}: ${error.message} [${error.code}]`);
         if (job !== null) for (const notice of notices) this.#printNotice(name, notice);
       },
@@ -284,8 +285,6 @@ interface Sink {
   readonly stderr: Write;
   readonly end: (run: RunReport) => void;
 }
-
-const NEWLINE = 0x0a;
 
 /** Writes with `tag` at the start of every line, as GNU parallel's --tag. */
 function tagged(tag: string, stream: OutStream): Write {

@@ -1,9 +1,10 @@
-import { closeSync, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MeshError, systemCodeOf } from '../../util/errors.ts';
 import { HeadAndTail } from '../../util/head-and-tail.ts';
 import { GIB, KIB, MIB } from '../../util/units.ts';
+import { writeWhole } from '../../platform/file-bytes.ts';
 
 export interface SpoolLimits {
   readonly memoryBytesMax: number;
@@ -83,8 +84,7 @@ export class Spool {
     if (block === null) return null;
     try {
       const { fd } = (this.#file ??= openFile());
-      for (let at = 0; at < bytes.byteLength;)
-        at += writeSync(fd, bytes, at, bytes.byteLength - at, block * BLOCK_BYTES + at);
+      writeWhole(fd, bytes, block * BLOCK_BYTES);
     } catch (error) {
       if (block < this.#blocks) this.#freeBlocks.push(block);
       if (!['ENOSPC', 'EDQUOT', 'EFBIG'].includes(systemCodeOf(error))) throw error;

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { countOf } from '../../util/text.ts';
 import { MeshError } from '../../util/errors.ts';
 import { escapeControls } from '../../util/escape.ts';
 import { type AuditCheck, verifyAudit } from '../../client/audit.ts';
@@ -36,7 +37,7 @@ const lastHash = (connect: Connect): Promise<string | null> =>
   });
 
 function linesOf({ segments, lines, faults, cut, gaps, more }: AuditCheck, path: string): string[] {
-  const size = `${lines} ${lines === 1 ? 'line' : 'lines'} in ${segments} ${segments === 1 ? 'file' : 'files'}`;
+  const size = `${countOf(lines, 'line')} in ${countOf(segments, 'file')}`;
   const notes = [
     ...cut.map((line) => `${line} was cut off by a crash or a full disk; nobody changed it`),
     ...andMore(more.cut, 'cut off'),

@@ -1,22 +1,22 @@
 import { existsSync } from 'node:fs';
-import { MeshError } from '../../util/errors.ts';
+import { countOf } from '../../util/text.ts';
+import { hasCode, MeshError } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
-import { durationMs, formatDuration, parseDuration } from '../../util/units.ts';
+import { DAY_MS, durationMs, formatDuration, parseDuration } from '../../util/units.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { checkSettings, ensureDaemon, installedService, keepName, removeHome } from '../../client/daemon-control.ts';
-import { withApi, withDaemon, type CliContext } from '../connect.ts';
+import { type CliContext, ifDown, withApi, withDaemon } from '../connect.ts';
 import { bringDown, stopService } from './daemon-end.ts';
 import { commandText } from '../map/map-arguments.ts';
 import { printAnswer, printLine } from '../output.ts';
+import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
 import { restartDaemon } from './restart-command.ts';
 import { tokenOf } from './token-input.ts';
 import { checkUpFlags, conflictingFlags, flagWords, type UpOptions } from './up-flags.ts';
 
 const TTL_MS_MIN = 1000;
-const TTL_MS_MAX = 24 * 3_600_000;
 /** Longer than any address that there is. */
 const PEER_CHARS_MAX = 300;
-const DAY_MS = 86_400_000;
 const TERM_DAYS_MIN = 1;
 const TERM_DAYS_MAX = 3650;
 
@@ -59,11 +59,8 @@ export async function upCommand(context: CliContext, options: UpOptions): Promis
 
 /** `down`: ends the daemon, with `drain` after its jobs. Its service starts it again only at the next boot or login. */
 export async function downCommand(context: CliContext, drain: boolean): Promise<number> {
-  let api: ApiClient;
-  try {
-    api = await context.connect();
-  } catch (error) {
-    if (!(error instanceof MeshError) || error.code !== 'daemon_not_running') throw error;
+  const api = await context.connect().catch(ifDown);
+  if (api === null) {
     const startsAgain = await stopService(context.home);
     const lines = ['no daemon is running', ...againLines(startsAgain)];
     printAnswer(context, { stopped: false, jobs_ended: 0, starts_again: startsAgain }, lines);
@@ -73,7 +70,7 @@ export async function downCommand(context: CliContext, drain: boolean): Promise<
   const { pid } = api.daemon;
   const startsAgain = await stopService(context.home);
   printAnswer(context, { stopped: true, jobs_ended: jobsEnded, starts_again: startsAgain }, [
-    `stopped (pid ${pid})${jobsEnded > 0 ? `, ${jobsEnded} ${jobsEnded === 1 ? 'job' : 'jobs'} ended` : ''}`,
+    `stopped (pid ${pid})${jobsEnded > 0 ? `, ${countOf(jobsEnded, 'job')} ended` : ''}`,
     ...againLines(startsAgain),
   ]);
   return 0;
@@ -93,8 +90,8 @@ export async function inviteCommand(
   const termMs = options.for === undefined ? undefined : termOf(options.for);
   const ttl = parseDuration(options.ttl ?? '10m');
   if (!ttl.ok) throw new MeshError('bad_argument', `--ttl: ${ttl.error}; no token was made`);
-  if (ttl.value < TTL_MS_MIN || ttl.value > TTL_MS_MAX) {
-    const range = `a token lasts from ${formatDuration(TTL_MS_MIN)} to ${formatDuration(TTL_MS_MAX)}`;
+  if (ttl.value < TTL_MS_MIN || ttl.value > INVITE_TTL_MS_MAX) {
+    const range = `a token lasts from ${formatDuration(TTL_MS_MIN)} to ${formatDuration(INVITE_TTL_MS_MAX)}`;
     throw new MeshError('bad_argument', `--ttl ${options.ttl}: ${range}; no token was made`);
   }
   const invite = await withDaemon(context, (api) =>
@@ -217,7 +214,7 @@ async function leftUnheard(context: CliContext, { purge, force }: LeaveOptions, 
 
 const isDaemonRunning = (context: CliContext): Promise<boolean> =>
   withApi(context.connect, () => Promise.resolve(true)).catch(
-    (error: unknown) => !(error instanceof MeshError && error.code === 'daemon_not_running'),
+    (error: unknown) => !hasCode(error, 'daemon_not_running'),
   );
 
 /** Ends the daemon and its service, and removes the node's files. @returns what was removed, for people */

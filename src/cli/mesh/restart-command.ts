@@ -1,4 +1,4 @@
-import { MeshError } from '../../util/errors.ts';
+import { hasCode, MeshError } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiClient } from '../../client/api-client.ts';
@@ -78,7 +78,7 @@ async function waitForSupervisor(context: CliContext) {
     try {
       return await context.connect();
     } catch (error) {
-      if (!(error instanceof MeshError) || error.code !== 'daemon_not_running') throw error;
+      if (!hasCode(error, 'daemon_not_running')) throw error;
       if (performance.now() > deadlineMs) {
         const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / 1000} s. Its jobs run on for a while. Start it as before, or run \`${ownCommand('up')}\``;
         throw new MeshError('daemon_not_running', text, error);

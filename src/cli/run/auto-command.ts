@@ -3,7 +3,7 @@ import { availableParallelism } from 'node:os';
 import type { Writable } from 'node:stream';
 import { isatty } from 'node:tty';
 import { withoutShims } from '../../util/paths.ts';
-import { MeshError, messageOf } from '../../util/errors.ts';
+import { hasCode, MeshError, messageOf } from '../../util/errors.ts';
 import type { ApiClient, JobHandle } from '../../client/api-client.ts';
 import type { JobSpec } from '../../client/types.ts';
 import { MS_PER_SECOND } from '../../util/units.ts';
@@ -69,7 +69,7 @@ async function needsNoSlot(api: ApiClient, spec: JobSpec): Promise<boolean> {
     return (await api.call('classify', { spec })).stays;
   } catch (error) {
     // The daemon is older than this program, and has no such request.
-    if (error instanceof MeshError && error.code === 'protocol_mismatch') return false;
+    if (hasCode(error, 'protocol_mismatch')) return false;
     throw error;
   }
 }

@@ -1,8 +1,8 @@
 import { closeSync } from 'node:fs';
 import { constants } from 'node:os';
-import { systemCodeOf } from '../../util/errors.ts';
 import type { RunReport } from '../../client/refusal.ts';
 import type { StopSignal } from '../../client/types.ts';
+import { ifThere } from '../../platform/if-there.ts';
 
 /** meshwork itself failed, or does not know how the command ended. `docker run` and `env` use 125 in the same way. */
 export const EXIT_MESHWORK = 125;
@@ -43,13 +43,7 @@ export function mapExitCode(failed: number): number {
 
 /** Keeps Node.js from resetting a terminal that is gone when the process exits: Node.js would abort. */
 function closeStdio(): void {
-  for (const fd of [0, 1, 2]) {
-    try {
-      closeSync(fd);
-    } catch (error) {
-      if (systemCodeOf(error) !== 'EBADF') throw error;
-    }
-  }
+  for (const fd of [0, 1, 2]) ifThere(() => closeSync(fd), ['EBADF']);
 }
 
 /** Has `act` handle the first signal. A second one ends this process at once, and the daemon then ends its jobs. */

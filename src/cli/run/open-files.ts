@@ -1,8 +1,9 @@
 import { fstatSync, lstatSync, readdirSync, type Stats } from 'node:fs';
-import { MeshError, systemCodeOf } from '../../util/errors.ts';
+import { MeshError } from '../../util/errors.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { nodeMeant } from '../../client/nodes.ts';
 import type { JobOptions } from '../job-options.ts';
+import { ifThere } from '../../platform/if-there.ts';
 
 /**
  * A command may use a further descriptor of its caller, as in `cat <(echo one)` or `cat <&3`. No job has those, so such
@@ -50,14 +51,7 @@ function isInherited(fd: number): boolean {
   return new Set(same.map((end) => lstatSync(`/dev/fd/${end}`).mode)).size === 1;
 }
 
-function statsOf(fd: number): Stats | null {
-  try {
-    return fstatSync(fd);
-  } catch (error) {
-    if (systemCodeOf(error) === 'EBADF') return null;
-    throw error;
-  }
-}
+const statsOf = (fd: number): Stats | null => ifThere(() => fstatSync(fd), ['EBADF']);
 
 export const openFilesText = ([fd]: readonly number[]): string =>
   `the command uses /dev/fd/${fd}, a file that is open only in the calling shell`;

@@ -1,4 +1,4 @@
-import { MeshError } from '../../util/errors.ts';
+import { errorCodeOf, messageOf } from '../../util/errors.ts';
 import { escapeControls } from '../../util/escape.ts';
 import { formatDuration } from '../../util/units.ts';
 import type { ApiClient } from '../../client/api-client.ts';
@@ -58,8 +58,8 @@ export function reportRefusal(error: unknown, json: boolean, cwd: string): numbe
 
 /** Every failure of meshwork itself ends here: its message on stderr (and JSON on stdout with `--json`), exit 125. */
 export function reportFailure(error: unknown, json: boolean): number {
-  const code = error instanceof MeshError ? error.code : 'internal';
-  const message = error instanceof Error ? error.message : String(error);
+  const code = errorCodeOf(error);
+  const message = messageOf(error);
   if (json) printJson({ error: { code, message } });
   printError(`${message} [${code}]`);
   if (code === 'internal' && error instanceof Error && process.env['MESHWORK_DEBUG'] === '1')

@@ -2,6 +2,7 @@ import { MeshError } from '../../util/errors.ts';
 import type { ApiClient, JobHandle, JobIo } from '../api-client.ts';
 import { refusalReport, type RunReport } from '../refusal.ts';
 import type { JobSpec, StopSignal } from '../types.ts';
+import { PRIORITY_MAX } from '../../protocol/limits.ts';
 import { GroupFollower, type GroupMember } from './group-follower.ts';
 import { GroupSizes, SHORT_ITEM_MS } from './group-sizes.ts';
 
@@ -13,8 +14,6 @@ const GROUPS_WAITING_MAX = 2;
 const FIRST_WAITING_MAX = 4;
 /** The commands of a group must fit into one line, also when each is quoted. */
 const GROUP_CHARS_MAX = 24_000;
-/** The daemon takes no higher priority. */
-const PRIORITY_MAX = 100;
 /** With these errors the daemon has not taken a job. */
 const NOT_TAKEN: readonly string[] = ['protocol_mismatch', 'bad_argument', 'limit', 'queue_full'];
 

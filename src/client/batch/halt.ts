@@ -1,5 +1,5 @@
 import { hasSucceeded } from '../../jobs/rules/run-object.ts';
-import { MeshError } from '../../util/errors.ts';
+import { hasCode } from '../../util/errors.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import type { BatchApi } from './batch-job.ts';
 
@@ -33,7 +33,7 @@ export async function endJob(api: Pick<BatchApi, 'call'>, job: string): Promise<
   try {
     await api.call('cancel', { job });
   } catch (error) {
-    if (!(error instanceof MeshError && error.code === 'job_finished')) throw error;
+    if (!hasCode(error, 'job_finished')) throw error;
   }
 }
 

@@ -1,5 +1,6 @@
 // Sorts a command into a class, which decides whether it is worth running elsewhere: `bound` (must stay on this
 // machine), `heavy`, `other` or `light`.
+import { bounded } from '../../util/text.ts';
 import { assert } from '../../util/assert.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import {
@@ -296,5 +297,5 @@ function shorten(text: string): string {
   const oneLine = text.replace(/\s+/g, ' ');
   // The ASCII test comes first, because compiling the Unicode pattern takes a millisecond.
   const plain = /^[ -~]*$/.test(oneLine) ? oneLine : oneLine.replace(/[\p{C}]/gu, '?');
-  return plain.length <= CLASS_REASON_CHARS_MAX ? plain : `${plain.slice(0, CLASS_REASON_CHARS_MAX - 1)}…`;
+  return bounded(plain, CLASS_REASON_CHARS_MAX);
 }

@@ -1,3 +1,4 @@
+import { splitAtEquals } from '../../util/text.ts';
 import { unreachable } from '../../util/assert.ts';
 import { type CommandArg, nextOperand } from '../../settings/rules/command-pattern.ts';
 
@@ -281,9 +282,4 @@ function optionOf(text: string, takesValue: (option: string) => boolean): readon
     if (takesValue(`-${text.charAt(i)}`)) return [`-${text.charAt(i)}`, text.slice(i + 1) || undefined];
   }
   return [option, value];
-}
-
-function splitAtEquals(text: string): [string, string | undefined] {
-  const at = text.indexOf('=');
-  return at < 0 ? [text, undefined] : [text.slice(0, at), text.slice(at + 1)];
 }

@@ -1,5 +1,6 @@
 import { closeSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { DAY_MS } from '../../util/units.ts';
 import { messageOf, systemCodeOf } from '../../util/errors.ts';
 import { type AttemptKey, attemptName, type NodeId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
@@ -7,10 +8,9 @@ import { ifThere } from '../../platform/if-there.ts';
 import { STREAM_CREDIT_BYTES_MAX, STREAM_WINDOW_BYTES, type StreamMux } from '../../protocol/stream-mux.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import type { TreeLink } from '../../sync/thread/tree-channel.ts';
-import { readAt } from '../../sync/files/file-content.ts';
+import { readAt } from '../../platform/file-bytes.ts';
 
 const READ_BYTES = 256 * 1024;
-const DAY_MS = 86_400_000;
 /** How many change packs one origin may read at once. */
 const READS_MAX = 32;
 

@@ -4,7 +4,7 @@ import { createServer, type Socket } from 'node:net';
 import { dirname } from 'node:path';
 import { FrameSocket } from '../../processes/frame-socket.ts';
 import { assert } from '../../util/assert.ts';
-import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
+import { errorCodeOf, MeshError, messageOf, stackOf, systemCodeOf } from '../../util/errors.ts';
 import { groupIdOf } from '../../protocol/groups.ts';
 import { isJobId, type JobId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
@@ -247,11 +247,11 @@ class ControlSession {
         this.#log.error('a control request failed', {
           method: request.method,
           error: messageOf(error),
-          stack: error instanceof Error ? error.stack : '',
+          stack: stackOf(error),
         });
       }
       const reported = fileFault(error, this.#node.home) ?? error;
-      const code = reported instanceof MeshError ? reported.code : 'internal';
+      const code = errorCodeOf(reported);
       this.#answerError(request.id, { code, message: messageOf(reported) });
     } finally {
       this.#requestsOpen -= 1;

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { isTable, parseJson } from '../../util/json.ts';
-import { MeshError, messageOf } from '../../util/errors.ts';
+import { hasCode, messageOf } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { DoctorReport } from '../../protocol/doctor.ts';
@@ -40,7 +40,7 @@ export async function checkDaemon(home: Home): Promise<DaemonReport> {
         : well(DAEMON, `runs, version ${version}, pid ${pid}`);
     return { finding, api, report };
   } catch (error) {
-    const isOld = error instanceof MeshError && error.code === 'protocol_mismatch';
+    const isOld = hasCode(error, 'protocol_mismatch');
     const found = isOld
       ? `is older than this program (version ${version}, pid ${pid}): it was started before an upgrade`
       : `runs (pid ${pid}), and does not say how it is: ${messageOf(error)}`;
@@ -52,7 +52,7 @@ const otherVersionText = (version: string): string =>
   `has version ${version}, and this program has ${VERSION}: it was started before an upgrade`;
 
 function connectFailure(home: Home, error: unknown): Finding {
-  if (!(error instanceof MeshError) || error.code !== 'daemon_not_running') {
+  if (!hasCode(error, 'daemon_not_running')) {
     const pid = holderOf(home.lock);
     // Killing the daemon is safe: its jobs go on in the runner, as after a crash.
     const remedy = pid === null ? null : `kill -KILL ${pid}; ${ownCommand('up')}`;

@@ -1,6 +1,7 @@
 // `doctor`'s checks of the settings files, MESHWORK_HOME and the audit log.
 import { accessSync, constants, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { countOf } from '../../util/text.ts';
 import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
 import { messageOf } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
@@ -79,7 +80,7 @@ export async function auditFinding(home: Home, report: DoctorReport | null): Pro
   const [first, ...others] = faults;
   const loss = report?.audit_loss ?? null;
   if (first === undefined && loss !== null) return fault('audit log', loss, commandIn(loss));
-  if (first === undefined) return well('audit log', `is whole, ${lines} ${lines === 1 ? 'line' : 'lines'}`);
+  if (first === undefined) return well('audit log', `is whole, ${countOf(lines, 'line')}`);
   const further = others.length + more.faults;
   const rest = further === 0 ? '' : `, and ${further} more`;
   const found = `is not whole: ${first.found}${rest} (\`${ownCommand('audit verify')}\` tells more). Once you know why, begin a new one`;

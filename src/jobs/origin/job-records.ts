@@ -1,5 +1,6 @@
 // Builds the records of jobs at their origin: what `jobs` lists, and what a client gets as its result.
 import { homedir } from 'node:os';
+import { bounded } from '../../util/text.ts';
 import { unreachable } from '../../util/assert.ts';
 import { escapeControls } from '../../util/escape.ts';
 import type { JobId, MeshId, NodeId } from '../../util/ids.ts';
@@ -74,7 +75,7 @@ export function recordOf(result: JobResult, context: RecordContext): JobRecord {
     ...placeFacts(place, context),
     attempt: Math.min(result.attempts, ATTEMPTS_MAX),
     attempts: result.attempts,
-    route: cut(result.route, ROUTE_CHARS_MAX),
+    route: bounded(result.route, ROUTE_CHARS_MAX),
     auto_routed: result.automatic,
     stdout_bytes: ended?.stdout_bytes ?? context.received?.stdout ?? 0,
     stderr_bytes: ended?.stderr_bytes ?? context.received?.stderr ?? 0,
@@ -99,7 +100,7 @@ export function liveRecordOf(
   return {
     ...plain,
     state: stateOf(view.state),
-    detail: cut(view.detail, NOTICE_CHARS_MAX),
+    detail: bounded(view.detail, NOTICE_CHARS_MAX),
     queue_position: view.queuePosition,
     notices: boundedNotices([...facts.notices, ...view.reruns.map((text) => `${text}; it is run again`)]),
     ...placeFacts(place, facts),
@@ -107,7 +108,7 @@ export function liveRecordOf(
     ...(isSent ? {} : { cwd: null }),
     attempt: isSent ? view.attempt : view.attempt - 1,
     attempts: isSent ? view.attempt : view.attempt - 1,
-    route: cut(view.route, ROUTE_CHARS_MAX),
+    route: bounded(view.route, ROUTE_CHARS_MAX),
     auto_routed: view.automatic,
     stdout_bytes: facts.received?.stdout ?? 0,
     stderr_bytes: facts.received?.stderr ?? 0,
@@ -206,7 +207,7 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
     job,
     origin_id: origin.id,
     origin: origin.name,
-    command: spec.shell === true ? 'shell' : cut(text, SHOWN_COMMAND_CHARS_MAX),
+    command: spec.shell === true ? 'shell' : bounded(text, SHOWN_COMMAND_CHARS_MAX),
     background: spec.durable,
     submitted_ms: facts.submittedMs,
     ...NO_RECORD,
@@ -243,7 +244,7 @@ function placeFacts(place: AttemptPlace | null, { factsOf }: Pick<JobFacts, 'fac
     executed_on_id: place.node,
     os: facts?.os ?? null,
     arch: facts?.arch ?? null,
-    cwd: cut(place.cwd, PATH_CHARS_MAX),
+    cwd: bounded(place.cwd, PATH_CHARS_MAX),
     tools: Object.fromEntries(Object.entries(place.tools).slice(0, TOOLS_MAX)),
   };
 }
@@ -267,14 +268,11 @@ function stateOf(state: JobView['state']): JobRecord['state'] {
   }
 }
 
-const cut = (text: string, charsMax: number): string =>
-  text.length <= charsMax ? text : `${text.slice(0, charsMax - 1)}…`;
-
 const boundedError = ({ error }: JobEnd) =>
-  error === undefined ? null : { ...error, message: cut(error.message, ERROR_CHARS_MAX) };
+  error === undefined ? null : { ...error, message: bounded(error.message, ERROR_CHARS_MAX) };
 
 function boundedNotices(notices: readonly string[]): string[] {
-  const shown = notices.slice(0, NOTICES_MAX).map((notice) => cut(notice, NOTICE_CHARS_MAX));
+  const shown = notices.slice(0, NOTICES_MAX).map((notice) => bounded(notice, NOTICE_CHARS_MAX));
   if (notices.length <= NOTICES_MAX) return shown;
   // The list may have been cut before: then its last line says how many are missing.
   const more = Number(/^and (\d+) more notices$/.exec(notices[NOTICES_MAX - 1] ?? '')?.[1] ?? 1);
@@ -381,7 +379,7 @@ function noticesOf(result: JobResult, context: RecordContext): string[] {
 /** The error of a command that ran, but whose output or changes did not all arrive. */
 export const incomplete = (message: string): NonNullable<JobRecord['error']> => ({
   code: 'incomplete',
-  message: cut(message, ERROR_CHARS_MAX),
+  message: bounded(message, ERROR_CHARS_MAX),
 });
 
 /** The error to report if part of the output was lost; null if none is known to be. */

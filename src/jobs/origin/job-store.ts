@@ -2,7 +2,7 @@ import { dirname, join } from 'node:path';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import type { JobId, MeshId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
-import { MIB } from '../../util/units.ts';
+import { DAY_MS, MIB } from '../../util/units.ts';
 import type { OpenedJournal } from '../../platform/storage/journal-interface.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import {
@@ -23,7 +23,6 @@ import {
 import { openOrWhy, StateJournal } from '../../platform/storage/state-journal.ts';
 
 const REWRITE_BYTES_MIN = 8 * MIB;
-const DAY_MS = 86_400_000;
 /** How many records are dropped at once. Without this limit, a lowered setting could block the daemon for long. */
 const DROPPED_AT_ONCE_MAX = 256;
 

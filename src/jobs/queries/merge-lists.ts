@@ -1,4 +1,5 @@
 // Merges, checks, sorts and limits the job records that the nodes of the mesh report.
+import { DAY_MS } from '../../util/units.ts';
 import type { JobId, NodeId } from '../../util/ids.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { JOBS_LISTED_MAX, type PlainQuestion } from '../../protocol/job-query.ts';
@@ -8,7 +9,7 @@ import type { JobRecord } from '../../protocol/job-record.ts';
 const RECORDS_BYTES_MAX = 640 * 1024;
 const ENDED_LISTED = 20;
 
-const UNKNOWN_REPORTED_MS = 24 * 3_600_000;
+const UNKNOWN_REPORTED_MS = DAY_MS;
 
 export interface RecordList {
   readonly records: JobRecord[];

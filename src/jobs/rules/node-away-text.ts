@@ -1,4 +1,5 @@
 // The messages about jobs whose node is out of reach or was shut down, and about results that arrive late.
+import { shortened } from '../../util/text.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { MS_PER_SECOND } from '../../util/units.ts';
 import type { Away, JobRecord } from '../../protocol/job-record.ts';
@@ -50,7 +51,7 @@ export const hasLeftChanges = ({ job, error }: JobRecord): boolean =>
 /** Says how a job has ended whose outcome or changes did not come in time, and where its changes are if they wait. */
 export function lateText(record: JobRecord): string {
   const { job, command, executed_on: node, reason, return_code: code, signal } = record;
-  const short = command.length > LATE_COMMAND_CHARS_MAX ? `${command.slice(0, LATE_COMMAND_CHARS_MAX)}…` : command;
+  const short = shortened(command, LATE_COMMAND_CHARS_MAX);
   const ends = { exited: `exit ${code}`, signaled: signal, timeout: 'it timed out', unknown: 'how is not known' };
   const end = reason !== null && reason in ends ? ends[reason as keyof typeof ends] : 'it was ended before it was done';
   // A later command on that node may have brought the changes meanwhile.

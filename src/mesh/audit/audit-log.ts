@@ -1,3 +1,4 @@
+import { countOf } from '../../util/text.ts';
 import { messageOf } from '../../util/errors.ts';
 import type { NodeId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
@@ -95,7 +96,7 @@ class ChainedLog implements OpenAuditLog {
     this.#writeGap();
     if (this.#lost === null) return null;
     const { entries, since } = this.#lost;
-    const lacks = `lacks ${entries} ${entries === 1 ? 'entry' : 'entries'} since ${since}`;
+    const lacks = `lacks ${countOf(entries, 'entry', 'entries')} since ${since}`;
     if (this.#gap !== null) return `cannot be written, and ${lacks}: ${this.#cause}. Commands run on`;
     return `${lacks}: it could not be written then, and can be again. \`${ownCommand('restart')}\` ends this notice, and \`${ownCommand('audit verify')}\` names the gap`;
   }

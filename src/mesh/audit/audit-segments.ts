@@ -1,12 +1,12 @@
 import { closeSync, constants, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { NEWLINE } from '../../util/text.ts';
 import { MeshError } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { KIB, MIB } from '../../util/units.ts';
 import { fileFault } from '../../platform/file-fault.ts';
 import { ifThere } from '../../platform/if-there.ts';
 
-const NEWLINE = 0x0a;
 const READ_BYTES = 64 * KIB;
 /** Longer than any line of the log. Of a longer one only the beginning is read, which is no valid line. */
 export const LINE_BYTES_MAX = MIB;

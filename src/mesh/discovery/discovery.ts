@@ -3,7 +3,7 @@ import type { Readable } from 'node:stream';
 import { assert, unreachable } from '../../util/assert.ts';
 import { messageOf } from '../../util/errors.ts';
 import type { Logger } from '../../util/log.ts';
-import { MS_PER_SECOND } from '../../util/units.ts';
+import { HOUR_MS, MS_PER_SECOND } from '../../util/units.ts';
 import type { Announcement, Discovery, DiscoveryHandlers, DiscoveryState } from './discovery-interface.ts';
 import { fromThreadSchema, MESSAGE_CHARS_MAX, type ThreadSettings, type ToThread } from './worker-messages.ts';
 import { within } from '../../platform/pause.ts';
@@ -215,7 +215,6 @@ class MdnsDiscovery implements Discovery {
 }
 
 export const RESTARTS_PER_HOUR_MAX = 10;
-const HOUR_MS = 3600 * MS_PER_SECOND;
 const DELAY_MS_MAX = 60 * MS_PER_SECOND;
 
 /** Decides how long to wait before a restart: longer after several in an hour, with at most RESTARTS_PER_HOUR_MAX. */

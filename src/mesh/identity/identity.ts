@@ -20,10 +20,11 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { DAY_MS } from '../../util/units.ts';
 import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
 import type { NodeId } from '../../util/ids.ts';
 import { fileFault } from '../../platform/file-fault.ts';
-import { syncFolder } from '../../platform/replace-file.ts';
+import { flushPath } from '../../platform/replace-file.ts';
 import type { Identity } from './identity-interface.ts';
 import { nodeIdOf } from './signatures.ts';
 
@@ -99,10 +100,10 @@ async function createIdentity(directory: string, nowWallMs: number): Promise<Loa
     chmodSync(temporary, IDENTITY_DIR_MODE);
     writeFileSync(join(temporary, KEY_FILE), keyPem, PRIVATE_AND_DURABLE);
     writeFileSync(join(temporary, CERT_FILE), certPem, PRIVATE_AND_DURABLE);
-    syncFolder(temporary);
+    flushPath(temporary);
     written = true;
     renameSync(temporary, directory);
-    syncFolder(dirname(directory));
+    flushPath(dirname(directory));
   } catch (error) {
     if (existsSync(temporary)) rmSync(temporary, { recursive: true, force: true });
     if (written && ['ENOTEMPTY', 'EEXIST'].includes(systemCodeOf(error))) return null;
@@ -177,7 +178,6 @@ function notWritable(path: string, cause: unknown): MeshError {
   return new MeshError('home_not_writable', message, cause);
 }
 
-const DAY_MS = 86_400_000;
 /** Trust depends on the key, not on dates. So the certificate is valid for so long that no software complains. */
 const VALID_YEARS = 20;
 

@@ -1,6 +1,6 @@
 import { editDistance } from '../../util/text.ts';
 import type { ErrorCode } from '../../util/errors.ts';
-import { NODE_ID_PREFIX_CHARS_MIN, type NodeId } from '../../util/ids.ts';
+import { ID_CHARS_SHOWN, NODE_ID_PREFIX_CHARS_MIN, type NodeId } from '../../util/ids.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 
 interface Named {
@@ -14,7 +14,6 @@ export interface LookupRefusal {
   readonly message: string;
 }
 
-const ID_CHARS_SHOWN = 8;
 const NAMES_SHOWN_MAX = 50;
 const TYPED_CHARS_SHOWN = 80;
 /** A name with more typos than this, or with one in less than two characters, is not recognised. */

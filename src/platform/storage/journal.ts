@@ -7,7 +7,6 @@ import {
   fsyncSync,
   ftruncateSync,
   openSync,
-  readSync,
   renameSync,
   rmSync,
   writeSync,
@@ -18,7 +17,8 @@ import { assert } from '../../util/assert.ts';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import { MIB } from '../../util/units.ts';
 import { fileFault } from '../file-fault.ts';
-import { syncFolder } from '../replace-file.ts';
+import { flushPath } from '../replace-file.ts';
+import { readAt, writeWhole } from '../file-bytes.ts';
 import type { Journal, JournalDamage, OpenedJournal } from './journal-interface.ts';
 import { decodeJournal, encodeEntry } from './journal-lines.ts';
 
@@ -44,7 +44,7 @@ export function openJournal(path: string, options: { readonly bytesMax?: number 
   const fd = openSync(path, 'a+', FILE_MODE);
   try {
     fchmodSync(fd, FILE_MODE);
-    if (isNew) syncFolder(dirname(path));
+    if (isNew) flushPath(dirname(path));
     const { content, damage: excess } = readUpTo(fd, bytesMax);
     const found = decodeJournal(content);
     if (fstatSync(fd).size > found.wholeBytes) ftruncateSync(fd, found.wholeBytes);
@@ -178,7 +178,7 @@ class FileJournal implements Journal {
       this.#synced = this.#appended;
       await Promise.allSettled([this.#syncing]);
       closeSync(old);
-      syncFolder(dirname(this.#path));
+      flushPath(dirname(this.#path));
     } catch (error) {
       if (fd !== null) {
         closeSync(fd);
@@ -223,26 +223,15 @@ async function writeEntries(fd: number, entries: readonly object[]): Promise<num
   return bytes + writeWhole(fd, Buffer.concat(slice));
 }
 
-function writeWhole(fd: number, bytes: Uint8Array): number {
-  for (let at = 0; at < bytes.byteLength;) at += writeSync(fd, bytes, at);
-  return bytes.byteLength;
-}
-
 /** Bytes beyond `bytesMax` are not read, but reported as damage. */
 function readUpTo(fd: number, bytesMax: number): { content: Uint8Array; damage: JournalDamage[] } {
   const { size } = fstatSync(fd);
-  const content = Buffer.alloc(Math.min(size, bytesMax));
-  let at = 0;
-  while (at < content.byteLength) {
-    const read = readSync(fd, content, at, content.byteLength - at, at);
-    if (read === 0) break;
-    at += read;
-  }
-  const excess = size - content.byteLength;
+  const content = readAt(fd, 0, Math.min(size, bytesMax));
+  const excess = size - bytesMax;
   const what = `the file is longer than the ${bytesMax} bytes that a journal may have`;
   return {
-    content: content.subarray(0, at),
-    damage: excess > 0 ? [{ line: 0, offset: content.byteLength, bytes: excess, what }] : [],
+    content,
+    damage: excess > 0 ? [{ line: 0, offset: bytesMax, bytes: excess, what }] : [],
   };
 }
 

@@ -9,8 +9,8 @@ import {
   rmSync,
   writeSync,
 } from 'node:fs';
-
-const NEWLINE = 0x0a;
+import { NEWLINE } from '../../util/text.ts';
+import { writeWhole } from '../file-bytes.ts';
 
 /** A file of lines whose size is bounded: a full one becomes `<path>.1`, and older ones move up to `<path>.N`. */
 export class RotatingFile {
@@ -38,7 +38,7 @@ export class RotatingFile {
   append(line: Uint8Array): void {
     if (this.#bytes + line.byteLength > this.#bytesMax && this.#bytes > 0) this.#beginNewFile();
     try {
-      for (let at = 0; at < line.byteLength;) at += writeSync(this.#fd, line, at);
+      writeWhole(this.#fd, line);
     } catch (error) {
       ftruncateSync(this.#fd, this.#bytes);
       throw error;

@@ -1,4 +1,5 @@
 import type { z } from 'zod';
+import { DAY_MS } from '../../util/units.ts';
 import { openJournal } from './journal.ts';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import type { Logger } from '../../util/log.ts';
@@ -7,7 +8,7 @@ import type { Journal, OpenedJournal } from './journal-interface.ts';
 const REWRITE_GROWTH = 2;
 const DAMAGE_LOGGED_MAX = 20;
 /** How often the owners of journals write them anew, so that what is too old to be kept leaves the disk. */
-export const COMPACTION_MS = 86_400_000;
+export const COMPACTION_MS = DAY_MS;
 
 /** @returns the journal, or why it cannot be opened. The node then still runs foreground jobs */
 export function openOrWhy(path: string): OpenedJournal | string {

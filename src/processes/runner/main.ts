@@ -10,6 +10,7 @@ import type { LogFields, Logger } from '../../util/log.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { DEFAULT_PATIENCE } from '../../protocol/timings.ts';
 import { dieIfBlocked } from '../../platform/user-files.ts';
+import { pause } from '../../platform/pause.ts';
 import { DaemonConnection } from './daemon-connection.ts';
 
 /** An earlier runner may still be ending its process trees (SIGTERM, 5 s, SIGKILL). */
@@ -65,7 +66,7 @@ async function waitForLock(file: string): Promise<Extract<LockResult, { ok: true
     const lock = takeLock(file);
     if (lock.ok) return lock;
     if (performance.now() >= deadlineMs) throw new Error(`the runner with pid ${lock.holder} holds ${file}`);
-    await new Promise((resolve) => setTimeout(resolve, LOCK_RETRY_MS));
+    await pause(LOCK_RETRY_MS);
   }
 }
 

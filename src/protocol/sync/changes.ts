@@ -1,5 +1,6 @@
 // The schemas for what a job changed in its project, as results and messages report it.
 import { z } from 'zod';
+import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../limits.ts';
 import { manifestHashSchema } from './manifest.ts';
 
 export const CHANGES_SHOWN_MAX = 200;
@@ -8,8 +9,6 @@ export const LEFT_THERE_MAX = 50;
 export const CHANGES_SHOWN_CHARS_MAX = 16 * 1024;
 export const CHANGE_PROBLEM_CHARS_MAX = 1000;
 export const CHANGES_NAMED_MAX = 50;
-export const OUTPUT_GLOBS_MAX = 64;
-export const GLOB_CHARS_MAX = 1024;
 const PATH_CHARS_MAX = 8192;
 const count = z.int().nonnegative();
 const shownPath = z.string().max(PATH_CHARS_MAX);

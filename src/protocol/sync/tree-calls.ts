@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { MIB } from '../../util/units.ts';
-import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from './changes.ts';
+import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../limits.ts';
 import { contentHashSchema, entrySchema, filePathSchema, OUT_REASONS } from './file-entry.ts';
 import { gitMarksSchema } from './git-calls.ts';
 import { jobIdSchema } from '../jobs.ts';

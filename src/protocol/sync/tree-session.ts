@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from './changes.ts';
+import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../limits.ts';
 import { attemptShape, leaseIdSchema, REASON_CHARS_MAX, streamIdSchema } from '../jobs.ts';
 import { manifestHashSchema, TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { envSchema, PATH_CHARS_MAX } from '../job-spec.ts';

@@ -15,7 +15,7 @@ import {
 import { basename, join } from 'node:path';
 import { bytesOfText } from '../../util/byte-text.ts';
 import { MeshError } from '../../util/errors.ts';
-import { MIB } from '../../util/units.ts';
+import { HOUR_MS, MIB } from '../../util/units.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { type Entry, FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
@@ -32,7 +32,8 @@ import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { listFolder } from '../files/byte-files.ts';
 import { ContentChunks } from '../files/chunker.ts';
 import { CLOCKS_APART_MS, TICK_MS, waitForDiskClock } from '../../platform/disk-clock.ts';
-import { hashing, openRegular, readAt, withReadable } from '../files/file-content.ts';
+import { hashing, openRegular, withReadable } from '../files/file-content.ts';
+import { readAt } from '../../platform/file-bytes.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { at, Remover, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
@@ -48,7 +49,7 @@ const FILES_PER_SLICE_CHECK = 32;
 const COUNTED_MAX = 20_000;
 /** The prefix of staged files that are named after their content. The next round resumes them after an interruption. */
 const RESUMABLE = 'part-';
-const RESUMABLE_MS_MAX = 3_600_000;
+const RESUMABLE_MS_MAX = HOUR_MS;
 /** Every reader consumes these bytes before it yields, so one buffer serves all. */
 const reading = Buffer.allocUnsafeSlow(READ_BYTES);
 

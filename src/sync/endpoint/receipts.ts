@@ -14,7 +14,7 @@ import { bytesOfText } from '../../util/byte-text.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { RECEIPT } from '../../protocol/sync/tree-calls.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
-import { writeWhole } from '../files/file-content.ts';
+import { writeWhole } from '../../platform/file-bytes.ts';
 import { identityOf } from '../scan/disk-facts.ts';
 
 /**

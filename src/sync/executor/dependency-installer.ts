@@ -7,7 +7,7 @@ import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
 import { escapeControls } from '../../util/escape.ts';
 import { makeJobId, type NodeId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
-import { namesOf } from '../../util/text.ts';
+import { namesOf, shortened } from '../../util/text.ts';
 import { isBroughtBy } from '../../util/managed-tools.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import { KeyedQueue } from '../../util/keyed-queue.ts';
@@ -374,7 +374,7 @@ interface CopySource {
 
 export function labelOf({ run, folder }: PrepareStep, charsMax = LABEL_CHARS_MAX): string {
   const line = run.replace(/^set -e\n/, '').replaceAll('\n', '; ');
-  const shown = line.length > charsMax ? `${line.slice(0, charsMax)}…` : line;
+  const shown = shortened(line, charsMax);
   return folder === '' ? `\`${shown}\`` : `\`${shown}\` in ${textOfBytes(folder)}`;
 }
 

@@ -1,4 +1,5 @@
 import { basename } from 'node:path';
+import { HOUR_MS } from '../../util/units.ts';
 import type { PathViews } from '../../processes/views/path-views.ts';
 import type { TreeOwner } from '../files/tree-folders.ts';
 import { messageOf } from '../../util/errors.ts';
@@ -22,7 +23,7 @@ const PROGRESS_MS_MIN = 200;
 const NOTICES_MAX = 16;
 const LINE_CHARS_MAX = 200;
 /** An origin that has a slot and does not fill the tree loses it after this time. */
-const FILL_MS_MAX = 6 * 3_600_000;
+const FILL_MS_MAX = 6 * HOUR_MS;
 /** How long a lease lasts after each sign of life of its session. */
 const RENEW_MS = 4 * SYNC_SIGN_MS;
 /** How long an origin may take from `ws.ready` to `job.start`. */

@@ -1,7 +1,9 @@
 import { createHash, hash as digest } from 'node:crypto';
-import { chmodSync, closeSync, constants, fstatSync, openSync, readSync, writeSync, type Stats } from 'node:fs';
+import { chmodSync, closeSync, constants, fstatSync, openSync, readSync, type Stats } from 'node:fs';
 import { systemCodeOf } from '../../util/errors.ts';
 import type { ObjectHash } from '../../protocol/sync/manifest.ts';
+import { readAt } from '../../platform/file-bytes.ts';
+import { ifThere } from '../../platform/if-there.ts';
 import type { TimeSlice } from './time-slice.ts';
 
 /** Helpers that read, write and hash regular files. O_NONBLOCK keeps a FIFO in a file's place from blocking the open. */
@@ -13,37 +15,14 @@ export const isDiskFull = (error: unknown): boolean => ['ENOSPC', 'EDQUOT'].incl
 
 export const hashOf = (bytes: Uint8Array): ObjectHash => digest('sha256', bytes, 'hex') as ObjectHash;
 
-/** Fewer bytes than `size` if the file ends before. @param into buffer for them; the result is a view of it */
-export function readAt(fd: number, offset: number, size: number, into: Buffer = Buffer.allocUnsafeSlow(size)): Buffer {
-  let at = 0;
-  for (let got = -1; at < size && got !== 0; at += got) got = readSync(fd, into, at, size - at, offset + at);
-  return into.subarray(0, at);
-}
-
-export function writeWhole(fd: number, bytes: Uint8Array, position: number | null = null): void {
-  for (let at = 0; at < bytes.length;)
-    at += writeSync(fd, bytes, at, bytes.length - at, position === null ? null : position + at);
-}
-
 /** Opens a regular file without following a link. @returns null if there is no regular file */
 export function openRegular(where: Buffer): { readonly fd: number; readonly stat: Stats } | null {
-  const fd = openUnlessMissingOrLink(where);
+  const fd = ifThere(() => openSync(where, READ_FLAGS), ['ENOENT', 'ELOOP', 'ENXIO', 'EMLINK', 'ENOTDIR']);
   if (fd === null) return null;
   const stat = fstatSync(fd);
   if (stat.isFile()) return { fd, stat };
   closeSync(fd);
   return null;
-}
-
-function openUnlessMissingOrLink(where: Buffer): number | null {
-  try {
-    return openSync(where, READ_FLAGS);
-  } catch (error) {
-    const code = systemCodeOf(error);
-    if (code === 'ENOENT' || code === 'ELOOP' || code === 'ENXIO' || code === 'EMLINK' || code === 'ENOTDIR')
-      return null;
-    throw error;
-  }
 }
 
 /** Hashes an open file in steps, up to its size at the beginning: a process may append to it without end. */

@@ -1,7 +1,8 @@
 import { accessSync, closeSync, constants, lstatSync, readdirSync, statfsSync, type Stats } from 'node:fs';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
-import { openRegular, readAt } from './file-content.ts';
+import { openRegular } from './file-content.ts';
+import { readAt } from '../../platform/file-bytes.ts';
 
 const IF_THERE = { throwIfNoEntry: false } as const;
 /** A new mount may get the device number of an old one, so what is known of devices is forgotten after this time. */

@@ -1,6 +1,6 @@
 import { closeSync, constants, copyFileSync, fstatSync, ftruncateSync, openSync, statSync } from 'node:fs';
 import { KIB, MIB } from '../../util/units.ts';
-import { readAt, writeWhole } from './file-content.ts';
+import { readAt, writeWhole } from '../../platform/file-bytes.ts';
 
 /** Writes and copies sparse files. Node.js can't find a file's holes, so every block of zeros becomes one. */
 

@@ -1,5 +1,6 @@
 import { appendFileSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { NEWLINE } from '../../util/text.ts';
 import { parseJson } from '../../util/json.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
@@ -7,7 +8,6 @@ import { replaceFile } from '../../platform/replace-file.ts';
 /** The file is compacted once it holds this many more outdated pairs than the map has entries. */
 const OUTDATED_MIN = 1024;
 const PAIRS_PER_LINE_MAX = 4096;
-const NEWLINE = 0x0a;
 
 type Pair<V> = readonly [key: string, value: V | null];
 

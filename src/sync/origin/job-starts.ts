@@ -23,6 +23,7 @@ import {
 } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { TreeLink } from '../thread/tree-channel.ts';
+import { grouped } from '../rules/largest-folders.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import { consentedPaths, withheldFrom } from './consented-paths.ts';
 import { type Comparison, withWithheld } from './installs.ts';
@@ -503,6 +504,5 @@ export function progressText({ files, bytes, filesInAll, bytesInAll }: RoundProg
   return parts.join(', ');
 }
 
-const grouped = (count: number): string => count.toLocaleString('en-US');
 const megabytes = (bytes: number): string =>
   grouped(bytes < 10 * MEGABYTE ? Math.round((bytes / MEGABYTE) * 10) / 10 : Math.round(bytes / MEGABYTE));

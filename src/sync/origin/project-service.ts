@@ -30,7 +30,7 @@ import { BEST_RECEIVER, type Passage, passageOf, type Receiver } from '../rules/
 import type { Budget } from '../rules/round/carried-products.ts';
 import type { Lacks, ProjectFiles, Survey, SurveyRequest } from '../thread/origin-interface.ts';
 import type { Project, ScanRefusal, ScanRequest, ExecutorFiles } from '../thread/executor-interface.ts';
-import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/sync/changes.ts';
+import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/limits.ts';
 import type { JobSpec, SyncSpec } from '../../protocol/job-spec.ts';
 import type { PrepareStep, ViewNeeds } from '../../protocol/sync/tree-session.ts';
 import { PROJECTS_MAX, type ProjectRegistry } from './project-registry.ts';

@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { MeshError } from '../../util/errors.ts';
 import { SYNC_GLOBS_MAX } from '../../protocol/job-spec.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
-import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/sync/changes.ts';
+import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/limits.ts';
 import { PREPARE_INPUTS_MAX } from '../../protocol/sync/tree-session.ts';
 import { faultIn, type KnownSettings, readUserSettingsFile, shownValue } from '../../settings/toml-file.ts';
 

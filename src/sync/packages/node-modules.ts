@@ -11,7 +11,8 @@ import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import type { PackageMemory, ReadPackage } from '../thread/executor-interface.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 import { type FolderEntry, listFolder, lstatOrNull, pathOf, readBytes } from '../files/byte-files.ts';
-import { openRegular, readAt } from '../files/file-content.ts';
+import { openRegular } from '../files/file-content.ts';
+import { readAt } from '../../platform/file-bytes.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
 import { type PackageContext, linkTo, printOf, withAllNeeded } from './package-source.ts';
 

@@ -1,3 +1,4 @@
+import { countOf } from '../../util/text.ts';
 import { textOfBytes } from '../../util/byte-text.ts';
 import { escapeControls } from '../../util/escape.ts';
 import { err, ok, type Result } from '../../util/result.ts';
@@ -158,7 +159,7 @@ export async function describeGitChange(here: GitEndpoint, change: GitChange): P
   }
   const entries = others.filter(isIndex).length;
   const rest = namesOfKeys(others).map((name) =>
-    name === 'index' ? `index: ${entries} ${entries === 1 ? 'entry' : 'entries'}` : `${name}: changed`,
+    name === 'index' ? `index: ${countOf(entries, 'entry', 'entries')}` : `${name}: changed`,
   );
   if (lines.length > LINES_MAX) lines.splice(LINES_MAX, Infinity, `${lines.length - LINES_MAX} more`);
   return [...lines, ...rest].map((line) => `${shownGit(change.repository)}: ${line}\n`).join('');

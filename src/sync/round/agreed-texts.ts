@@ -11,7 +11,8 @@ import {
 import { type FileAt, fileOf, filesOf, type States, timeOf } from '../rules/round/path-states.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import type { Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
-import { hashOf, readAt } from '../files/file-content.ts';
+import { hashOf } from '../files/file-content.ts';
+import { readAt } from '../../platform/file-bytes.ts';
 import { createGit } from '../git/run-git.ts';
 import { isUnchanged, type Endpoint } from '../endpoint/folder-endpoint.ts';
 import type { ProjectStore } from './project-store.ts';

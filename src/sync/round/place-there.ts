@@ -6,7 +6,8 @@ import { type At, fileOf, hasSameContent, isLog, isSame, seemsTheSame, sizeOf } 
 import type { FileEntry } from '../../protocol/sync/file-entry.ts';
 import { BODY_BYTES_MAX, type Placed, type Placing } from '../../protocol/sync/tree-calls.ts';
 import { isSettled } from '../../platform/disk-clock.ts';
-import { hashOf, readAt } from '../files/file-content.ts';
+import { hashOf } from '../files/file-content.ts';
+import { readAt } from '../../platform/file-bytes.ts';
 import { timeUsOf } from '../scan/scanners.ts';
 import { isUnchanged, type OpenFile, resumableName } from '../endpoint/folder-endpoint.ts';
 import { placeOn, type WhySpare } from '../endpoint/only-copy.ts';

@@ -45,7 +45,7 @@ function addFile(root: Folder, { path, weight }: Weighed): void {
   }
 }
 
-const grouped = (count: number): string => count.toLocaleString('en-US');
+export const grouped = (count: number): string => count.toLocaleString('en-US');
 const mib = (bytes: number): string => `${grouped(Math.ceil(bytes / MIB))} MiB`;
 
 const LIMITS = {

@@ -1,7 +1,6 @@
 import {
   closeSync,
   constants,
-  fsyncSync,
   mkdirSync,
   openSync,
   readdirSync,
@@ -15,9 +14,11 @@ import { MIB } from '../../util/units.ts';
 import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
-import { hashOf, readAt, writeWhole } from '../files/file-content.ts';
+import { hashOf } from '../files/file-content.ts';
+import { readAt, writeWhole } from '../../platform/file-bytes.ts';
 import { copyWithHoles, SECTOR_BYTES, writeFileWithHoles } from '../files/sparse-files.ts';
 import { StoredMap } from '../files/stored-map.ts';
+import { flushPath } from '../../platform/replace-file.ts';
 import { applyDifference, writeDifference } from './difference.ts';
 
 const PACK_BYTES_MAX = 32 * MIB;
@@ -111,7 +112,7 @@ export class ContentStore {
     const temporary = join(this.#folder, COPY);
     copyWithHoles(from, temporary, constants.COPYFILE_FICLONE);
     const isSound = hasThatHash();
-    if (isSound) syncFile(temporary);
+    if (isSound) flushPath(temporary);
     if (isSound) this.#nameCopy(hash);
     else rmSync(temporary);
     return isSound;
@@ -152,7 +153,7 @@ export class ContentStore {
     [this.#unwritten, this.#unwrittenPlaces, this.#unwrittenBytes] = [[], new Map(), 0];
     if (parts.length > 0) this.#write(parts, places);
     if (!isNeeded || this.#unsynced.size === 0) return;
-    for (const file of [...this.#unsynced, join(this.#folder, 'index')]) ifThere(() => syncFile(file));
+    for (const file of [...this.#unsynced, join(this.#folder, 'index')]) ifThere(() => flushPath(file));
     this.#unsynced.clear();
   }
 
@@ -235,14 +236,5 @@ export class ContentStore {
 
   #pathOf(pack: number): string {
     return join(this.#folder, `pack-${pack}`);
-  }
-}
-
-function syncFile(path: string): void {
-  const fd = openSync(path, 'r');
-  try {
-    fsyncSync(fd);
-  } finally {
-    closeSync(fd);
   }
 }

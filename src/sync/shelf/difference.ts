@@ -1,7 +1,8 @@
 import { closeSync, fstatSync, fsyncSync, openSync } from 'node:fs';
 import { CHUNK_BYTES_MAX, type Chunk } from '../../protocol/sync/manifest.ts';
 import { ContentChunks } from '../files/chunker.ts';
-import { hashing, readAt, writeWhole } from '../files/file-content.ts';
+import { hashing } from '../files/file-content.ts';
+import { readAt, writeWhole } from '../../platform/file-bytes.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 

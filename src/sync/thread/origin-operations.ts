@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { DAY_MS } from '../../util/units.ts';
 import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
 import { ok, type Result } from '../../util/result.ts';
 import { KeyedQueue } from '../../util/keyed-queue.ts';
@@ -25,7 +26,6 @@ import type { ThreadSettings } from './thread-messages.ts';
 import { folderBytes } from '../trees/tree-quota.ts';
 import { sentSecrets } from '../trees/sent-secrets.ts';
 
-const DAY_MS = 86_400_000;
 /** Projects that stay in memory and are watched although nothing is being done with them. */
 const IDLE_STORES_MAX = 8;
 

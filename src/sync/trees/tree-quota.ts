@@ -1,6 +1,6 @@
 import { lstatSync, readdirSync, statfsSync } from 'node:fs';
 import type { NodeId } from '../../util/ids.ts';
-import { formatSize, MIB } from '../../util/units.ts';
+import { DAY_MS, formatSize, MIB } from '../../util/units.ts';
 import { keptFolderOf } from '../../commands/rules/environment/server-tools.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
@@ -15,7 +15,6 @@ import type { TreeRegistry } from './tree-registry.ts';
 /** Files of other nodes leave this much of the disk free, or a sixteenth of a small one. */
 const FREE_BYTES_MIN = 64 * MIB;
 const FREE_SHARE_MIN = 1 / 16;
-const DAY_MS = 86_400_000;
 /** The projects of one origin are limited, since even a small project needs folders and records. */
 const PROJECTS_MAX = 1024;
 /** An origin's trees are summed up again after this many bytes, not for each call. */

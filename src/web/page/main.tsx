@@ -1,5 +1,6 @@
 import { type JSX, render } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { HOUR_MS } from '../../util/units.ts';
 import { namesOf } from '../../util/text.ts';
 import type { Row } from '../api-types.ts';
 import { Job } from './job.tsx';
@@ -13,7 +14,7 @@ import { TimeLine } from './time-line.tsx';
 import './page.css';
 
 /** Failures are shown at the top for so long. */
-const FAILED_MS = 3_600_000;
+const FAILED_MS = HOUR_MS;
 const FAILED_SHOWN_MAX = 3;
 const BUSY_SHOWN_MAX = 3;
 

@@ -8,7 +8,8 @@ import { CHANGE_HEAD_BYTES, type ChangeList, decodeChangeHead, decodeChangeList 
 import { BLOCK_HEAD_BYTES, blockBytes, decodePack } from '../../packs/object-pack.ts';
 import { shownPath } from '../../../protocol/sync/tree-path.ts';
 import { PACK_BYTES_MAX } from '../../../protocol/sync/tree-session.ts';
-import { hashing, readAt } from '../../../sync/files/file-content.ts';
+import { hashing } from '../../../sync/files/file-content.ts';
+import { readAt } from '../../../platform/file-bytes.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import type { FileEntry } from '../../packs/manifest-entries.ts';
 

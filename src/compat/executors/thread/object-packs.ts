@@ -5,7 +5,8 @@ import { decodeWant, objectsOf } from '../../packs/manifest-codec.ts';
 import { encodeBlock, OBJECT_HEAD_BYTES, type PackedObject } from '../../packs/object-pack.ts';
 import { shownPath } from '../../../protocol/sync/tree-path.ts';
 import { pathOf } from '../../../sync/files/byte-files.ts';
-import { hashOf, openRegular, readAt } from '../../../sync/files/file-content.ts';
+import { hashOf, openRegular } from '../../../sync/files/file-content.ts';
+import { readAt } from '../../../platform/file-bytes.ts';
 import { isGitState, type Mirror } from './mirror.ts';
 import type { FileEntry, Manifest } from '../../packs/manifest-entries.ts';
 

@@ -19,7 +19,8 @@ import {
   wrongWithPath,
 } from '../../../protocol/sync/tree-path.ts';
 import { pathOf } from '../../../sync/files/byte-files.ts';
-import { hashOf, readRegular, secondsOf, writeWhole } from '../../../sync/files/file-content.ts';
+import { hashOf, readRegular, secondsOf } from '../../../sync/files/file-content.ts';
+import { writeWhole } from '../../../platform/file-bytes.ts';
 import { StoredMap } from '../../../sync/files/stored-map.ts';
 import { at, TreeFolders } from '../../../sync/files/tree-folders.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';

@@ -11,7 +11,8 @@ import {
   WHOLE_FILE_BYTES_MAX,
 } from '../../../protocol/sync/manifest.ts';
 import { encodeBlock } from '../../packs/object-pack.ts';
-import { hashOf, openRegular, readAt, withReadable, writeWhole } from '../../../sync/files/file-content.ts';
+import { hashOf, openRegular, withReadable } from '../../../sync/files/file-content.ts';
+import { readAt, writeWhole } from '../../../platform/file-bytes.ts';
 import { TimeSlice } from '../../../sync/files/time-slice.ts';
 import { PRIVATE_FOLDER_MODE } from '../../../sync/trees/tree.ts';
 import type { TreeReader } from './tree-reader.ts';

@@ -1,6 +1,6 @@
 import { assert } from '../../../util/assert.ts';
 import type { ErrorCode } from '../../../util/errors.ts';
-import type { NodeId } from '../../../util/ids.ts';
+import { ID_CHARS_SHOWN, type NodeId } from '../../../util/ids.ts';
 import { formatDuration, MS_PER_SECOND } from '../../../util/units.ts';
 import { type Candidate, freeSlots, isDrained, type Rejection, type UnheardMember } from './candidate.ts';
 import { choose } from './eligible-nodes.ts';
@@ -244,7 +244,6 @@ function codeOf(reasons: readonly Reason[], node?: Pick<Candidate, 'mismatch'>):
   return 'no_capable_node';
 }
 
-const ID_CHARS_SHOWN = 8;
 const NODES_NAMED_MAX = 3;
 const FILE_OR_PLATFORM: readonly string[] = ['sync', 'products', 'os', 'arch', 'tool_version'];
 

@@ -2,10 +2,10 @@ import type { InviteId, NodeId } from '../../../util/ids.ts';
 import { err, ok, type Result } from '../../../util/result.ts';
 import { formatDuration } from '../../../util/units.ts';
 import type { Grant, Role } from '../../../protocol/trust.ts';
+import { INVITE_TTL_MS_MAX } from '../../../protocol/limits.ts';
 
 export const INVITE_TTL_MS_DEFAULT = 10 * 60_000;
 const INVITE_TTL_MS_MIN = 1000;
-export const INVITE_TTL_MS_MAX = 24 * 3_600_000;
 export const INVITES_OPEN_MAX = 64;
 /** Wrong proofs that void an invitation. The next proof is refused even if it is right. */
 export const INVITE_TRIES_MAX = 5;

@@ -1,9 +1,10 @@
+import { DAY_MS } from '../../../util/units.ts';
 import type { MeshId, NodeId } from '../../../util/ids.ts';
 import type { Grant, Role, StatementHash } from '../../../protocol/trust.ts';
 import { namedNodes, evaluateStatements, type Rulings, type VerifiedStatement } from './authority.ts';
 
 /** How long a grant still counts after its end, because the signer's clock and ours may differ. */
-export const EXPIRY_TOLERANCE_MS = 86_400_000;
+export const EXPIRY_TOLERANCE_MS = DAY_MS;
 
 export interface TrustedNode {
   readonly node: NodeId;

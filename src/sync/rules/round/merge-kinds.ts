@@ -1,3 +1,4 @@
+import { NEWLINE } from '../../../util/text.ts';
 import { MIB } from '../../../util/units.ts';
 import { fileOf, roleOf, type States } from './path-states.ts';
 
@@ -7,7 +8,6 @@ export const TEXT_BYTES_MAX = MIB;
 /** A merged lockfile would describe an install that no package manager has made. */
 const LOCKFILE = /(?:^|\/)(?:package-lock\.json|npm-shrinkwrap\.json|pnpm-lock\.yaml|go\.sum|[^/]*\.lockb?)$/;
 const MADE_OF_LINES = /\.(?:txt|log|csv|tsv|jsonl|ndjson|out)$/;
-const NEWLINE = 0x0a;
 
 export const isText = (content: Uint8Array): boolean => content.length <= TEXT_BYTES_MAX && !content.includes(0);
 

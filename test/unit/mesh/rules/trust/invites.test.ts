@@ -3,11 +3,11 @@ import { base32, type InviteId, type NodeId } from '../../../../../src/util/ids.
 import {
   INVITE_TRIES_MAX,
   INVITE_TTL_MS_DEFAULT,
-  INVITE_TTL_MS_MAX,
   InviteTable,
   INVITES_CLOSED_MAX,
   INVITES_OPEN_MAX,
 } from '../../../../../src/mesh/rules/trust/invites.ts';
+import { INVITE_TTL_MS_MAX } from '../../../../../src/protocol/limits.ts';
 import type { Grant } from '../../../../../src/protocol/trust.ts';
 
 const inviteId = (n: number): InviteId => base32(new Uint8Array([n >>> 8, n, 0, 0, 0, 0, 0, 1])) as InviteId;

@@ -1,0 +1,11 @@
+import { DAY_MS } from '../util/units.ts';
+
+/** Bounds of the schemas that the command line checks, too. They stand here because it does not load zod. */
+
+export const RETRIES_MAX = 10;
+/** Jobs with a higher priority go first. The default is 0. */
+export const PRIORITY_MAX = 100;
+export const SUBMITTER_CHARS_MAX = 128;
+export const OUTPUT_GLOBS_MAX = 64;
+export const GLOB_CHARS_MAX = 1024;
+export const INVITE_TTL_MS_MAX = DAY_MS;
