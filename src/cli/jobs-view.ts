@@ -1,10 +1,10 @@
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import { escapeControls } from '../util/escape.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
-import { formatDuration, MS_PER_SECOND } from '../util/units.ts';
+import { formatDuration, HOUR_MS, MS_PER_SECOND } from '../util/units.ts';
 import { adviceOf, awayText, endedByDown, hasLeftChanges, lateText } from '../jobs/rules/node-away-text.ts';
 import type { JobRecord, JobsReport, ListedJob } from '../client/types.ts';
-import { type Cell, type Colour, fitted, headerOf, painter, textTable, widthOf, withoutColumn } from './text-table.ts';
+import { type Cell, type Colour, fitted, headerOf, narrowed, painter, textTable, withoutColumn } from './text-table.ts';
 
 /** Ids are shown at least this long. Those of jobs of the same second only differ after that. */
 const ID_CHARS_MIN = 8;
@@ -19,7 +19,7 @@ const LEFT_OUT = ['QUEUED', 'AGE', 'TOOK', 'FROM'];
 const QUEUED_MS_MIN = MS_PER_SECOND;
 const PORTS_SHOWN_MAX = 2;
 const LATE_SHOWN_MAX = 5;
-const LATE_SHOWN_MS = 3600 * MS_PER_SECOND;
+const LATE_SHOWN_MS = HOUR_MS;
 
 /** A table of jobs in the report's order. `nowMs` counts from 1970. Commands are cut to `columns`; null keeps them. */
 export function jobsView(report: JobsReport, nowMs: number, columns: number | null, colour: boolean): string {
@@ -74,13 +74,10 @@ export function ageText(job: JobRecord, nowMs: number): string {
 }
 
 /** Cuts commands to fit, and leaves out columns if that is not enough. */
-function fittedTo(rows: readonly (readonly Cell[])[], columns: number | null, leaveOut: readonly string[]) {
-  const cut = fitted(rows, columns, { charsMin: COMMAND_CHARS_MIN, kept: 'start' });
-  const [least, ...others] = leaveOut;
-  if (columns === null || widthOf(cut) <= columns) return cut;
-  if (least === undefined) return fitted(rows, columns, { charsMin: 1, kept: 'start' });
-  return fittedTo(withoutColumn(rows, least), columns, others);
-}
+const fittedTo = (rows: readonly (readonly Cell[])[], columns: number | null, leaveOut: readonly string[]) =>
+  narrowed(rows, columns, leaveOut, (some, isLastTry) =>
+    fitted(some, columns, { charsMin: isLastTry ? 1 : COMMAND_CHARS_MIN, kept: 'start' }),
+  );
 
 /** How many first characters of these ids to show: enough to tell them apart, and at least ID_CHARS_MIN. */
 export function idCharsOf(ids: readonly string[]): number {

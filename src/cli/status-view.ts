@@ -18,7 +18,6 @@ import {
   textTable,
   type Cell,
   widthOf,
-  withoutColumn,
   wrapped,
 } from './text-table.ts';
 
@@ -65,7 +64,8 @@ export function statusView(
     columns,
     LEFT_OUT_FIRST.filter((header) => header !== 'ID' || isNameEnough),
   );
-  const lines = [textTable(squeezed(narrow, columns, LEFT_OUT_LAST), paint)];
+  const cut = (some: Rows): Rows => withShortNames(fitted(some, columns, LAST_COLUMN), columns);
+  const lines = [textTable(narrowed(narrow, columns, LEFT_OUT_LAST, cut), paint)];
   for (const notice of [...status.notices, ...awayNotices(jobs)]) {
     lines.push(paint('yellow', wrapped(`! ${escapeControls(notice)}`, columns, '  ')));
   }
@@ -97,14 +97,6 @@ function howToInvite({ nodes, local_node: own }: StatusReport): string {
 }
 
 type Rows = readonly (readonly Cell[])[];
-
-/** Cuts notes and names, and leaves out columns only if that is not enough. */
-function squeezed(rows: Rows, columns: number | null, leaveOut: readonly string[]): Rows {
-  const [least, ...others] = leaveOut;
-  const cut = withShortNames(fitted(rows, columns, LAST_COLUMN), columns);
-  if (columns === null || least === undefined || widthOf(cut) <= columns) return cut;
-  return squeezed(withoutColumn(rows, least), columns, others);
-}
 
 /** Shortens names if the table is too wide, but to no less than NAME_CHARS_MIN. */
 function withShortNames(rows: Rows, columns: number | null): Rows {

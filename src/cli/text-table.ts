@@ -66,11 +66,20 @@ export function fitted(
   );
 }
 
-/** Leaves out columns until the table is no wider than the terminal, first those at the start of `leaveOut`. */
-export function narrowed(rows: readonly Row[], columns: number | null, leaveOut: readonly string[]): readonly Row[] {
+/**
+ * Leaves out columns until the table is no wider than the terminal, first those at the start of `leaveOut`.
+ * @param cut shortens texts, which is tried before a column is left out; `isLastTry`: no further column may go
+ */
+export function narrowed(
+  rows: readonly Row[],
+  columns: number | null,
+  leaveOut: readonly string[],
+  cut: (rows: readonly Row[], isLastTry: boolean) => readonly Row[] = (whole) => whole,
+): readonly Row[] {
   const [least, ...others] = leaveOut;
-  if (columns === null || least === undefined || widthOf(rows) <= columns) return rows;
-  return narrowed(withoutColumn(rows, least), columns, others);
+  const tried = cut(rows, false);
+  if (columns === null || widthOf(tried) <= columns) return tried;
+  return least === undefined ? cut(rows, true) : narrowed(withoutColumn(rows, least), columns, others, cut);
 }
 
 export function withoutColumn(rows: readonly Row[], header: string): readonly Row[] {

@@ -6,7 +6,7 @@ import { captureLoginEnvironment } from '../platform/machine/login-environment.t
 import { createSystemProbe } from '../platform/machine/system-probe.ts';
 import { leaveJobGroup } from '../processes/control-groups.ts';
 import { loadOrCreateIdentity } from '../mesh/identity/identity.ts';
-import { MeshError, messageOf } from '../util/errors.ts';
+import { errorCodeOf, hasCode, MeshError, messageOf } from '../util/errors.ts';
 import { base32, type LeaseId } from '../util/ids.ts';
 import type { Logger } from '../util/log.ts';
 import { seededRandom } from '../util/random.ts';
@@ -65,7 +65,7 @@ export async function runDaemon(options: DaemonOptions): Promise<number> {
     }
   } catch (thrown) {
     const error = fileFault(thrown, home.path) ?? thrown;
-    const code = error instanceof MeshError ? error.code : 'internal';
+    const code = errorCodeOf(error);
     const report = `${JSON.stringify({ code, message: messageOf(error) })}\n`;
     if (flags.detached) {
       process.stderr.write(report);
@@ -91,7 +91,7 @@ async function isAnotherAnswering(home: Home): Promise<boolean> {
     (await connectDaemon(home.controlSocket)).close();
     return true;
   } catch (error) {
-    return !(error instanceof MeshError && error.code === 'daemon_not_running');
+    return !hasCode(error, 'daemon_not_running');
   }
 }
 
@@ -123,7 +123,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
     factsFile: process.env['MESHWORK_FACTS_FILE'] ?? null,
     log,
   });
-  const history = await HistoryStore.open(home.history, () => node.id, log);
+  const history = HistoryStore.open(home.history, () => node.id, log);
   const node = new LocalNode({
     home,
     config,

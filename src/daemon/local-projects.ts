@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { DAY_MS, HOUR_MS } from '../util/units.ts';
 import type { PathViews } from '../processes/views/path-views.ts';
 import { unreachable } from '../util/assert.ts';
 import { messageOf } from '../util/errors.ts';
@@ -32,8 +33,7 @@ import type { CompatFiles } from '../compat/thread-interface.ts';
 import type { ExecutorFiles } from '../sync/thread/executor-interface.ts';
 import { RoundQueue } from '../sync/origin/round-queue.ts';
 
-const DAY_MS = 86_400_000;
-const SWEEP_MS = 3_600_000;
+const SWEEP_MS = HOUR_MS;
 /** The first cleanup comes late enough that it does not delay jobs, which need the same thread. */
 const FIRST_SWEEP_MS = 60_000;
 

@@ -1,5 +1,5 @@
 // Describes the nodes of the mesh for placement and for `meshwork status`.
-import type { NodeId } from '../util/ids.ts';
+import { ID_CHARS_SHOWN, type NodeId } from '../util/ids.ts';
 import { namesOf } from '../util/text.ts';
 import type { NodeView, UnheardMember } from '../jobs/rules/scheduling/candidate.ts';
 import type { TrustSet } from '../mesh/rules/trust/trust-set.ts';
@@ -17,7 +17,6 @@ import type { ThisNode } from '../mesh/this-node.ts';
 
 /** Assumed for every link. Only its ratio to seconds of work matters. */
 const RTT_MS = 1;
-const ID_CHARS_SHOWN = 8;
 
 /** What placement sees of this node, and of every other one that was heard of. */
 export function nodeViews(mesh: Mesh, self: NodeId, facts: Facts, load: Load, nowMs: number): NodeView[] {

@@ -1,11 +1,13 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import fs, { type Stats } from 'node:fs';
 import { join } from 'node:path';
+import { err, ok, type Result } from '../util/result.ts';
 import { shortened } from '../util/text.ts';
 import { messageOf } from '../util/errors.ts';
 import { escapeControls } from '../util/escape.ts';
 import { isAtOrBelow } from '../util/paths.ts';
 import { KeyedQueue } from '../util/keyed-queue.ts';
+import { Pending } from './pending-requests.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
 import { workspaceTrail } from './thread-position.ts';
 
@@ -91,7 +93,7 @@ interface SpareAnswer {
 
 /** The process that makes calls while the threads of this one hang. It ends when it has had none for a while. */
 class Spare {
-  readonly #calls = new Map<number, Call>();
+  readonly #calls = new Pending<number, Result<unknown, Error>>();
   #child: ChildProcess | null = null;
   #idle: NodeJS.Timeout | undefined;
   #lastId = 0;
@@ -99,7 +101,10 @@ class Spare {
   take(call: Call): void {
     clearTimeout(this.#idle);
     const id = (this.#lastId += 1);
-    this.#calls.set(id, call);
+    this.#calls.add(id, null, (answer) => {
+      if (!answer.ok) call.reject(answer.error);
+      else call.resolve(call.operation.endsWith('stat') ? withMethods(answer.value as Stats) : answer.value);
+    });
     try {
       const child = (this.#child ??= this.#start());
       child.channel?.ref();
@@ -124,10 +129,7 @@ class Spare {
   }
 
   #onAnswer({ id, value, fault }: SpareAnswer): void {
-    const call = this.#calls.get(id);
-    this.#calls.delete(id);
-    if (fault !== undefined) call?.reject(Object.assign(new Error(fault.message), fault));
-    else call?.resolve(call.operation.endsWith('stat') ? withMethods(value as Stats) : value);
+    this.#calls.settle(id, fault === undefined ? ok(value) : err(Object.assign(new Error(fault.message), fault)));
     if (this.#calls.size > 0) return;
     this.#child?.channel?.unref();
     this.#idle = setTimeout(() => this.#end('it was idle'), SPARE_IDLE_MS).unref();
@@ -136,9 +138,7 @@ class Spare {
   #end(why: string): void {
     this.#child?.kill('SIGKILL');
     this.#child = null;
-    for (const { reject } of this.#calls.values())
-      reject(new Error(`the process that looks at files is lost (${why})`));
-    this.#calls.clear();
+    this.#calls.settleAll(err(new Error(`the process that looks at files is lost (${why})`)));
   }
 }
 

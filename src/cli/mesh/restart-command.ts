@@ -1,10 +1,10 @@
-import { hasCode, MeshError } from '../../util/errors.ts';
+import { MeshError } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { checkSettings, ensureDaemon, installedService } from '../../client/daemon-control.ts';
 import type { ApiResults } from '../../client/types.ts';
-import { withApi, type CliContext } from '../connect.ts';
+import { type CliContext, ifDown, withApi } from '../connect.ts';
 import { processGone } from './daemon-end.ts';
 import { printAnswer } from '../output.ts';
 import { checkUpFlags, daemonFlagsOf, flagWords, type UpOptions, withFlags } from './up-flags.ts';
@@ -75,15 +75,12 @@ async function startAgain(context: CliContext, { flags, env }: Released, options
 async function waitForSupervisor(context: CliContext) {
   const deadlineMs = performance.now() + SUPERVISOR_MS_MAX;
   for (;;) {
-    try {
-      return await context.connect();
-    } catch (error) {
-      if (!hasCode(error, 'daemon_not_running')) throw error;
-      if (performance.now() > deadlineMs) {
-        const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / 1000} s. Its jobs run on for a while. Start it as before, or run \`${ownCommand('up')}\``;
-        throw new MeshError('daemon_not_running', text, error);
-      }
-      await pause(RECHECK_MS);
+    const api = await context.connect().catch(ifDown);
+    if (api !== null) return api;
+    if (performance.now() > deadlineMs) {
+      const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / 1000} s. Its jobs run on for a while. Start it as before, or run \`${ownCommand('up')}\``;
+      throw new MeshError('daemon_not_running', text);
     }
+    await pause(RECHECK_MS);
   }
 }

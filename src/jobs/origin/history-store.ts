@@ -59,8 +59,8 @@ export class HistoryStore {
     this.#memory = new MemoryHistory(kept.memory);
   }
 
-  /** Begins anew if the file is unusable. @param self returns this node's id; not called before this resolves */
-  static async open(path: string, self: () => NodeId, log: Logger): Promise<HistoryStore> {
+  /** Begins anew if the file is unusable. @param self returns this node's id; not called before this returns */
+  static open(path: string, self: () => NodeId, log: Logger): HistoryStore {
     const read = readHistory(path);
     if (!read.ok) log.warn('the history of durations cannot be used and begins anew', { path, error: read.error });
     return new HistoryStore(path, self, log, (read.ok ? read.value : null) ?? NOTHING_KEPT);
@@ -205,7 +205,7 @@ interface KeptHistory {
 const NOTHING_KEPT: KeptHistory = { durations: { runs: [], nodes: [] }, memory: [] };
 
 /** @returns null if there is no file, or a message if it cannot be used */
-export function readHistory(path: string): Result<KeptHistory | null, string> {
+function readHistory(path: string): Result<KeptHistory | null, string> {
   const read = readJsonFile(path, historyFileSchema, FILE_BYTES_MAX);
   if (!read.ok) return err(`it ${read.error.what}`);
   if (read.value === null) return ok(null);

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { MeshError, messageOf } from '../../util/errors.ts';
+import { errorCodeOf, MeshError, messageOf } from '../../util/errors.ts';
 import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
 import { isJobId, makeJobId, type JobId, type MeshId, type NodeId } from '../../util/ids.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
@@ -463,7 +463,7 @@ export class OriginService implements OriginJobs {
       active.stage = { at: 'scheduled', staysHere, sent: null, syncNotices: [], passed: null, context };
       this.#post({ kind: 'submit', submission: { ...submission, terms: termsOf(entry) } });
     } catch (error) {
-      const code = error instanceof MeshError ? error.code : 'internal';
+      const code = errorCodeOf(error);
       if (!(error instanceof MeshError))
         this.#options.log.error('a job could not be prepared', { job, error: messageOf(error) });
       this.#ends.finish(job, { kind: 'refused', code, message: messageOf(error), rejected: [], ...NOT_PLACED });

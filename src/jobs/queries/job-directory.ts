@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
-import { MeshError } from '../../util/errors.ts';
+import { shortened } from '../../util/text.ts';
+import { hasCode, MeshError } from '../../util/errors.ts';
 import { isJobId, type JobId, type NodeId } from '../../util/ids.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { RecentMap } from '../../util/recent-map.ts';
@@ -194,7 +195,7 @@ export class JobDirectory {
       return await this.locate(job, signal);
     } catch (error) {
       // No node in reach knows the job, but its own nodes may come back.
-      if (error instanceof MeshError && error.code === 'job_unknown') return null;
+      if (hasCode(error, 'job_unknown')) return null;
       throw error;
     }
   }
@@ -278,8 +279,7 @@ function notFound(prefix: string, { dropped, silent }: Asking): MeshError {
 function ambiguous(prefix: string, reported: readonly ReportedRecord[], unsent: number): MeshError {
   const sorted = sortRecords(reported.map(({ record }) => record));
   const shown = sorted.slice(0, MATCHES_SHOWN_MAX).map((record) => {
-    const command =
-      record.command.length > COMMAND_SHOWN_CHARS ? `${record.command.slice(0, COMMAND_SHOWN_CHARS)}…` : record.command;
+    const command = shortened(record.command, COMMAND_SHOWN_CHARS);
     return `${record.job} (${record.state}: ${command})`;
   });
   const left = sorted.length - shown.length + unsent;

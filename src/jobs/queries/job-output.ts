@@ -1,5 +1,5 @@
 import { pause } from '../../platform/pause.ts';
-import { MeshError } from '../../util/errors.ts';
+import { hasCode, MeshError } from '../../util/errors.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
 import type { JobAnswer, LogRead } from '../../protocol/job-query.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
@@ -90,7 +90,7 @@ export class JobOutput {
     try {
       return await this.#options.directory.find(record.job, signal);
     } catch (error) {
-      if (error instanceof MeshError && error.code === 'job_unknown') return record;
+      if (hasCode(error, 'job_unknown')) return record;
       throw error;
     }
   }

@@ -1,4 +1,4 @@
-import { messageOf } from '../../util/errors.ts';
+import { messageOf, stackOf } from '../../util/errors.ts';
 import { isJobId, type NodeId } from '../../util/ids.ts';
 import { TokenBucket } from '../../util/token-bucket.ts';
 import type { DrainQuestion, JobAnswer, JobQuestion, QueryMessage, ReadQuestion } from '../../protocol/job-query.ts';
@@ -94,7 +94,7 @@ export class PeerAnswers {
         from,
         kind: ask.question.kind,
         error: messageOf(error),
-        stack: error instanceof Error ? error.stack : '',
+        stack: stackOf(error),
       });
       answer = errorAnswer('internal', 'it could not be answered (see the daemon.log there)');
     }

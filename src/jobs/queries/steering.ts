@@ -1,4 +1,4 @@
-import { MeshError } from '../../util/errors.ts';
+import { hasCode, MeshError } from '../../util/errors.ts';
 import type { JobId, NodeId } from '../../util/ids.ts';
 import { RecentMap } from '../../util/recent-map.ts';
 import { pause } from '../../platform/pause.ts';
@@ -60,7 +60,7 @@ export class JobSteering {
           const place = await this.#find(job, signal);
           if (isWanted()) return await this.#ask(place, steering, signal);
         } catch (error) {
-          if (!(error instanceof MeshError) || error.code !== 'job_unreachable') throw error;
+          if (!hasCode(error, 'job_unreachable')) throw error;
           await pause(TRY_AGAIN_MS, signal);
         }
       }

@@ -1,4 +1,5 @@
 import type { WebSocket } from 'ws';
+import { parseJson } from '../../util/json.ts';
 import { assert } from '../../util/assert.ts';
 import { messageOf } from '../../util/errors.ts';
 import { err, ok, type Result } from '../../util/result.ts';
@@ -95,10 +96,6 @@ export function servePairing(socket: WebSocket, serving: PairServing): void {
 }
 
 function readJson(bytes: Uint8Array): { readonly json: unknown } | undefined {
-  try {
-    return { json: JSON.parse(Buffer.from(bytes).toString('utf8')) };
-  } catch (error) {
-    if (error instanceof SyntaxError) return undefined;
-    throw error;
-  }
+  const json = parseJson(Buffer.from(bytes).toString('utf8'));
+  return json === undefined ? undefined : { json };
 }

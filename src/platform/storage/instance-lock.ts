@@ -1,5 +1,5 @@
 import { linkSync, readFileSync, renameSync, unlinkSync, writeFileSync } from 'node:fs';
-import { messageOf, systemCodeOf } from '../../util/errors.ts';
+import { messageOf } from '../../util/errors.ts';
 import { ifThere } from '../if-there.ts';
 import { system } from '../system/this-system.ts';
 
@@ -37,15 +37,7 @@ export function lockHolder(file: string): number | null {
   return content === null ? null : livingHolder(content);
 }
 
-function tryLink(from: string, to: string): boolean {
-  try {
-    linkSync(from, to);
-    return true;
-  } catch (error) {
-    if (systemCodeOf(error) === 'EEXIST') return false;
-    throw error;
-  }
-}
+const tryLink = (from: string, to: string): boolean => ifThere(() => linkSync(from, to), ['EEXIST']) !== null;
 
 const readIfThere = (file: string): string | null => ifThere(() => readFileSync(file, 'utf8'));
 

@@ -10,7 +10,11 @@ import {
 } from '../../../../src/jobs/origin/job-records.ts';
 import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
 import { jobRecordSchema } from '../../../../src/protocol/job-record.ts';
-import type { Ended, Outcome } from '../../../../src/protocol/jobs.ts';
+import { attemptResultSchema, emptyResult, type Ended, type Outcome } from '../../../../src/protocol/jobs.ts';
+import { MEASURED_FIELDS } from '../../../../src/protocol/result-fields.ts';
+import { jobFacts } from '../../../../src/mcp/job-facts.ts';
+import { boundedRun } from '../../../../src/mcp/run-report.ts';
+import { runSchema } from '../../../../src/mcp/result-schemas.ts';
 
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
 const PLACE: AttemptPlace = {
@@ -150,6 +154,15 @@ test.each<[string, JobResult, object]>([
   expect(object).toMatchObject({ state: 'finished', job_id: JOB, queue_ms: 1, dispatch_ms: 3, ...expected });
   expect(Object.keys(object).filter((key) => key !== 'error')).toEqual(KEYS);
   expect('error' in object).toBe('error' in expected);
+});
+
+test.each(Object.keys(MEASURED_FIELDS))('%s gets from the executor into every view of the result', (name) => {
+  const measured = attemptResultSchema.parse({ ...emptyResult({ kind: 'exited', code: 0 }), changes: null, [name]: 5 });
+  const record = jobRecordSchema.parse(recordOf(ended(measured.outcome, measured), CONTEXT));
+  const run = runObjectOf(record);
+  for (const view of [record, run, boundedRun(run), jobFacts(record)]) expect(view).toHaveProperty(name, 5);
+  expect(Object.keys(run).slice(0, KEYS.length)).toEqual(KEYS);
+  expect(runSchema).toHaveProperty(['properties', name]);
 });
 
 test('a node that ended a job unasked is told apart from a cancellation', () => {
