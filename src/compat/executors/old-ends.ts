@@ -18,7 +18,7 @@ import {
   JobEnds,
   lackedNotices,
   lateNotice,
-  LOOK_AGAIN_MS,
+  RETRY_MS,
   lostNotice,
   type Returned,
   whyCut,
@@ -173,8 +173,7 @@ export class AllJobEnds extends JobEnds {
 
   override async catchUp(job: JobId): Promise<Returned | null> {
     // A node that is back tells of the job's end by itself.
-    for (const untilMs = nowMs() + APPLY_PATIENCE_MS; this.#isAwaited(job) && nowMs() < untilMs;)
-      await pause(LOOK_AGAIN_MS);
+    for (const untilMs = nowMs() + APPLY_PATIENCE_MS; this.#isAwaited(job) && nowMs() < untilMs;) await pause(RETRY_MS);
     const shipped = this.#shipped.get(job);
     if (shipped === null || shipped.home !== undefined || !shipped.returns) return super.catchUp(job);
     const name = shipped.node_name;

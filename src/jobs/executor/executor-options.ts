@@ -7,7 +7,7 @@ import type { ClientEnvironment } from '../../protocol/job-spec.ts';
 import type { JobMessageOf } from '../../protocol/jobs.ts';
 import type { ExecutorPorts } from '../../ports/executor-ports.ts';
 import type { ProjectPlace } from '../../sync/executor/project-path.ts';
-import type { AttemptWorkspaces } from '../../sync/executor/tree-sessions.ts';
+import type { AttemptTrees } from '../../sync/executor/tree-sessions.ts';
 import type { AttemptJournal } from './attempt-journal.ts';
 import type { GroupItems } from './group-items.ts';
 import type { JobLinks } from '../job-links.ts';
@@ -22,7 +22,7 @@ export interface ExecutorServiceOptions extends ThisNode {
   readonly check: (from: NodeId, reserve: JobMessageOf<'job.reserve'>) => Promise<Verdict>;
   readonly originJobs: { environmentOf(job: JobId): ClientEnvironment | null };
   readonly projects: { placeOfParent(job: JobId): ProjectPlace | null };
-  readonly workspaces?: AttemptWorkspaces;
+  readonly workspaces?: AttemptTrees;
   readonly ports?: { readonly executor: Pick<ExecutorPorts, 'leadBack' | 'ended'> };
 }
 

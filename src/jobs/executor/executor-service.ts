@@ -27,7 +27,7 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 import type { Applied } from '../../commands/environment/job-context.ts';
 import { CallerContexts, NOTHING_APPLIED } from './caller-contexts.ts';
-import type { AttemptWorkspaces } from '../../sync/executor/tree-sessions.ts';
+import type { AttemptTrees } from '../../sync/executor/tree-sessions.ts';
 import { takeOverWorkspaces } from './take-over-trees.ts';
 import { groupsLeft } from '../../processes/control-groups.ts';
 import { type RunEffect, runRequestOf, environmentOf } from './run-request.ts';
@@ -460,7 +460,7 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   /** The attempt keeps its slot until its changes are collected. */
-  async #endOnceCollected(by: EndedBy, result: RunResult, workspaces: AttemptWorkspaces): Promise<void> {
+  async #endOnceCollected(by: EndedBy, result: RunResult, workspaces: AttemptTrees): Promise<void> {
     const changes = await workspaces.collect(by, result.outcome);
     this.#recordEnd(by, { ...result, changes, ...(await workspaces.changedDependencies(by)) });
   }

@@ -1,5 +1,5 @@
 import { emptyResult } from '../../protocol/jobs.ts';
-import type { AttemptWorkspaces } from '../../sync/executor/tree-sessions.ts';
+import type { AttemptTrees } from '../../sync/executor/tree-sessions.ts';
 import { attemptKey, attemptName } from '../../util/ids.ts';
 import type { AttemptFacts, RunnerHas } from '../rules/executor/attempt-records.ts';
 
@@ -10,7 +10,7 @@ import type { AttemptFacts, RunnerHas } from '../rules/executor/attempt-records.
 export async function takeOverWorkspaces(
   running: readonly AttemptFacts[],
   kept: readonly RunnerHas[],
-  workspaces: AttemptWorkspaces,
+  workspaces: AttemptTrees,
 ): Promise<readonly RunnerHas[]> {
   const inTrees = running.filter(({ cwd }) => workspaces.isWithin(cwd));
   await workspaces.restore(inTrees);

@@ -67,7 +67,7 @@ export interface PrepareRequest {
   readonly by: NodeId;
   readonly wish: Pick<TreeWish, 'job' | 'builds' | 'env' | 'umask'> & { readonly prepare: readonly PrepareStep[] };
   /** The project's files must be in place there. */
-  readonly workspace: Pick<OpenedTree, 'id' | 'tree'>;
+  readonly openedTree: Pick<OpenedTree, 'id' | 'tree'>;
   /** The steps see the project as commands do. */
   readonly place: Pick<ProjectPlace, 'root' | 'enter'>;
   /** Ends the running step; `prepare` resolves once its processes are gone. */
@@ -108,7 +108,7 @@ export class DependencyInstaller {
     const runner = this.#options.runner();
     if (runner === null) return err({ code: 'needs_prepare', message: 'the runner of that node is starting again' });
     request.onProgress('');
-    return this.#queue.take(request.workspace.tree, async () => {
+    return this.#queue.take(request.openedTree.tree, async () => {
       const startedMs = performance.now();
       const [running, reader] = [this.running, this.#reader];
       const preparation = new Preparation({ ...this.#options, ...request, runner, running, reader });
@@ -144,19 +144,19 @@ class Preparation {
   readonly #seen = new Map<PrepareStep, readonly InstalledPackage[]>();
 
   constructor(context: Context) {
-    const { wish, exec, workspace, probe } = context;
+    const { wish, exec, openedTree, probe } = context;
     const login = probe.managers?.loginFor(wish.job, context.login) ?? context.login;
     // NODE_ENV would change what is installed.
     const { NODE_ENV: _, ...env } = jobEnvironment(login, wish, { job: wish.job, home: null }, exec);
     this.#context = context;
-    this.#tree = workspace.tree;
+    this.#tree = openedTree.tree;
     this.#env = { ...env, ...UNATTENDED };
   }
 
   /** @returns notices for people */
   async carryOut(): Prepared<readonly string[]> {
-    const { files, workspace, wish, log } = this.#context;
-    const note = parseNote(await files.readNote(workspace.id, NOTE));
+    const { files, openedTree, wish, log } = this.#context;
+    const note = parseNote(await files.readNote(openedTree.id, NOTE));
     if (note === null) log.warn('a note of what was prepared is damaged: it is prepared again', { tree: this.#tree });
     this.#note = note ?? NO_NOTE;
     // This step was cancelled the last time, or ended with its daemon. A note that was copied names another folder.
@@ -231,10 +231,10 @@ class Preparation {
 
   /** Runs a step or copies what it would make, unless nothing has changed since the last time. @returns notices */
   async #make(step: PrepareStep, wasCutOff: boolean): Prepared<readonly string[]> {
-    const { files, workspace, place, probe, exec, signal } = this.#context;
+    const { files, openedTree, place, probe, exec, signal } = this.#context;
     if (signal.aborted) return err({ code: 'prepare_failed', message: 'was cancelled before it began' });
     // The stamp is taken before the step runs, so that inputs that change meanwhile make it run again.
-    const digests = await files.digest(workspace.id, step.inputs);
+    const digests = await files.digest(openedTree.id, step.inputs);
     const installed = probe.managers?.chosenFor(this.#context.wish.job) ?? [];
     const stamp = await stampOf(step, { root: place.root, path: this.#env['PATH'] ?? '', digests, probe, installed });
     const known = entryOf(this.#note, step);
@@ -305,7 +305,7 @@ class Preparation {
 
   /** A command that installs or builds leaves a torn state until it ends, so only trees without one are copied from. */
   async #idleSiblings(): Promise<readonly SiblingTree[]> {
-    const siblings = await this.#context.files.siblings(this.#context.workspace.id, NOTE);
+    const siblings = await this.#context.files.siblings(this.#context.openedTree.id, NOTE);
     return siblings.filter(({ isInUse }) => !isInUse);
   }
 
@@ -361,7 +361,7 @@ class Preparation {
 
   #write(note: PrepareNote): Promise<void> {
     this.#note = note;
-    return this.#context.files.writeNote(this.#context.workspace.id, NOTE, JSON.stringify(note));
+    return this.#context.files.writeNote(this.#context.openedTree.id, NOTE, JSON.stringify(note));
   }
 
   readonly #has = (path: string): boolean => lstatOrNull(`${bytesOfText(this.#tree)}/${path}`) !== null;

@@ -62,7 +62,7 @@ export interface SessionNote {
 
 /** A tree that is kept for one attempt. */
 export interface TakenTree {
-  readonly workspace: OpenedTree;
+  readonly openedTree: OpenedTree;
   place: ProjectPlace | null;
   old?: OldJob | undefined;
   /** Names what has changed in the dependencies that were prepared for the attempt. */
@@ -71,7 +71,7 @@ export interface TakenTree {
 
 /** Frees a tree, whose files stay. Never throws. @param isUnused the attempt's command has never started */
 export async function letGo(taken: TakenTree, isUnused: boolean, { files, log }: SessionOptions): Promise<void> {
-  const { id } = taken.workspace;
+  const { id } = taken.openedTree;
   taken.place?.release();
   await files
     .close(id, isUnused)
@@ -152,38 +152,38 @@ export class TreeSession {
     const home = wish.t === 'ws.tree' ? wish.home : undefined;
     const opened = await files.open({ origin: this.from, project, label, root, repository, job, attempt, isPrivate });
     if (!opened.ok) return opened.error;
-    const workspace = opened.value;
-    const taken: TakenTree = (this.#taken = { workspace, place: null, old });
+    const openedTree = opened.value;
+    const taken: TakenTree = (this.#taken = { openedTree, place: null, old });
     // Whether the project is seen at its own path decides which of its files the origin sends. Until the round has
     // ended, only the project's own folders are shown, which it never replaces.
-    for (const part of parts ?? []) folderWithin(workspace.tree, part, user);
-    const early = (taken.place = await this.#placeOf({ root, folder: '', parts, home }, workspace.tree));
+    for (const part of parts ?? []) folderWithin(openedTree.tree, part, user);
+    const early = (taken.place = await this.#placeOf({ root, folder: '', parts, home }, openedTree.tree));
     if (wish.build_tree !== undefined && early.root !== root) {
       const message = `${wish.build_tree} works at ${root} only, and this node cannot show the project there`;
       return { code: 'refused', message };
     }
     const programs = await programsOf(wish.t === 'ws.tree' ? (wish.programs ?? []) : [], this.#options);
     if (this.#isOver) return null;
-    const filling = this.#fill(workspace, early, programs);
+    const filling = this.#fill(openedTree, early, programs);
     const filled = await filling;
     if (!filled.ok) return filled.error;
     if (this.#isOver) return null;
 
-    const cwd = folderWithin(workspace.tree, folder, user);
+    const cwd = folderWithin(openedTree.tree, folder, user);
     if (!cwd.ok) return { code: 'refused', message: cwd.error };
     const keepsBuilds = wish.t === 'ws.tree' && wish.compiles === true && wish.build_tree === undefined;
     const shunning = wish.t === 'ws.tree' ? await whatShunsView(wish) : null;
     const asked = { root, folder, typed, parts, home, keepsBuilds, shunsView: shunning !== null };
     // An old origin runs no round that would fetch changes from a private tree, so the tree need not be kept for one.
     const awaitsRound = wish.returns && !(isPrivate && old !== undefined);
-    await files.begin(workspace.id, JSON.stringify({ asked, old } satisfies SessionNote), awaitsRound);
-    const place = (taken.place = await this.#placeOf(asked, workspace.tree));
+    await files.begin(openedTree.id, JSON.stringify({ asked, old } satisfies SessionNote), awaitsRound);
+    const place = (taken.place = await this.#placeOf(asked, openedTree.tree));
     early.release();
     if (this.#isOver) return null;
     const onProgress = (line: string): void =>
       this.#noteProgress({ phase: 'preparing', files: 0, bytes: 0, line: line.slice(-LINE_CHARS_MAX) });
     const signal = this.#over.signal;
-    const prepared = await preparer.prepare({ by: this.from, wish: this.#wish, workspace, place, signal, onProgress });
+    const prepared = await preparer.prepare({ by: this.from, wish: this.#wish, openedTree, place, signal, onProgress });
     if (!prepared.ok) return prepared.error;
     if (this.#isOver) return null;
 

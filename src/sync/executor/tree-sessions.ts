@@ -30,7 +30,7 @@ interface TreeSessionsOptions extends SessionOptions {
 }
 
 /** What the executor's service needs of the trees that its attempts run in. */
-export type AttemptWorkspaces = Pick<
+export type AttemptTrees = Pick<
   TreeSessions,
   | 'leaseEnded'
   | 'begin'
@@ -145,13 +145,13 @@ export class TreeSessions {
   }
 
   async #adopt(key: AttemptKey): Promise<void> {
-    const workspace = await this.#options.files.reopen(key);
-    const taken: TakenTree | null = workspace && { workspace, place: null };
+    const openedTree = await this.#options.files.reopen(key);
+    const taken: TakenTree | null = openedTree && { openedTree, place: null };
     this.#inUse.set(attemptName(key), taken);
     if (taken === null) return this.#options.log.error('the workspace of a job is gone', { ...key });
-    const note = JSON.parse(workspace?.note ?? 'null') as SessionNote | null;
+    const note = JSON.parse(openedTree?.note ?? 'null') as SessionNote | null;
     taken.old = note?.old;
-    if (note?.asked) taken.place = await placeOf(note.asked, taken.workspace.tree, this.#options);
+    if (note?.asked) taken.place = await placeOf(note.asked, taken.openedTree.tree, this.#options);
   }
 
   /** Collects the change pack for an old origin. Others get null, and fetch the changes by a round. Never throws. */
@@ -160,7 +160,7 @@ export class TreeSessions {
     if (taken === null) return { ...NO_CHANGE_PACK, problem: 'its workspace there is gone' };
     if (taken?.old === undefined) return null;
     try {
-      return await this.#options.files.collectOld(taken.workspace.id, taken.old, !endedByItself(outcome));
+      return await this.#options.files.collectOld(taken.openedTree.id, taken.old, !endedByItself(outcome));
     } catch (error) {
       this.#options.log.error('what a job changed could not be collected', { ...key, error: messageOf(error) });
       const problem = `what it changed could not be collected: ${messageOf(error)}`;

@@ -9,7 +9,7 @@ import { deadline } from '../../platform/pause.ts';
 const GIT_TIMEOUT_MS = 60_000;
 /** This is enough for about five million paths. */
 const GIT_OUTPUT_BYTES_MAX = 256 * 1024 * 1024;
-const GIT_WORDS_BYTES_MAX = 4096;
+const STDERR_BYTES_MAX = 4096;
 const SHOWN_CHARS_MAX = 200;
 const NO_HOME = '/dev/null';
 
@@ -94,7 +94,7 @@ function runGit(
     const child = spawn('git', args, { ...options, detached: true, stdio: [stdin, output ?? 'pipe', 'pipe'] });
     const parts: Buffer[] = [];
     let bytes = 0;
-    let words = '';
+    let stderr = '';
     const settle = (result: GitResult): void => {
       clearTimeout(late);
       resolve(result);
@@ -105,7 +105,7 @@ function runGit(
     };
     const late = deadline(() => stop(`git did not end within ${timeoutMs / 1000} s`), timeoutMs);
     // If git ends before it has read everything, its exit code and stderr say why.
-    child.stdin?.on('error', (error) => (words += `\n${messageOf(error)}`));
+    child.stdin?.on('error', (error) => (stderr += `\n${messageOf(error)}`));
     if (input instanceof Uint8Array) child.stdin?.end(input);
     child.stdout?.on('data', (part: Buffer) => {
       bytes += part.length;
@@ -113,14 +113,14 @@ function runGit(
       else stop('git lists too many files');
     });
     child.stderr?.on('data', (part: Buffer) => {
-      if (words.length < GIT_WORDS_BYTES_MAX) words += part.toString('utf8');
+      if (stderr.length < STDERR_BYTES_MAX) stderr += part.toString('utf8');
     });
     child.on('error', (error) =>
       settle(err(systemCodeOf(error) === 'ENOENT' ? GIT_IS_MISSING : `git can't be started: ${messageOf(error)}`)),
     );
     child.on('close', (code, signal) => {
       if (code === 0) return settle(ok({ stdout: Buffer.concat(parts) }));
-      const said = words.trim().split('\n')[0]?.slice(0, SHOWN_CHARS_MAX) ?? '';
+      const said = stderr.trim().split('\n')[0]?.slice(0, SHOWN_CHARS_MAX) ?? '';
       settle(err(signal === null ? `git failed: ${said}` : `git was ended by ${signal}`));
     });
   });

@@ -15,7 +15,7 @@ import type { TreeJob, TreeJobs } from './tree-jobs.ts';
 
 /** `meshwork apply` waits less for a node than the end of a job does, since it can be repeated. */
 export const APPLY_PATIENCE_MS = 5000;
-export const LOOK_AGAIN_MS = 200;
+export const RETRY_MS = 200;
 /** A round that lasted this long has had answers from its node, so the timeout starts again. */
 const TALKING_MS_MIN = 5000;
 /** An item of a batch that succeeds sooner than this after its start waits, so that several items share one round. */
@@ -181,7 +181,7 @@ export class JobEnds {
 
   /** Repeats a round while its node is out of reach or git holds a lock. Gives up after `patienceMs` without progress. */
   async #patientRound(wish: Wish, patienceMs: number, signal: AbortSignal): Promise<RoundOutcome> {
-    for (let awaySinceMs: number | null = null; ; await pause(LOOK_AGAIN_MS, signal)) {
+    for (let awaySinceMs: number | null = null; ; await pause(RETRY_MS, signal)) {
       const beganMs = nowMs();
       const outcome = await this.#rounds.run({ ...wish, signal });
       if (awaySinceMs === null || nowMs() - beganMs > TALKING_MS_MIN) awaySinceMs = nowMs();

@@ -94,7 +94,7 @@ export class RoundQueue {
   readonly #working = new Set<string>();
   readonly #serving = new RecentMap<string, Serving>(SERVING_MAX);
   /** For each tree, the notices of rounds that had no job to report to. The next job that starts there gets them. */
-  readonly #untold = new RecentMap<string, readonly string[]>(SERVING_MAX);
+  readonly #unreported = new RecentMap<string, readonly string[]>(SERVING_MAX);
   readonly #channels = new WeakMap<TreeLink['mux'], TreeChannel>();
 
   constructor(options: RoundQueueOptions) {
@@ -207,13 +207,13 @@ export class RoundQueue {
 
   #withUnreported(request: RoundRequest, wishes: readonly Wish[], outcome: RoundOutcome): RoundOutcome {
     const name = treeIdOf(request);
-    const untold = this.#untold.get(name) ?? [];
+    const unreported = this.#unreported.get(name) ?? [];
     if (request.starting.length > 0 && outcome.fault === null) {
-      this.#untold.delete(name);
-      return { ...outcome, startNotices: [...untold, ...outcome.startNotices] };
+      this.#unreported.delete(name);
+      return { ...outcome, startNotices: [...unreported, ...outcome.startNotices] };
     }
     if (request.jobs.length === 0 && outcome.notices.length > 0 && wishes.every(({ why }) => why !== 'end'))
-      this.#untold.set(name, [...untold, ...outcome.notices].slice(0, NOTICES_MAX));
+      this.#unreported.set(name, [...unreported, ...outcome.notices].slice(0, NOTICES_MAX));
     return outcome;
   }
 
@@ -295,8 +295,8 @@ export class RoundQueue {
     const name = treeIdOf(terms);
     if (request.isThorough) this.unclosed.delete(name);
     else if (jobs.length > 0) this.unclosed.set(name, terms);
-    const paid = outcome.hasPending ? [] : store.inTree(terms).filter(({ stage }) => stage === 'owed');
-    for (const job of paid) store.update(job, { stage: 'home' });
+    const completed = outcome.hasPending ? [] : store.inTree(terms).filter(({ stage }) => stage === 'owed');
+    for (const job of completed) store.update(job, { stage: 'home' });
     if (request.kind !== 'full' || request.budget === null || terms.tree !== SHARED_TREE) return;
     // Automatic routing follows the products that stay on the node for their size.
     registry.noteProducts(

@@ -15,7 +15,7 @@ import type { TreeJobs } from './tree-jobs.ts';
 const OPEN_MAX = 256;
 /** A cancelled job has 5 s before it is killed. */
 const JOBS_END_MS_MAX = 10_000;
-const LOOK_AGAIN_MS = 100;
+const POLL_MS = 100;
 /** `ws.gone` has no answer, and a node ignores it for a tree still in use. So it is sent after each of these delays. */
 const NOTIFY_AFTER_MS = [0, 100, 1000, 5000, 20_000];
 const ANSWER_AFTER_MS = 250;
@@ -71,7 +71,7 @@ export class TemporaryProjects {
     this.#open.delete(root);
     const { key } = project;
     for (const untilMs = nowMs() + JOBS_END_MS_MAX; projects.jobsOf(project) > 0 && nowMs() < untilMs;)
-      await pause(LOOK_AGAIN_MS);
+      await pause(POLL_MS);
     for (const job of jobs.all) if (job.terms.scan.project.key === key) jobs.forget(job);
     await files.forgetProject(project);
     registry.forget(project);

@@ -9,7 +9,7 @@ import { type CommittedFile, Exchange, type ExchangeContext } from './exchange.t
 import { describeFailure } from './failure.ts';
 import { beforeOf, type GitChange, shownGit } from './git-shelf.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
-import { type GitCall, GitLink, LinkLost } from './link-lost.ts';
+import { type GitCall, GitLink, LinkLost } from './git-link.ts';
 import { NodeRepository } from './node-repository.ts';
 import { asInOwnCommits } from './own-commits.ts';
 import { removeShelfRef } from './packs.ts';

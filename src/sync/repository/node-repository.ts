@@ -15,7 +15,7 @@ import {
 import { moveAnswerSchema, OBJECT_BYTES, objectIdsSchema, readAnswerSchema } from '../../protocol/sync/git-calls.ts';
 import { pathOf } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
-import type { GitLink } from './link-lost.ts';
+import type { GitLink } from './git-link.ts';
 import { type Needs, needsOf, packFiles, packLooseObjects, receive, writePack } from './packs.ts';
 import type { Repositories } from './repositories.ts';
 import type { Repository, Snapshot } from './repository.ts';

@@ -1,7 +1,7 @@
 import { textOfBytes } from '../../util/byte-text.ts';
 import { KIB } from '../../util/units.ts';
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
-import { type At, fileOf, isFileOrLink, isNewFolderMode, seemsUnchanged } from '../rules/round/path-states.ts';
+import { type At, fileOf, isFileOrLink, isNewFolderMode, isEquivalent } from '../rules/round/path-states.ts';
 import type { DiffFile, DiffReport } from '../../protocol/control-socket.ts';
 import { unifiedDiff, type Version } from '../files/unified-diff.ts';
 import { describeGitChange } from '../repository/git-shelf.ts';
@@ -56,12 +56,9 @@ function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
   const ignored = cameHome.flatMap(({ path, before }) =>
     isFileOrLink(before) && before?.top !== undefined ? [path] : [],
   );
-  report.notifyOfPaths(
-    ignored,
-    (names) => `it also replaced or deleted ignored files, which \`undo\` puts back: ${names}`,
-  );
+  report.notifyOf(ignored, (names) => `it also replaced or deleted ignored files, which \`undo\` puts back: ${names}`);
   const folders = sets.flatMap(({ files }) => files.filter(({ before, after }) => isNewFolderMode(before, after)));
-  report.notifyOfPaths(
+  report.notifyOf(
     [...new Set(folders.map(({ path }) => path))],
     (names) => `it changed the permissions of folders: ${names}`,
   );
@@ -90,12 +87,12 @@ function shownFiles(sets: readonly ShelfSet[]): Shown[] {
       const state = isApplied ? 'applied' : waits;
       const at = last.get(`${state} ${path}`) ?? shown.length;
       const earlier = shown[at];
-      if (earlier !== undefined && seemsUnchanged(earlier.after, before)) shown[at] = { ...earlier, after };
+      if (earlier !== undefined && isEquivalent(earlier.after, before)) shown[at] = { ...earlier, after };
       else last.set(`${state} ${path}`, shown.push({ ...file, state }) - 1);
     }
   }
   const differing = shown.filter(
-    ({ before, after }) => (isFileOrLink(before) || isFileOrLink(after)) && !seemsUnchanged(before, after),
+    ({ before, after }) => (isFileOrLink(before) || isFileOrLink(after)) && !isEquivalent(before, after),
   );
   return differing.sort((one, other) => (one.path === other.path ? 0 : one.path < other.path ? -1 : 1));
 }

@@ -5,7 +5,7 @@ import {
   FOLDER,
   foldersAbove,
   hasSameContent,
-  seemsUnchanged,
+  isEquivalent,
   pathsWhere,
   seemsTheSame,
   timeOf,
@@ -82,7 +82,7 @@ async function statesOf(
   const { store, tree, report, request } = parts;
   const spared = new Set([...pathsWhere(scans.here.out, (why) => why === 'secret'), ...states.folded]);
   const isApart = (path: string): boolean =>
-    !states.changed.has(path) && !seemsUnchanged(states.here.get(path), states.there.get(path));
+    !states.changed.has(path) && !isEquivalent(states.here.get(path), states.there.get(path));
   const paths = outputs.filter((path) => isApart(path) && !isWithin(path, spared));
   const changed = new Set([...paths, ...paths.flatMap(foldersAbove)]);
   const here = await store.endpoint.entriesAt(changed);
@@ -100,10 +100,7 @@ async function statesOf(
   const outdated = [...changed].filter((path) => isOutdated(path) && !isWithin(path, states.bound));
   for (const path of outdated) changed.delete(path);
   const isNew = `${wordFor(outdated, 'is', 'are')} as new here as on ${request.nodeName}, or newer`;
-  report.notifyOfPaths(
-    outdated,
-    (names) => `${names} ${isNew}, and the command wrote nothing to that: it was not replaced`,
-  );
+  report.notifyOf(outdated, (names) => `${names} ${isNew}, and the command wrote nothing to that: it was not replaced`);
   const topOf = (path: string): string => states.topOf(path) ?? path;
   return { ...states, agreed: here, here, there, changed, topOf, unsteady: new Set() };
 }

@@ -35,28 +35,28 @@ export async function reportLeft(
   const stay = `${wordFor(bound, 'stays', 'stay')} on ${node}, which ${otherPlaceText(request)}`;
   const own =
     'each machine keeps its own build, and --out fetches files from it until the node removes the unused project';
-  report.notifyOfPaths(bound, (names) => `${names} ${stay}: ${own}`, BUILDS_NAMED_MAX);
+  report.notifyOf(bound, (names) => `${names} ${stay}: ${own}`, BUILDS_NAMED_MAX);
   if (request.budget !== null) reportInstalls({ request, report, pair }, scans);
 
   const isPending = (path: string): boolean => left.has(path) && pair.pending.get(path) === true;
   const blocked = [...withUnits(open.here, units)].filter(isPending);
   for (const path of blocked) report.held.add(path);
   const once = `once it is closed, ${quoted(`apply ${jobs[0]?.job ?? ''}`)} or the next command there brings the change`;
-  report.notifyOfPaths(
+  report.notifyOf(
     blocked,
     (names) => `a program here is writing to ${names}, so what was changed in it on ${node} is not here: ${once}`,
   );
   const unclosed = ended.length === jobs.length ? open.there.filter(isPending) : [];
-  report.notifyOfPaths(
+  report.notifyOf(
     unclosed,
     (names) => `a program on ${node} is still writing to ${names}: the next command there brings it`,
   );
   const unreadable = pathsWhere(scans.there.out, (why, path) => why === 'unreadable' && !scans.here.out.has(path));
   const countless = pathsWhere(scans.there.out, (why, path) => why === 'too_many' && !scans.here.out.has(path));
-  report.notifyOfPaths(countless, (names) => `${names} has too many files to travel, and stayed on ${node}`);
-  report.notifyOfPaths(unreadable, (names) => `${names} can't be read on ${node}, and stayed there`);
+  report.notifyOf(countless, (names) => `${names} has too many files to travel, and stayed on ${node}`);
+  report.notifyOf(unreadable, (names) => `${names} can't be read on ${node}, and stayed there`);
   const folded = states.folded.filter((path) => states.there.has(path) && !states.here.has(path));
-  report.notifyOfPaths(
+  report.notifyOf(
     folded,
     (names) => `${names} stayed on ${node}: this disk takes each for another name that is there, too`,
   );
@@ -78,7 +78,7 @@ function reportInstalls(
   const news = all.filter((path) => !pair.onlyThere.includes(path));
   pair.onlyThere = all;
   const only = `${wordFor(news, 'is', 'are')} installed only on ${request.nodeName}, and might not work here`;
-  report.notifyOfPaths(news, (names) => `${names} ${only}: commands here need an install here`, BUILDS_NAMED_MAX);
+  report.notifyOf(news, (names) => `${names} ${only}: commands here need an install here`, BUILDS_NAMED_MAX);
 }
 
 /** The paths that jobs made there and that `.meshworkignore` keeps from coming home. Routing sends later jobs to them. */
@@ -110,13 +110,10 @@ export function lackedAtStart(
   if (scans.skewMs !== 0 && budget !== null && states.overBudget.length > 0)
     report.notify(`ignored files do not travel, since the clock of ${node} is off by ${offBy}: set the clocks`);
   const older = open.there.filter((path) => left.has(path) && !isSame(states.here.get(path), states.agreed.get(path)));
-  report.notifyOfPaths(
-    older,
-    (names) => `${names} on ${node} is older than here, since a program there is writing to it`,
-  );
+  report.notifyOf(older, (names) => `${names} on ${node} is older than here, since a program there is writing to it`);
   const folded = states.folded.filter((path) => states.here.has(path) && !states.there.has(path));
   const why = `the disk of ${node} takes each for another name of the project`;
-  report.notifyOfPaths(folded, (names) => `${names} did not go along: ${why}`);
+  report.notifyOf(folded, (names) => `${names} did not go along: ${why}`);
   const [mine, theirs] = [newestBound(states, 'here'), newestBound(states, 'there')];
   const newer = pathsWhere(mine, (timeUs, top) => timeUs > (theirs.get(top) ?? -1));
   return { startNotices: [...report.notices], boundHere: newer.map((top) => shownPath(top)) };

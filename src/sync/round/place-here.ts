@@ -1,5 +1,5 @@
 import { inPlacingOrder } from '../rules/round/reconcile.ts';
-import { type At, fileOf, isSame, seemsUnchanged } from '../rules/round/path-states.ts';
+import { type At, fileOf, isSame, isEquivalent } from '../rules/round/path-states.ts';
 import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import { placeOn, type WhySpare } from '../endpoint/only-copy.ts';
@@ -33,7 +33,7 @@ export async function bringHere(store: ProjectStore, report: Report, bringing: B
     const result = results[at] ?? false;
     const isOnlyDated = fileOf(entry)?.hash === null && fileOf(seen)?.mode === fileOf(entry)?.mode;
     if (result !== true) unplaced.set(path, result);
-    else if (!seemsUnchanged(seen, entry) && !isOnlyDated) report.placed(path, seen, entry);
+    else if (!isEquivalent(seen, entry) && !isOnlyDated) report.placed(path, seen, entry);
   }
   call.conclude(placings, results);
   store.endpoint.receipts.keep([]);

@@ -215,11 +215,11 @@ async function bringFolders(
     renames.flatMap(({ to }) => foldersAbove(to)).filter((folder) => !here.has(folder));
   const plan = new Map<string, At>(newAbove(found).map((folder) => [folder, there.get(folder)]));
   // Ignored files need no copy on the shelf if the folder has sources: from these, `moveRest` can infer the rename.
-  const reported = new Set(
+  const withSources = new Set(
     moved.flatMap(({ value, by }) => (value.kind === 'file' && value.top === undefined ? by : [])),
   );
   for (const one of moved)
-    if (one.value.top === undefined || !reported.has(one.by))
+    if (one.value.top === undefined || !withSources.has(one.by))
       plan.set(one.from, undefined).set(one.to, movedEntry(one));
   const left = new Set<string>();
   const nothingElse = { waits: new Map(), losers: [], units: new Map(), fetcher: new Fetcher(parts, here) };
@@ -276,5 +276,5 @@ export async function moveRest(
     .map((path) => ({ path, seen: FOLDER }));
   await placeOn(store.endpoint, { placings, body: NO_BYTES, areClocksApart: false }, () => null);
   const staying = rest.flatMap((one) => (moved.has(one) ? [] : one.from));
-  report.notifyOfPaths(staying, (names) => `a folder was renamed, but this stays at its old place: ${names}`);
+  report.notifyOf(staying, (names) => `a folder was renamed, but this stays at its old place: ${names}`);
 }

@@ -33,7 +33,7 @@ export class Report {
     if (this.notices.size < NOTICES_MAX) this.notices.add(notice);
   };
 
-  notifyOfPaths(paths: readonly string[], notice: (names: string) => string, shownMax?: number): void {
+  notifyOf(paths: readonly string[], notice: (names: string) => string, shownMax?: number): void {
     if (paths.length > 0) this.notify(notice(namesOfPaths(paths, shownMax)));
   }
 

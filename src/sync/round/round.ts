@@ -1,7 +1,7 @@
 import { textOfBytes } from '../../util/byte-text.ts';
 import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
 import { leftThereOf } from '../rules/round/carried-products.ts';
-import { type At, fileOf, isFileOrLink, isSame, seemsUnchanged } from '../rules/round/path-states.ts';
+import { type At, fileOf, isFileOrLink, isSame, isEquivalent } from '../rules/round/path-states.ts';
 import { SourceTimes } from '../rules/round/file-times.ts';
 import { changedThere, verdictOn, type WaitReason } from '../rules/round/held-changes.ts';
 import { fullDiskFault } from '../../platform/file-fault.ts';
@@ -273,7 +273,7 @@ class Round {
       verdict === null ||
       isWithin(path, wasPending) ||
       ((verdict === 'cut off' || verdict === 'rebase') && states.topOf(path) !== null);
-    const isChangedThere = (path: string): boolean => !seemsUnchanged(states.there.get(path), pair.agreed.get(path));
+    const isChangedThere = (path: string): boolean => !isEquivalent(states.there.get(path), pair.agreed.get(path));
     const pending = [...left].filter((path) => isDue(path) && isChangedThere(path));
     const large = states.overBudget.flatMap(({ name, paths }) => {
       const theirs = paths.filter((path) => isDue(path) && isChangedThere(path));

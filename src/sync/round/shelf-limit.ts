@@ -86,13 +86,13 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   if (isFull) contents.keepOnly((hash) => kept.has(hash), roomBytes);
   const limit = `${formatSize(bytesMax)} (workspaces.shelf_bytes_max)`;
   const what = `to stay within ${limit}, the shelf let go of what it kept for \`undo\` and \`apply\``;
-  report.notifyOfPaths([...new Set(gone.flatMap((set) => set.jobs))], (names) => `${what} of ${names}`, 3);
+  report.notifyOf([...new Set(gone.flatMap((set) => set.jobs))], (names) => `${what} of ${names}`, 3);
   for (const set of named) {
     const command = quoted(`${isOnlyRecord(set) ? 'undo' : 'apply'} ${set.jobs[0] ?? ''}`);
     const risk = `a later command may push them out: run ${command} before that if you need them, or raise the limit`;
     const text = (names: string): string =>
       `the shelf, with ${limit}, is short of room for versions of ${names}; ${risk}`;
-    report.notifyOfPaths(shownPaths(set.files), text, 3);
+    report.notifyOf(shownPaths(set.files), text, 3);
   }
   return [...report.notices];
 }

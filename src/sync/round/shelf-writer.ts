@@ -4,7 +4,7 @@ import {
   hasSameContent,
   isFileOrLink,
   isNewFolderMode,
-  seemsUnchanged,
+  isEquivalent,
   type SideName,
 } from '../rules/round/path-states.ts';
 import { needsWarning, type WaitReason } from '../rules/round/held-changes.ts';
@@ -42,7 +42,7 @@ export class ShelfWriter {
     );
     return files.filter(({ path, after }) => {
       const known = held.get(path);
-      return known === undefined || (why === 'no job' && after === undefined) || !seemsUnchanged(known.after, after);
+      return known === undefined || (why === 'no job' && after === undefined) || !isEquivalent(known.after, after);
     });
   }
 
@@ -172,7 +172,7 @@ export function removeCopies(shelf: Shelf, { why, jobs: [job] }: ShelfSet, confl
 
 /** The paths of files that differ, and of folders that have another mode or contain no differing path. */
 export function shownPaths(files: readonly ShelfFile[]): string[] {
-  const differing = files.filter(({ before, after }) => !seemsUnchanged(before, after));
+  const differing = files.filter(({ before, after }) => !isEquivalent(before, after));
   const filled = new Set(differing.map(({ path }) => folderOf(path)));
   const isShown = ({ path, before, after }: ShelfFile): boolean =>
     isFileOrLink(before) || isFileOrLink(after) || isNewFolderMode(before, after) || !filled.has(path);

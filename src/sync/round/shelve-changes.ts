@@ -9,7 +9,7 @@ import {
   isFileOrLink,
   isLog,
   isNewFolderMode,
-  seemsUnchanged,
+  isEquivalent,
   pathsWhere,
   type SideName,
   sizeOf,
@@ -98,7 +98,7 @@ export async function shelve(
  */
 function isRecorded({ store, pair }: RoundParts, { states }: Situation, planned: At, path: string): boolean {
   const mine = states.here.get(path);
-  if (seemsUnchanged(planned, mine)) return false;
+  if (isEquivalent(planned, mine)) return false;
   const top = states.topOf(path);
   if (top === null || isNewFolderMode(mine, planned)) return true;
   if (!isFileOrLink(mine) || (isLog(path) && states.grewThere.has(path))) return false;
@@ -147,7 +147,7 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
   const resultOf = ({ path, seen, entry }: Placing): Pick<Intent, 'agreed' | 'made'> => {
     const theirs = states.there.get(path);
     // A new time alone says nothing about the version there.
-    const agreed = (seemsUnchanged(seen, entry) ? pair.agreed.get(path) : theirs) ?? null;
+    const agreed = (isEquivalent(seen, entry) ? pair.agreed.get(path) : theirs) ?? null;
     if (hasSameContent(seen, entry)) return { agreed };
     const hash = fileOf(entry)?.hash ?? null;
     // A text that was merged with a local edit still counts as made here.

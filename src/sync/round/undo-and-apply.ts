@@ -12,7 +12,7 @@ import {
   foldersAbove,
   hasSameContent,
   isFileOrLink,
-  seemsUnchanged,
+  isEquivalent,
   pathsWhere,
   type States,
   type Units,
@@ -98,7 +98,7 @@ function reportRest({ store, report, job, direction, paths, isUndo, followsRound
     .flatMap(({ why, files }) => (why === 'conflict' && !isUndo && paths === null ? files : []))
     .filter(({ isApplied, after }) => !isApplied && isFileOrLink(after));
   const losers = [...new Set(lost.map(({ path, unit }) => unit?.name ?? path))];
-  report.notifyOfPaths(
+  report.notifyOf(
     losers,
     (names) => `${names} lost a conflict, and comes only if you name it: ${quoted(`apply ${job} PATH`)}`,
   );
@@ -172,7 +172,7 @@ async function statesOf({ store, isUndo }: Taking, files: readonly ShelfFile[], 
       else half.delete(path);
     }
   }
-  const changed = new Set([...paths, ...journals].filter((path) => !seemsUnchanged(here.get(path), there.get(path))));
+  const changed = new Set([...paths, ...journals].filter((path) => !isEquivalent(here.get(path), there.get(path))));
   const builds = new Set(files.flatMap(({ unit }) => (unit?.kind === 'build' ? [unit.name] : [])));
   const tops = new Map(files.map(({ path, before, after }) => [path, before?.top ?? after?.top]));
   const topOf = (path: string): string | null => (tops.has(path) ? tops.get(path) : here.get(path)?.top) ?? null;
@@ -200,7 +200,7 @@ async function takeFiles(taking: Taking, states: States, files: readonly ShelfFi
   const replaced = filesOf(here, differing);
   const unkept = await keepHere(store, replaced);
   const open = await store.endpoint.writing([...new Set([...replaced.map(({ path }) => path), ...units.keys()])]);
-  report.notifyOfPaths(open, (names) => `a program here is writing to ${names}: try again once it is closed`);
+  report.notifyOf(open, (names) => `a program here is writing to ${names}: try again once it is closed`);
   const busy = stuckWhileOpen(states, reconciled, units, { here: open, there: [] }, () => false);
   const left = postponedPaths(states, reconciled, units, [...stuck, ...failed.keys(), ...unkept, ...busy]);
   for (const path of left) plan.delete(path);
@@ -269,7 +269,7 @@ async function reconcileAndMerge(
 
 /** The set's record of a file after `apply` or `undo`, with the versions that really were here before and after. */
 function turn({ isUndo }: Taking, path: string, file: ShelfFile | undefined, was: At, is: At): ShelfFile {
-  if (file !== undefined && seemsUnchanged(was, is)) return { ...file, isApplied: !isUndo };
+  if (file !== undefined && isEquivalent(was, is)) return { ...file, isApplied: !isUndo };
   const top = file?.before?.top ?? file?.after?.top;
   const [before, after] = (isUndo ? [is, was] : [was, is]).map((entry) => entry && { ...entry, top });
   return { path, before, after, isApplied: !isUndo, unit: file?.unit };
@@ -283,7 +283,7 @@ function dated(states: States, plan: ReadonlyMap<string, At>, files: ReadonlyMap
   const result = new Map(plan);
   const gone = pathsWhere(plan, (entry, path) => entry === undefined && topOf(path) === null);
   const beside = new SourceTimes({ ...states, agreed: here, there: here }, result).beside(gone);
-  for (const path of [...pathsWhere(plan, (entry, one) => !seemsUnchanged(entry, here.get(one))), ...beside]) {
+  for (const path of [...pathsWhere(plan, (entry, one) => !isEquivalent(entry, here.get(one))), ...beside]) {
     const entry = fileOf((plan.has(path) ? plan : here).get(path));
     const isBuilt = files.get(path)?.unit?.kind === 'build';
     if (entry !== undefined && (isBuilt || topOf(path) === null))
@@ -303,9 +303,9 @@ function reportLeft(
   for (const path of files) if (!isUndo || paths !== null || states.topOf(path) === null) report.conflicts.add(path);
   for (const why of new Set(failed.values())) {
     const affected = pathsWhere(failed, (reason) => reason === why);
-    report.notifyOfPaths(affected, (names) => `${names} stayed as it is, since ${why}`);
+    report.notifyOf(affected, (names) => `${names} stayed as it is, since ${why}`);
   }
   const edited = files.filter((path) => !failed.has(path));
   const shows = `${quoted(`diff ${job}`)} shows the job's change`;
-  report.notifyOfPaths(edited, (names) => `${names} changed here since, and stayed as it is: ${shows}`);
+  report.notifyOf(edited, (names) => `${names} changed here since, and stayed as it is: ${shows}`);
 }

@@ -256,13 +256,13 @@ export function scannerThere(options: ScannerOptions): Scanner<RulesThere, Scan>
 function scanRulesThere(root: string, { rules, filesMax, ...asked }: RulesThere): ScanRules {
   const foldsNames = rules.repositories.some(({ foldsCase }) => foldsCase);
   const tracked = new PathSet(rules.tracked, foldsNames);
-  const summary = new Map(rules.repositories.map((repository) => [repository.folder, repository]));
+  const sent = new Map(rules.repositories.map((repository) => [repository.folder, repository]));
   const known = new Map<string, Repository>();
   const repositoryAt = (folder: string, hasDotGit: boolean): Repository | null => {
     const isCarried = hasDotGit && gitPlacesOf(`${root}/${folder}`) !== null;
-    if (!isCarried && !summary.has(folder)) return null;
+    if (!isCarried && !sent.has(folder)) return null;
     if (known.get(folder)?.isCarried !== isCarried)
-      known.set(folder, { ...NO_GIT, folder, ...summary.get(folder), tracked, isCarried });
+      known.set(folder, { ...NO_GIT, folder, ...sent.get(folder), tracked, isCarried });
     return known.get(folder) ?? null;
   };
   return { classifier: new PathClassifier(root, rules, asked), gate: null, repositoryAt, filesMax, bytesMax: Infinity };

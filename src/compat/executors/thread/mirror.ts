@@ -11,7 +11,7 @@ import { splitAtGit } from '../../../sync/git/git-folders.ts';
 import { identityOf } from '../../../sync/scan/disk-facts.ts';
 import { describeFailure } from '../../../sync/repository/failure.ts';
 import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
-import { GitLink } from '../../../sync/repository/link-lost.ts';
+import { GitLink } from '../../../sync/repository/git-link.ts';
 import { NodeRepository } from '../../../sync/repository/node-repository.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../../../sync/endpoint/call-frame.ts';
 import { TreeQuota } from '../../../sync/trees/tree-quota.ts';

@@ -6,7 +6,7 @@ import {
   type At,
   foldersAbove,
   isFileOrLink,
-  seemsUnchanged,
+  isEquivalent,
   modeOf,
   movedTo,
   pathsWhere,
@@ -87,7 +87,7 @@ export function changedThere({ agreed, here, there, changed }: States): string[]
     // A folder that both sides have made gets the mode that it has here.
     if (entry?.kind === 'folder' && here.get(path)?.kind === 'folder' && modeOf(agreed.get(path)) === undefined)
       return false;
-    return !seemsUnchanged(entry, agreed.get(path)) && !seemsUnchanged(entry, here.get(path));
+    return !isEquivalent(entry, agreed.get(path)) && !isEquivalent(entry, here.get(path));
   });
 }
 
@@ -157,7 +157,7 @@ function countedDeletions(
   }
   return theirs.filter((path) => {
     const old = agreed.get(path);
-    if (there.has(path) || !isFileOrLink(old) || !seemsUnchanged(here.get(path), old) || waits.has(path)) return false;
+    if (there.has(path) || !isFileOrLink(old) || !isEquivalent(here.get(path), old) || waits.has(path)) return false;
     if (committed?.has(path)) return false;
     // A job may have written the rule by which a source is ignored now.
     if ((topOf(path) !== null && old?.top !== undefined) || isWithin(path, removed) || isOfJobs(path)) return false;

@@ -29,7 +29,7 @@ export function hasSameContent(one: At, other: At): boolean {
 }
 
 /** Whether people would see no difference: times and hard links don't count. */
-export const seemsUnchanged = (one: At, other: At): boolean =>
+export const isEquivalent = (one: At, other: At): boolean =>
   hasSameContent(one, other) && modeOf(one) === modeOf(other);
 
 export const modeOf = (entry: At): number | undefined => (entry?.kind === 'link' ? undefined : entry?.mode);
@@ -38,7 +38,7 @@ export const isNewFolderMode = (before: At, after: At): boolean =>
   before?.kind === 'folder' && after?.kind === 'folder' && before.mode !== after.mode;
 
 export function isSame(one: At, other: At): boolean {
-  if (one?.kind !== 'file' || other?.kind !== 'file') return seemsUnchanged(one, other);
+  if (one?.kind !== 'file' || other?.kind !== 'file') return isEquivalent(one, other);
   return (
     one.timeUs === other.timeUs && one.mode === other.mode && one.twin === other.twin && hasSameContent(one, other)
   );

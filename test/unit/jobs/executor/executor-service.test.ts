@@ -5,7 +5,7 @@ import { type AttemptKey, base32, type JobId, type LeaseId, makeJobId, type Node
 import { silentLogger } from '../../../../src/util/log.ts';
 import { Executor } from '../../../../src/jobs/rules/executor/executor.ts';
 import { AttemptJournal } from '../../../../src/jobs/executor/attempt-journal.ts';
-import type { AttemptWorkspaces } from '../../../../src/sync/executor/tree-sessions.ts';
+import type { AttemptTrees } from '../../../../src/sync/executor/tree-sessions.ts';
 import type { AuditEntry } from '../../../../src/mesh/audit/audit-log.ts';
 import { MachineLoop } from '../../../../src/platform/machine-loop.ts';
 import { ExecutorService } from '../../../../src/jobs/executor/executor-service.ts';
@@ -115,7 +115,7 @@ class Rig {
     home: string,
     runner: StubRunner,
     bounds: { readonly attemptsMax?: number } = {},
-    workspaces: AttemptWorkspaces | null = null,
+    workspaces: AttemptTrees | null = null,
   ) {
     this.runner = runner;
     const limits = { ageMsMax: 1e12, bytesMax: 1e12, attemptsMax: 100, logBytesMax: 1e6, ...bounds };
@@ -370,7 +370,7 @@ describe('a daemon that starts again', () => {
     const calls: string[] = [];
     const changes = { ...NO_CHANGE_PACK, changed: 1 };
     const ended = (): string => (second.attempts.records.get(key)?.end === null ? 'under way' : 'written down');
-    const workspaces: AttemptWorkspaces = {
+    const workspaces: AttemptTrees = {
       leaseEnded: () => undefined,
       begin: () => false,
       release: () => void calls.push(`release ${ended()}`),

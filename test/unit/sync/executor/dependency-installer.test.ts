@@ -126,7 +126,7 @@ function run(steps: readonly PrepareStep[] = [STEP], asked: Asked = {}, deny: st
   return preparer.prepare({
     by: 'origin' as NodeId,
     wish: { job: makeJobId(1, new Uint8Array(16)), prepare: [...steps], builds, env, umask: 0o022 },
-    workspace: { id: 'w', tree },
+    openedTree: { id: 'w', tree },
     place: { root: tree, enter: (command) => command },
     signal,
     onProgress: (line) => line === '' || onProgress(line),

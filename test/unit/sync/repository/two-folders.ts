@@ -7,7 +7,7 @@ import { StoredMap } from '../../../../src/sync/files/stored-map.ts';
 import { type GitAgreed, GitRound } from '../../../../src/sync/repository/git-round.ts';
 import { type GitChange, prepareGitChange } from '../../../../src/sync/repository/git-shelf.ts';
 import { GitEndpoint } from '../../../../src/sync/repository/git-endpoint.ts';
-import type { GitCall } from '../../../../src/sync/repository/link-lost.ts';
+import type { GitCall } from '../../../../src/sync/repository/git-link.ts';
 import { GIT_PIECE_BYTES, gitMarksSchema } from '../../../../src/protocol/sync/git-calls.ts';
 
 export const START = 'git init -q -b main; seq 9 > a; echo 1 > b; git add .; git commit -qm start';
