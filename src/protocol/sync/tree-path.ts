@@ -68,10 +68,7 @@ export function wrongWithKind(path: string, kind: 'file' | 'link' | 'folder'): s
 
 const NONE_NAMED: ReadonlySet<string> = new Set();
 
-/**
- * Whether a job's change to this path waits for `meshwork apply`. AGENTS.md and the like don't if the command names
- * them.
- */
+/** Whether a job's change here waits for `meshwork apply`. Files like AGENTS.md don't if the command names them. */
 export function isProtected(path: string, namedByCommand = NONE_NAMED): boolean {
   // A quick test first. Protected names have a dot, or look like `.git` to HFS+ or NTFS.
   if (!path.includes('.') && !/git~1/i.test(path)) return false;

@@ -190,10 +190,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     /** The names of the real files of those `programs` that the executor has, by their paths. */
     programs: z.record(z.string(), z.string()).optional(),
   }),
-  /**
-   * Origin → executor: a round has filled the tree. These steps replace those of `ws.tree`, now that it is known what
-   * was sent.
-   */
+  /** Origin → executor: a round has filled the tree. These steps replace those of `ws.tree`, given what was sent. */
   z.object({
     t: z.literal('ws.filled'),
     ...attemptShape,

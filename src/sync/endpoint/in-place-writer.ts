@@ -144,7 +144,6 @@ function takeBack(where: Buffer, note: Note): void {
 const offsetsIn = (start: number, end: number): number[] =>
   Array.from({ length: Math.max(0, Math.ceil((end - start) / BLOCK_BYTES)) }, (_, nth) => start + nth * BLOCK_BYTES);
 
-/** Closes all that `use` has opened. */
 function withOpen<T>(use: (open: (path: string | Buffer, flags: string | number) => number) => T): T {
   const fds: number[] = [];
   try {

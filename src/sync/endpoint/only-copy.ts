@@ -63,7 +63,6 @@ export function placeOn(
     .then((results) => placings.map((one) => (refused.has(one) ? ONLY_COPY : (results[at++] ?? false))));
 }
 
-/** Removes those of the paths that are spare, with all that is in them. */
 export function clearOn(endpoint: Endpoint, paths: readonly string[], whySpare: WhySpare): Promise<void> {
   return endpoint.clear(paths.filter((path) => mayGo({ path }, whySpare)));
 }

@@ -133,7 +133,6 @@ interface Context extends Omit<DependencyInstallerOptions, 'runner'>, PrepareReq
   readonly reader: InstallReader;
 }
 
-/** The steps for one command in one tree. */
 class Preparation {
   hasRun = false;
   readonly #context: Context;

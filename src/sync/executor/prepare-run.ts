@@ -106,7 +106,6 @@ function readOutput(runner: Runner, streamId: number, onProgress: (line: string)
 // oxlint-disable-next-line no-control-regex -- the characters that such a sequence is made of
 const SEQUENCES = /\u001b(?:\[[0-?]*[ -/]*[@-~]|\][^\u0007\u001b]*(?:\u0007|\u001b\\))/g;
 
-/** The kept lines without control sequences of terminals. Empty lines are left out. */
 function plainLinesOf(output: HeadAndTail): string[] {
   const { head, tail } = output.parts();
   return [head, tail]

@@ -37,12 +37,10 @@ const noteSchema = z.strictObject({
 export type PrepareNote = z.infer<typeof noteSchema>;
 export const NO_NOTE: PrepareNote = { v: 1, begun: null, entries: [] };
 
-/** @returns null if the note is damaged */
 export function parseNote(text: string | null): PrepareNote | null {
   return text === null ? NO_NOTE : (noteSchema.safeParse(parseJson(text)).data ?? null);
 }
 
-/** Names a step in a note. */
 export const keyOf = (step: PrepareStep): string => hash([step.folder, step.run]);
 
 export const entryOf = (note: PrepareNote | null, step: PrepareStep): z.infer<typeof entrySchema> | undefined =>
@@ -55,7 +53,6 @@ export const leftOf = (packages: readonly InstalledPackage[]): string =>
 interface StampContext {
   /** The project's root, as commands see it. */
   readonly root: string;
-  /** The PATH of the step. */
   readonly path: string;
   readonly digests: readonly (string | null)[];
   readonly probe: Pick<NodeProbe, 'facts' | 'whenProbed'>;

@@ -35,7 +35,6 @@ export interface ProjectPlace {
 
 /** The part of an origin's request that says where the project lies at the origin. */
 export interface AskedPlace extends Pick<TreeWish, 'root' | 'folder' | 'typed' | 'parts'> {
-  /** The submitter's home. */
   readonly home?: string | undefined;
   /**
    * Builds stay in the tree, and record the path at which they were made. That must not be a link: later it may be

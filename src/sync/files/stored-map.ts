@@ -69,7 +69,6 @@ export class StoredMap<V> {
     this.#unwritten = [];
   }
 
-  /** Empties the map and deletes its file. */
   clear(): void {
     rmSync(this.#path, { force: true });
     this.#values.clear();

@@ -49,12 +49,10 @@ export class JobEnds {
     this.#jobs = jobs;
   }
 
-  /** The node in whose tree the attempt was started; null if it had no tree. */
   nodeOf(key: AttemptKey): NodeId | null {
     return this.#jobs.get(key)?.terms.node ?? null;
   }
 
-  /** An attempt that never ran has left no changes. */
   notStarted(key: AttemptKey): void {
     this.#jobs.forget(key);
   }

@@ -65,7 +65,6 @@ export class ProjectRegistry {
     return (this.#projects.get(key)?.warm ?? []).map(({ node }) => node);
   }
 
-  /** All nodes that this node's projects were sent to, as far as it remembers. */
   get nodes(): readonly NodeId[] {
     return [...this.#projects.values()].flatMap(({ warm }) => warm.map(({ node }) => node));
   }

@@ -40,7 +40,6 @@ export function whyUncarried({ project, survey, folder, files }: Asked): StaysHe
   return { code: 'files', text: `the command changes the mode of \`${changed.word ?? changed.path}\`, and ${rule}` };
 }
 
-/** The reason of `whyUncarried` as a notice, for a command that goes to another node anyway. */
 export function uncarriedNotices(asked: Asked): string[] {
   const why = whyUncarried(asked);
   return why === null ? [] : [why.text];

@@ -140,7 +140,6 @@ export class Repository {
     return new Map(pairs.flatMap(([id = '', type = '']) => (type === 'missing' ? [] : [[id, type] as const])));
   }
 
-  /** Reads those objects that the repository has. */
   async contentsOf(ids: string[]): Promise<Map<string, string>> {
     const contents = new Map<string, string>();
     const said = ids.length === 0 ? '' : await this.run(['cat-file', '--buffer', '--batch'], { input: ids });

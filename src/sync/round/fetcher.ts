@@ -62,7 +62,6 @@ export class Fetcher {
     if (isWanted && entry.hash !== null && isText(bytes)) contents.keep(entry.hash, bytes);
   }
 
-  /** The part of a placing that names the content fetched for this path. */
   contentOf(path: string): Pick<Placing, 'content' | 'appends'> {
     return this.#staged.get(path) ?? {};
   }

@@ -126,7 +126,6 @@ export class ProjectStore {
     this.contents.keepOnly((hash) => shelved.has(hash) || agreed.has(hash));
   }
 
-  /** The hashes of the files that are agreed with any tree. */
   agreedHashes(): Set<string> {
     const hashes = new Set<string>();
     for (const [, { agreed }] of this.#storedPairs())
@@ -233,7 +232,6 @@ export class Pair {
     return this.#facts.get('') ?? NO_FACTS;
   }
 
-  /** The repositories of which a state is agreed. */
   get repositories(): readonly string[] {
     return agreedRepositories(this.git);
   }
@@ -258,7 +256,6 @@ export class Pair {
   }
 }
 
-/** Makes a stored map hold these keys and no others. */
 export function replaceKeys(map: StoredMap<true>, keys: Iterable<string>): void {
   const wanted = new Set(keys);
   for (const key of map.all.keys()) if (!wanted.has(key)) map.set(key, null);

@@ -60,7 +60,6 @@ export function settleRenames(parts: RoundParts, scans: Scans): void {
   );
 }
 
-/** @returns the renames that were made */
 async function renameOn(parts: RoundParts, on: SideName, renames: readonly Rename[]): Promise<Rename[]> {
   const { store, tree, pair } = parts;
   if (renames.length === 0) return [];

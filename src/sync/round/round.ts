@@ -138,7 +138,6 @@ class Round {
     return states.unsteady.size > 0 || [...unplaced.values()].includes(false) ? 'raced' : 'done';
   }
 
-  /** Stores what was done, also if the round was cut off. */
   async end(): Promise<void> {
     const { store, pair } = this.#parts;
     pair.update({ atMs: this.result.atMs });
@@ -235,7 +234,6 @@ class Round {
     return { unplaced: new Map([...raced, ...unplaced]), sent: [...renamed, ...sent] };
   }
 
-  /** Stores what later rounds must know of this one. */
   #remember(
     { scans, states, jobs, verdict }: Situation,
     decided: Decided,

@@ -27,7 +27,6 @@ export const isSelfChecking = (path: string): boolean =>
 /** Releases before protocol 4 leave out all of these. Two installs do not differ by them. */
 export const isCacheName = (path: string): boolean => isSelfChecking(path) || OTHERS.has(nameOf(path));
 
-/** Whether the path, or a folder above it, has such a name. */
 export const isToolCache = (path: string): boolean => path.split('/').some(isCacheName);
 
 export const SELF_CHECKING_PATTERNS: readonly string[] = [...SELF_CHECKING, '*.pyc'];

@@ -56,7 +56,6 @@ export interface Scanner<Rules, Seen extends Scan> {
   note(path: string, file: { readonly hash: string; readonly timeUs: number }, stat: Stats): void;
   /** Notes the mode that a round gives a folder here. If that locks the owner out, later scans enter all the same. */
   noteFolder(path: string, mode: number): void;
-  /** Writes what was noted to the disk. */
   flush(): void;
   /** Ends the watching. The next scan is thorough. */
   rest(): void;

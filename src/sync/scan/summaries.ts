@@ -87,7 +87,6 @@ function trackedIn(
   return { tracked, standing: [...new Set(standing)].slice(0, NOTICES_MAX) };
 }
 
-/** The first items whose texts fit into so many characters. */
 function fitting<T>(items: readonly T[], charsMax: number, textOf: (item: T) => string): T[] {
   let chars = 0;
   return items.filter((item) => (chars += charsOf([textOf(item)])) <= charsMax);

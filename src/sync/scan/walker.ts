@@ -319,7 +319,6 @@ export class Walker {
     return null;
   }
 
-  /** @throws the system's error */
   #seeFile(walk: Walk, item: Item, stat: Stats, scope: Scope): void {
     const { path } = item;
     const isFile = stat.isFile();
@@ -376,7 +375,6 @@ export class Walker {
     return workspaceTrail.touching(whole, () => call(nativePath(whole)));
   }
 
-  /** Leaves out a path that can't travel. */
   #refuseName(item: Item): boolean {
     const wrong = item.path === '' ? null : wrongWithFilePath(item.path);
     if (wrong === null) return false;
@@ -415,7 +413,6 @@ export class Walker {
     this.#items.delete(item.path);
   }
 
-  /** Forgets what was found at and below the path. */
   #clear(item: Item, watch: FolderWatch | null): void {
     const { path, folder } = item;
     if (folder !== null) {
@@ -453,7 +450,6 @@ const isOver = (walk: Walk): boolean => walk.refusal !== null || walk.sources > 
 
 const dependsOnTarget = (link: string): boolean => isDependencyFolder(link) || classifySecret(link, true) === 'content';
 
-/** Leaves out a FIFO, a socket or a device. */
 function special(path: string, scope: Scope, verdict: Verdict): Outcome {
   if (verdict.out !== null) return verdict;
   if (nameOf(path) !== '.gitignore' || scope.repository === null) return { out: 'special', top: null };

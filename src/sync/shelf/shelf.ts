@@ -114,7 +114,6 @@ export class Shelf {
     return hadNews;
   }
 
-  /** The hashes of all contents that the sets need. */
   hashes(): Set<string> {
     return new Set([...this.#sets.all.values()].flatMap((set) => [...hashesOf(set)]));
   }

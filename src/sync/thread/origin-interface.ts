@@ -26,7 +26,6 @@ export interface ProjectFiles {
   take(request: TakeRequest): Promise<Result<Taken, ScanRefusal>>;
   /** @param offset the index of the first file */
   diff(shelved: ShelvedJob, offset: number): Promise<DiffReport>;
-  /** What is stored for each of this node's own projects. */
   listStores(): Promise<readonly OwnProjectReport[]>;
   /** Empties the stores of these projects. With null it trims all, but keeps held changes and the texts for merges. */
   freeStores(names: readonly string[] | null, conflicts: string): Promise<ApiResults['workspaces_rm']>;
@@ -85,7 +84,6 @@ export interface Survey extends ProjectFacts {
   readonly warm: readonly Lacks[];
 }
 
-/** Files and bytes that a round has sent, and of how many. */
 export interface RoundProgress {
   readonly files: number;
   readonly bytes: number;

@@ -90,7 +90,6 @@ export function detachable(value: unknown, transfer: ArrayBuffer[], depth = 0): 
   return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, detachable(field, transfer, depth + 1)]));
 }
 
-/** Errors of the system get the code `io`, and unexpected ones `internal`. */
 export const codeOf = (error: unknown): ErrorCode =>
   error instanceof MeshError ? error.code : systemCodeOf(error) === '' ? 'internal' : 'io';
 

@@ -85,7 +85,6 @@ export class Tree {
     return this.#record;
   }
 
-  /** Changes the record in memory. `save` writes it. */
   update(change: Partial<TreeRecord>): void {
     this.#record = { ...this.#record, ...change };
   }
@@ -141,7 +140,6 @@ export class Tree {
     return this.#leases.size === 0 && !this.isUnsettled && this.#record.holdsOnlyCopies !== true;
   }
 
-  /** Notes that the origin has all that jobs changed. */
   settle(): void {
     this.#touchRested();
     rmSync(this.#unsettled, { force: true });
