@@ -14,7 +14,7 @@ const MOST_MS = 600 * MS_PER_SECOND;
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Options of `claude` that hold permission rules. Hooks are not told of those. */
+/** Options of `claude` that hold permission rules. Hooks can't see those rules. */
 const RULES_OF_ITS_OWN = /\s--(?:disallowed-?tools|(?:managed-)?settings|setting-sources)\b/i;
 
 /**

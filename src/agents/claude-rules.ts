@@ -4,7 +4,7 @@ import type { PlainCommand, ShellCall } from './shell-call.ts';
 /** Permission rules of Claude Code, such as `Bash(npm test *)`, from all of its settings that count. */
 export interface ClaudeRules {
   readonly allow: readonly string[];
-  /** Those that deny a call, and those that have Claude Code ask. */
+  /** The rules that deny a call, and those that make Claude Code ask the user. */
   readonly stop: readonly string[];
 }
 
@@ -15,7 +15,7 @@ const KEPT_IN_AUTO =
   /^(?:(?:make|ninja|cargo|gradle|mvn|tsc|eslint|pytest|tox|just)\b|(?:go|npm|pnpm|yarn|bun) test\b|npm run \w)/;
 /** Rules for these tools count for files that a command names, too. */
 const FILE_TOOLS: readonly string[] = ['Read', 'Edit', 'Write', 'MultiEdit', 'NotebookEdit', 'Glob', 'Grep'];
-/** `rm` of a home, a root or something that only the shell knows: Claude Code asks about it in every mode. */
+/** `rm` of a home, a root or a path that the shell computes. Claude Code asks about that in every mode. */
 const REMOVES_MUCH = /\brm(?:dir)?\s(?:[^;&|]*\s)?["']?(?:[/~$*]|\.)/;
 /** Programs that read what they are given by a pipe, with the options that name no file. */
 const FILTERS: ReadonlyMap<string, { readonly options: RegExp; readonly words: number }> = new Map([
@@ -30,7 +30,7 @@ const FILTERS: ReadonlyMap<string, { readonly options: RegExp; readonly words: n
 
 /**
  * Whether Claude Code would run a line as typed without a question; false if that can't be known. Claude Code itself
- * judges only the line that the hook makes of it.
+ * checks only the line as the hook has rewritten it.
  * @param texts the whole line as typed, and as rewritten: a rule may stop either
  */
 export function runsUnasked(
@@ -44,7 +44,7 @@ export function runsUnasked(
   return commands.every((command) => isFilter(command) || (!isFileCommand(command) && allow.some(allowing(command))));
 }
 
-/** Claude Code looks at the files that these name, whatever rule allows them. */
+/** Claude Code checks the files that these commands name, whatever rule allows the commands. */
 const isFileCommand = ({ name }: PlainCommand): boolean => defaultClassPatterns.light.includes(name);
 
 /** Whether a command reads nothing but its stdin, such as `tail -5` at the end of a pipeline. */
@@ -79,7 +79,7 @@ const globRegExpSource = (glob: string): string =>
     .map((text) => text.replaceAll(/[\\^$.+?()[\]{}|]/g, String.raw`\$&`).replaceAll(/\s+/g, String.raw`\s+`))
     .join('.*');
 
-/** Whether a rule that denies or asks could mean any part of a line. It is better to find one too many here. */
+/** Whether a `deny` or `ask` rule could match any part of a line. A false match is the safe error here. */
 function mayForbid(rule: string, line: string, cwd: string, isPlain: boolean): boolean {
   const [tool = '', ...rest] = rule.trim().split('(');
   const isFor = new RegExp(`^${globRegExpSource(tool)}$`);

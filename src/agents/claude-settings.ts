@@ -1,3 +1,4 @@
+// Reads the permission rules from Claude Code's settings files, and the shell state that it has saved.
 import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { withoutMark } from '../util/text.ts';
@@ -15,7 +16,7 @@ export interface ClaudePlaces {
   readonly managed: readonly string[];
 }
 
-/** Settings of macOS that a profile of an organization brings. They are no JSON. */
+/** Settings that an organization's macOS profile installs. They are not JSON. */
 const PROFILE = '/Library/Managed Preferences/com.anthropic.claudecode.plist';
 
 export function placesOf(env: Readonly<Record<string, string | undefined>>, cwd: string): ClaudePlaces {

@@ -7,7 +7,7 @@ export function codexFilter(script: string): string {
   const lists: Readonly<Record<string, string>> = {
     programs: [...programs].join(' '),
     tools: [...tools].join(' '),
-    // `assets:precompile` is two words there.
+    // The shell script splits `assets:precompile` into two words, so only the last part is listed.
     goals: [...new Set([...goals].map((goal) => goal.slice(goal.lastIndexOf(':') + 1)))].join(' '),
     crossTools: CROSS_TOOLS.map((name) => `*-${name} | *-${name}-[0-9]*`).join(' | '),
     versioned: VERSIONED.map((name) => `${name}[0-9]* | ${name}-[0-9]*`).join(' | '),

@@ -29,7 +29,7 @@ export function answerCodex(event: unknown, env: Environment, onUnknown: (field:
   ) {
     return '';
   }
-  // Sessions may go without a record.
+  // A session may have no record file.
   if (typeof record !== 'string') return '';
   const isFree = hasFullAccess(record);
   if (isFree === null) onUnknown('transcript_path');
@@ -47,10 +47,10 @@ function hasUserRule(names: readonly string[], folders: readonly string[]): bool
   return names.some((name) => texts.some((text) => text.includes(`"${name}"`)));
 }
 
-/** Codex tells of its sandbox in two fields. These are their types where there is none. */
+/** Codex describes its sandbox in two fields. These are their types if there is no sandbox. */
 const NO_SANDBOX = { sandbox_policy: 'danger-full-access', permission_profile: 'disabled' };
 
-/** Whether all that a session's record says of its latest turn rules out a sandbox; null if it says nothing. */
+/** Whether the session's record shows that its latest turn has no sandbox; null if the record does not say. */
 function hasFullAccess(recordFile: string): boolean | null {
   const bytes = ifThere(() => readFileSync(recordFile), UNSEEN) ?? Buffer.alloc(0);
   // Text of the conversation never fits this, since its quotes are escaped.

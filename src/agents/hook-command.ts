@@ -2,13 +2,13 @@ import { readFileSync, writeSync } from 'node:fs';
 import { messageOf } from '../util/errors.ts';
 import { noteUnknown } from './unknown-shape.ts';
 
-/** Agents show what such a hook says on stderr, and run the command. Only 2 would block it. */
+/** With this exit code, agents show the hook's stderr and still run the command. Only 2 would block it. */
 const EXIT_UNREADABLE = 125;
 
 export type HookedAgent = 'claude' | 'codex';
 const NAMES: Readonly<Record<HookedAgent, string>> = { claude: 'Claude Code', codex: 'Codex' };
 
-/** @param onUnknown told of a field that a newer version of the agent has in another shape @returns '' for no opinion */
+/** @param onUnknown called for a field whose shape a newer agent has changed @returns '' for no opinion */
 type Answer = (event: unknown, env: NodeJS.ProcessEnv, onUnknown: (field: string) => void) => string;
 
 /** Answers a hook of an agent on stdin and stdout. @returns the exit code; EXIT_UNREADABLE if stdin holds no JSON */
@@ -26,7 +26,7 @@ export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise
   // Node.js takes some milliseconds to make a stream of stdout.
   writeSync(1, answer);
   if (unknown !== null) {
-    // Loaded for this alone, since an agent waits for its hook.
+    // Imported only here, because an agent waits for its hook at every call.
     const { resolveHome } = await import('../client/home-paths.ts');
     noteUnknown(NAMES[agent], resolveHome(undefined, process.env).agentsLog)(unknown);
   }

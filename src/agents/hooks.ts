@@ -1,3 +1,4 @@
+// The hooks that meshwork answers, by the name of the coding agent.
 import { answerClaude } from './claude-hook.ts';
 import { answerCodex } from './codex-hook.ts';
 import { type HookedAgent, hookCommand } from './hook-command.ts';

@@ -3,7 +3,7 @@ import { readShellCall, type ShellCall } from './shell-call.ts';
 
 export interface SessionShell {
   readonly isZsh: boolean;
-  /** Whether a name is a function or an alias there, which `meshwork run` does not know. */
+  /** Whether a name is a function or an alias in the agent's shell, which `meshwork run` would not know. */
   readonly defines: (name: string) => boolean;
 }
 
@@ -13,7 +13,7 @@ export interface RewrittenLine {
 }
 
 /**
- * Has a heavy line of an agent's shell go through `meshwork run --auto`; null if it is not heavy or would not do the
+ * Rewrites an agent's heavy shell line to use `meshwork run --auto`; null if it is not heavy or would not do the
  * same. A leading `cd DIR &&` stays outside, since the agent's shell keeps that directory.
  */
 export function rewriteLine(text: string, sessionShell: () => SessionShell): RewrittenLine | null {

@@ -7,7 +7,7 @@ export interface PlainCommand {
   readonly text: string;
 }
 
-/** A line that a coding agent gives to its shell, and that `meshwork run --auto` can run as that shell would. */
+/** A line that a coding agent gives to its shell, and that `meshwork run --auto` can run with the same effect. */
 export interface ShellCall {
   /** The folder of a leading `cd DIR &&`. The agent's shell keeps it for later lines, so it stays outside. */
   readonly directory: string | null;
@@ -23,7 +23,7 @@ type Script = NonNullable<ReturnType<typeof parseShellLine>>;
 type Part = Script['commands'][number]['command'];
 type Simple = Extract<Part, { type: 'Command' }>;
 
-/** Claude Code was seen to pass over these where it looks for a rule that allows a command. */
+/** Claude Code was seen to ignore these assignments when it searches for a rule that allows a command. */
 const HARMLESS_VARIABLE = /^(?:CI|NODE_ENV)=\w*$/;
 const MOVES = new Set(['cd', 'pushd', 'popd']);
 const OWN_CALL = /(?:^|[\s;&|('"/])(?:meshwork|mw)(?=\s|$)|\bMESHWORK=/;
@@ -99,7 +99,6 @@ function plainCommands(script: Script, from: number): PlainCommand[] | null {
   return plain;
 }
 
-/** Takes lists and pipelines apart. */
 function partsOf(part: Part): Part[] {
   const isList = part.type === 'AndOr' || (part.type === 'Pipeline' && part.prefixes.length === 0);
   return isList ? part.commands.flatMap(partsOf) : [part];

@@ -5,7 +5,7 @@ import { ifThere, UNSEEN } from '../platform/if-there.ts';
 const LOG_BYTES_MAX = 64 * KIB;
 const UNWRITABLE = [...UNSEEN, 'EROFS', 'ENOSPC', 'EDQUOT'];
 
-/** Notes in `file`, once for each field, that an agent told its hook something that this version does not know. */
+/** Logs to `file`, once for each field, that an agent sent its hook something that this version does not know. */
 export const noteUnknown =
   (agent: string, file: string) =>
   (field: string): void => {
@@ -15,6 +15,6 @@ export const noteUnknown =
       if (known.includes(line) || known.length > LOG_BYTES_MAX) return;
       appendFileSync(file, `${new Date().toISOString()} ${line}\n`, { mode: 0o600 });
     };
-    // The agent waits for its answer, whether there is a node or not.
+    // A log that can't be written is ignored: the agent needs its answer even where no node is set up.
     ifThere(note, UNWRITABLE);
   };

@@ -1,3 +1,4 @@
+// The types and small helpers that all subcommands of the command line share.
 import type { Command } from 'commander';
 import { MeshError } from '../util/errors.ts';
 import type { Home } from '../client/daemon-control.ts';

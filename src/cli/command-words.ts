@@ -1,3 +1,4 @@
+// Separates meshwork's own options from the user's command, as in `meshwork run --on b make -j8`.
 import type { Command, Option } from 'commander';
 
 const TAKES_COMMAND: ReadonlySet<string> = new Set(['run', 'map', 'explain']);
@@ -67,7 +68,7 @@ function valuesOf(option: Option, rest: readonly string[]): readonly string[] {
   return rest.slice(0, end < 0 ? rest.length : end);
 }
 
-/** Options that hardly any other program has. `--trace` is one of pytest, Playwright and rake, too. */
+/** Options of meshwork that hardly any other program has. `--trace` is missing: pytest and others have it, too. */
 const TELLING_OPTIONS: ReadonlySet<string> = new Set(['--on', '--need', '--no-sync']);
 
 /** A hint for a command that failed with an option that was probably meant for meshwork; null if there is none. */

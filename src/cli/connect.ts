@@ -1,3 +1,4 @@
+// Connects a subcommand to the daemon, and starts the daemon if the subcommand needs that.
 import { hasCode, nullOn } from '../util/errors.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import type { ApiClient } from '../client/api-client.ts';

@@ -1,3 +1,4 @@
+// `meshwork hook AGENT`: the command that a coding agent calls before each of its shell commands.
 import { Argument, type Command } from 'commander';
 import type { HookedAgent } from '../agents/hook-command.ts';
 import { example, type Wiring } from './command-context.ts';

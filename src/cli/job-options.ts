@@ -1,3 +1,4 @@
+// Declares the options of `run`, `map` and `explain`, checks them, and turns them into a job's specification.
 import { isAbsolute, resolve } from 'node:path';
 import { type Command as Program, Option } from 'commander';
 import { MeshError } from '../util/errors.ts';
@@ -144,7 +145,7 @@ function directoryOf(given: string | undefined): string {
   return resolve(directoryAsShown(process.env['PWD'], currentFolder()), given ?? '');
 }
 
-/** They change the shell that reads them, so no program could do their work. */
+/** These builtins change the shell that reads them, so no program could do their work. */
 const SHELL_WORDS: ReadonlySet<string> = new Set([
   '.',
   'alias',
@@ -280,7 +281,7 @@ export function addSyncOptions(program: Program): void {
   }
 }
 
-/** How a project's files travel with a job, or null with `--no-sync`. `--sync` is relative to `cwd`. */
+/** How a project's files are synced for a job, or null with `--no-sync`. `--sync` is relative to `cwd`. */
 export function syncSpecOf(options: SyncOptions, cwd: string, local: boolean): SyncSpec | null {
   const given = givenOptions(options);
   if (options.live === true && options.sync === false)
@@ -313,7 +314,7 @@ export function syncSpecOf(options: SyncOptions, cwd: string, local: boolean): S
   };
 }
 
-/** Names the given options that need files to travel. */
+/** Names those of the given options that work only if files are synced. */
 function givenOptions(options: SyncOptions): string[] {
   return [
     ...(typeof options.sync === 'string' ? ['--sync'] : []),

@@ -12,7 +12,7 @@ import { colourWanted, JsonOutput, printError, printJson, printLine, terminalCol
 import { tellingReach } from './reach-line.ts';
 import { reportCancellation, reportEnd } from './run/run-report.ts';
 
-/** `jobs`: those of the whole mesh; unfinished ones, and the last few that have ended or all that are kept. */
+/** `jobs`: lists the unfinished jobs of the whole mesh, and the last few ended ones or all that are stored. */
 export async function jobsCommand(connect: Connect, all: boolean, json: boolean): Promise<number> {
   return withApi(connect, async (api) => {
     const report = await api.call('jobs', { all });
@@ -23,7 +23,7 @@ export async function jobsCommand(connect: Connect, all: boolean, json: boolean)
   });
 }
 
-/** `wait`: until the job has ended; its exit code as `run` would have had it. Ctrl-C leaves the job alone. */
+/** `wait`: waits until the job has ended, and exits as `run` would have. Ctrl-C leaves the job alone. */
 export async function waitCommand(connect: Connect, job: string, json: boolean): Promise<number> {
   return withApi(connect, async (api) => {
     const ended = api.call('wait', { job, wait_ms: null });

@@ -11,9 +11,9 @@ const ID_CHARS_MIN = 8;
 const COMMAND_CHARS_MIN = 20;
 const SESSION_CHARS = 6;
 const HEADERS = ['JOB', 'STATE', 'NODE', 'AGE', 'QUEUED', 'TOOK', 'FROM', 'PROJECT', 'SESSION', 'COMMAND'];
-/** Columns on whose job it is, which are shown only if a job waits for another one. */
+/** Columns that say whose job it is. They are shown only if a job waits for another one. */
 const OWNERS = ['SESSION', 'PROJECT'];
-/** Columns that a narrow terminal lacks, the first one first. */
+/** The columns that are dropped in a narrow terminal, in this order. */
 const LEFT_OUT = ['QUEUED', 'AGE', 'TOOK', 'FROM'];
 /** Every job is in the queue for a moment, which is not worth showing. */
 const QUEUED_MS_MIN = MS_PER_SECOND;

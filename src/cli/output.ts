@@ -1,3 +1,4 @@
+// Writes to stdout and stderr for the command line: text and JSON, with escaping and detection of write errors.
 import { fstatSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { messageOf, systemCodeOf } from '../util/errors.ts';

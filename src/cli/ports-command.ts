@@ -1,3 +1,4 @@
+// `meshwork ports`: lists the TCP ports that are forwarded for this node's jobs, or closes one.
 import type { Command } from 'commander';
 import { JOB_ID_CHARS } from '../util/ids.ts';
 import { PORT_MAX } from '../util/units.ts';

@@ -30,7 +30,7 @@ import { type CliParts, example, givenJobId, type Wiring } from './command-conte
 const INSIDE_CLUSTER_JOB =
   'a command on a cluster cannot call meshwork, since the daemon is on the login machine; nothing was done. Run the program directly, or call meshwork on your own machine';
 
-/** Does what the command line says, and prints the result. @param argv without node and the script */
+/** Parses the command line, runs the subcommand and prints the result. @param argv without node and the script */
 export async function runCli(argv: readonly string[], parts: CliParts): Promise<number> {
   let exitCode = 0;
   let split: SplitCommand = { command: undefined, own: argv, words: [] };

@@ -31,7 +31,7 @@ export class ProgressBar {
       this.#stream.write(`${CLEAR_LINE}${text}${last ? '\n' : ''}`);
       this.#shown = !last;
     } else {
-      // The end is told once, by the last call.
+      // The end is shown only once, by the last call.
       if (!last && share === 1) return;
       const due = nowMs - this.#lastMs >= PLAIN_MS || (share !== null && share - this.#lastShare >= PLAIN_SHARE);
       if (!last && this.#lastMs !== -Infinity && !due) return;
@@ -79,7 +79,7 @@ const QUIET_MS = 300;
 const PLAIN_QUIET_MS = 10 * MS_PER_SECOND;
 const SYNC_REDRAW_MS = 250;
 
-/** Why a job does not run yet: a line that is drawn over itself, or without a terminal one that is printed once. */
+/** Shows why a job does not run yet: in a line that is redrawn, or without a terminal in one that is printed once. */
 export class WaitLine {
   readonly announced = new Set<string>();
   readonly #bar: ProgressBar | null;

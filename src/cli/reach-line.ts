@@ -8,7 +8,7 @@ import { printDimError } from './output.ts';
 
 /** If stderr is no terminal, a loss is reported only after this time, so that scripts don't see short hiccups. */
 const PLAIN_QUIET_MS = 3 * MS_PER_SECOND;
-/** The jobs of a batch tell of the same loss one by one, with times that differ by less than this. */
+/** The jobs of a batch report the same loss one by one, with times that differ by less than this. */
 const SAME_TIME_MS = 2 * MS_PER_SECOND;
 const ASK_AGAIN_MS = 500;
 

@@ -100,7 +100,7 @@ function requireHomeOfHooks({ home }: CliContext, name: string, agent: Agent): v
   throw new MeshError('refused', `${text}. ${remedy}`);
 }
 
-/** What `agentClients` needs. The MCP server is told an unusual home, since most agents pass few variables on to it. */
+/** What `agentClients` needs. An unusual home is passed as an argument, since most agents pass few variables on. */
 function setupOptions({ home, cliPath }: CliContext) {
   const isUsual = home.path === resolveHome(undefined, {}).path;
   return {

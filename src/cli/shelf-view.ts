@@ -1,3 +1,4 @@
+// Formats the output of `apply`, `undo` and `diff`.
 import { escapeControls } from '../util/escape.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import type { ApplyReport, Changes, DiffFile } from '../client/types.ts';

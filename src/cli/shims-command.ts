@@ -1,3 +1,4 @@
+// `meshwork shims`: prints the shell code that routes heavy commands, such as `make`, through meshwork.
 import { Argument, type Command } from 'commander';
 import { MeshError } from '../util/errors.ts';
 import { makeShims } from '../agents/shims/folder.ts';
@@ -27,7 +28,7 @@ async function shimsCommand({ home, cliPath, json }: CliContext, shell: Shell): 
       'bad_argument',
       `no PATH can hold ${home.path}, which has a colon: choose another MESHWORK_HOME`,
     );
-  // A shell within a job reads its start file, too, but has its slot already.
+  // A shell within a job reads its start file, too, but needs no shims: it has its slot already.
   const shims = process.env['MESHWORK_JOB_ID'] ? null : makeShims(home, cliPath, process.env);
   const code = shims === null ? '' : SHELL_CODE[shell](shims);
   if (json) printJson({ folder: shims?.folder ?? null, code });

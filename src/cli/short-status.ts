@@ -8,7 +8,7 @@ export const shortStatusCommand = ({ connect }: CliContext): Promise<number> =>
     return 0;
   });
 
-/** `meshwork: 2/2 slots here, 3 wait, 1/8 elsewhere` */
+/** A one-line status for prompts and status lines: `meshwork: 2/2 slots here, 3 wait, 1/8 elsewhere` */
 export function shortStatus({ nodes, local_node: own }: Pick<StatusReport, 'nodes' | 'local_node'>): string {
   const here = nodes.filter(({ id }) => id === own);
   const others = nodes.filter(({ id, reachable }) => id !== own && reachable);

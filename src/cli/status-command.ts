@@ -1,3 +1,4 @@
+// `meshwork status`: shows the nodes and their jobs, once or every second.
 import { hasCode, MeshError } from '../util/errors.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import type { ApiClient } from '../client/api-client.ts';

@@ -30,7 +30,7 @@ const LOAD_COLUMNS = REPORTED_LOAD_NAMES.flatMap((name) => {
 });
 const HEADERS_RIGHT: readonly string[] = [...LOAD_COLUMNS.map(({ heading }) => heading), 'JOBS'];
 const HEADERS = ['  NODE', 'STATE', ...HEADERS_RIGHT, 'PLATFORM', 'ID', 'ADDRESS', 'NOTES'];
-/** Columns that a narrow terminal lacks first, because the name says enough of a node. */
+/** The columns that are dropped first in a narrow terminal, because a node's name identifies it well enough. */
 const LEFT_OUT_FIRST: readonly string[] = ['ID', 'ADDRESS'];
 /** Left out only if the table is still too wide with short names and notes. */
 const LEFT_OUT_LAST: readonly string[] = ['PLATFORM', '1M', 'MEM'];
@@ -41,7 +41,7 @@ const EIGHTHS = ['', '▏', '▎', '▍', '▌', '▋', '▊', '▉'];
 const JOBS_SHOWN_MAX = 10;
 const DEFAULT_PORT = ':47470';
 
-/** Shows the nodes, this one first, and running jobs. Many `columns` add bars, few leave out details, null neither. */
+/** The table of nodes, this one first, and running jobs. Wide terminals get bars, and narrow ones fewer details. */
 export function statusView(
   status: StatusReport,
   jobs: readonly JobRecord[],

@@ -1,3 +1,4 @@
+// Lays out tables and wrapped text for a terminal, by the display width of their characters.
 const RESET = '\u001B[0m';
 const COLOURS = {
   dim: '\u001B[2m',
@@ -101,7 +102,6 @@ export function wrapped(text: string, columns: number | null, indent = ''): stri
   return [...lines, line].join('\n');
 }
 
-/** How wide a table is, without the spaces at the ends of lines. */
 export function widthOf(rows: readonly Row[]): number {
   const widths = widthsOf(rows);
   const used = widths.findLastIndex((width) => width > 0);

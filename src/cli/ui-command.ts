@@ -1,3 +1,4 @@
+// `meshwork ui`: serves the mesh's web page on localhost, and opens it in the browser.
 import type { Command } from 'commander';
 import { PORT_MAX } from '../util/units.ts';
 import type { CliContext } from './connect.ts';

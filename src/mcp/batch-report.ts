@@ -89,7 +89,7 @@ const emptySlot = (entry: BatchEntry, bare: JsonDocument): Slot => ({
   isCut: false,
 });
 
-/** Gives entries the fullest form that leaves room for outputs. If even their shortest is too long, omits some. */
+/** Chooses the fullest form of entries that leaves space for outputs. If even the shortest is too long, omits some. */
 function resultsWithin(
   entries: readonly BatchEntry[],
   charsMax: number,
@@ -130,7 +130,7 @@ function needOf({ entry, bare }: Slot, stream: 'stdout' | 'stderr'): number {
   return chars === 0 || stream in bare ? chars : chars + jsonChars({ [stream]: '' });
 }
 
-/** Divides the room among the outputs, those of failures first. */
+/** Divides the remaining characters among the outputs, those of failures first. */
 function fill(slots: readonly Slot[], charsLeft: number): void {
   let left = Math.max(0, charsLeft);
   for (const failures of [true, false]) {
@@ -184,7 +184,6 @@ function wholeEntry({ index, command, outcome }: BatchEntry): JsonDocument {
   return { index, command, ...outcome.run, ...whole('stdout'), ...whole('stderr') };
 }
 
-/** An entry without its outputs. */
 export function bareEntry(entry: BatchEntry, form: BatchForm): JsonDocument {
   const { run } = entry.outcome;
   const command = brief(entry.command, COMMAND_CHARS[form]);

@@ -14,7 +14,7 @@ import type { OutputFile } from './output-files.ts';
 import type { BatchEntry } from './run-report.ts';
 import { isOutOfTime, type ToolContext, type ToolParts, type ToolResult } from './tool.ts';
 
-/** How many commands a batch submits at once. A small mesh has fewer slots; the origin's queue places the rest late. */
+/** How many commands a batch submits at once. That is more than a small mesh has slots; the rest are queued. */
 const SUBMITTED_MAX = 64;
 const BATCH_KEPT_BYTES_MAX = 64 * MIB;
 /** Time to submit one command. A batch submits the rest before its wait is over, so that each has an id. */
@@ -119,7 +119,7 @@ export async function runCommands(
   }
 }
 
-/** The commands of one call. When its wait is over, unfinished ones go on in the background, each with an id. */
+/** Runs the commands of one tool call. When its wait is over, unfinished ones go on in the background with an id. */
 class CommandBatch {
   readonly #commands: readonly unknown[];
   readonly #template: JobTemplate;
@@ -202,7 +202,7 @@ class CommandBatch {
   #entry(index: number, run: RunReport, output: CommandOutput): BatchEntry {
     const command = this.#commands[index];
     const { stdout, stderr } = output;
-    // The daemon tells sizes only of finished commands, and job_output needs them to go on.
+    // The daemon reports sizes only for finished commands, but job_output needs them to continue.
     const known = {
       job_id: run.job_id ?? output.job,
       stdout_bytes: stdout.totalBytes,

@@ -23,7 +23,7 @@ const TRY_AGAIN_MS = 200;
  */
 const START_AFTER_MS = 9000;
 
-/** This server's only connection to the daemon, opened at the first need and again after it was lost. */
+/** The MCP server's only connection to the daemon, opened when first needed and again after it was lost. */
 export class DaemonConnection {
   readonly #open: () => Promise<DaemonApi>;
   readonly #warn: (text: string) => void;

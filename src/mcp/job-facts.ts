@@ -1,3 +1,4 @@
+// Describes a job for the MCP tools, and names it as an MCP resource.
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import type { JobRecord } from '../client/types.ts';
 import { pickFields, RESULT_FIELDS } from '../protocol/result-fields.ts';

@@ -1,3 +1,4 @@
+// The MCP tool `job_output`: reads a piece of a job's output, and says how to read on.
 import { hasCode, MeshError } from '../util/errors.ts';
 import { gapText } from '../client/logs.ts';
 import type { JobRecord, LogStream } from '../client/types.ts';
@@ -9,7 +10,7 @@ import type { JsonDocument } from './tool.ts';
 
 /** How long to wait for a job's final state after its output has ended. That state comes by way of the job's origin. */
 const END_WAIT_MS_MAX = 2000;
-/** Room for notices and `next`, which are added after the rest was measured. */
+/** Characters that are reserved for notices and `next`, which are added after the rest was measured. */
 const SLACK_CHARS = 1500;
 
 /** Errors that concern the output alone: the job itself may still be known. */

@@ -1,3 +1,4 @@
+// The MCP tools and resources for jobs that were submitted earlier.
 import { MeshError } from '../util/errors.ts';
 import { MS_PER_SECOND } from '../util/units.ts';
 import type { JobRecord } from '../client/types.ts';

@@ -1,3 +1,4 @@
+// The MCP tools that describe the mesh: `cluster_status` and `explain_route`.
 import type { ExplainReport, NodeReport, StatusReport } from '../client/types.ts';
 import { bashArguments, noArguments, requestedJob, shellLineOf, toolOf } from './tool-arguments.ts';
 import { explainSchema, statusSchema } from './result-schemas.ts';

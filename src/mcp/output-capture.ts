@@ -8,7 +8,7 @@ import type { OutputFile } from './output-files.ts';
 export const KEPT_BYTES_MAX = 64 * KIB;
 const LAST_LINE_BYTES_MAX = 512;
 
-/** Takes one output stream: its beginning and end stay in memory. A longer one also goes to a file, if it gets one. */
+/** Captures one output stream: its beginning and end stay in memory, and a long one may also go to a file. */
 export class OutputCapture {
   readonly #kept: HeadAndTail;
   readonly #keptBytesMax: number;
@@ -89,7 +89,6 @@ export class OutputCapture {
     this.#file = null;
   }
 
-  /** Opens the file at the first call, and writes what came before. */
   #ensureFile(): void {
     if (this.#fileTried) return;
     this.#fileTried = true;

@@ -27,10 +27,9 @@ const SILENT: Readonly<Record<string, (value: unknown) => boolean>> = {
   truncated: (isCut) => isCut === false,
 };
 
-/** For models: the document without empty and unimportant fields, and with short ids. Programs read the whole one. */
+/** The text of a result for a model: without empty and unimportant fields, and with short ids. */
 export const resultText = (document: JsonDocument): string => JSON.stringify(shown(document));
 
-/** Leaves out fields that are empty, and those in `SILENT` if their value is of no interest. */
 function shown(document: JsonDocument): JsonDocument {
   const entries = Object.entries(document)
     .filter(([key, value]) => SILENT[key]?.(value) !== true)

@@ -1,3 +1,4 @@
+// Builds the MCP result of one command within the size that clients accept, cutting output where necessary.
 import { countOf } from '../util/text.ts';
 import { formatSize } from '../util/units.ts';
 import { changeCounts } from '../client/changes.ts';
@@ -13,11 +14,11 @@ const NOTICES_MAX = 12;
 const NOTICE_CHARS_MAX = 800;
 const LINE_CHARS_MAX = 2000;
 const PATH_CHARS_MAX = 5000;
-/** Errors may list nodes or jobs, so they get more room. */
+/** Errors may list nodes or jobs, so they may be longer. */
 export const ERROR_CHARS_MAX = 8000;
 const TOOLS_MAX = 32;
 const FITTING_TRIES_MAX = 4;
-/** Room that may stay unused because escapes are not cut; one more try could gain or lose this much. */
+/** This many characters may stay unused because escapes are not cut; one more try could gain or lose this much. */
 const UNUSED_CHARS_MAX = 32;
 const CUT_MARK = '\n[... cut here, see notices ...]\n';
 
@@ -77,19 +78,19 @@ export function runDocument(outcome: JobOutcome, waitS = 0): JsonDocument {
     const document = withOutputs(bare, outcome, charsLeft);
     const excess = jsonChars(document) - RESULT_CHARS_MAX;
     if (excess <= 0) return document;
-    // Notices about cut output take room as well, so less is left for the output. The last try shows no output.
+    // Notices about cut output need space as well, so less is left for the output. The last try shows no output.
     charsLeft = tries < FITTING_TRIES_MAX ? charsLeft - excess - UNUSED_CHARS_MAX : 0;
     if (tries > FITTING_TRIES_MAX) return document;
   }
 }
 
-/** Divides the room between both outputs. If one is cut, a notice says how to read the rest. */
+/** Divides the remaining characters between both outputs. If one is cut, a notice says how to read the rest. */
 function withOutputs(bare: RunReport, outcome: JobOutcome, charsLeft: number): JsonDocument {
   const texts = { stdout: outcome.stdout.text(), stderr: outcome.stderr.text() };
   const need = (stream: 'stdout' | 'stderr'): number =>
     texts[stream].tail === null ? outcome[stream].shownChars(RESULT_CHARS_MAX) : KEPT_BYTES_MAX;
   const needs = { stdout: need('stdout'), stderr: need('stderr') };
-  // A short stream is shown whole; two long ones share the room.
+  // A short stream is shown whole; two long ones share the space.
   const shares = {
     stdout: Math.max(Math.floor(charsLeft / 2), charsLeft - needs.stderr),
     stderr: Math.max(Math.floor(charsLeft / 2), charsLeft - needs.stdout),
@@ -118,7 +119,6 @@ function nextStep(outcome: JobOutcome, waitS: number): string | null {
   return `The command goes on in the background; do not start it again. Call job_output with job_id "${job_id}", ${from} and wait_s ${waitS} for what follows and for its end; job_cancel ends it.`;
 }
 
-/** Says how long the output is, and how to read the rest. */
 function cutNotice(stream: 'stdout' | 'stderr', outcome: JobOutcome, headChars: number): string {
   const capture = outcome[stream];
   const { job_id, state } = outcome.run;

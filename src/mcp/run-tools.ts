@@ -1,3 +1,4 @@
+// The MCP tools that run commands, one at a time or as a batch.
 import { assert } from '../util/assert.ts';
 import type { Target } from '../client/types.ts';
 import { parseHalt } from '../client/batch/halt.ts';

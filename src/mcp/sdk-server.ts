@@ -1,3 +1,4 @@
+// Serves the tools and resources over stdio with the MCP library. No other file imports that library.
 import { setTimeout as delay } from 'node:timers/promises';
 import { Server } from '@modelcontextprotocol/sdk/server/index.js';
 import { StdioServerTransport } from '@modelcontextprotocol/sdk/server/stdio.js';
@@ -51,7 +52,7 @@ export interface ServedTools {
 export interface ServeOptions {
   readonly version: string;
   readonly resources: JobResources;
-  /** Answers hooks of the client. They call this tool by name; no model sees it, since it is in no list. */
+  /** The tool that the client's hooks call by name. It is in no list, so no model sees it. */
   readonly hook: { readonly name: string; readonly answer: (args: unknown) => string };
   /** Gets the URIs of the client's folders, and again when they change. If null, the client is not asked. */
   readonly onRoots: ((uris: Promise<readonly string[]>) => void) | null;
@@ -129,7 +130,6 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions):
   };
 }
 
-/** The protocol version that the client asks for, if this is its `initialize`. */
 function protocolOf(message: JSONRPCMessage): string | null {
   if (!('method' in message) || message.method !== 'initialize') return null;
   const version = message.params?.['protocolVersion'];

@@ -27,7 +27,7 @@ export interface McpServerOptions {
   readonly version: string;
 }
 
-/** Serves the tools until the client closes stdin or a signal comes. Then ends the foreground jobs, and returns 0. */
+/** `meshwork mcp`: serves the tools until stdin closes or a signal comes, then ends the foreground jobs. */
 export async function runMcpServer(options: McpServerOptions): Promise<number> {
   // A library that prints to stdout would break the protocol.
   globalThis.console = new Console(process.stderr, process.stderr);

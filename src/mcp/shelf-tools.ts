@@ -1,3 +1,4 @@
+// The MCP tools that show, take back or apply what a job changed in a project.
 import { ownCommand } from '../util/meshwork-command.ts';
 import type { DiffFile, DiffReport } from '../client/types.ts';
 import type { Daemon } from './daemon-connection.ts';
@@ -9,7 +10,7 @@ import { jobDiffArguments, jobUndoArguments, toolOf } from './tool-arguments.ts'
 import type { JsonDocument, Tool, ToolParts } from './tool.ts';
 import type { WorkingDirectory } from './working-directory.ts';
 
-/** One file fits into a result beside the longest notices and lines about git, so that every call gets further. */
+/** Small enough that one file always fits into a result beside the notices, so that every call makes progress. */
 const PATCH_CHARS_MAX = 20_000;
 const PATH_CHARS_MAX = 1000;
 

@@ -1,7 +1,8 @@
+// Makes output safe and short enough for a model: escapes control characters, and cuts text to a size within JSON.
 import { escapeControls } from '../util/escape.ts';
 
 const KEPT_CONTROLS = '\n\t';
-/** Share of the room for the beginning of a text. The end of an output usually says more. */
+/** The share of the space that the beginning of a text gets. The end of an output usually says more. */
 const HEAD_SHARE = 0.4;
 
 /** Makes a text safe for a model: escapes control characters, escape sequences and bidirectional controls. */
@@ -71,7 +72,6 @@ export const prefixWithin = (text: string, charsMax: number): string =>
     ? text
     : takeFrom(Array.from(text.slice(0, Math.max(0, charsMax))), charsMax).join('');
 
-/** The first characters whose length within JSON is at most `charsMax`. */
 function takeFrom(characters: readonly string[], charsMax: number): string[] {
   let chars = 0;
   let count = 0;

@@ -1,3 +1,4 @@
+// The schemas of the MCP tools' arguments, and their conversion into jobs.
 import { z } from 'zod';
 import { MeshError } from '../util/errors.ts';
 import { ARCH_ALIASES, OS_ALIASES } from '../util/platform-alias.ts';
@@ -12,7 +13,7 @@ import type { DaemonSettings } from './daemon-connection.ts';
 import { refusedRun } from './run-report.ts';
 import type { JsonDocument, Tool, ToolContext, ToolParts, ToolResult } from './tool.ts';
 
-/** The contract asks for at least 1,000. The limit bounds the memory for one call's results. */
+/** At least 1,000 commands are promised. The limit bounds the memory for one call's results. */
 export const COMMANDS_MAX = 2000;
 const CAPABILITY_CHARS_MAX = 200;
 const VARIABLES_MAX = 256;

@@ -28,7 +28,7 @@ import type { ThisNode } from './this-node.ts';
 
 const LINK_MS_MAX = 10_000;
 const LINK_POLL_MS = 20;
-/** How long a linked `join` waits to be told which names the nodes have now. It does without them. */
+/** How long `join` waits, once linked, to learn the nodes' current names. After that it goes on without them. */
 const NAMES_MS_MAX = 1000;
 const FIRST_LINK_MS_MAX = 3000;
 
@@ -44,7 +44,7 @@ type Entered = Pick<MeshSeed, 'meshId' | 'statements' | 'submitOnly'>;
 export interface MeshControlOptions extends ThisNode {
   readonly identity: LoadedIdentity;
   readonly startMesh: (seed: MeshSeed) => Promise<Mesh>;
-  /** Tells, or with `purge` removes, what this node and the others keep of each other. */
+  /** Reports, or with `purge` removes, the data that this node and the others store for each other. */
   readonly settleDataLeftBehind: (purge: boolean) => Promise<readonly string[]>;
 }
 

@@ -7,7 +7,7 @@ import { parseHostPort } from '../settings/config-schema.ts';
 /** As many as a member record carries. */
 export const ADDRESSES_MAX = 16;
 const NODES_MAX = 1024;
-/** How many addresses are kept at which a node was reached. The others are what the node says of itself. */
+/** How many addresses are kept at which a node was reached. The others are those that the node announces. */
 const KNOWN_GOOD_MAX = ADDRESSES_MAX / 2;
 
 interface Known {
@@ -27,7 +27,7 @@ export class KnownAddresses {
   readonly #known = new Map<NodeId, Known>();
   readonly #ownAddresses: () => string;
 
-  /** @param ownAddresses tells by which addresses this node is in its networks */
+  /** @param ownAddresses returns this node's own addresses, which show whether it has changed networks */
   constructor(ownAddresses: () => string = physicalAddresses) {
     this.#ownAddresses = ownAddresses;
   }
@@ -68,7 +68,7 @@ export class KnownAddresses {
     this.#put(id, { ...known, candidates, lastGood });
   }
 
-  /** Notes where a link stands. Call `dialWorked` before, if this node dialled. */
+  /** Notes the address of a new link. Call `dialWorked` before, if this node dialled. */
   linked(id: NodeId, remoteAddress: string, dialledByUs: boolean): void {
     const remote = parseHostPort(remoteAddress);
     const known = this.#known.get(id) ?? NOTHING;
@@ -78,9 +78,8 @@ export class KnownAddresses {
   }
 
   /**
-   * Of these addresses, all that may be where the node's last link stood, whatever port it has now. If they refuse
-   * connections, the node is down. At the others another machine may refuse. None if this machine is in another network
-   * now, all if there was no link yet.
+   * Picks the addresses whose host may be that of the node's last link. If these refuse connections, the node is down;
+   * at the others, another machine may refuse. None if this machine has changed networks, all before the first link.
    */
   whereLinked(id: NodeId, addresses: readonly Address[]): readonly Address[] {
     const { lastHost, lastGood, linkedFrom } = this.#known.get(id) ?? NOTHING;
@@ -93,7 +92,6 @@ export class KnownAddresses {
     );
   }
 
-  /** Stores addresses within the limits; a new node beyond NODES_MAX is ignored. */
   #put(id: NodeId, known: Known): void {
     if (!this.#known.has(id) && this.#known.size >= NODES_MAX) return;
     let good = 0;

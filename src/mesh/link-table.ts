@@ -12,7 +12,7 @@ import { KnownAddresses, isOwnHost } from './known-addresses.ts';
 import { formatHostPort, parseHostPort } from '../settings/config-schema.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 
-/** An up link, with the streams on its bulk socket. */
+/** A peer that is linked, with the streams on its bulk socket. */
 export interface Peer {
   readonly id: NodeId;
   /** Identifies this link; each link of this daemon has another number. */
@@ -43,9 +43,9 @@ export interface LinkTableOptions {
   readonly onUp: (peer: Peer) => void;
   readonly onDown: (peer: Peer, reason: string) => void;
   readonly onControl: (peer: Peer, json: string) => void;
-  /** Nobody listens where the peer's last link stood: connections are refused. */
+  /** Called when the address of the peer's last link refuses connections. */
   readonly onRefused: (peer: NodeId) => void;
-  /** A peer answered, but speaks no protocol version that this node speaks. `text` says so, and goes behind the peer's name. */
+  /** A peer answered, but has no protocol version in common with this node. `text` is to follow the peer's name. */
   readonly onMismatch: (peer: NodeId, text: string) => void;
   /** `target`: the id of a peer, or `targetOf` a `--peer` address. `failure` is null if it answered. */
   readonly onDialled: (target: string, address: Address, failure: DialFailure | null) => void;
@@ -334,7 +334,7 @@ export class LinkTable {
 /** Identifies an address from `--peer` where ids of peers identify other targets. */
 export const targetOf = (address: Address): string => `address ${formatHostPort(address)}`;
 
-/** An earlier port refuses, too, so the node is down only if none of its addresses is silent or still being tried. */
+/** An outdated port refuses, too, so the node is down only if none of its addresses is silent or still being tried. */
 const isRefusal = (kinds: readonly (DialFailure['kind'] | undefined)[]): boolean =>
   kinds.includes('refused') && kinds.every((kind) => kind === 'refused' || kind === 'wrong_key');
 

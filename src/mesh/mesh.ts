@@ -36,7 +36,7 @@ const REFUSALS_SHOWN_MAX = 8;
 const FIRST_LINKS_MS = 5000;
 const LEAVE_MS_MAX = 2000;
 
-/** A link's end has a reason that begins so if one side could not read a message of the other. */
+/** The reason for closing a link begins with this if one side could not read a message of the other. */
 const VIOLATION = 'protocol violation';
 
 /** Completes the sentence "it was refused: it …". */
@@ -84,7 +84,7 @@ export interface MeshOptions {
   readonly onRevoked: () => void;
 }
 
-/** This node's part in one mesh. A join or leave replaces it by a new `Mesh`, while jobs and the runner go on. */
+/** This node's membership in one mesh: its links, members and trust. A join or leave replaces it by a new `Mesh`. */
 export class Mesh {
   readonly id: MeshId;
   readonly links: LinkTable;
@@ -310,7 +310,6 @@ export class Mesh {
     await Promise.all([this.#transport.close(reason), this.#options.discovery?.stop()]);
   }
 
-  /** Tells this node's state, dials the known addresses of members, and starts discovery. */
   #begin(facts: Facts, load: Load): void {
     const { home, log, peers, discovery, listen } = this.#options;
     this.#postMember({ kind: 'trust_changed', trusted: new Set(this.trust.members.keys()) });
@@ -498,7 +497,7 @@ export function isSignedBy(trust: TrustSet, id: NodeId, text: string, sig: strin
 export const adminCount = ({ members }: TrustSet): number =>
   [...members.values()].filter(({ roles }) => roles.includes('admin')).length;
 
-/** Long grants are renewed earlier: less time is left of them only if no admin does that. */
+/** When to warn that a membership ends. Long grants are renewed earlier, unless no admin is there to do so. */
 const TERM_SHORT_MS = 3 * DAY_MS;
 
 /** Warns if this membership was revoked (`reportedBy` is a member that says so), has ended or ends soon; else null. */

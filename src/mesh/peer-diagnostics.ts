@@ -19,7 +19,9 @@ type Heartbeat = MemberMessageOf<'member.heartbeat'>;
 export const withClock = (message: MemberMessage): MemberMessage =>
   message.t === 'member.heartbeat' ? { ...message, clock_ms: Date.now() } : message;
 
-/** Remembers what `doctor` tells of each peer: the results of dials, its clock, an overload, and whether it stopped. */
+/**
+ * Remembers what `doctor` reports of each peer: the results of dials, its clock, an overload, and whether it stopped.
+ */
 export class PeerDiagnostics {
   readonly #dials = new RecentMap<string, RecentMap<string, DialAnswer>>(PEERS_MAX);
   readonly #clocks = new RecentMap<NodeId, readonly number[]>(PEERS_MAX);

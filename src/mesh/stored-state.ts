@@ -1,3 +1,4 @@
+// What a node stores about its mesh between starts: its incarnation number and its peers' last addresses.
 import { z } from 'zod';
 import { messageOf } from '../util/errors.ts';
 import type { NodeId } from '../util/ids.ts';

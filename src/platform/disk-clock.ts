@@ -1,3 +1,4 @@
+// Helpers for file times, which are coarser than the system's clock and lag behind it.
 import { rmSync, type Stats, statSync, writeFileSync } from 'node:fs';
 import { pause } from './pause.ts';
 

@@ -16,7 +16,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
   EIO: 'its disk has a fault',
 };
 
-/** Names the file (`place` if the error has none), the cause and the remedy. Null if there is no known remedy. */
+/** Turns a file system error into a message with the file (`place` if none), cause and remedy; null if unknown. */
 export function fileFault(error: unknown, place: string): MeshError | null {
   const code = systemCodeOf(error);
   const remedy = REMEDIES[code];
@@ -31,7 +31,7 @@ const FULL_DISK_FREE_BYTES_MAX = MIB;
 
 /**
  * As `fileFault`, for work that writes both to `folder` in MESHWORK_HOME and to a project; null unless a disk is full.
- * The error of a write names no file, and that of a copy its source, so the free room tells which of the two it was.
+ * The error of a write names no file, and that of a copy its source, so the free space shows which of the two it was.
  */
 export function fullDiskFault(error: unknown, folder: string): MeshError | null {
   const code = systemCodeOf(error);
@@ -45,7 +45,7 @@ export function fullDiskFault(error: unknown, folder: string): MeshError | null 
 const FOLDER_RIGHTS = 0o700;
 const FILE_RIGHTS = 0o600;
 
-/** Looks upwards, through what this account owns, for a file or folder whose mode shuts the account out. */
+/** Searches upwards, through what this account owns, for a file or folder whose mode shuts the account out. */
 function closedToOwner(path: string): string | null {
   const stats = ifThere(() => statSync(path), UNSEEN);
   if (stats !== null) {

@@ -1,9 +1,10 @@
 import { basename } from 'node:path';
 import type { DialAnswer } from '../protocol/doctor.ts';
 
-/*
- * Since macOS 15 a launch agent needs its user's leave to connect to the local network, while programs that Terminal or
- * ssh has started don't (Apple's TN3179). Without it connections fail with EHOSTUNREACH, as to a machine that is off.
+/**
+ * Since macOS 15 a launch agent needs its user's permission to connect to the local network, while programs that
+ * Terminal or ssh has started don't (Apple's TN3179). Without it connections fail with EHOSTUNREACH, as to a machine
+ * that is off.
  */
 
 /** For people: the entry to allow, which is named after this process's program. Null on other systems. */

@@ -1,6 +1,6 @@
 import { assert } from '../util/assert.ts';
 
-/** A state machine of the core. It does no I/O itself: `step` returns effects, which the caller carries out. */
+/** A pure state machine. It does no I/O itself: `step` returns effects, which the caller carries out. */
 export interface Machine<I, E> {
   step(input: I, nowMs: number): readonly E[];
   /** When the machine wants its timer input, on the clock that `step` gets; null = never. */

@@ -1,6 +1,6 @@
 import { deadline } from './pause.ts';
 
-/** When a request is given up, and what it is answered then. */
+/** When a request is given up, and which answer it gets then. */
 interface Patience<Answer> {
   /** Null: no time limit. */
   readonly waitMs: number | null;

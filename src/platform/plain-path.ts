@@ -38,7 +38,6 @@ export function removePlainPath(folder: string): void {
 
 const targetOf = (folder: string): string | null => ifThere(() => readlinkSync(folder), ['ENOENT', 'EINVAL']);
 
-/** Removes the trees and, if nothing else is in it, the folder that holds them. */
 function removeWithFolder(plain: string): void {
   rmSync(plain, { recursive: true, force: true });
   // Another node of this account may have its trees there.

@@ -11,11 +11,11 @@ const KEPT_CHARS_MAX = 64 * 1024;
 const FILES_KEPT_MAX = 512;
 const FOLDERS_KEPT_MAX = 1024;
 
-/** Names that a folder lacked when it had these times. Jobs ask for dozens of files, of which hardly one exists. */
+/** Caches the names that a folder lacked at these times. Jobs ask for dozens of files, of which few exist. */
 const missing = new RecentMap<string, { readonly stamp: string; readonly names: Set<string> }>(FOLDERS_KEPT_MAX);
 const kept = new RecentMap<string, { readonly stamp: string; readonly text: string }>(FILES_KEPT_MAX);
 
-/** One look at small files of a user, which asks the disk at most once for each path. */
+/** Reads a user's small files, such as manifests and settings. Each instance reads each path at most once. */
 export class SmallFileReader {
   readonly #folders = new Map<string, Promise<Set<string> | null>>();
   readonly #texts = new Map<string, Promise<string | null>>();
@@ -47,7 +47,7 @@ export class SmallFileReader {
     const known = kept.get(path);
     if (known?.stamp === found.stamp) return known.text;
     const file = await whenThere(userFiles.readStart(path, FILE_BYTES_MAX), UNREADABLE);
-    // To `^` these begin a line, and to `[^\n]` they don't. A pattern with both would take ages over many of them.
+    // `^` treats these characters as line ends, but `[^\n]` does not. A pattern with both would be very slow on them.
     const text =
       file?.bytes.toString().replaceAll(/\r\n?|[\u2028\u2029]/g, (end) => (end[0] === '\r' ? '\n' : ' ')) ?? null;
     if (text !== null && text.length <= KEPT_CHARS_MAX && found.isSettled) kept.set(path, { stamp: found.stamp, text });

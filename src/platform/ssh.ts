@@ -1,3 +1,4 @@
+// Parses ssh destinations, builds ssh's command line, and explains its failures.
 import { existsSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { err, ok, type Result } from '../util/result.ts';

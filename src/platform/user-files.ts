@@ -258,7 +258,7 @@ const watched = new Set<{ readonly near: string }>();
 function blockerOf(near: string, startMs: number, afterMs: number): string | undefined {
   const paths = blockedPaths(afterMs);
   const isAlong = (path: string, folder: string): boolean => isAtOrBelow(folder, path) || isAtOrBelow(path, folder);
-  // Work also looks at programs and at what a command names, which may lie anywhere.
+  // The work may also touch programs and paths that a command names, which may lie anywhere.
   const mayHaveAsked = (path: string): boolean =>
     (lastAsked.get(path) ?? -1) >= startMs && [...watched].every((other) => !isAlong(path, other.near));
   return paths.find((path) => isAlong(path, near)) ?? paths.find(mayHaveAsked) ?? workspaceTrail.blockedFor(afterMs)[0];

@@ -122,7 +122,7 @@ export class ExecutorPorts {
     for (const job of this.#served) this.ended(job);
   }
 
-  /** Keeps looking while a job listens, or `admit` would let an origin reach the next owner of a closed port. */
+  /** Keeps scanning while a job listens, or `admit` would let an origin reach the next owner of a closed port. */
   async #scan(): Promise<void> {
     try {
       await this.#listeners.refresh();

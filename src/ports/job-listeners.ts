@@ -41,7 +41,7 @@ export class JobListeners {
     return this.#found.get(attemptName(attempt)) ?? new Map();
   }
 
-  /** Looks again if something may have changed. Rejects if the system does not answer. */
+  /** Scans again if something may have changed. Rejects if the system does not answer. */
   refresh(): Promise<void> {
     return (this.#scanning ??= this.#scanIfDue().finally(() => {
       this.#scanning = null;

@@ -7,7 +7,7 @@ const CHECKS_MAX = 3;
 let lastScan: Promise<unknown> = Promise.resolve();
 let nextScan: Promise<ReadonlySet<string>> | null = null;
 
-/** A list that is begun after this call. Listing is slow, so all who ask during one look share the next. */
+/** A list that is begun after this call. Listing is slow, so all callers that come meanwhile share the next list. */
 function freshList(): Promise<ReadonlySet<string>> {
   nextScan ??= lastScan.then(() => {
     nextScan = null;

@@ -36,7 +36,7 @@ interface TunnelsOptions {
   readonly admit: (asked: Destination) => readonly LoopbackHost[] | null;
 }
 
-/** All connections through ports of jobs, in both directions. */
+/** Manages all TCP connections that are tunnelled over links for jobs, in both directions. */
 export class Tunnels {
   readonly #options: TunnelsOptions;
   readonly #byNode = new Map<NodeId, Map<string, Entry>>();

@@ -1,3 +1,4 @@
+// Every setting of config.toml, with its type, range and default.
 import { isIPv6 } from 'node:net';
 import { z } from 'zod';
 import { isNodeId, isNodeName, NODE_NAME_CHARS_MAX } from '../util/ids.ts';

@@ -1,3 +1,4 @@
+// The command line and the environment with which a daemon is started.
 import type { Home } from './home-paths.ts';
 
 /** Most allocations are short-lived: a small young generation saves 15 to 20 MB during a sync (measured). */
@@ -7,7 +8,10 @@ const YOUNG_SPACE = '--max-semi-space-size=4';
  * processor time of a first sync (measured).
  */
 const OLD_SPACE = '--initial-old-space-size=48';
-/** V8 counts dead buffers as growth, and frees them cheaply only at 32 MB. With less room, it collects the whole heap. */
+/**
+ * V8 counts dead buffers as growth, and frees them cheaply only at 32 MB. With a lower limit, it collects the whole
+ * heap.
+ */
 const GROWTH = '--heap-growing-percent=200';
 /** Without this, glibc keeps freed memory for each of a dozen threads: 10 to 20 MB after a large project (measured). */
 export const MALLOC_ARENAS = { name: 'MALLOC_ARENA_MAX', value: '2' } as const;
@@ -50,7 +54,6 @@ export function mergedFlags(earlier: readonly string[], later: readonly string[]
   return [...merged.values()].flat();
 }
 
-/** Splits the options of `up` into a list for each, with its value. */
 function optionsIn(words: readonly string[]): (readonly string[])[] {
   const options: (readonly string[])[] = [];
   for (let at = 0; at < words.length;) {

@@ -45,18 +45,18 @@ const PLACES = {
   trees: 'workspaces/for',
   /** By job: its version of files that had changed here meanwhile. */
   conflicts: 'conflicts',
-  /** Which untracked secrets may travel with this node's projects. */
+  /** Which untracked secrets may be sent with this node's projects. */
   secrets: 'secrets.json',
   /** Settings files that give commands the name and address of their submitters in git. */
   gitIdentities: 'git-identities',
   auditLog: 'audit.log',
   daemonLog: 'daemon.log',
-  /** What hooks of coding agents were told and did not understand. */
+  /** A log of the input that the hooks of coding agents did not understand. */
   agentsLog: 'agents.log',
   /** The programs that `meshwork shims` puts before make, npm and others. */
   shims: 'shims',
   startReport: 'daemon.start',
-  /** Is there from the end of a daemon that is restarted until the next one is ready. */
+  /** Exists from the end of a daemon that is restarted until the next one is ready. */
   restarting: 'daemon.restarting',
   runnerLog: 'runner.log',
   lock: 'daemon.lock',
@@ -225,7 +225,6 @@ export function socketAddress(path: string): string {
   return address;
 }
 
-/** Opens the folder, or returns the descriptor that an earlier call has opened. */
 function folderDescriptor(folder: string): number {
   try {
     const now = statSync(folder);

@@ -12,11 +12,11 @@ const STICKY = 0o1000;
 const BY_GROUP = 0o020;
 const BY_ALL = 0o002;
 
-/** A folder through which another account gets at MESHWORK_HOME. */
+/** A folder through which another account could replace MESHWORK_HOME. */
 export interface HomeRisk {
-  /** Who may do what, such as `account 1001 owns /srv`. */
+  /** Who may do what, as a phrase such as `account 1001 owns /srv`. */
   readonly what: string;
-  /** The command that ends it; null where only another folder does. */
+  /** The command that removes the risk; null if only choosing another folder does. */
   readonly remedy: string | null;
 }
 

@@ -1,3 +1,4 @@
+// Reads TOML settings files, and explains their errors with the place and a suggestion.
 import { closeSync, constants, fstatSync, openSync, readFileSync } from 'node:fs';
 import { parse as parseToml, TomlError } from 'smol-toml';
 import type { z } from 'zod';

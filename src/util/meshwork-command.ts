@@ -1,11 +1,11 @@
 let ownHome: string | null = null;
 
-/** Told once a process knows whose node it works for. `folder` is quoted; null: the usual MESHWORK_HOME. */
+/** Sets the MESHWORK_HOME that suggested commands must name. `folder` is quoted; null: the usual one. */
 export function nameOwnHome(folder: string | null): void {
   ownHome = folder;
 }
 
-/** For another thread, which has to be told, too. */
+/** The value of `nameOwnHome`, to be passed on to another thread. */
 export const namedOwnHome = (): string | null => ownHome;
 
 /** A command to suggest to people at this node: `words` follow `meshwork`, then `--home` if it needs that. */

@@ -13,7 +13,7 @@ export const SHIM_FOLDER_PREFIX = 'meshwork-shims-';
 
 export const isShimFolder = (entry: string): boolean => entry.includes(`/${SHIM_FOLDER_PREFIX}`);
 
-/** The variables for a command that meshwork starts. It has had its turn, so it finds the real programs. */
+/** Removes the shims from PATH for a command that meshwork starts. It has its slot, so it gets the real programs. */
 export function withoutShims<Value extends string | undefined>(
   variables: Readonly<Record<string, Value>>,
 ): Record<string, Value | string> {

@@ -1,3 +1,4 @@
+// The names that users may type for operating systems and architectures.
 export const OS_ALIASES = {
   linux: 'linux',
   darwin: 'darwin',

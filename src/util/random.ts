@@ -1,4 +1,6 @@
-/** A source of random numbers. Core and simulation get one instead of Math.random, so that a seed repeats a run. */
+/**
+ * A source of random numbers. Pure rules and simulations get one instead of Math.random, so that a seed repeats a run.
+ */
 export interface Random {
   /** A number in [0, 1). */
   next(): number;

@@ -6,7 +6,6 @@ export const DAY_MS = 24 * HOUR_MS;
 export const KIB = 1024;
 export const MIB = 1024 * KIB;
 export const GIB = 1024 * MIB;
-/** The highest number of a TCP port. */
 export const PORT_MAX = 65_535;
 
 const DURATION_UNITS: readonly (readonly [name: RegExp, ms: number])[] = [

@@ -1,6 +1,6 @@
 import type { Check, DiffReport, JobRecord, LoadSample, NodeReport } from '../client/types.ts';
 
-/** What the server of `meshwork ui` and its page tell each other. Texts of other nodes come with controls escaped. */
+/** The messages between the server of `meshwork ui` and its page. Texts of other nodes come with controls escaped. */
 
 export type Result = 'waiting' | 'running' | 'ok' | 'failed' | 'cancelled';
 

@@ -132,7 +132,7 @@ export class Feed {
     for (const id of this.#nodes.keys()) {
       if (members.has(id)) continue;
       this.#nodes.delete(id);
-      // Nobody will ever tell the end of a job whose origin has left.
+      // Nobody will ever report the end of a job whose origin has left.
       const open = [...this.#rows].filter(([, { row }]) => row?.origin === id && row.endMs === null);
       for (const [job] of open) this.#set(job, null, false);
     }

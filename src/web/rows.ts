@@ -30,7 +30,7 @@ function textOf({ reason, return_code: code, signal, error, detail, state }: Job
   }
 }
 
-/** @param nowMs the time on the clock of the node that told the record */
+/** Makes the page's row for a job. @param nowMs the time on the clock of the node that reported the record */
 export function rowOf(record: JobRecord, nowMs: number): Row {
   const { finished_ms: finishedMs, duration_ms: durationMs, queue_position: position, changes } = record;
   const result = resultOf(record);

@@ -12,7 +12,7 @@ const HOST = '127.0.0.1';
 const SECRET_BYTES = 24;
 const QUESTION_BYTES_MAX = 4096;
 const CONNECTIONS_MAX = 512;
-/** Connections that have not shown the cookie. Any account can open them, so the oldest makes room for a new one. */
+/** Connections that have not shown the cookie. Any account can open them, so the oldest gives way to a new one. */
 const STRANGERS_MAX = 256;
 
 const HEADERS = {

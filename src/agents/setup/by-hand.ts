@@ -1,6 +1,6 @@
 import { basename } from 'node:path';
 
-/** Where agents keep their MCP servers, for which `setup` changes nothing and only says what to put where. */
+/** The agents for which `setup` changes nothing and only prints instructions, with the place of their MCP servers. */
 const BY_HAND = {
   cursor: { name: 'Cursor', file: '~/.cursor/mcp.json' },
   gemini: { name: 'Gemini CLI', file: '~/.gemini/settings.json' },

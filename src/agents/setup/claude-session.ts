@@ -13,10 +13,10 @@ const TELL = String.raw`printf '\nplanted %s %s\n' "$MESHWORK" "$PATH"`;
 const PLANTED_LINE = /^planted (\S*) (.*)$/gm;
 
 /**
- * Does what Claude Code does for a command: runs the plugin's hook, and then a login shell that reads the user's start
- * file and what the hook wrote. The command's program is planted, and the home is an empty one, so no job is started.
- * @param config the folder of Claude Code's settings. The trial lies there, since programs may not run from /tmp.
- * @returns whether the command came to its program by way of a shim
+ * Tests the shims as Claude Code would use them: runs the plugin's hook, then a login shell that reads the user's start
+ * file and what the hook wrote. The program is a stand-in and the home is empty, so no job is started.
+ * @param config the folder of Claude Code's settings. The test lies there, since programs may not run from /tmp.
+ * @returns whether the command reached its program through a shim
  */
 export async function meetsShim(command: string, plugin: string, config: string, given: Environment): Promise<boolean> {
   const { hooks } = JSON.parse(readFileSync(join(plugin, 'hooks/hooks.json'), 'utf8')) as {

@@ -16,7 +16,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 const STATUS_LINE = { type: 'command', command: 'meshwork status --short' };
 
-/** The status line of Claude Code, which has room for one alone: the user's own stays. */
+/** Claude Code has only one status line, so one that the user has set is left alone. */
 const statusLineEntry: Entry = {
   add: (text) => {
     const read = readObject(text);

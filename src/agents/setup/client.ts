@@ -1,3 +1,4 @@
+// The interface that `meshwork setup` needs for each coding agent: planned changes to files, and a test of the hook.
 import { MS_PER_SECOND } from '../../util/units.ts';
 
 /** How long a hook or a shell may take in a test. */
@@ -24,6 +25,6 @@ export interface AgentClient {
   readonly plan: (isRemoval: boolean) => Plan;
   /** What the user still has to do before the agent runs the hook; null if it does. */
   readonly todo: () => string | null;
-  /** Whether the agent's installed hook brings a heavy command to meshwork. Throws if it can't be asked. */
+  /** Whether the agent's installed hook routes a heavy command to meshwork. Throws if the hook can't be run. */
   readonly takes: (command: string) => Promise<boolean>;
 }

@@ -86,7 +86,7 @@ function whyNotRun(hook: OwnHook | null, hooksFile: string, config: string): str
   return enabled === false ? 'the hook is switched off in Codex: type `/hooks` there to switch it on' : null;
 }
 
-/** The hash by which Codex knows a hook again: that of its JSON with sorted keys and with the defaults filled in. */
+/** The hash by which Codex recognises a hook: that of its JSON with sorted keys and with the defaults filled in. */
 function hashOf({ async, command, matcher, statusMessage, timeout }: OwnHook): string {
   const handler = {
     async: async ?? false,

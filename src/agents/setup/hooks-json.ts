@@ -1,3 +1,4 @@
+// Adds meshwork's hook to an agent's JSON file of hooks, finds it there, and removes it.
 import type { JSONPath } from 'jsonc-parser';
 import { err, ok, type Result } from '../../util/result.ts';
 import { readObject, withoutValue, withValue } from './json-text.ts';
@@ -49,11 +50,10 @@ export function hookEntry({ matcher, command }: { matcher: string; command: stri
 export interface OwnHook extends Handler {
   readonly command: string;
   readonly matcher: string | undefined;
-  /** The index of its group, and its own in there. */
+  /** The index of its group, and its index within that group. */
   readonly place: readonly number[];
 }
 
-/** Our command among the hooks. */
 export function ownHook(text: string, isOurs: IsOurs): OwnHook | null {
   const read = readHooks(text);
   const handlers = (read.ok ? groupsOf(read.value) : []).flatMap(({ hooks = [], matcher }, group) =>
@@ -62,7 +62,7 @@ export function ownHook(text: string, isOurs: IsOurs): OwnHook | null {
   return handlers.find(({ command }) => isOurs(command)) ?? null;
 }
 
-/** Notices on other hooks that see a Bash call, since two that change it get into each other's way. */
+/** Notices about other hooks for Bash calls, since two hooks that change a call interfere with each other. */
 export function othersIn(file: string, text: string, isOurs: IsOurs): string[] {
   const read = readHooks(text);
   const groups = read.ok ? groupsOf(read.value) : [];

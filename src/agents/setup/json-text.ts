@@ -1,3 +1,4 @@
+// Edits JSON settings files in place, and keeps their comments and formatting.
 import {
   applyEdits,
   createScanner,

@@ -4,7 +4,7 @@ import { err, ok, type Result } from '../../util/result.ts';
 import type { Entry } from './settings-file.ts';
 
 const TABLE = 'mcp_servers.meshwork';
-/** By this line setup knows the table again: one that the user wrote stays. */
+/** This line marks the table as written by setup. A table that the user wrote is left alone. */
 const NOTE = '# Added by `meshwork setup codex`; `meshwork setup codex --remove` takes it out.';
 
 interface HookState {
@@ -68,7 +68,7 @@ function withoutTable(text: string): string {
   for (const line of text.split('\n')) {
     const header = /^\s*\[+\s*([^\]]+?)\s*\]/.exec(line)?.[1];
     if (line.trim() === NOTE) {
-      // The empty line above came with it.
+      // The empty line above was added together with the table.
       if (kept.at(-1)?.trim() === '') kept.pop();
       continue;
     }

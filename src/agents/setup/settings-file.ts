@@ -20,7 +20,7 @@ import type { Change } from './client.ts';
 
 /** Something that setup writes into a settings file of a coding agent, and takes out again. '' stands for no file. */
 export interface Entry {
-  /** Returns the text with the entry, which is the same text if the entry is there; or what hinders that. */
+  /** Returns the text with the entry added (unchanged if it is there already), or why that is impossible. */
   readonly add: (text: string) => Result<string, string>;
   readonly remove: (text: string) => Result<string, string>;
 }
@@ -57,7 +57,7 @@ export function fileChange(file: string, { add, remove }: Entry, isRemoval: bool
     path: file,
     diff: unifiedDiff(before, after),
     make: () => {
-      // Agents write these files, too, and the user may have thought for a while before agreeing.
+      // Agents write these files, too, and may have done so while the user was being asked.
       if (textOf(file) !== before) throw new Error('it has just been changed by somebody else, so try again');
       mkdirSync(dirname(file), { recursive: true });
       if (original === null && before !== '') copyFileSync(file, copyOf(file));
@@ -68,7 +68,7 @@ export function fileChange(file: string, { add, remove }: Entry, isRemoval: bool
   };
 }
 
-/** What a file with this text was before setup changed it, to the byte. Null if somebody has changed it since. */
+/** The exact text of the file before setup changed it. Null if somebody has changed the file since. */
 function originalOf(file: string, text: string, { add, remove }: Entry): string | null {
   const original = [textOf(copyOf(file)), ''].find((earlier) => {
     const [added, bare] = [add(earlier), remove(earlier)];

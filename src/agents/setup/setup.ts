@@ -1,3 +1,4 @@
+// The logic of `meshwork setup`: which coding agents it knows, how it applies its changes, and how it tests them.
 import { readlinkSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { MeshError, messageOf } from '../../util/errors.ts';
@@ -12,7 +13,7 @@ import { codexClient } from './codex.ts';
 import { shimsFinding } from './shims-finding.ts';
 
 const POLL_MS_MAX = 10 * MS_PER_SECOND;
-/** Heavy by the built-in lists, and in nobody's permission rules. */
+/** A test command that the built-in lists call heavy, and that nobody's permission rules mention. */
 const TRIAL_COMMAND = 'ninja -C planted-by-meshwork';
 
 export interface SetupOptions {
@@ -79,7 +80,7 @@ function faultOfUndo({ path, undo }: Change): string[] {
   }
 }
 
-/** Tries an agent's hook with a heavy command. If the command stays as it was, says why, and if setup mends that. */
+/** Tests an agent's hook with a heavy command. If the hook does not rewrite it, says why and whether setup helps. */
 export async function faultOf({ name, takes, todo }: AgentClient): Promise<{ why: string; isMended: boolean } | null> {
   try {
     if (await takes(TRIAL_COMMAND)) return null;

@@ -1,3 +1,4 @@
+// Creates the folder of shims: small scripts that come first in PATH and send heavy calls of a program to meshwork.
 import { createHash } from 'node:crypto';
 import {
   accessSync,
@@ -34,8 +35,8 @@ const FIRST_ENVIRONMENT = '/proc/self/environ';
 /** The programs in these folders of a project are called by their paths. */
 const PROJECT_FOLDERS = ['.venv/bin', 'venv/bin', 'node_modules/.bin'];
 /**
- * These get a function wherever the shell starts, since it may move into a project later. Without one, `./configure`
- * would write the paths of shims into makefiles.
+ * These get a shell function wherever the shell starts, since it may move into a project later. Without one,
+ * `./configure` would write the paths of shims into makefiles.
  */
 const USUAL_PATHS = ['./gradlew', './mvnw', './configure', '.venv/bin/pytest', '.venv/bin/python'];
 

@@ -1,3 +1,4 @@
+// Derives from the class lists the shell tests by which a shim decides, without Node.js, whether a call may be heavy.
 import { type CommandPattern, parsePattern, SAME_AS, VERSIONED } from '../../settings/rules/command-pattern.ts';
 import { SHIM_FOLDER_PREFIX } from '../../util/paths.ts';
 import { defaultClassPatterns, smallSteps } from '../../commands/rules/default-class-patterns.ts';
@@ -24,7 +25,7 @@ const HEAVY = patternsOf([...defaultClassPatterns.heavy, 'node --run']);
 const STAYING = patternsOf([...defaultClassPatterns.light, ...defaultClassPatterns.bound]);
 /** `timeout` has a shim so that its limit counts from the start of the command, and not while that waits for a slot. */
 const TIMEOUT = 'timeout';
-/** This is the rule of a program that runs the command which its words name. */
+/** The rule for a program that runs another command, which its arguments name. */
 const BY_WORDS = 'mw_names_one "$@"';
 
 /** Makes a pattern of `case` for calls that begin as the class pattern does. Their words stand between blanks. */

@@ -1,3 +1,4 @@
+// The code that `meshwork shims` prints for bash, zsh and fish, which puts the shims first in the shell's PATH.
 import { filled, quoted } from '../../util/shell-text.ts';
 import { SHIM_FOLDER_PREFIX } from '../../util/paths.ts';
 import { system } from '../../platform/system/this-system.ts';

@@ -68,7 +68,7 @@ export async function addMachine(
   }
 }
 
-/** Makes the machine a node: looks at it, installs, starts, joins and links. A member is only updated. */
+/** Makes the machine a node: surveys it, installs, starts, joins and links. A member is only updated. */
 async function takeSteps(
   ssh: SshSession,
   to: SshDestination,
@@ -172,7 +172,7 @@ async function joinMesh(
 
 /** Undoes the steps that were done. @returns the error for the user, with the state of the machine */
 async function undoSteps(fault: unknown, { host, undo, stop }: Adding): Promise<unknown> {
-  // Ctrl-C ends each ssh, too, and the step may fail for that first.
+  // Ctrl-C also ends each ssh, so the step may have failed because of that first.
   const error: unknown = stop.aborted ? stop.reason : fault;
   const left: string[] = [];
   for (const { what, act } of undo.toReversed()) {

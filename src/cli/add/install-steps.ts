@@ -1,3 +1,4 @@
+// The steps of `meshwork add` that new machines and updates share, and the state that they pass on.
 import { MeshError, messageOf } from '../../util/errors.ts';
 import type { NodeId } from '../../util/ids.ts';
 import { pause } from '../../platform/pause.ts';

@@ -6,7 +6,7 @@ import { linkKey, type SshSession } from './ssh-session.ts';
 export const withoutKey = (key: string, file: string): string =>
   `umask 077; awk -v key=${quote(key)} 'index($0, key) == 0' ${file} > ${file}.new && mv ${file}.new ${file} || { rm -f ${file}.new; exit 1; }`;
 
-/** Lets this node's key log in at the machine, but only to run `meshwork link`. */
+/** For `meshwork add --link-key`: lets this node's ssh key log in at the machine, but only to run `meshwork link`. */
 export async function allowLinkKey(ssh: SshSession, { sshKey, say, undo }: Adding): Promise<void> {
   const key = await linkKey(sshKey);
   const line = `restrict,command="~/.local/bin/meshwork link" ${key}`;

@@ -1,3 +1,4 @@
+// Finds out over ssh whether a machine can become a node: its platform, Node.js, disk space and earlier installs.
 import { MeshError } from '../../util/errors.ts';
 import { filled } from '../../util/shell-text.ts';
 import { KIB, MIB } from '../../util/units.ts';
@@ -26,11 +27,11 @@ export interface MachineSurvey {
   readonly findsLocalBin: boolean;
 }
 
-/** The package with its dependencies, twice while it is replaced, and room for the node's first files. */
+/** Space for the package with its dependencies, twice while it is replaced, and for the node's first files. */
 const FREE_BYTES_MIN = 200 * MIB;
 /** A login shell that reads slow profiles takes a few seconds. */
 export const SURVEY_MS_MAX = 30_000;
-/** look.sh begins each line that counts with this. */
+/** survey.sh begins each line of its report with this. */
 const MARK = 'meshwork:';
 
 /** Makes the command that prints what `readSurvey` reads. A login shell only starts `sh`, which runs the script. */

@@ -1,3 +1,4 @@
+// Copies the running meshwork package with its dependencies, so that `meshwork add` can send it to another machine.
 import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -41,7 +42,7 @@ export function copyPackage(root: string, to: string): void {
   }
 }
 
-/** Gives a copy of the package the terminals of every platform: Node.js there may be of another one than `uname` says. */
+/** Adds the pseudo-terminal binaries of every platform, since Node.js there may not match what `uname` says. */
 export function addTerminals(copy: string): void {
   const all = join(copy, 'dist/terminals');
   for (const platform of ifThere(() => readdirSync(join(all, 'prebuilds'))) ?? []) {

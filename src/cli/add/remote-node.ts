@@ -10,7 +10,7 @@ import type { MachineSurvey } from './machine-survey.ts';
 import { addTerminals, copyPackage } from './own-package.ts';
 import type { SshSession } from './ssh-session.ts';
 
-/** The meshwork of another machine: files in ~/.local, and its commands. */
+/** Installs, restores and runs meshwork in ~/.local of another machine, over ssh. */
 export class RemoteNode {
   readonly #ssh: SshSession;
   readonly #host: string;
@@ -73,7 +73,7 @@ export class RemoteNode {
   /** Restarts the daemon with the earlier version of meshwork, wherever that is installed. */
   async restartOld(name: string | undefined): Promise<void> {
     const restart = 'env PATH="$HOME/.local/bin:$PATH" meshwork restart';
-    // A daemon that something else started, such as systemd, takes no name.
+    // A daemon that something else started, such as systemd, refuses `--name`.
     const words = name === undefined ? restart : `${restart} --name ${name} || ${restart}`;
     await this.#ssh.must('restarting its node', `exec "\${SHELL:-sh}" -lc ${quote(words)}`);
   }

@@ -38,7 +38,7 @@ export async function linkKey(path: string): Promise<string> {
   return readFileSync(`${path}.pub`, 'utf8').trim();
 }
 
-/** A connection to a machine that several commands share, so that a person is asked for a password at most once. */
+/** One shared ssh connection to a machine, so that the user is asked for a password at most once. */
 export class SshSession {
   /** Temporary folder of this machine. It is removed when the session ends. */
   readonly folder: string;
@@ -146,7 +146,7 @@ export class SshSession {
     let said = '';
     master.stderr.setEncoding('utf8').on('data', (text: string) => {
       said += text;
-      // A security key waits for a finger.
+      // ssh asks the user to touch a security key, so this message must be shown.
       if (/user presence/i.test(text)) process.stderr.write(text);
     });
     const fault = await new Promise<string | null>((settle) => {

@@ -29,7 +29,7 @@ const GREETING_MS = 1000;
 const PIECE_BYTES_MAX = 16_384;
 const COMMAND_CELLS_MAX = 24;
 /**
- * These errors mean that a link or a daemon is away and may come back. Requests are repeated after them until the
+ * These errors mean that a link or a daemon is down and may come back. Requests are retried after them until the
  * reading of the output gives up.
  */
 const PASSING: readonly string[] = ['job_unreachable', 'job_unknown', 'lost', 'limit', 'daemon_restarting'];
@@ -118,7 +118,6 @@ async function inspectJob(api: ApiClient, job: string): Promise<Steered | null> 
   }
 }
 
-/** Says in one line what the user has joined, and how to leave. */
 function greetingOf({ job, command, executed_on: node }: JobRecord, seen: Steered, hasKeys: boolean): string {
   const start = cutToWidth(command, COMMAND_CELLS_MAX, 'start');
   const what = `attached to ${job} on ${node} (${start}${start === command ? '' : '…'})`;
@@ -189,7 +188,7 @@ function lend(terminal: LentTerminal, steer: Steer, modes: readonly string[]): P
   });
 }
 
-/** Repeats a request while a link or a daemon is away. Ctrl-Z is not repeated, since it is of no use later. */
+/** Retries a request while a link or a daemon is down. Ctrl-Z is not retried, since it is of no use later. */
 async function patiently(steer: Steer, steering: Steering, over: AbortSignal): Promise<Steered> {
   for (;;) {
     try {

@@ -4,7 +4,7 @@ const CTRL_Q = 0x11;
 /** How long a Ctrl-P is kept from the program, in case Ctrl-Q follows. A later Ctrl-Q still leaves the job. */
 const HOLD_MS = 400;
 
-/** Finds the keys by which the user leaves a job running, and passes all others on. */
+/** Watches typed keys for Ctrl-P Ctrl-Q, by which the user leaves a job running, and passes all others on. */
 export class LeaveKeys {
   readonly #pass: (keys: Uint8Array) => void;
   readonly #leave: () => void;

@@ -33,7 +33,7 @@ export function addShellCommand(program: Command, { context, act }: Wiring): voi
   ).action(
     act(async (node: string | undefined, options: JobOptions, { args }: Command) => {
       if (args.length <= 1) return shellCommand(context(), node, options);
-      // People who know ssh put a command behind the node.
+      // Users of ssh expect to put a command after the node.
       const remedy = `\`${ownCommand(`run --on ${node} -- COMMAND`)}\` runs one`;
       throw new MeshError('bad_argument', `shell takes no command, so nothing was run: ${remedy}`);
     }),
@@ -60,7 +60,7 @@ function shellLine(shellHere = ''): string {
   return `${same}exec "\${SHELL:-sh}"`;
 }
 
-/** Names the first other node that would take the shell: one of this platform before others, then the idlest. */
+/** Names the best other node for the shell: one of this platform before others, then the idlest. */
 async function bestOtherNode(api: ApiClient, words: readonly string[], options: JobOptions): Promise<string> {
   const { nodes, local_node: self } = await api.call('status', {});
   const here = nodes.find(({ id }) => id === self);

@@ -21,13 +21,13 @@ export async function steerOrTell(steer: Steer, steering: Steering, failure: str
   }
 }
 
-/** What has to be done with a lent terminal when the user's shell gets it back, and afterwards. */
+/** Gives the terminal back to the user's shell when the job stops, and takes it again when the job continues. */
 interface Lender {
   onStop(): void;
   onContinue(): void;
 }
 
-/** Stops a job's command together with this process, and lets both go on after `fg` or `bg`. */
+/** Implements Ctrl-Z: stops a job's command together with this process, and continues both after `fg` or `bg`. */
 export class Suspension {
   readonly #steer: Steer;
   readonly #lender: Lender | null;

@@ -1,3 +1,4 @@
+// Tab completion: works out what may follow in a command line, including the names of nodes and jobs.
 import type { Command } from 'commander';
 import { MeshError } from '../../util/errors.ts';
 import type { ApiClient } from '../../client/api-client.ts';

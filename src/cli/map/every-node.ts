@@ -85,7 +85,7 @@ function endOf(run: RunReport): string {
   return run.reason === 'exited' ? `exit ${exitCodeOf(run)}` : (run.signal ?? run.reason ?? 'unknown');
 }
 
-/** One job on each node. The output of the node whose turn it is comes as it is written, and that of the others waits. */
+/** Runs one job on each node. The output of one node at a time is shown live, and that of the others waits. */
 class Round {
   readonly #spool = new Spool();
   readonly #reach = new ReachLine(printDimError);

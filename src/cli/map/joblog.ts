@@ -6,7 +6,7 @@ import type { RunReport } from '../../client/refusal.ts';
 import { exitCodeOf } from '../run/exit-code.ts';
 import { writeWhole } from '../../platform/file-bytes.ts';
 
-/** The format of GNU parallel's `--joblog`, so that what reads those logs reads ours. */
+/** The header of GNU parallel's `--joblog`. `map` writes the same format, so that the same tools can read it. */
 const HEADER = 'Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand';
 const COLUMNS = HEADER.split('\t').length;
 const RUNTIME_WIDTH = 10;

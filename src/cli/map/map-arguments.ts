@@ -1,3 +1,4 @@
+// Reads the arguments of `map` from stdin, one per line or separated by NUL bytes.
 import type { Readable } from 'node:stream';
 import { TextDecoder } from 'node:util';
 import { escapedText } from '../../util/byte-text.ts';

@@ -46,7 +46,7 @@ interface Argument {
   slot: number;
 }
 
-/** The output of one execution until its turn comes. */
+/** Buffers the output of one execution until it is that job's turn to be printed. */
 export class HeldJob implements JobOutput {
   readonly stdout: HeldOutput;
   readonly stderr: HeldOutput;
@@ -191,7 +191,7 @@ export class MapBatch {
     this.#plan.joblog?.append({ seq: item.seq, command, startMs: Date.now() - tookMs, runtimeMs: tookMs, run });
   }
 
-  /** Prints a job's output when it has ended, or from now on as it comes if the spool has no room for later jobs. */
+  /** Prints a job's output when it has ended, or live from now on if the spool has no space for later jobs. */
   async #print(job: Job<Argument, HeldJob>): Promise<void> {
     const sink = this.#plan.json ? this.#jsonSink(job.item.arg) : this.#textSink(job.item.arg);
     this.#spool.mustOverflow = () => !job.hasBegun;
@@ -255,7 +255,6 @@ export class MapBatch {
       this.#repeated.set(notice, count === undefined ? 0 : count + 1);
   }
 
-  /** Collects a job's output, and prints it at the end as one JSON object. */
   #jsonSink(arg: string): Sink {
     const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];
     return {

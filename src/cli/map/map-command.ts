@@ -23,7 +23,7 @@ export interface MapOptions extends JobOptions {
   readonly resumeFailed?: boolean;
 }
 
-/** Jobs under way at once without `-j`: more than any small mesh has slots; the origin's queue places them late. */
+/** How many jobs are submitted at once without `-j`. That is more than a small mesh has slots; the rest are queued. */
 const WIDTH_DEFAULT = 64;
 
 /** Runs `map`. @param words the command, `:::` and its arguments; without `:::`, each line of stdin is an argument */

@@ -22,8 +22,8 @@ type Piece =
   | { readonly kind: 'block'; readonly block: number; readonly size: number };
 
 /**
- * Keeps output of `map`'s jobs until it is printed, in memory or a temporary file. If both are full, the jobs wait. They
- * can't while the job that is printed next has not begun, since it may need their slots: then the spool overflows.
+ * Buffers the output of `map`'s jobs until it is printed, in memory or a temporary file. If both are full, jobs wait.
+ * But the job that is printed next may need their slots, so until it has begun the spool overflows instead.
  */
 export class Spool {
   /** Whether the job that is printed next has not begun. Call `wake` when that becomes so. */
@@ -43,18 +43,18 @@ export class Spool {
     this.#limits = limits;
   }
 
-  /** Calls `listener` when there is no room for an output; at once if that is so already. Replaces earlier listeners. */
+  /** Calls `listener` when the spool is full, or at once if it is already. Replaces earlier listeners. */
   whenFull(listener: () => void): void {
     this.#onFull = listener;
     if (this.#full) listener();
   }
 
-  /** Whether an output found no room, and none has become free since. */
+  /** Whether an output found no space, and none has become free since. */
   get full(): boolean {
     return this.#full;
   }
 
-  /** Keeps at most BLOCK_BYTES. @returns null if there is no room */
+  /** Keeps at most BLOCK_BYTES. @returns null if there is no space */
   keep(bytes: Uint8Array): Piece | null {
     const { memoryBytesMax, fileBytesMax } = this.#limits;
     const piece = this.#inMemory(bytes, memoryBytesMax) ?? this.#inFile(bytes, fileBytesMax / BLOCK_BYTES);
@@ -71,7 +71,7 @@ export class Spool {
     return { kind: 'memory', bytes };
   }
 
-  /** Also wakes outputs that wait for room. */
+  /** Also wakes outputs that wait for space. */
   free(piece: Piece): void {
     if (piece.kind === 'memory') this.#memoryBytes -= piece.bytes.byteLength;
     else this.#freeBlocks.push(piece.block);
@@ -102,13 +102,12 @@ export class Spool {
     return bytes;
   }
 
-  /** Settles when there may be room again. Rejects if an overflow has found none, since waiting might never end. */
+  /** Settles when there may be space again. Rejects if even the overflow is full, since the wait might never end. */
   whenSpaceIsFree(): Promise<void> {
     if (!this.mustOverflow()) return new Promise((resolve) => this.#waiting.push(resolve));
     return Promise.reject(new MeshError('io', `it was ended, since its output has no room in ${tmpdir()}: set TMPDIR`));
   }
 
-  /** Ends every wait of `whenSpaceIsFree`. Those that waited try again. */
   wake(): void {
     for (const wake of this.#waiting.splice(0)) wake();
   }
@@ -132,7 +131,7 @@ export class HeldOutput {
   readonly #spool: Spool;
   #pieces: Piece[] = [];
   #buffer = new HeadAndTail(BLOCK_BYTES, 0);
-  /** Set while a `push` waits for room. Later ones wait for it, so that their order stays. */
+  /** Set while a `push` waits for space. Later ones wait for that one, so that their order is kept. */
   #blocked: Promise<void> | null = null;
   #write: Write | null = null;
   #discarded = false;
@@ -172,7 +171,7 @@ export class HeldOutput {
     return waited;
   }
 
-  /** Keeps as many bytes as there is room for. @returns how many */
+  /** Stores as many bytes as fit. @returns how many */
   #keep(bytes: Uint8Array): number {
     for (let at = 0; at < bytes.byteLength;) {
       if (this.#buffer.totalBytes === BLOCK_BYTES && !this.#moveToSpool()) return at;
@@ -183,7 +182,7 @@ export class HeldOutput {
     return bytes.byteLength;
   }
 
-  /** Moves the buffer to the spool's memory or file. @returns false if there is no room */
+  /** Moves the buffer to the spool's memory or file. @returns false if there is no space */
   #moveToSpool(): boolean {
     const piece = this.#spool.keep(this.#buffer.parts().head);
     if (piece === null) return false;

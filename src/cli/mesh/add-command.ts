@@ -25,7 +25,7 @@ export const addAddCommand = (program: Command, { context, act }: Wiring): void 
     'meshwork add ada@tower',
   ).action(act((host: string, options: AddOptions) => addCommand(context(), host, options)));
 
-/** `add`: says each step. After Ctrl-C all steps are undone, and the exit code is that of the signal. */
+/** `add`: makes a machine a node over ssh. After Ctrl-C all steps are undone, and the exit code is the signal's. */
 async function addCommand(context: CliContext, host: string, options: AddOptions): Promise<number> {
   const { addMachine } = await import('../add/add-machine.ts');
   const say = (text: string): void => void process.stderr.write(`${escapeControls(text)}\n`);

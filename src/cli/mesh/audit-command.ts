@@ -19,7 +19,7 @@ export function addAuditCommand(program: Command, { context, act }: Wiring): voi
   ).action(act(() => verifyCommand(context())));
 }
 
-/** @returns 0, or EXIT_NOT_WHOLE if lines were changed, removed, inserted or moved */
+/** `audit verify`. @returns 0, or EXIT_NOT_WHOLE if lines of the audit log were changed, removed, inserted or moved */
 async function verifyCommand({ home, json, connect }: CliContext): Promise<number> {
   const check = await verifyAudit(home, () => lastHash(connect));
   const { segments, lines, faults, cut, gaps, more } = check;

@@ -1,3 +1,4 @@
+// Stops the daemon and its service, and waits until its process has gone.
 import { MeshError } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { pause } from '../../platform/pause.ts';

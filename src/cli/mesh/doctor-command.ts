@@ -43,7 +43,7 @@ function verdictOf(checks: readonly Check[]): string {
   return advised === 0 ? 'All is well.' : 'All is well. Lines with → are advice.';
 }
 
-/** Each check under its node's name, with its remedy below. Findings are wrapped to `columns`; null: nothing is. */
+/** The output of `doctor`: each check under its node's name, with its remedy. Wraps to `columns`, unless null. */
 export function doctorView(checks: readonly Check[], columns: number | null, paint: Paint): string {
   const width = Math.max(...checks.map(({ name }) => displayWidth(name)));
   const indent = ' '.repeat(width + MARK.length + GAP.length);
@@ -54,7 +54,7 @@ export function doctorView(checks: readonly Check[], columns: number | null, pai
     const label = `${ok ? '  ' : MARK}${name}${' '.repeat(width - displayWidth(name))}`;
     const text = wrapped(escapeControls(found), widthLeft).replaceAll('\n', `\n${indent}`);
     lines.push(`${ok ? label : paint('red', label)}${GAP}${text}`);
-    // Left whole, since it is copied.
+    // A remedy is never wrapped, since users copy it.
     if (remedy !== null) lines.push(`${indent}${paint('green', `→ ${escapeControls(remedy)}`)}`);
   }
   return [...lines, '', verdictOf(checks)].join('\n');

@@ -20,7 +20,7 @@ export function addDrainCommands(program: Command, { context, act }: Wiring): vo
   ).action(act((node?: string) => drainCommand(context(), node, false)));
 }
 
-/** @param typed the node as the user names it; undefined: this one @param drain false: undrains it */
+/** `drain` and `undrain`. @param typed the node as the user names it; undefined: this one */
 async function drainCommand(context: CliContext, typed: string | undefined, drain: boolean): Promise<number> {
   const params = { drain, ...(typed === undefined ? {} : { node: typed }) };
   const report = await withApi(context.connect, (api) => api.call('drain', params));

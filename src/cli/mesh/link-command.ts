@@ -15,7 +15,7 @@ export const addLinkCommand = (program: Command, { context, act }: Wiring): void
     'ssh desk meshwork link',
   ).action(act(() => linkCommand(context())));
 
-/** Copies bytes between stdio and the daemon's port until one side ends. The two daemons encrypt them. */
+/** `link`: relays bytes between stdio and the daemon's port, for links through ssh. The two daemons encrypt them. */
 async function linkCommand(context: CliContext): Promise<number> {
   if (process.stdin.isTTY) {
     const use = 'other nodes run `meshwork link` through ssh, and it has no use at a terminal';
@@ -25,7 +25,7 @@ async function linkCommand(context: CliContext): Promise<number> {
   const status = await withApi(context.connect, (api) => api.call('status', {}));
   const [address = ''] = status.nodes.find(({ id }) => id === status.local_node)?.addresses ?? [];
   const { hostname, port } = new URL(`tcp://${address}`);
-  // A daemon gives a new connection little time, and ssh may be here long before the other node begins to talk.
+  // The daemon drops a silent connection soon, so connect only once the other node has begun to talk.
   const first = await new Promise<Buffer | null>((resolve) => {
     process.stdin.once('data', (bytes: Buffer) => {
       process.stdin.pause();

@@ -15,7 +15,7 @@ import { tokenOf } from './token-input.ts';
 import { checkUpFlags, conflictingFlags, flagWords, type UpOptions } from './up-flags.ts';
 
 const TTL_MS_MIN = 1000;
-/** Longer than any address that there is. */
+/** Longer than any valid address. */
 const PEER_CHARS_MAX = 300;
 const TERM_DAYS_MIN = 1;
 const TERM_DAYS_MAX = 3650;
@@ -76,7 +76,6 @@ export async function downCommand(context: CliContext, drain: boolean): Promise<
   return 0;
 }
 
-/** Says when the service starts the daemon again; empty if no service is installed. */
 const againLines = (when: 'boot' | 'login' | null): string[] =>
   when === null
     ? []

@@ -187,7 +187,6 @@ async function finishInstall(
 const whenServiceStarts = async (service: SystemService): Promise<'boot' | 'login'> =>
   (await service.startsAtBoot()) ? 'boot' : 'login';
 
-/** How the service is installed, for the JSON of `service install` and `service status`. */
 const serviceFacts = (service: SystemService) => ({
   installed: service.isInstalled,
   manager: service.manager,

@@ -1,3 +1,4 @@
+// Checks the options of `meshwork up`, and compares them with the settings of a daemon that already runs.
 import { MeshError } from '../../util/errors.ts';
 import { mergedFlags } from '../../client/daemon-control.ts';
 import type { SettingsReport } from '../../client/types.ts';
@@ -37,7 +38,7 @@ function labelsOf(labels: readonly string[]): Record<string, string> {
   return Object.fromEntries(entries);
 }
 
-/** Checks `--slots` and `--label` here: a running daemon is never sent them. @throws MeshError `bad_argument` */
+/** Checks `--slots` and `--label` in the client, since a running daemon never gets them. @throws `bad_argument` */
 export function checkUpFlags(options: UpOptions): void {
   labelsOf(options.label ?? []);
   if (options.slots !== undefined && !/^\d+$/.test(options.slots))

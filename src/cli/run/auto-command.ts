@@ -1,3 +1,4 @@
+// `run --auto`, which shims and hooks use: a command that needs no job, or can't get one, simply runs here.
 import { spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import type { Writable } from 'node:stream';
@@ -20,7 +21,7 @@ import { inOneLine } from './one-line.ts';
 
 /** How long a busy daemon may take to answer. It is busy when the limit on heavy commands matters most. */
 const ANSWER_MS_MAX = 5000;
-/** How much a pipe is told of why a command got no job. */
+/** The longest explanation of why a command got no job, if stderr is not a terminal. */
 const CAUSE_CHARS_MAX = 135;
 
 /** Options of a command that may run here without a job. Any other option needs a job. */
@@ -164,7 +165,6 @@ export async function runInPlace(
   });
 }
 
-/** Gives the command what was read of stdin already, and then the rest. */
 function passOn(begun: readonly Uint8Array[], input: Writable): void {
   // A command need not read its input to the end.
   input.on('error', () => process.stdin.pause());

@@ -1,3 +1,4 @@
+// Prints what a job changed: which files came back, and which stayed on other nodes.
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { escapeControls } from '../../util/escape.ts';
@@ -33,7 +34,7 @@ export const NOTHING_SEEN: ChangesSeen = {
   leftCount: 0,
 };
 
-/** @param notices the job's. A build that one of them names needs no second line, nor the advice to fetch all of it */
+/** @param notices the job's notices. A build that they already name gets no second line and no advice to fetch it */
 export function addChanges(
   seen: ChangesSeen,
   changes: Changes,

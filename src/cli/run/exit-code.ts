@@ -1,3 +1,4 @@
+// The exit codes of `run` and `map`, and how this process ends after a signal.
 import { closeSync } from 'node:fs';
 import { constants } from 'node:os';
 import type { RunReport } from '../../client/refusal.ts';

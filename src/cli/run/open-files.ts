@@ -6,8 +6,8 @@ import type { JobOptions } from '../job-options.ts';
 import { ifThere } from '../../platform/if-there.ts';
 
 /**
- * A command may use a further descriptor of its caller, as in `cat <(echo one)` or `cat <&3`. No job has those, so such
- * a command runs as a child of this process, or is refused.
+ * A command may use another descriptor of its caller, as in `cat <(echo one)` or `cat <&3`. A job can't have those, so
+ * such a command runs as a child of this process, or is refused.
  */
 
 /** The ways to name a descriptor: `/dev/fd/3`, `/proc/self/fd/3`, `<&3`, `>&3` and `read -u 3`. */
@@ -37,9 +37,7 @@ export function namedOpenFiles(words: readonly string[]): number[] {
   return [...named].filter((fd) => fd > 2 && !isOpenedByLine(fd) && isInherited(fd));
 }
 
-/**
- * Tells the caller's descriptors from those of Node.js, which are no files at all, or pipes with both ends open here.
- */
+/** Distinguishes inherited descriptors from those of Node.js, which are not files, or are pipes with both ends here. */
 function isInherited(fd: number): boolean {
   const stats = statsOf(fd);
   if (stats === null) return false;

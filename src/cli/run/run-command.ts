@@ -64,7 +64,6 @@ function checkCombination(options: JobOptions, json: boolean): void {
   if (other !== null) throw new MeshError('bad_argument', `--tty and ${other} exclude each other; nothing was run`);
 }
 
-/** Runs a command that uses descriptors of its caller here, without a job. */
 async function runWithOpenFiles(
   connect: Connect,
   words: readonly string[],
@@ -151,7 +150,7 @@ async function runJob(
     waitLine.clear();
     if (terminal !== null && result.state !== 'finished') return reportLeft(result.job_id);
     if (terminal !== null && result.error?.code === 'spawn_failed') {
-      // Nothing has run. Most likely that node has no terminals to give; whatever else it was shows again with pipes.
+      // Nothing has run. Most likely that node can't open terminals; any other cause will show again with pipes.
       if (options.tty === true) printError(`${result.error.message} It is run with pipes instead.`);
       return await runJob(connect, words, options, json, null);
     }
@@ -175,7 +174,7 @@ async function runJob(
 
 interface Telling {
   readonly isOwnEnd: boolean;
-  /** Null if nobody is told where the command ran. */
+  /** Null if the summary of where the command ran is not shown. */
   readonly ownName: Promise<string | null> | null;
   readonly isOneLine: boolean;
 }
@@ -183,7 +182,7 @@ interface Telling {
 async function reportToPeople(result: RunObject, { cwd, sync }: JobSpec, telling: Telling): Promise<void> {
   const root = sync?.root ?? null;
   const seen = addChanges(NOTHING_SEEN, result.changes, result.executed_on, result.notices);
-  // A refusal names all its reasons: there is no output that they could push aside.
+  // A refusal is printed with all its reasons, since there is no output of the command that they could displace.
   if (telling.isOneLine && result.reason !== 'refused') {
     return reportInOneLine(result, telling.isOwnEnd, leftLines(seen, folderInProject(cwd, root)));
   }

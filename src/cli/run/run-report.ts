@@ -1,3 +1,4 @@
+// Prints the end of a job for the user: notices, errors, and the summary of where it ran.
 import { errorCodeOf, messageOf } from '../../util/errors.ts';
 import { escapeControls } from '../../util/escape.ts';
 import { formatDuration } from '../../util/units.ts';
@@ -10,7 +11,6 @@ import { EXIT_MESHWORK } from './exit-code.ts';
 import { endLine } from './one-line.ts';
 import { outputFault, printError, printJson } from '../output.ts';
 
-/** Prints a job's notices and its error on stderr. */
 export function reportEnd(result: RunObject): void {
   for (const line of [...otherNotices(result), ...failureOf(result)]) printError(line);
 }

@@ -30,7 +30,7 @@ export const terminalSize = (): TerminalSize => ({
   rows: cells(process.stdout.rows, 24),
 });
 
-/** The job that a terminal is lent to. */
+/** What the terminal needs from the job that it is lent to. */
 export interface Borrower {
   readonly steer: Steer;
   readonly resize: (size: TerminalSize) => void;
@@ -72,7 +72,7 @@ export class LentTerminal {
     throw new MeshError('bad_argument', text);
   }
 
-  /** Whether Ctrl-C went to the command as a key, so that no process here has had its signal. */
+  /** Whether Ctrl-C went to the command as a key, so that no process here got a SIGINT. */
   get hasKeptInterrupt(): boolean {
     return this.#interruptsMs.length > 0;
   }

@@ -24,7 +24,7 @@ export function traceView(trace: JobTrace, { executed_on: node, changes }: RunOb
   ];
   const inDaemonMs = steps.reduce((sum, [, ms = 0]) => sum + ms, 0);
   const rows = [
-    // The daemon counts from the moment when it has the job until its end is written down.
+    // The daemon's own count runs from when it receives the job until it has recorded the end.
     ['starting meshwork and asking its daemon', Math.max(0, wholeMs - inDaemonMs)] as const,
     ...steps,
     ['the whole', wholeMs] as const,

@@ -1,3 +1,4 @@
+// Explains where the hash chain of the audit log is broken: which lines are missing, inserted or moved.
 /** A line of the audit log. */
 export interface Place {
   readonly segment: string;
@@ -27,7 +28,7 @@ export interface Places {
   at(index: number): Place | null;
 }
 
-/** Tells missing lines from inserted or moved ones. These break the chain at several places, but are named once. */
+/** Distinguishes missing lines from inserted or moved ones, which break the chain twice but are reported once. */
 export function explainBreaks(breaks: readonly Break[], places: Places): Fault[] {
   const explained: Fault[] = [];
   /** Indexes of lines that a fault names, and of their neighbours. A break at one of them needs no fault of its own. */
@@ -50,7 +51,7 @@ export function explainBreaks(breaks: readonly Break[], places: Places): Fault[]
       known.add(origin);
       explained.push(intruder(at, true));
     } else if (!known.has(index - 1)) {
-      // This line was written right after its origin, so what stands between them was not.
+      // This line was written right after the line at `origin`, so whatever stands between them was inserted.
       explained.push(intruder(places.at(origin + 1) ?? at, false));
     }
   }

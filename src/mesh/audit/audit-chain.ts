@@ -1,3 +1,4 @@
+// The hash chain of the audit log: writes chained lines, and verifies a whole log.
 import { createHash } from 'node:crypto';
 import { fstatSync } from 'node:fs';
 import { closeSegments, LINE_BYTES_MAX, linesOf, openSegments, type Segment } from './audit-segments.ts';
@@ -40,7 +41,7 @@ export interface AuditFault {
 /** Entries that were never written, because the log could not be written then. Nobody removed them. */
 export interface AuditGap extends Gap {
   readonly segment: string;
-  /** The line that tells of them; they would stand before it. */
+  /** The number of the line that reports the gap. The missing entries would stand before it. */
   readonly line: number;
   readonly until: string;
 }
@@ -129,7 +130,7 @@ class ChainWalk {
     const last = this.#last;
     const endsCut = last?.state === 'unread' && isCutOff(last.text);
     if (endsCut) this.#noteCut(last);
-    // Where the line before has a `sum`, this one had one, too.
+    // If the line before has a `sum`, this line was written with one, too.
     else if (last?.state === 'unread' || (last?.state === 'unproven' && this.#stateBefore === 'sound')) {
       this.#noteFault({ at: last.at, ...CHANGED });
     }
@@ -156,7 +157,6 @@ class ChainWalk {
     };
   }
 
-  /** Notes what is wrong if `line` is damaged, or does not continue the line before. */
   #compare(before: Line | null, line: Line): void {
     if (before?.state === 'unread') {
       // A daemon that starts after a crash continues the chain behind half a line.

@@ -1,4 +1,4 @@
-/** Entries that could not be written, for example because the disk was full. */
+/** Entries of the audit log that could not be written, for example because the disk was full. */
 export interface Gap {
   readonly entries: number;
   /** When the first of them should have been written. */

@@ -37,11 +37,9 @@ export interface AuditLog {
 }
 
 export interface OpenAuditLog extends AuditLog {
-  /** What was wrong with its newest segment when it was opened, for people; null if nothing was. */
+  /** A notice about what was wrong with the newest segment when it was opened; null if nothing was. */
   readonly notice: string | null;
-  /**
-   * Which entries it lacks because it can't or could not be written, to be read after its name; null if it lacks none.
-   */
+  /** Which entries could not be written, as a phrase to follow the log's name; null if none are missing. */
   loss(): string | null;
   lastHash(): string;
 }
@@ -57,16 +55,14 @@ export function openAuditLog(path: string, options: AuditLogOptions, log: Logger
   return new ChainedLog(path, options, log);
 }
 
-/**
- * A full disk must not stop the node. So entries that can't be written are counted, and the next line tells of them.
- */
+/** A full disk must not stop the node. So entries that can't be written are counted, and the next line reports them. */
 class ChainedLog implements OpenAuditLog {
   readonly notice: string | null;
   readonly #path: string;
   readonly #log: Logger;
   readonly #file: RotatingFile;
   #previous: string;
-  /** What no line tells of yet. */
+  /** The lost entries that no line reports yet. */
   #gap: Gap | null = null;
   /** All that was lost since the log was opened. */
   #lost: Gap | null = null;

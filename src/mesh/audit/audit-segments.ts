@@ -1,3 +1,4 @@
+// Opens and reads the files ("segments") of the audit log, which the daemon may rotate meanwhile.
 import { closeSync, constants, fstatSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { NEWLINE } from '../../util/text.ts';
@@ -10,7 +11,7 @@ import { ifThere } from '../../platform/if-there.ts';
 const READ_BYTES = 64 * KIB;
 /** Longer than any line of the log. Of a longer one only the beginning is read, which is no valid line. */
 export const LINE_BYTES_MAX = MIB;
-/** Of a home that does not exist, or that is a file. */
+/** The error codes for a home that does not exist, or that is a file. */
 const MISSING = ['ENOENT', 'ENOTDIR'];
 /** How often the segments are opened again because the daemon moved them meanwhile. */
 const OPEN_TRIES_MAX = 10;
@@ -77,7 +78,7 @@ function segmentNames(path: string): string[] {
 /** Reads a file's lines with their newlines. The last one may lack it; one over LINE_BYTES_MAX is cut off. */
 export function* linesOf({ fd }: Segment): Generator<Buffer> {
   let rest: Buffer = Buffer.alloc(0);
-  /** The beginning of this line was too long, and is out already. */
+  /** True while skipping the rest of a line that was too long, whose beginning was already returned. */
   let isPassing = false;
   for (let at = 0; ;) {
     const chunk = Buffer.allocUnsafe(READ_BYTES);

@@ -20,7 +20,7 @@ export type Verdict =
   | { readonly kind: 'irrelevant' }
   | { readonly kind: 'excess' };
 
-/** Keeps packets away from the library, whose browser would be busy with 20,000 forged names for most of a minute. */
+/** Filters and rate-limits mDNS packets. The library would need most of a minute for 20,000 forged names. */
 export class DatagramGate {
   readonly #ownLabel: string;
   readonly #all: TokenBucket;

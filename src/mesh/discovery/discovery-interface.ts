@@ -1,4 +1,4 @@
-/** An address at which a node may be. Anyone can announce one, so it is just worth a try. */
+/** An address at which a node may be, from mDNS discovery. Anyone can announce one, so it is only a hint. */
 export interface PeerHint {
   readonly host: string;
   readonly port: number;

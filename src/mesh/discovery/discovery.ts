@@ -178,7 +178,6 @@ class MdnsDiscovery implements Discovery {
     this.#restartAfter(reason);
   }
 
-  /** Reports the failure, and starts a new thread after a delay. */
   #restartAfter(reason: string): void {
     const delayMs = this.#restarts.next(performance.now(), Math.random());
     this.#log.debug('mdns: will be started again', { restart_ms: Math.round(delayMs) });
@@ -197,7 +196,6 @@ class MdnsDiscovery implements Discovery {
     this.#timer = null;
   }
 
-  /** Logs and reports the state if it has changed. */
   #setState(state: DiscoveryState): void {
     const text = JSON.stringify(state);
     if (text === this.#stateText) return;

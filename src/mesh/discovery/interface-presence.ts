@@ -93,7 +93,7 @@ export class InterfacePresence {
     const mdnsOptions: object = { socket: this.#socket, interface: this.#bindAddress(), bind: '0.0.0.0' };
     this.#bonjour = new Bonjour(mdnsOptions, (error: unknown) => this.#onSent(error));
     const inner = innerMdnsOf(this.#bonjour);
-    // Emitted twice if the port is taken, whatever callback the library has. Unheard, it would end the thread.
+    // Emitted twice if the port is taken, whatever callback the library has. Unhandled, it would end the thread.
     inner.on('error', (error: unknown) => this.#fail(error));
     inner.on('warning', (error: unknown) => {
       this.#warning = messageOf(error);
@@ -290,7 +290,6 @@ export class InterfacePresence {
     };
   }
 
-  /** Reports when sending begins to fail or works again. */
   #onSent(error: unknown): void {
     const message = error === undefined || error === null ? null : messageOf(error);
     if (message === this.#sendError || this.#isClosed) return;

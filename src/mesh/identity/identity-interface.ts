@@ -1,6 +1,6 @@
 import type { NodeId } from '../../util/ids.ts';
 
-/** This node's key. The private half never leaves the adapter that made it. */
+/** This node's key. The private half never leaves identity.ts. */
 export interface Identity {
   readonly nodeId: NodeId;
   readonly spki: Uint8Array;

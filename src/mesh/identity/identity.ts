@@ -1,3 +1,4 @@
+// Creates, loads and replaces this node's key and its self-signed TLS certificate.
 import {
   createPrivateKey,
   createPublicKey,

@@ -1,3 +1,4 @@
+// Reads and writes the roster (`trust.json`): the signed statements that say who belongs to this node's mesh.
 import { z } from 'zod';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import type { MeshId } from '../../util/ids.ts';
@@ -43,7 +44,7 @@ export function loadRoster(path: string): Roster | null {
 /** Replaces the whole file or nothing. Then it is on the disk, readable by its owner alone. @throws MeshError `io` */
 export function saveRoster(path: string, meshId: MeshId, statements: readonly Statement[], submitOnly: boolean): void {
   try {
-    // The first release reads no file with this field, and may have to run again.
+    // The field is written only if true: the first release rejects a file that has it, and the user may downgrade.
     const later = submitOnly ? { submit_only: true } : {};
     const roster = { version: 1, mesh_id: meshId, ...later, statements };
     writeJsonFile(path, roster, { indent: 1, flush: true });

@@ -1,3 +1,4 @@
+// Signs and verifies the statements (grants and revocations) on which trust in a mesh rests.
 import { createHash, createPublicKey, verify, type KeyObject } from 'node:crypto';
 import { assert } from '../../util/assert.ts';
 import { base32, isMeshId, type MeshId, type NodeId } from '../../util/ids.ts';
@@ -37,7 +38,7 @@ function ed25519Key(spki: Uint8Array): KeyObject | null {
   return createPublicKey({ key: Buffer.from(spki), format: 'der', type: 'spki' });
 }
 
-/** A statement whose signature was checked, with its hash. The core accepts statements only in this form. */
+/** A statement whose signature was checked, with its hash. The trust rules accept statements only in this form. */
 export interface Genuine<S extends Statement = Statement> {
   readonly statement: S;
   readonly hash: StatementHash;

@@ -1,3 +1,4 @@
+// Opens a TLS connection to another node, directly or through ssh, and checks that node's key.
 import type { IncomingMessage } from 'node:http';
 import { connect, type TLSSocket } from 'node:tls';
 import { messageOf, systemCodeOf } from '../../util/errors.ts';
@@ -65,7 +66,7 @@ const RETRY_SPREAD_MS = 200;
 /** Through ssh, TLS begins after ssh has connected, logged in and started `meshwork link`. */
 const SSH_HANDSHAKE_MS = 15_000;
 
-/** Connects by TLS and judges the key. If a flooded node cuts TLS off, connects again until the dial is `due`. */
+/** Connects by TLS and checks the key. If a flooded node cuts TLS off, connects again until the dial is `due`. */
 export async function connectSecure(
   dial: Dial,
   knock: string,

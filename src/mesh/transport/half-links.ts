@@ -100,7 +100,6 @@ export class HalfLinks {
     for (const { link } of this.#half.values()) link.close(reason);
   }
 
-  /** Answers a good hello. The link then waits for its bulk socket. */
   #makeHalf(socket: WebSocket, key: PeerKey, inbound: InboundConnection, hello: Hello, stopTimer: () => void): void {
     const { bounds, local, linkState, refusals } = this.#options;
     const id = halfLinkKey(key.peer, hello.link_id);

@@ -8,7 +8,10 @@ const KNOCK_MS = 1_000;
 
 const KNOCK_BYTES = 16;
 
-/** The TLS server name (RFC 6066 §3) by which a flooded node knows members. It is sent openly, so it proves nothing. */
+/**
+ * A "knock" is the TLS server name (RFC 6066 §3) by which a flooded node recognises members of its mesh. It is sent
+ * openly, so it proves nothing.
+ */
 export function knockOf(mesh: MeshId): string {
   const mac = createHmac('sha256', mesh).update('meshwork knock 1').digest();
   return `${base32(mac.subarray(0, KNOCK_BYTES))}.meshwork`;

@@ -54,7 +54,7 @@ export async function dialLink(
     const first = await connect(classifier);
     return first.ok ? linkOver(dial, linkState, first.value, (peer) => connect(classifierForKey(dial, peer))) : first;
   }
-  // ssh takes its time, and a peer does not wait long for the second socket once it has the first.
+  // Both connect at once: ssh is slow, and a peer does not wait long for the second socket once it has the first.
   const [first, second] = await Promise.all([connect(classifier), connect(classifier)]);
   const end = <T extends Result<unknown, DialFailure>>(failure: T): T => {
     for (const one of [first, second]) if (one.ok) one.value.socket.destroy();

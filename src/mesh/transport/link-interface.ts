@@ -1,3 +1,4 @@
+// The interfaces between the mesh and its transport: links to peers, dialling, listening and pairing.
 import type { MeshId, NodeId } from '../../util/ids.ts';
 import type { Result } from '../../util/result.ts';
 import type { DialAddress } from '../../protocol/membership.ts';

@@ -8,7 +8,7 @@ import { LINGER_MS } from './web-socket.ts';
 
 const SAID_CHARS_MAX = 1000;
 
-/** A way to the port of another node's daemon: the user's ssh, which runs `meshwork link` there. */
+/** A tunnel to the port of another node's daemon: the user's ssh, which runs `meshwork link` there. */
 export interface SshPipe {
   /** What that port receives and sends. Ends with the process. */
   readonly stream: Duplex;

@@ -1,3 +1,4 @@
+// Helpers for closing a WebSocket with a reason, and for reading the reason of the other side.
 import type { RawData, WebSocket } from 'ws';
 import { MIB } from '../../util/units.ts';
 
@@ -57,7 +58,6 @@ export function closeSocket(socket: WebSocket, code: number, reason: string): vo
   socket.once('close', () => clearTimeout(cut));
 }
 
-/** Cuts a text to CLOSE_REASON_BYTES_MAX bytes, between two characters. */
 function cutReason(reason: string): string {
   const bytes = Buffer.from(reason);
   if (bytes.byteLength <= CLOSE_REASON_BYTES_MAX) return reason;

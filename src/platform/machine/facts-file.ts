@@ -1,3 +1,4 @@
+// MESHWORK_FACTS_FILE: a file whose values override the detected facts and load of this machine, mostly for tests.
 import { readFileSync, statSync } from 'node:fs';
 import { z } from 'zod';
 import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
@@ -58,7 +59,6 @@ export function openFactsFile(path: string, log: Logger, nowMs: () => number): F
   };
 }
 
-/** Replaces detected facts by those of the file, whose labels are added. */
 export function overrideFacts(detected: DetectedFacts, overrides: FactsOverrides): DetectedFacts {
   return {
     ...detected,

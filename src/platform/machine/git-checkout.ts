@@ -36,7 +36,7 @@ const GIT_ENVIRONMENT = { GIT_OPTIONAL_LOCKS: '0', GIT_TERMINAL_PROMPT: '0', GIT
 const QUIET = ['-c', 'core.fsmonitor=false', '-c', 'core.quotePath=false'];
 const GIT_REDIRECTIONS = ['GIT_DIR', 'GIT_WORK_TREE', 'GIT_INDEX_FILE', 'GIT_COMMON_DIR', 'GIT_OBJECT_DIRECTORY'];
 
-/** Looks at work trees each time, as changed files may leave no trace in `.git`. Calls during a look share the next. */
+/** Inspects work trees anew each time, as changes may leave no trace in `.git`. Concurrent calls share the next run. */
 export function createGitCheckouts(options: GitOptions): GitCheckouts {
   const running = new Map<string, Promise<TreeState>>();
   const next = new Map<string, Promise<TreeState>>();

@@ -45,7 +45,7 @@ interface Installed {
   readonly variables: Environment;
 }
 
-/** The versions of tools that the managers of the account have installed. They are only read, and none is started. */
+/** Finds the tool versions that the account's version managers (nvm, pyenv, …) have installed. No manager is run. */
 export class InstalledVersions {
   readonly #env: Environment;
   readonly #home: string;
@@ -66,7 +66,7 @@ export class InstalledVersions {
     return Object.fromEntries([...this.#installed].map(([name, { version }]) => [name, version]));
   }
 
-  /** Looks which versions are installed. @returns false if the managers' folders are as they were the last time */
+  /** Finds out which versions are installed. @returns false if the managers' folders have not changed */
   async probe(): Promise<boolean> {
     const all = (await Promise.all(MANAGERS.map((manager) => this.#foldersOf(manager)))).flat();
     // With FNM_DIR, all three entries of fnm name one folder.
@@ -84,7 +84,7 @@ export class InstalledVersions {
     return true;
   }
 
-  /** Has the next look go into every folder again, since one may have been filled after it was seen. */
+  /** Makes the next probe read every folder again, since one may have been filled after it was seen. */
   forget(): void {
     this.#listed = null;
   }

@@ -1,3 +1,4 @@
+// Measures this machine's processor and memory use, within the limits of its control group.
 import { readFileSync } from 'node:fs';
 import { cpus, freemem, loadavg, totalmem } from 'node:os';
 import { join } from 'node:path';

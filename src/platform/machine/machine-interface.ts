@@ -1,3 +1,4 @@
+// The interfaces by which the daemon learns about its machine: facts, load, login environment and directories.
 import type { Facts, Load } from '../../protocol/facts.ts';
 import type { CwdEvidence } from '../../protocol/job-spec.ts';
 
@@ -33,7 +34,7 @@ export interface LoginEnvironment {
 }
 
 export interface Directories {
-  /** Collects at the origin what the executor needs to judge a directory. @throws MeshError `cwd_missing` */
+  /** Collects at the origin what the executor needs to match a directory. @throws MeshError `cwd_missing` */
   evidence(cwd: string): Promise<CwdEvidence>;
   /**
    * Finds the directory at the executor. `explicit`: at the same path, relative to the home if it lies there. Else it

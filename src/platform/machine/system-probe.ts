@@ -21,7 +21,7 @@ const FACTS_FILE_POLL_MS = 1000;
 const PROBE_INTERVAL_MS = 60_000;
 const FULL_PROBE_EVERY = 60;
 const RETRIES_MAX = 3;
-/** Jobs that come sooner after a look at the version managers' folders cause no other. */
+/** A probe of the version managers' folders is reused for jobs that come within this time. */
 const MANAGERS_AGE_MS_MAX = 3000;
 const MEMORY_INTERVAL_MS = 5000;
 
@@ -38,9 +38,9 @@ export interface SystemProbeOptions {
 export interface NodeProbe extends SystemProbe {
   readonly managers: InstalledVersions;
   facts(): DetectedFacts;
-  /** Resolves after the first full check. From then on, versions are known, except of tools that told none. */
+  /** Resolves after the first full check. From then on, versions are known, except of tools that printed none. */
   whenProbed(): Promise<void>;
-  /** Looks again which versions the managers have, unless that was just done. Call it before a job is given one. */
+  /** Probes the managers' versions again, unless that was just done. Call it before a job is given one. */
   refreshManagers(): Promise<void>;
   hasTool(name: string): Promise<boolean>;
   toolsOf(names: readonly string[], caller: ToolCaller): Promise<ReadonlyMap<string, CalledTool>>;
@@ -57,7 +57,7 @@ export function createSystemProbe(options: SystemProbeOptions): NodeProbe {
   return new MachineProbe(options);
 }
 
-/** Looks at this machine every minute. What a facts file says counts instead. `NodeProbe` explains the methods. */
+/** Detects this machine's facts every minute. A facts file overrides them. `NodeProbe` explains the methods. */
 class MachineProbe implements NodeProbe {
   readonly managers: InstalledVersions;
   readonly #options: SystemProbeOptions;

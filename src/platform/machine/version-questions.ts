@@ -1,3 +1,4 @@
+// The developer tools that a node reports, and how to ask each for its version.
 /** Developer tools that a node searches for and reports. Others are searched in PATH when a job needs them. */
 const COMPILERS = `cc c++ gcc g++ clang clang++ ld lld mold as ar nm strip objdump nasm gfortran rustc swiftc swift javac kotlinc
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc tsc esbuild swc emcc wasm-pack`;
@@ -21,7 +22,7 @@ export interface VersionQuestion {
   readonly args: readonly string[];
   /** The first group is the version. Searched in stdout, then in stderr, where java prints it. */
   readonly pattern: RegExp;
-  /** An exit code beside 0 with which the program may tell it. */
+  /** An exit code other than 0 with which the program may print its version. */
   readonly code?: number;
 }
 

@@ -5,7 +5,7 @@ import type { Logger } from '../../util/log.ts';
 import type { System } from '../system/system-interface.ts';
 import { system } from '../system/this-system.ts';
 
-/** systemd refuses it for as long as nobody is logged in, for example. */
+/** How long to wait after a failure. systemd refuses the lock for as long as nobody is logged in, for example. */
 const RETRY_MS = 600_000;
 const REASON_CHARS_MAX = 500;
 

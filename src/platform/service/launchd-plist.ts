@@ -1,3 +1,4 @@
+// Writes the property list that describes the daemon's service to macOS's launchd.
 import type { ServiceCommand, ServiceScope } from './service-host.ts';
 
 type Value = string | number | boolean | readonly string[] | { readonly [key: string]: Value };

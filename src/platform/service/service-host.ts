@@ -1,3 +1,4 @@
+// The interface that systemd and launchd both implement, and helpers for calling their programs.
 import { MeshError } from '../../util/errors.ts';
 import { type ProgramEnd, runProgram } from '../run-program.ts';
 

@@ -1,3 +1,4 @@
+// Writes the unit file that describes the daemon's service to systemd.
 import type { ServiceCommand, ServiceScope } from './service-host.ts';
 
 /** Words that mean nothing to systemd but themselves. */

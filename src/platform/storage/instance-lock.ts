@@ -9,7 +9,9 @@ export type LockResult =
   | { readonly ok: true; readonly release: () => void }
   | { readonly ok: false; readonly holder: number };
 
-/** Takes the lock, unless a living process has it. The file has its pid and start time: Node.js has no flock. */
+/**
+ * Takes the runner's lock, unless a living process has it. The file has its pid and start time: Node.js has no flock.
+ */
 export function takeLock(file: string): LockResult {
   const self = system.process(process.pid);
   const content = `${process.pid} ${self?.startTag ?? ''}\n`;

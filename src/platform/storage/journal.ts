@@ -22,7 +22,7 @@ import { readAt, writeWhole } from '../file-bytes.ts';
 import type { Journal, JournalDamage, OpenedJournal } from './journal-interface.ts';
 import { decodeJournal, encodeEntry } from './journal-lines.ts';
 
-/** Last resort: the owner of a journal rewrites it long before. */
+/** A last resort: the owner of a journal rewrites it long before it reaches this size. */
 const BYTES_MAX = 256 * MIB;
 /** The largest record contains a job's specification, which fits into a frame of 1 MiB. */
 const RECORD_BYTES_MAX = 4 * MIB;
@@ -92,7 +92,6 @@ class FileJournal implements Journal {
     return this.#rewriting !== null;
   }
 
-  /** The record is on the disk only after `sync`. Throws if the journal is full or can't be written. */
   append(entry: object): void {
     assert(!this.#isClosed, 'appended to a journal that was closed');
     const line = encodeEntry(entry);
@@ -123,7 +122,6 @@ class FileJournal implements Journal {
     }
   }
 
-  /** Replaces all records by these and those appended meanwhile. Must not be called while `isRewriting`. */
   rewrite(entries: readonly object[]): Promise<void> {
     assert(!this.#isClosed, 'rewrote a journal that was closed');
     assert(this.#rewriting === null, 'the journal is being rewritten already');
@@ -135,7 +133,6 @@ class FileJournal implements Journal {
     return done;
   }
 
-  /** Records that were appended since the last `sync` may not be on the disk. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;

@@ -36,7 +36,7 @@ export interface StateJournalOptions<E> {
  */
 export class StateJournal<E extends object> {
   readonly unread: number;
-  /** True if an entry was lost that had taken effect. A torn last line had not, so it does not count. */
+  /** True if an entry was lost that had taken effect. A torn last line never took effect, so it does not count. */
   readonly lacksEntries: boolean;
   readonly #options: StateJournalOptions<E>;
   #journal: Journal | null;
@@ -45,7 +45,7 @@ export class StateJournal<E extends object> {
   /** How many entries the disk has refused so far. A rewriting compares the number before and after. */
   #refusals = 0;
   #rewriteAtBytes: number;
-  /** The state changed in a way that no entry tells while the journal was being rewritten. */
+  /** While the journal was being rewritten, the state changed in a way that no entry records. */
   #rewriteAgain = false;
 
   constructor(opened: OpenedJournal | string, options: StateJournalOptions<E>) {
@@ -93,7 +93,6 @@ export class StateJournal<E extends object> {
     return true;
   }
 
-  /** Resolves once all entries are on the disk. @throws MeshError `io` */
   sync(): Promise<void> {
     if (this.#failing === null && this.#journal !== null) return this.#journal.sync();
     return Promise.reject(new MeshError('io', this.#failing ?? `the journal of ${this.#options.of} is closed`));

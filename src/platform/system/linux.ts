@@ -35,7 +35,7 @@ function statOf(pid: number | 'self'): string[] {
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }
 
-/** This adapter for Linux reads /proc and /sys. The interface `System` explains its members. */
+/** Implements `System` for Linux, by reading /proc and /sys. The interface explains the members. */
 export class Linux implements System {
   readonly hasProc = true;
   readonly hasNamespaces = true;

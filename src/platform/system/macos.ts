@@ -30,7 +30,7 @@ const PATHS_PER_LSOF_MAX = 256;
 const XCODE_STUBS =
   'ar as c++ c++filt cc clang clang++ g++ gcc git gnumake gmake ld lldb make nm objdump pip3 python3 strip swift swiftc xcodebuild m4';
 
-/** Asks Apple's programs. `System` explains the members. */
+/** Implements `System` for macOS, by running `ps`, `lsof` and others. The interface explains the members. */
 export class Macos implements System {
   readonly hasProc = false;
   readonly hasNamespaces = false;

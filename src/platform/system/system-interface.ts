@@ -37,7 +37,7 @@ export interface Listener {
   readonly on: 'ipv4' | 'ipv6' | 'both';
 }
 
-/** What differs between Linux and macOS. `system.ts` chooses the adapter, and no other code asks for the platform. */
+/** What differs between Linux and macOS. `this-system.ts` chooses one, and no other code asks for the platform. */
 export interface System {
   /** /proc and /sys show processes, their descriptors and environments, and the hardware. */
   readonly hasProc: boolean;
@@ -49,7 +49,7 @@ export interface System {
   readonly foldsNames: boolean;
   /** One watch reports the changes of a whole tree, but late. Else each folder has one, which reports at once. */
   readonly watchesTrees: boolean;
-  /** A program may need the user's leave to reach the local network. */
+  /** A program may need the user's permission to reach the local network. */
   readonly guardsLocalNetwork: boolean;
   /** The system's own programs start without DYLD_* variables, and nobody can read their environments. */
   readonly protectsOwnPrograms: boolean;

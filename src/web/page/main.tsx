@@ -1,3 +1,4 @@
+// The entry point and the top-level layout of the page of `meshwork ui`.
 import { type JSX, render } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { HOUR_MS } from '../../util/units.ts';

@@ -1,3 +1,4 @@
+// The part of the page that shows each node's present state, with curves of its load.
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { messageOf } from '../../util/errors.ts';

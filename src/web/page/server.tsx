@@ -2,7 +2,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { messageOf } from '../../util/errors.ts';
 import type { Requests } from '../api-types.ts';
 
-/** How the page asks its server. */
+/** How the page sends requests to its server, once or repeatedly. */
 
 /** This pause and the server's own time together bring a change to the page within a second. */
 export const POLL_MS = 400;

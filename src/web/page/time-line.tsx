@@ -1,3 +1,4 @@
+// The page's time line: a lane for each node and a bar for each job, which can be zoomed and dragged.
 import { Fragment, type JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { DAY_MS } from '../../util/units.ts';

@@ -102,7 +102,7 @@ export class MemberTable {
     return items;
   }
 
-  /** Merges another node's claim about a member whose record we hold. */
+  /** Merges another node's claim about a member whose record this node has. */
   hearsay(entry: DigestEntry, nowMs: number): void {
     const view = this.#views.get(entry.id);
     if (view === undefined) return;
@@ -147,7 +147,7 @@ export class MemberTable {
     if (cause === 'unlinked' && view.status.state !== 'left') this.wantDial(id);
   }
 
-  /** Has a member dialled, even one that has left: callers check that. */
+  /** Requests that a member be dialled, even one that has left: callers check that. */
   wantDial(id: NodeId): void {
     const view = this.#views.get(id);
     if (view !== undefined) this.#emit({ kind: 'dial_wanted', peer: id, addresses: view.signed.record.addresses });

@@ -1,3 +1,4 @@
+// The options, inputs and effects of the `Membership` state machine.
 import type { MeshId, NodeId } from '../../../util/ids.ts';
 import type { Random } from '../../../util/random.ts';
 import type { Facts, Load } from '../../../protocol/facts.ts';

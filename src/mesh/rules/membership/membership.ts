@@ -34,7 +34,7 @@ type Hold = { readonly kind: 'none' } | { readonly kind: 'catching_up' | 'syncin
 /**
  * Which nodes are in the mesh and in which state, as this node knows it (docs/protocol.md). The daemon passes each
  * event to `step`, carries out the returned effects in order, and calls `step` with `timer` at `nextDeadlineMs()`.
- * merge.ts has the states and their rules, self-record.ts this node's own record.
+ * merge-claims.ts has the states and their rules, self-record.ts this node's own record.
  *
  * 1. Only records of trusted ids, verified against their member's key, make rows (`#recordVerified`).
  * 2. Silence before or during a freeze or sleep of this process is never held against a member (`#thaw`, `#woke`).
@@ -185,13 +185,12 @@ export class Membership {
     if (stateOf(signed) === 'left' && was !== 'left') this.#emit({ kind: 'left_announced' });
   }
 
-  /** Sends the next heartbeat earlier if the load has changed much. */
   #loadSampled(load: Load): void {
     this.#load = { load, atMs: this.#nowMs };
     if (this.#heartbeatAtMs === null) return;
     if (this.#heartbeatAtMs - this.#nowMs < HEARTBEAT_EARLY_MS) this.#heartbeatAtMs = this.#nowMs;
     if (!loadChangedMuch(this.#sentLoad, load)) return;
-    // A person drains a node, which is seldom, and looks at once whether the others know it.
+    // Draining is rare, and the user checks at once whether the other nodes know it.
     const isUrgent = (this.#sentLoad?.draining === true) !== (load.draining === true);
     const earliestMs = isUrgent ? this.#nowMs : this.#lastHeartbeatMs + HEARTBEAT_MIN_MS;
     this.#heartbeatAtMs = Math.min(this.#heartbeatAtMs, earliestMs);
@@ -288,7 +287,7 @@ export class Membership {
     const { record } = item;
     if (record.mesh !== this.#options.mesh) return;
     if (record.id === this.#options.self) {
-      // A record of this node from a run that it forgot, as after a restored disk. If genuine, this node goes above it.
+      // A record from a run that this node forgot, as after a restored disk. If genuine, the incarnation is raised.
       if (record.incarnation > this.#self.incarnation) this.#askToVerify(item, from);
       else this.#onAccused(record.incarnation, item.state);
       return;
@@ -314,7 +313,6 @@ export class Membership {
     if (this.#trusted.has(item.record.id)) this.#table.adopt(item, from === item.record.id, this.#nowMs);
   }
 
-  /** Sends what is due, a heartbeat or a digest, and has members change their states. */
   #passTime(): void {
     if (this.#hold.kind !== 'none' && this.#nowMs >= this.#hold.untilMs) this.#allowAccusations();
     if (this.#heartbeatAtMs !== null && this.#nowMs >= this.#heartbeatAtMs) {

@@ -1,3 +1,4 @@
+// The signed text of a member record, and the size limits for sending records.
 import type { DigestEntry, MemberRecord, MemberState, RecordItem } from '../../../protocol/membership.ts';
 import {
   MEMBER_MESSAGE_BYTES_MAX,
@@ -26,7 +27,7 @@ function sortedJson(value: unknown): string {
   return `{${fields.map(([key, field]) => `${JSON.stringify(key)}:${sortedJson(field)}`).join(',')}}`;
 }
 
-/** The length of `text` in UTF-8, without encoding it: the core has no TextEncoder. */
+/** The length of `text` in UTF-8, without encoding it: pure rules have no TextEncoder. */
 export function utf8Bytes(text: string): number {
   let bytes = 0;
   for (const char of text) {

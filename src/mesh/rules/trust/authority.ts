@@ -32,7 +32,7 @@ export interface Rulings {
  * Decides which revocations are in force. Only the set of statements matters, not their order, number or age. Null if
  * the genesis of `meshId` is not among them.
  *
- * Authorities are judged from the genesis outwards, by (depth, id), each once:
+ * Authorities are evaluated from the genesis outwards, by (depth, id), each once:
  * 1. A node is an authority if an authority granted it admin and no revocation judged so far voids that grant.
  * 2. A revocation by an authority is in force, even after that authority was revoked or left.
  * 3. But a revoked authority can't revoke its own revoker, nor anyone who outranks that revoker. So a stolen machine,
@@ -167,7 +167,7 @@ function append<T>(lists: Map<NodeId, T[]>, key: NodeId, value: T): void {
   else list.push(value);
 }
 
-/** The statements to keep and pass on, each after the grant of its signer, so that receivers can judge it at once. */
+/** The statements to keep and pass on, each after the grant of its signer, so that receivers can check it at once. */
 export function relevantStatements(rulings: Rulings): VerifiedStatement[] {
   const grants = relevantGrants(rulings);
   const ordered = new Map<StatementHash, VerifiedStatement>(grants.map((grant) => [grant.hash, grant]));

@@ -82,7 +82,7 @@ export class StatementStore {
     this.#relevant = this.#rulings === null ? [] : relevantStatements(this.#rulings);
   }
 
-  /** Stores the statements that count. They are judged together: one may make the signer of another an authority. */
+  /** Stores the statements that count. They are evaluated together: one may make the signer of another an authority. */
   offer(candidates: readonly VerifiedStatement[]): OfferResult {
     const fresh = candidates.filter(({ hash }) => !this.#entries.has(hash));
     if (fresh.length === 0) return { stored: [], irrelevant: 0, refused: 0 };
@@ -99,7 +99,7 @@ export class StatementStore {
       else refused += 1;
     }
     if (stored.length > 0) {
-      // If all candidates were stored, the rulings made to judge them are still right.
+      // If all candidates were stored, the rulings that were computed for them are still right.
       const isComplete = irrelevant + refused === 0;
       this.#rulings = isComplete ? tentative : evaluateStatements([...this.#entries.values()], this.meshId);
       this.#relevant = isComplete || this.#rulings === null ? relevant : relevantStatements(this.#rulings);
@@ -107,7 +107,7 @@ export class StatementStore {
     return { stored, irrelevant, refused };
   }
 
-  /** A revocation replaces one of larger hash that its signer made of the same node. False if there is no room. */
+  /** A revocation replaces one of larger hash that its signer made of the same node. False if the store is full. */
   #insert({ statement, hash }: VerifiedStatement): boolean {
     if (statement.kind === 'grant') {
       const issued = this.#grantsByIssuer.get(statement.by) ?? 0;

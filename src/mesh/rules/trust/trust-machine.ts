@@ -176,7 +176,6 @@ export class TrustMachine {
     }
   }
 
-  /** Sends a peer the statements that its digest lacks. */
   #onDigest(from: NodeId, peer: Peer, message: TrustDigest, { nowMs }: TrustClock): TrustEffect[] {
     const refill = Math.floor((nowMs - peer.digestAtMs) / DIGEST_INTERVAL_MS);
     if (refill > 0) {
@@ -195,7 +194,6 @@ export class TrustMachine {
     return effects;
   }
 
-  /** Has new statements verified, if the keys of their signers are known. */
   #onStatements(from: NodeId, peer: Peer, message: TrustStatements, { wallMs }: TrustClock): TrustEffect[] {
     // Nodes of the first release keep and send outlived grants for ever.
     const unknown = message.statements.filter(
@@ -262,7 +260,6 @@ export class TrustMachine {
     return [...effects, ...this.#persist()];
   }
 
-  /** Derives the trust set again, and reports it if it changed. */
   #reevaluate({ wallMs }: TrustClock): TrustEffect[] {
     const before = this.#trust;
     const after = this.#trustSetAt(wallMs);
@@ -304,7 +301,7 @@ export class TrustMachine {
   }
 }
 
-/** Room left in one message. The largest statement (KEPT_MAX hashes) takes less than a quarter of it. */
+/** The space left in one message. The largest statement (KEPT_MAX hashes) takes less than a quarter of it. */
 class PageBudget {
   #bytes = PAGE_BYTES_MAX - KIB;
   #statements = PAGE_STATEMENTS_MAX;

@@ -34,7 +34,7 @@ export function evaluate(statements: readonly VerifiedStatement[], meshId: MeshI
   return trustSetOf(rulings, meshId, nowWallMs);
 }
 
-/** Like `evaluate`, if the statements were judged before. */
+/** Like `evaluate`, if the statements were evaluated before. */
 export function trustSetOf(rulings: Rulings, meshId: MeshId, nowWallMs: number): TrustSet {
   const valid = validGrants(rulings, nowWallMs);
   const members = new Map<NodeId, TrustedNode>();
@@ -76,7 +76,6 @@ function validGrants(rulings: Rulings, nowWallMs: number): Map<NodeId, VerifiedS
   return valid;
 }
 
-/** Sums up the valid grants of a node: all their roles, the last end, the newest name. */
 function trustedNodeOf(node: NodeId, grants: readonly VerifiedStatement<Grant>[]): TrustedNode {
   const newest = grants.toSorted(
     (a, b) => b.statement.at - a.statement.at || (a.hash < b.hash ? -1 : a.hash > b.hash ? 1 : 0),
