@@ -13,7 +13,7 @@ const MAY_TOUCH: Record<string, string> = {
     compat/origins/change-packs client/api-client daemon/control/server daemon/daemon daemon/drain-control mesh/stored-state
     jobs/origin/history-store jobs/origin/variable-files sync/origin/project-registry sync/origin/secret-decisions
     sync/origin/tree-jobs platform/storage/instance-lock processes/runner-start processes/views/made-paths
-    sync/thread/sync-thread platform/disk-room platform/file-fault platform/plain-path platform/replace-file platform/ssh
+    sync/thread/sync-thread platform/disk-space platform/file-fault platform/plain-path platform/replace-file platform/ssh
     platform/json-file`,
   'the trees in MESHWORK_HOME': `sync/files/* processes/views/path-views sync/executor/project-path
     sync/executor/prepare-stamps sync/executor/tree-sessions`,
