@@ -66,11 +66,6 @@ export class ApiConnection {
     return this.#wire.mayComeBack;
   }
 
-  /** True if the daemon has said that another one follows it. */
-  get isHandedOver(): boolean {
-    return this.#wire.isHandedOver;
-  }
-
   /** Rejects with the daemon's refusal, or `lost`. Sends this process's environment before the first use of it. */
   request(method: ApiMethod, params: unknown, onEvent: (event: JobEvent | GroupEvent) => void): Promise<unknown> {
     if (!this.#wire.knowsRounds && needsRounds(method, params)) return Promise.reject(olderDaemonError(this.daemon));
@@ -180,7 +175,6 @@ class Wire {
   readonly closed: Promise<string>;
   mayComeBack = true;
   knowsRounds = false;
-  isHandedOver = false;
   /** Requests with a higher id came too late for a daemon that was restarted. */
   #lastTaken = Infinity;
   #settleClosed: (reason: string) => void = () => undefined;
@@ -194,7 +188,6 @@ class Wire {
   receive(message: Exclude<ApiDaemonMessage, { t: 'hello' }>): void {
     if (message.t === 'bye') {
       this.mayComeBack = message.comes_back;
-      this.isHandedOver = message.comes_back;
       if (message.comes_back) this.#lastTaken = message.last_request ?? Infinity;
       return;
     }

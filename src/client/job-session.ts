@@ -137,6 +137,8 @@ export class JobSession implements JobHandle {
           answer = this.#submit(connection);
           continue;
         }
+        // A job without an id can't be found again. The next jobs of its batch still need the next daemon.
+        if (connection.closed && connection.mayComeBack && this.#id === null) mayFail(this.#link.comeBack());
         if (!connection.closed || this.#id === null) throw error;
         connection = await this.#waitForDaemon(this.#id, error);
         answer = this.#attach(connection, this.#id);
@@ -147,7 +149,7 @@ export class JobSession implements JobHandle {
   #submit(connection: ApiConnection): Promise<RunObject> {
     // A closed connection would end the streams while they are being opened.
     if (connection.closed) {
-      return Promise.reject(connection.isHandedOver ? daemonRestarting() : connectionLost('the connection is closed'));
+      return Promise.reject(connection.mayComeBack ? daemonRestarting() : connectionLost('the connection is closed'));
     }
     const { mux } = connection;
     const { stdin } = this.#io;

@@ -71,8 +71,6 @@ function batchOf({ world, ledger }: Stage, items: Item[], width: number, halt: H
   const api: BatchApi = {
     call: (method, params) => world.api.call(method, params),
     get closed() {
-      // A batch that has lost its own daemon for good stops, and says of the rest that it was not run.
-      ledger.isStopped ||= world.api.closed && ledger.faults.some(({ node }) => node === HOME);
       return world.api.closed;
     },
     submit: (spec, io) => {

@@ -49,7 +49,6 @@ export const framesTo =
 export class SimulatedControl implements Pick<ApiConnection, keyof ApiConnection> {
   readonly daemon = { pid: 1, version: '0.1.0' };
   readonly mayComeBack = true;
-  readonly isHandedOver = false;
   readonly whenClosed: Promise<string>;
   readonly #socket: LocalSocket;
   readonly #service: OriginService;

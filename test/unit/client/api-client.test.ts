@@ -290,6 +290,8 @@ describe('a job that is submitted while its daemon is restarted', () => {
     await restart();
     await settled;
     expect(daemon.jobs).toEqual([]);
+    // A batch stops if its client is closed.
+    expect(api.closed).toBe(false);
   });
 
   test('is not submitted again if its end is asked for meanwhile', async () => {
