@@ -41,16 +41,16 @@ export class ApiConnection {
   /** Resolves with the reason when the connection closes. */
   readonly whenClosed: Promise<string>;
   readonly #channel: FrameSocket;
-  readonly #wire: Wire;
+  readonly #state: SocketState;
   #lastId = 0;
   #isEnvironmentSent = false;
 
   /** @internal use openConnection */
-  constructor(channel: FrameSocket, wire: Wire, daemon: { pid: number; version: string }) {
+  constructor(channel: FrameSocket, state: SocketState, daemon: { pid: number; version: string }) {
     this.#channel = channel;
-    this.#wire = wire;
+    this.#state = state;
     this.daemon = daemon;
-    this.whenClosed = wire.closed;
+    this.whenClosed = state.closed;
   }
 
   get mux(): StreamMux {
@@ -63,12 +63,12 @@ export class ApiConnection {
 
   /** False if the daemon said that no other follows it, or if this side closed the connection. */
   get mayComeBack(): boolean {
-    return this.#wire.mayComeBack;
+    return this.#state.mayComeBack;
   }
 
   /** Rejects with the daemon's refusal, or `lost`. Sends this process's environment before the first use of it. */
   request(method: ApiMethod, params: unknown, onEvent: (event: JobEvent | GroupEvent) => void): Promise<unknown> {
-    if (!this.#wire.knowsRounds && needsRounds(method, params)) return Promise.reject(olderDaemonError(this.daemon));
+    if (!this.#state.knowsRounds && needsRounds(method, params)) return Promise.reject(olderDaemonError(this.daemon));
     if (!this.#isEnvironmentSent && NEEDS_ENVIRONMENT.has(method)) {
       const variables = ownEnvironment();
       if (variables === null) return Promise.reject(environmentTooLarge());
@@ -84,19 +84,19 @@ export class ApiConnection {
         return;
       }
       const dropsContext =
-        !this.#wire.knowsRounds && method === 'submit' && 'context' in (params as ApiParams<'submit'>).spec;
+        !this.#state.knowsRounds && method === 'submit' && 'context' in (params as ApiParams<'submit'>).spec;
       const answer = dropsContext ? (result: unknown) => resolve(withoutLimitsNotice(result)) : resolve;
-      this.#wire.pending.set(id, { method, resolve: answer, reject, onEvent });
-      const known = this.#wire.knowsRounds ? params : withoutContext(params);
+      this.#state.pending.set(id, { method, resolve: answer, reject, onEvent });
+      const known = this.#state.knowsRounds ? params : withoutContext(params);
       if (this.#channel.sendControl({ t: 'request', id, method, params: known })) return;
-      this.#wire.pending.delete(id);
+      this.#state.pending.delete(id);
       reject(new MeshError('bad_argument', 'the request is larger than 1 MiB; nothing was run'));
     });
   }
 
   /** Closes it for good: ApiClient opens no other one. */
   close(): void {
-    this.#wire.mayComeBack = false;
+    this.#state.mayComeBack = false;
     this.#channel.close('closed by this side');
   }
 }
@@ -170,7 +170,7 @@ function environmentTooLarge(): MeshError {
 }
 
 /** The state of one socket: requests that wait for their answers, and whether the daemon may come back. */
-class Wire {
+class SocketState {
   readonly pending = new Map<number, Pending>();
   readonly closed: Promise<string>;
   mayComeBack = true;
@@ -213,7 +213,7 @@ class Wire {
 
 /** @throws MeshError `daemon_not_running`, `protocol_mismatch`, `timeout`, `io`, `lost` */
 export function openConnection(controlSocket: string, client: ApiHello['client']): Promise<ApiConnection> {
-  const wire = new Wire();
+  const state = new SocketState();
   return new Promise((resolve, reject) => {
     const socket = connect(socketAddress(controlSocket));
     const timer = deadline(() => {
@@ -233,12 +233,12 @@ export function openConnection(controlSocket: string, client: ApiHello['client']
         // The cast is safe: the daemon is this user's own, and another version is refused by its hello.
         const message = JSON.parse(json) as ApiDaemonMessage;
         if (message.t === 'hello') welcomed(message);
-        else wire.receive(message);
+        else state.receive(message);
         return null;
       },
       onClose: (reason) => {
         clearTimeout(timer);
-        reject(wire.rejectAll(reason ?? 'it went down'));
+        reject(state.rejectAll(reason ?? 'it went down'));
       },
     });
     const welcomed = (hello: Extract<ApiDaemonMessage, { t: 'hello' }>): void => {
@@ -249,8 +249,8 @@ export function openConnection(controlSocket: string, client: ApiHello['client']
         channel.close('protocol mismatch');
         return;
       }
-      wire.knowsRounds = hello.rounds === true;
-      resolve(new ApiConnection(channel, wire, { pid: hello.pid, version: hello.version }));
+      state.knowsRounds = hello.rounds === true;
+      resolve(new ApiConnection(channel, state, { pid: hello.pid, version: hello.version }));
     };
     const parentJob = process.env['MESHWORK_JOB_ID'] ?? null;
     const hello: ApiHello = { t: 'hello', protocol: PROTOCOL_VERSION, client, parent_job: parentJob };

@@ -216,7 +216,7 @@ export class SystemService {
   }
 
   /** Warns if the service will break when a version of Node.js is removed; else null. */
-  get frailty(): string | null {
+  get upgradeWarning(): string | null {
     const node = lastingPath(process.execPath);
     if (!isOfOneVersion(node)) return null;
     return `the service runs ${node}: after you remove that version of Node.js, \`${ownCommand('up')}\` gives it the one in use`;

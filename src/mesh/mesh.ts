@@ -22,7 +22,7 @@ import type { TunnelMessage } from '../protocol/ports.ts';
 import type { TreeMessage } from '../protocol/sync/tree-session.ts';
 import { advertisedAddresses, isAnyHost } from './known-addresses.ts';
 import { LinkTable, type Peer } from './link-table.ts';
-import { Nearby } from './nearby.ts';
+import { NearbyMachines } from './nearby.ts';
 import { PeerDiagnostics, withClock } from './peer-diagnostics.ts';
 import { loadAddresses, nextIncarnation, saveIncarnation, AddressSaver } from './stored-state.ts';
 import { TrustService } from './trust-service.ts';
@@ -89,7 +89,7 @@ export class Mesh {
   readonly id: MeshId;
   readonly links: LinkTable;
   readonly roster: TrustService;
-  readonly nearby = new Nearby();
+  readonly nearby = new NearbyMachines();
   readonly watch = new PeerDiagnostics();
   /** Members that were up when this node started, or joined, should be linked by then. */
   readonly settledAtMs = nowMs() + FIRST_LINKS_MS;

@@ -14,7 +14,7 @@ interface Seen {
 }
 
 /** Machines that announce themselves and are not in this mesh: shown to people, never dialled. */
-export class Nearby {
+export class NearbyMachines {
   readonly #seen = new RecentMap<string, Seen>(NEARBY_MAX);
 
   add(hint: PeerHint, nowMs: number): void {

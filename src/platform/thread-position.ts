@@ -3,7 +3,7 @@ const PATH_BYTES_MAX = 1024;
 const HEAD_BYTES = 2 * Float64Array.BYTES_PER_ELEMENT;
 
 /** Shared memory in which a thread notes the path that it is touching. A thread that hangs there can send no message. */
-class ThreadTrail {
+class ThreadPosition {
   /** When the call began, in ms since 1970, and the path's length. The length is 0 between calls. */
   #head: Float64Array = new Float64Array(2);
   #path: Buffer = Buffer.alloc(0);
@@ -34,4 +34,4 @@ class ThreadTrail {
 }
 
 /** Where the workspace thread is in a project. If a call blocks there, the files of all projects wait with it. */
-export const workspaceTrail = new ThreadTrail();
+export const workspaceTrail = new ThreadPosition();

@@ -92,7 +92,7 @@ interface SpareAnswer {
 }
 
 /** The process that makes calls while the threads of this one hang. It ends when it has had none for a while. */
-class Spare {
+class SpareProcess {
   readonly #calls = new Pending<number, Result<unknown, Error>>();
   #child: ChildProcess | null = null;
   #idle: NodeJS.Timeout | undefined;
@@ -147,8 +147,8 @@ const withMethods = (stats: Stats): unknown =>
   Object.setPrototypeOf(stats, Object.getPrototypeOf(fs.statSync('/', { bigint: typeof stats.ino === 'bigint' })));
 
 /** Lets IN_POOL_MAX calls run in this process at once, and gives the others to the spare process while those hang. */
-class Lanes {
-  readonly #spare = new Spare();
+class CallDispatcher {
+  readonly #spare = new SpareProcess();
   readonly #queue: Call[] = [];
   #running = 0;
   #isJammed = false;
@@ -177,7 +177,7 @@ class Lanes {
   }
 }
 
-const lanes = new Lanes();
+const lanes = new CallDispatcher();
 /** Calls on one path take turns, so that all jobs in a folder that does not answer hold one thread. */
 const queue = new KeyedQueue();
 /** When the call on each path began that is under way, in monotonic ms. The oldest comes first. */
@@ -236,7 +236,7 @@ export async function whenAnswering(folder: string): Promise<void> {
 /** A job says that it waits for a path once a call on that has taken this long. */
 const TELL_AFTER_MS = 2000;
 /** The call must also be seen waiting so many times in a row, since its age grows while this process stands still. */
-const BLOCKED_LOOKS = 8;
+const BLOCKED_CHECKS = 8;
 
 /** The paths on which a call has been waiting for `ms` or longer. */
 export const blockedPaths = (ms = TELL_AFTER_MS): string[] => [
@@ -277,15 +277,15 @@ export async function tellIfBlocked<T>(
   const startMs = performance.now();
   const watch = { near };
   watched.add(watch);
-  const lookMs = afterMs / BLOCKED_LOOKS;
-  let looks = 0;
+  const checkMs = afterMs / BLOCKED_CHECKS;
+  let checks = 0;
   const timer = setInterval(() => {
-    const path = blockerOf(near, startMs, looks * lookMs);
-    looks = path === undefined ? 0 : looks + 1;
-    if (path === undefined || looks < BLOCKED_LOOKS) return;
+    const path = blockerOf(near, startMs, checks * checkMs);
+    checks = path === undefined ? 0 : checks + 1;
+    if (path === undefined || checks < BLOCKED_CHECKS) return;
     clearInterval(timer);
     tell(blockedText(path));
-  }, lookMs).unref();
+  }, checkMs).unref();
   try {
     return await work();
   } finally {

@@ -207,11 +207,11 @@ export class ProcessTree {
 
 /** Finds processes that outlive their leader. Mostly there are none, which a scan of the newest pids shows quickly. */
 export async function leftBehind(
-  hunt: Pick<ProcessTree, 'scan'>,
+  processTree: Pick<ProcessTree, 'scan'>,
   leaderPid: number,
   ageMs: number,
 ): Promise<ProcessRow[]> {
-  const first = isIdInUse(-leaderPid) ? await hunt.scan() : [];
+  const first = isIdInUse(-leaderPid) ? await processTree.scan() : [];
   // Without /proc, a search for processes that have left the group is too slow for the end of every command.
   if (first.length > 0 || !system.hasProc) return first;
   let seen = leaderPid;
@@ -219,14 +219,14 @@ export async function leftBehind(
     const last = lastPid();
     if (last === null || last < seen || (ageMs >= PIDS_MIN_MS && ageMs >= wrapMs())) break;
     if (last === seen) return [];
-    if ((await hunt.scan(seen + 1, last)).length > 0) {
-      const members = await hunt.scan();
+    if ((await processTree.scan(seen + 1, last)).length > 0) {
+      const members = await processTree.scan();
       if (members.length > 0) return members;
     }
     // A process may have started another one and ended, just before the scan reached it.
     seen = last;
   }
-  return hunt.scan();
+  return processTree.scan();
 }
 
 /** Pids can't wrap around within this time. */
@@ -250,9 +250,9 @@ export async function killTrees(
   const survivors = await Promise.all(
     attempts.map(async ({ job, attempt }) => {
       const group = groups.get(attemptName({ job, attempt })) ?? null;
-      const hunt = new ProcessTree({ job, attempt, leaderPid: null }, group, log);
-      const members = await hunt.scan();
-      const count = members.length === 0 ? 0 : await hunt.end(members, stopGraceMs);
+      const processTree = new ProcessTree({ job, attempt, leaderPid: null }, group, log);
+      const members = await processTree.scan();
+      const count = members.length === 0 ? 0 : await processTree.end(members, stopGraceMs);
       await group?.remove();
       return count;
     }),

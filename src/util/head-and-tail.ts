@@ -32,7 +32,7 @@ export class HeadAndTail {
     this.#totalBytes += bytes.byteLength;
     const forHead = Math.min(bytes.byteLength, this.#headBytesMax - this.#headBytes);
     if (forHead > 0) {
-      this.#head = withRoom(this.#head, this.#headBytes, forHead, this.#headBytesMax);
+      this.#head = withCapacity(this.#head, this.#headBytes, forHead, this.#headBytesMax);
       this.#head.set(bytes.subarray(0, forHead), this.#headBytes);
       this.#headBytes += forHead;
     }
@@ -43,7 +43,7 @@ export class HeadAndTail {
       this.#tail.copyWithin(0, this.#tailBytes - kept, this.#tailBytes);
       this.#tailBytes = kept;
     }
-    this.#tail = withRoom(this.#tail, this.#tailBytes, rest.byteLength, 2 * this.#tailBytesMax);
+    this.#tail = withCapacity(this.#tail, this.#tailBytes, rest.byteLength, 2 * this.#tailBytesMax);
     this.#tail.set(rest, this.#tailBytes);
     this.#tailBytes += rest.byteLength;
   }
@@ -61,7 +61,7 @@ export class HeadAndTail {
 }
 
 /** @returns `buffer` if `more` bytes fit behind the `used` ones, else a larger copy of at most `bytesMax` */
-function withRoom(
+function withCapacity(
   buffer: Uint8Array<ArrayBuffer>,
   used: number,
   more: number,

@@ -4,7 +4,7 @@ import { execa } from 'execa';
 import { MeshError } from '../../util/errors.ts';
 import { isShimFolder } from '../../util/paths.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
-import { ANSWER_MS_MAX } from './client.ts';
+import { ANSWER_MS_MAX } from './agent-interface.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 

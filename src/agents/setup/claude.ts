@@ -7,7 +7,7 @@ import { ok } from '../../util/result.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { placesOf, realFolder } from '../claude-settings.ts';
 import { meetsShim } from './claude-session.ts';
-import type { AgentClient, Change } from './client.ts';
+import type { AgentClient, Change } from './agent-interface.ts';
 import { readObject, whyIgnored, withoutValue, withValue } from './json-text.ts';
 import { isTable } from '../../util/json.ts';
 import { type Entry, fileChange, unreadable } from './settings-file.ts';

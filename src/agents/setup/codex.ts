@@ -8,7 +8,7 @@ import { MeshError } from '../../util/errors.ts';
 import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { codexHome } from '../codex-hook.ts';
-import { type AgentClient, ANSWER_MS_MAX } from './client.ts';
+import { type AgentClient, ANSWER_MS_MAX } from './agent-interface.ts';
 import { hookEntry, othersIn, type OwnHook, ownHook } from './hooks-json.ts';
 import { whyIgnored } from './json-text.ts';
 import { hookState, serverEntry } from './server-table.ts';

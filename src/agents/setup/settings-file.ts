@@ -16,7 +16,7 @@ import { MeshError } from '../../util/errors.ts';
 import { ok, type Result } from '../../util/result.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/replace-file.ts';
-import type { Change } from './client.ts';
+import type { Change } from './agent-interface.ts';
 
 /** Something that setup writes into a settings file of a coding agent, and takes out again. '' stands for no file. */
 export interface Entry {

@@ -8,7 +8,7 @@ import { outputOf } from '../../platform/run-program.ts';
 import type { Check } from '../../client/types.ts';
 import { realFolder } from '../claude-settings.ts';
 import { claudeClient } from './claude.ts';
-import type { AgentClient, Change } from './client.ts';
+import type { AgentClient, Change } from './agent-interface.ts';
 import { codexClient } from './codex.ts';
 import { shimsFinding } from './shims-finding.ts';
 

@@ -49,7 +49,7 @@ export async function runOnEveryNode(
   const { nodes, notices } = takersIn(status);
   if (nodes.length === 0) throw new MeshError('no_capable_node', `${notices.join('; ')}; nothing was run`);
   if (!json) for (const notice of notices) printError(notice);
-  const round = await withApi(connect, (api) => new Round(api, spec, nodes, json).run());
+  const round = await withApi(connect, (api) => new EveryNodeRun(api, spec, nodes, json).run());
   if (json) printJson({ notices, return_code: round.exitCode, runs: round.runs });
   else reportRound(round.runs, spec);
   return round.exitCode;
@@ -86,7 +86,7 @@ function endOf(run: RunReport): string {
 }
 
 /** Runs one job on each node. The output of one node at a time is shown live, and that of the others waits. */
-class Round {
+class EveryNodeRun {
   readonly #spool = new Spool();
   readonly #reach = new ReachLine(printDimError);
   readonly #batch: Batch<NodeReport, HeldJob>;

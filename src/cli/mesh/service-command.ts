@@ -171,7 +171,7 @@ async function finishInstall(
       : [
           `without lingering the daemon starts when you log in and ends when you log out, with its jobs: \`sudo loginctl enable-linger $USER\` lets it start at boot (${refusal})`,
         ]),
-    ...(service.frailty === null ? [] : [service.frailty]),
+    ...(service.upgradeWarning === null ? [] : [service.upgradeWarning]),
   ];
   const { pid } = await service.state();
   printAnswer(

@@ -19,7 +19,7 @@ export class Durations {
   #count = 0;
   #sumMs = 0;
   /** Finished jobs that the history knew: the sum of its estimates, and of the times that these jobs really took. */
-  #foretoldMs = 0;
+  #estimatedMs = 0;
   #foretoldTookMs = 0;
   readonly #latestMs: number[] = [];
 
@@ -28,13 +28,13 @@ export class Durations {
     this.#count += 1;
     this.#sumMs += tookMs;
     if (estimateMs === null) return;
-    this.#foretoldMs += estimateMs;
+    this.#estimatedMs += estimateMs;
     this.#foretoldTookMs += tookMs;
   }
 
   /** How many times longer this batch's jobs take than the history says; 1 before any such job has finished. */
   get #calibration(): number {
-    return this.#foretoldMs < 1 ? 1 : this.#foretoldTookMs / this.#foretoldMs;
+    return this.#estimatedMs < 1 ? 1 : this.#foretoldTookMs / this.#estimatedMs;
   }
 
   /**

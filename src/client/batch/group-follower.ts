@@ -6,7 +6,7 @@ import type { GroupEvent, JobEvent } from '../types.ts';
 type Handler = JobIo['onStdout'];
 
 /** Splits one output of a group among its items. It buffers the bytes until it learns where each item's ends. */
-class OutputDealer {
+class OutputSplitter {
   readonly #handlers: readonly Handler[];
   readonly #onDealt: () => void;
   #kept: Uint8Array[] = [];
@@ -63,7 +63,7 @@ export class GroupFollower<M extends GroupMember> {
   isKnown = false;
   readonly #members: M[];
   readonly #giveBack: (members: readonly M[]) => void;
-  readonly #dealers: readonly [OutputDealer, OutputDealer];
+  readonly #dealers: readonly [OutputSplitter, OutputSplitter];
   readonly #runs = new Map<number, RunReport>();
   #ended = 0;
   #lastState: JobEvent | null = null;
@@ -71,8 +71,8 @@ export class GroupFollower<M extends GroupMember> {
   constructor(members: readonly M[], giveBack: (members: readonly M[]) => void) {
     this.#members = [...members];
     this.#giveBack = giveBack;
-    const dealerOf = (name: 'onStdout' | 'onStderr'): OutputDealer =>
-      new OutputDealer(
+    const dealerOf = (name: 'onStdout' | 'onStderr'): OutputSplitter =>
+      new OutputSplitter(
         members.map(({ io }) => io[name]),
         () => this.#endWhole(),
       );

@@ -12,7 +12,7 @@ import {
 } from 'unbash';
 import type { Command } from '../../protocol/job-spec.ts';
 import { classOfScriptName, quoteWord, scriptCallOf, type ScriptCall } from './package-runner.ts';
-import { seeThroughWrappers, NOTHING, SHELLS, type Input, type Insight, type Verdict } from './inner-commands.ts';
+import { seeThroughWrappers, NOTHING, SHELLS, type Input, type InnerCommands, type Verdict } from './inner-commands.ts';
 import { hasParenthesisAfter, parseShellLine, readWord } from './shell-line.ts';
 import {
   assigned,
@@ -362,7 +362,7 @@ class Walker implements Walk {
   private addInvocation(
     argv: readonly CommandArg[],
     scope: Scope,
-    insight: Insight,
+    insight: InnerCommands,
     hereDoc: string | null = null,
   ): void {
     const path = argv[0]?.text ?? '';
@@ -392,7 +392,7 @@ class Walker implements Walk {
     this.addInvocation([first, ...argv.slice(1)], scope, { ...NOTHING, verdict: { class: 'other', reason } });
   }
 
-  private followInnerCommands(name: string, insight: Insight, scope: Scope, fed: Fed | null): void {
+  private followInnerCommands(name: string, insight: InnerCommands, scope: Scope, fed: Fed | null): void {
     if (insight.argvs.length === 0 && insight.lines.length === 0) return;
     const inner: Scope = {
       ...(insight.parameters === undefined ? fork(scope) : withParameters(scope, withFed(insight.parameters, fed))),

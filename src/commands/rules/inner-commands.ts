@@ -16,7 +16,7 @@ export interface Verdict {
 }
 
 /** The commands that a command runs, as argvs and as shell lines. */
-export interface Insight {
+export interface InnerCommands {
   readonly argvs: readonly (readonly CommandArg[])[];
   readonly lines: readonly string[];
   /** The words after the line of `sh -c`, from `$0` on. */
@@ -30,7 +30,7 @@ export interface Insight {
   readonly verdict: Verdict | null;
 }
 
-export const NOTHING: Insight = {
+export const NOTHING: InnerCommands = {
   argvs: [],
   lines: [],
   label: '',
@@ -55,7 +55,7 @@ const FINDERS: ReadonlyMap<string, ReadonlySet<string>> = lookup({
 });
 
 /** Finds the commands that a command wraps, interprets or starts, or else the class that its words tell. */
-export function seeThroughWrappers(name: string, args: readonly CommandArg[], input: Input): Insight {
+export function seeThroughWrappers(name: string, args: readonly CommandArg[], input: Input): InnerCommands {
   if (name === 'parallel' || name === 'env_parallel' || name === 'sem') return unwrapParallel(name, args);
   const wrapped = wrapperOf(name, args);
   if (wrapped !== null && !isQuery(name, args)) {
@@ -99,7 +99,7 @@ function taskVerdict(runner: string, word: string): Verdict | null {
 const REMOTE_OPTION = /^(?:-S|--sshlogin|--slf|--sshloginfile|--onall|--nonall)/;
 
 /** Finds what GNU parallel runs: its command, or else each word after `:::` as a line. Runs by ssh are bound. */
-function unwrapParallel(name: string, args: readonly CommandArg[]): Insight {
+function unwrapParallel(name: string, args: readonly CommandArg[]): InnerCommands {
   const end = args.findIndex((arg) => arg.text.startsWith(':::'));
   const own = end < 0 ? args : args.slice(0, end);
   const { argv } = unwrap(PARALLEL, own);
@@ -116,7 +116,7 @@ function unwrapParallel(name: string, args: readonly CommandArg[]): Insight {
 }
 
 /** Finds what a shell runs: the line after `-c`, a script file or a here-document. A program from a pipe is bound. */
-function unwrapShell(name: string, args: readonly CommandArg[], input: Input): Insight {
+function unwrapShell(name: string, args: readonly CommandArg[], input: Input): InnerCommands {
   for (let i = 0; i < args.length; i++) {
     const text = args[i]?.text ?? '';
     if (/^[-+][A-Za-z]*[oO]$/.test(text) || text === '--rcfile' || text === '--init-file') {
@@ -181,7 +181,7 @@ const INSTALLED = /node_modules\/(?:\.bin|(?:@[^/]+\/)?[^/]+\/(?:dist\/|lib\/)?b
 const DEVICE_SCRIPT = /(?:^|\/)((?:idf|esptool|espefuse)\.py)$/;
 
 /** Finds a tool that an interpreter only starts, as `python -m pytest` does. A program from a pipe is bound. */
-function unwrapInterpreter(name: string, args: readonly CommandArg[], input: Input): Insight {
+function unwrapInterpreter(name: string, args: readonly CommandArg[], input: Input): InnerCommands {
   let i = 0;
   for (; i < args.length; i++) {
     const text = args[i]?.text ?? '';

@@ -20,7 +20,7 @@ import type { Home } from '../../settings/home-paths.ts';
 import { folderOf, launched, launcherOfWords, launchesIn, openLaunches } from './launcher.ts';
 import type { Machine } from './slurm-answers.ts';
 import { notShared, SlurmClient } from './slurm-client.ts';
-import { srunWords, type Wishes } from './srun-words.ts';
+import { srunWords, type JobNeeds } from './srun-words.ts';
 
 /** How often Slurm is asked: soon after a start or a fault, and ever less often while nothing happens. */
 const ASK_MS_MIN = 2000;
@@ -32,7 +32,7 @@ const TAKEN_AFTER_MS = 10_000;
 const START_WAIT_MS = 3000;
 const WISHES_MAX = 4 * SLOTS_MAX;
 const NAME_CHARS_MAX = 128;
-const NO_WISHES: Wishes = { cpus: null, memoryBytes: null, needsGpu: false, features: [] };
+const NO_WISHES: JobNeeds = { cpus: null, memoryBytes: null, needsGpu: false, features: [] };
 /** What srun prints while Slurm's queue is full. Slurm does not list such a job. */
 const QUEUE_FULL = /sleeping and retrying\.?\s*$/;
 /** What srun says of a job that was taken, and then cancelled by somebody. */
@@ -57,7 +57,7 @@ export class Slurm implements Launcher {
   readonly #client: SlurmClient;
   readonly #plain: Launcher;
   /** What each attempt has asked for in `job.reserve`, since `job.start` does not repeat it. */
-  readonly #wishes = new RecentMap<string, Wishes>(WISHES_MAX);
+  readonly #wishes = new RecentMap<string, JobNeeds>(WISHES_MAX);
   /** Slurm's reason for each attempt that waits, by the attempt's name. */
   #waits = new Map<string, string>();
   #machines: readonly Machine[] = [];
@@ -190,7 +190,7 @@ export class Slurm implements Launcher {
     };
   }
 
-  #wishesOf({ requires: { cpus, memory_bytes: memoryBytes, capabilities } }: Reserve): Wishes {
+  #wishesOf({ requires: { cpus, memory_bytes: memoryBytes, capabilities } }: Reserve): JobNeeds {
     const labels = capabilities.map((capability) => /^label:([^=]+)/.exec(capability)?.[1]);
     const features = labels.length === 0 ? [] : this.#features().filter((name) => labels.includes(name));
     return { cpus, memoryBytes, needsGpu: capabilities.includes('gpu'), features };

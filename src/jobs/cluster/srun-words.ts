@@ -16,7 +16,7 @@ const OTHER_MEMORY = ['--mem-per-cpu', '--mem-per-gpu'];
 const KEEP_APART = 'exec "$@" 3>&2 2>"$0"';
 
 /** What a job needs of a machine of the cluster. */
-export interface Wishes {
+export interface JobNeeds {
   readonly cpus: number | null;
   readonly memoryBytes: number | null;
   readonly needsGpu: boolean;
@@ -43,7 +43,7 @@ function gpuWords(options: readonly string[]): string[] {
 /** The arguments before a job's script. The job's requirements follow the site's options, so they override them. */
 export function srunWords(
   request: Launchable,
-  wishes: Wishes,
+  wishes: JobNeeds,
   { options, minutesMax }: Site,
   folder: string,
 ): string[] {

@@ -22,7 +22,7 @@ import { MemoryWatch } from './memory-watch.ts';
 import { RunnerHeartbeat } from './runner-heartbeat.ts';
 import type { ExecutorJobs, ExecutorServiceOptions } from './executor-options.ts';
 import { streamsAreFree, ExecutorStreams, type JobLink } from './executor-streams.ts';
-import { RefusalTrail } from '../../mesh/audit/audit-log.ts';
+import { AuditedRefusals } from '../../mesh/audit/audit-log.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 import type { Applied } from '../../commands/environment/job-context.ts';
@@ -63,7 +63,7 @@ export class ExecutorService implements ExecutorJobs {
   readonly #deadlines = new Map<string, Deadline>();
   /** Attempts that this daemon killed because the runner was silent. The runner will report their ends later. */
   readonly #endedAlone = new Set<string>();
-  readonly #refusals: RefusalTrail;
+  readonly #refusals: AuditedRefusals;
   #idle: (() => void)[] = [];
   readonly #post: (input: ExecutorInput) => void;
   readonly #retention: NodeJS.Timeout;
@@ -75,7 +75,7 @@ export class ExecutorService implements ExecutorJobs {
     this.items = new GroupItems(options.attempts.records);
     this.#contexts = new CallerContexts(options);
     this.#links = new ExecutorStreams(options.log);
-    this.#refusals = new RefusalTrail(options.audit, nowMs);
+    this.#refusals = new AuditedRefusals(options.audit, nowMs);
     const { post } = options.loop.add<ExecutorInput, ExecutorEffect>(options.executor, { kind: 'timer' }, (effect) =>
       this.#carryOut(effect),
     );

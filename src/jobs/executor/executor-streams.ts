@@ -31,17 +31,17 @@ export function runAttempt(
 ): AttemptStreams {
   let result: RunResult | null = null;
   const settle = (): void => {
-    if (joints.outputsOpen > 0 || result === null) return;
+    if (pipes.outputsOpen > 0 || result === null) return;
     handlers.onEnded(result);
     result = null;
   };
-  const joints = new Joints(origin, runner, run, settle);
+  const pipes = new JoinedStreams(origin, runner, run, settle);
   const { streams, window_bytes: creditBytes } = start;
   const request: RunRequest = {
     ...run,
-    stdout_stream: streams === null ? null : joints.joinOutput(streams.stdout, creditBytes),
-    stderr_stream: streams === null ? null : joints.joinOutput(streams.stderr, creditBytes),
-    stdin_stream: streams === null || streams.stdin === null ? null : joints.joinStdin(streams.stdin),
+    stdout_stream: streams === null ? null : pipes.joinOutput(streams.stdout, creditBytes),
+    stderr_stream: streams === null ? null : pipes.joinOutput(streams.stderr, creditBytes),
+    stdin_stream: streams === null || streams.stdin === null ? null : pipes.joinStdin(streams.stdin),
     window_bytes: STREAM_WINDOW_BYTES,
   };
   runner.run(request, {
@@ -50,10 +50,10 @@ export function runAttempt(
       result = ended;
       settle();
       // A reader that was stopped by Ctrl-Z would keep `cancel` waiting.
-      if (ended.outcome.kind === 'cancelled') setTimeout(() => joints.close(), CANCELLED_DRAIN_MS).unref();
+      if (ended.outcome.kind === 'cancelled') setTimeout(() => pipes.close(), CANCELLED_DRAIN_MS).unref();
     },
   });
-  return joints;
+  return pipes;
 }
 
 /**
@@ -72,29 +72,29 @@ function attachAttempt(
 ): AttemptStreams {
   const key = attemptKey(attach);
   let reported = false;
-  const joints = new Joints(origin, runner, key, () => {
-    if (reported || joints.outputsOpen > 0) return;
+  const pipes = new JoinedStreams(origin, runner, key, () => {
+    if (reported || pipes.outputsOpen > 0) return;
     reported = true;
     handlers.onOutputsClosed();
   });
   const how = { ...key, holds, follow: true, window_bytes: STREAM_WINDOW_BYTES } as const;
   // Both are open before either is read: the first may end at once.
-  const stdout = joints.joinOutput(streams.stdout, attach.window_bytes);
-  const stderr = joints.joinOutput(streams.stderr, attach.window_bytes);
+  const stdout = pipes.joinOutput(streams.stdout, attach.window_bytes);
+  const stderr = pipes.joinOutput(streams.stderr, attach.window_bytes);
   const read = (stream: 'stdout' | 'stderr', offset: number, streamId: number): void =>
     runner.read({ ...how, stream, offset, stream_id: streamId }, (end) => {
-      if (!end.ok) joints.giveUp(streamId);
+      if (!end.ok) pipes.giveUp(streamId);
     });
   read('stdout', attach.stdout_offset, stdout);
   read('stderr', attach.stderr_offset, stderr);
   if (streams.stdin !== null) {
-    const stdin = joints.joinStdin(streams.stdin);
+    const stdin = pipes.joinStdin(streams.stdin);
     runner.resumeStdin(key, stdin, (from) => {
-      if (from === null) joints.giveUp(stdin);
+      if (from === null) pipes.giveUp(stdin);
       handlers.onStdin(from);
     });
   }
-  return joints;
+  return pipes;
 }
 
 interface Joint {
@@ -104,7 +104,7 @@ interface Joint {
 }
 
 /** The streams of one attempt between its runner and its origin. */
-class Joints implements AttemptStreams {
+class JoinedStreams implements AttemptStreams {
   outputsOpen = 0;
   readonly #origin: StreamMux;
   readonly #runner: Runner;

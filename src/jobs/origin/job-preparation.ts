@@ -129,13 +129,13 @@ export async function prepareJob(
   };
   const all = caller.calls.map(({ invocation }) => invocation);
   const view = viewNeedsOf(requiredTools(requires), classified.invocations, all);
-  const judged = { ...classified, mustLeave, view };
-  const terms = (await context.projects?.terms(job, spec, judged, outside)) ?? null;
+  const classification = { ...classified, mustLeave, view };
+  const terms = (await context.projects?.terms(job, spec, classification, outside)) ?? null;
   const sent = context.projects?.placeOf(job) ?? null;
   const leaving = { job, spec, environment, variables, calls: caller.calls, classified, sent, terms, isNamed };
   const { workspace, served, ports } =
     mayLeave || isNamed ? await withServers(leaving, context.servers) : { ...NOT_SERVED, workspace: terms };
-  const isLeaving = context.projects?.mayLeave(spec, judged) ?? mayLeave;
+  const isLeaving = context.projects?.mayLeave(spec, classification) ?? mayLeave;
   if (workspace === null && isLeaving) found.tie = await tieUnsent(classified, caller);
   await checkAlike(spec, { ...found, classified, caller }, workspace === null && isLeaving, context, environment);
   if (workspace !== null) found.tie ??= lacking(served);
@@ -167,7 +167,7 @@ export async function prepareJob(
   // Evidence that two directories hold the same checkout costs milliseconds, so it is gathered only if it can matter.
   const cwd = await directoryOf(spec, workspace !== null, context.directories, isGuarded);
   const node = target.kind === 'node' ? target.node : 'another node';
-  const missed = { ...judged, ...(found.tie === null ? {} : { class: 'bound' as const }) };
+  const missed = { ...classification, ...(found.tie === null ? {} : { class: 'bound' as const }) };
   const here = isNamed && isLeaving ? null : (context.projects?.missedHere(spec, missed) ?? null);
   const notices = isNamed && isLeaving ? noticesThere(found.tie, classified, node) : [here ?? []].flat();
   const carried = await carriedBy(spec, caller, asked.root, { ...context, ports }, mayLeave || isNamed);

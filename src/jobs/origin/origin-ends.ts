@@ -9,7 +9,7 @@ import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ItemEnd } from '../../protocol/jobs.ts';
 import { endedByDown } from '../rules/node-away-text.ts';
 import { runObjectOf } from '../rules/run-object.ts';
-import { takeLateNews, timeHereOf } from './local-time-estimate.ts';
+import { takeLateNews, timeHereOf } from './earlier-results.ts';
 import {
   begunEvent,
   begunItems,

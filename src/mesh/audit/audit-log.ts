@@ -27,7 +27,7 @@ export interface AuditEntry {
   readonly input?: 'stdin' | 'terminal';
   readonly outcome?: string;
   readonly duration_ms?: number;
-  /** How many earlier refusals of this origin were left out, see RefusalTrail. */
+  /** How many earlier refusals of this origin were left out, see AuditedRefusals. */
   readonly unsaid?: number;
 }
 
@@ -150,7 +150,7 @@ interface Origin {
 }
 
 /** Writes refused requests at a limited rate, so that they can't push the record of what did run out of the log. */
-export class RefusalTrail {
+export class AuditedRefusals {
   readonly #audit: AuditLog;
   readonly #nowMs: () => number;
   readonly #origins = new RecentMap<NodeId, Origin>(REFUSING_ORIGINS_MAX);

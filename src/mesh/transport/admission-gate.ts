@@ -103,12 +103,12 @@ export class AdmissionGate {
   /** Prefers an address without recent failures, else the least recently used one without a connection. */
   #forgetAddress(nowMs: number): boolean {
     let fallback: string | null = null;
-    let looked = 0;
+    let checked = 0;
     for (const [group, entry] of this.#addresses) {
       if (entry.pending.size > 0 || entry.memberPending.size > 0) continue;
       if (entry.failures.isFull(nowMs) && entry.members.isFull(nowMs)) return this.#addresses.delete(group);
       fallback ??= group;
-      if (++looked >= FORGET_CHECKS_MAX) break;
+      if (++checked >= FORGET_CHECKS_MAX) break;
     }
     return fallback !== null && this.#addresses.delete(fallback);
   }

@@ -38,10 +38,10 @@ export interface SecureConnection {
 }
 
 /** Checks the other node's key before any application data is sent to it. Null accepts the key. */
-export type ClassifierKey = (key: PeerKey) => DialFailure | null;
+export type KeyCheck = (key: PeerKey) => DialFailure | null;
 
 /** The rule for links: the key must be trusted, not our own, and the expected one if there is one. */
-export function classifierForLink({ local, at }: Dial, expectedPeer: NodeId | null): ClassifierKey {
+export function keyCheckForLink({ local, at }: Dial, expectedPeer: NodeId | null): KeyCheck {
   return (key) => {
     if (expectedPeer !== null && key.peer !== expectedPeer) return wrongKey(expectedPeer, key.peer, at);
     if (key.peer === local.nodeId) return { kind: 'other', message: `${at} is this node itself` };
@@ -52,7 +52,7 @@ export function classifierForLink({ local, at }: Dial, expectedPeer: NodeId | nu
 }
 
 /** The rule for pairings and for a link's second socket: exactly this key. */
-export function classifierForKey({ at }: Dial, expected: NodeId): ClassifierKey {
+export function keyCheckForKey({ at }: Dial, expected: NodeId): KeyCheck {
   return (key) => (key.peer === expected ? null : wrongKey(expected, key.peer, at));
 }
 
@@ -70,10 +70,10 @@ const SSH_HANDSHAKE_MS = 15_000;
 export async function connectSecure(
   dial: Dial,
   knock: string,
-  classifier: ClassifierKey,
+  checkKey: KeyCheck,
 ): Promise<Result<SecureConnection, DialFailure>> {
   for (;;) {
-    const outcome = await tryConnect(dial, knock, classifier);
+    const outcome = await tryConnect(dial, knock, checkKey);
     if (outcome !== 'cut') return outcome;
     await pause(RETRY_MIN_MS + Math.random() * RETRY_SPREAD_MS, dial.due);
     if (!dial.due.aborted) continue;
@@ -87,7 +87,7 @@ export async function connectSecure(
 async function tryConnect(
   dial: Dial,
   knock: string,
-  classifier: ClassifierKey,
+  checkKey: KeyCheck,
 ): Promise<Result<SecureConnection, DialFailure> | 'cut'> {
   const { local, host, port, at } = dial;
   const handshakeMs = dial.ssh === true ? SSH_HANDSHAKE_MS : HANDSHAKE_MS;
@@ -114,7 +114,7 @@ async function tryConnect(
     socket.once('secureConnect', () => {
       const key = peerKeyOf(socket, local.nodeIdOf);
       if (key === null) return fail({ kind: 'wrong_key', message: `${at} shows no key of a kind that nodes have` });
-      const failure = classifier(key);
+      const failure = checkKey(key);
       settle(failure === null ? ok({ socket, key }) : err(failure));
     });
     const forget = onDue(dial, fail);

@@ -27,9 +27,9 @@ import {
   failureOfHello,
   failureOfProtocol,
   failureOfStatus,
-  classifierForKey,
-  classifierForLink,
-  type ClassifierKey,
+  keyCheckForKey,
+  keyCheckForLink,
+  type KeyCheck,
   onDue,
   remoteOf,
   type SecureConnection,
@@ -48,21 +48,21 @@ export async function dialLink(
   linkState: LinkState,
 ): Promise<Result<PeerLink, DialFailure>> {
   const knock = knockOf(dial.local.hello().mesh);
-  const connect = (classifier: ClassifierKey): Connecting => connectSecure(dial, knock, classifier);
-  const classifier = classifierForLink(dial, expectedPeer);
+  const connect = (checkKey: KeyCheck): Connecting => connectSecure(dial, knock, checkKey);
+  const checkKey = keyCheckForLink(dial, expectedPeer);
   if (dial.ssh !== true) {
-    const first = await connect(classifier);
-    return first.ok ? linkOver(dial, linkState, first.value, (peer) => connect(classifierForKey(dial, peer))) : first;
+    const first = await connect(checkKey);
+    return first.ok ? linkOver(dial, linkState, first.value, (peer) => connect(keyCheckForKey(dial, peer))) : first;
   }
   // Both connect at once: ssh is slow, and a peer does not wait long for the second socket once it has the first.
-  const [first, second] = await Promise.all([connect(classifier), connect(classifier)]);
+  const [first, second] = await Promise.all([connect(checkKey), connect(checkKey)]);
   const end = <T extends Result<unknown, DialFailure>>(failure: T): T => {
     for (const one of [first, second]) if (one.ok) one.value.socket.destroy();
     return failure;
   };
   if (!first.ok) return end(first);
   if (!second.ok) return end(second);
-  const wrong = classifierForKey(dial, first.value.key.peer)(second.value.key);
+  const wrong = keyCheckForKey(dial, first.value.key.peer)(second.value.key);
   if (wrong !== null) return end(err(wrong));
   const link = await linkOver(dial, linkState, first.value, () => Promise.resolve(second));
   return link.ok ? link : end(link);

@@ -5,7 +5,7 @@ import { messageOf } from '../../util/errors.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import type { DialFailure, PairContext, PairOptions } from './link-interface.ts';
 import { PAIR_REQUEST_BYTES_MAX, PAIR_SUBPROTOCOL } from '../../protocol/hello.ts';
-import { connectSecure, type Dial, classifierForKey, onDue, remoteOf } from './dial.ts';
+import { connectSecure, type Dial, keyCheckForKey, onDue, remoteOf } from './dial.ts';
 import { openSocket } from './link-dialler.ts';
 import { exporterOf, HANDSHAKE_MS } from './tls-peer.ts';
 import {
@@ -23,7 +23,7 @@ export const PAIR_MS = 10_000;
 
 /** The joining side of a pairing: checks the inviter's key, sends one request and gets one reply. */
 export async function pairWith(dial: Dial, options: PairOptions): Promise<Result<unknown, DialFailure>> {
-  const connection = await connectSecure(dial, '', classifierForKey(dial, options.expectedPeer));
+  const connection = await connectSecure(dial, '', keyCheckForKey(dial, options.expectedPeer));
   if (!connection.ok) return connection;
   const { socket, key } = connection.value;
   // Read now, since a closed connection has no address.

@@ -54,7 +54,7 @@ export interface AttemptHost {
 
 interface RunningCommand {
   readonly pid: number;
-  readonly hunt: ProcessTree;
+  readonly processTree: ProcessTree;
   readonly exited: Promise<Exit>;
   readonly steering: CommandSteering;
 }
@@ -222,30 +222,31 @@ export class Attempt {
     this.#ending.catch((error: unknown) => this.#host.log.error('cannot end a tree', { error: messageOf(error) }));
   }
 
-  async #signalThenKill({ hunt, exited }: RunningCommand): Promise<void> {
+  async #signalThenKill({ processTree, exited }: RunningCommand): Promise<void> {
     let graceMs = this.#host.stopGraceMs;
     if (this.#launch !== null) {
       if (await this.#launch.signal(this.#stopSignal)) await Promise.race([exited, pause(graceMs)]);
       graceMs = LAUNCHER_GRACE_MS;
     } else if (this.#stopSignal !== 'SIGTERM') {
       const startMs = performance.now();
-      hunt.signalGroup(this.#stopSignal);
+      processTree.signalGroup(this.#stopSignal);
       await Promise.race([exited, pause(graceMs)]);
       graceMs = Math.max(LEFTOVER_GRACE_MS, graceMs - (performance.now() - startMs));
     }
-    await hunt.end(await hunt.scan(), graceMs);
+    await processTree.end(await processTree.scan(), graceMs);
   }
 
   /** Ends whatever there is of a command that maybe never started. */
   async #endBlindly(): Promise<void> {
     const { job, attempt } = this.#order;
     const { log, stopGraceMs } = this.#host;
-    const hunt = this.#command?.hunt ?? new ProcessTree({ job, attempt, leaderPid: null }, this.#group, log);
+    const processTree =
+      this.#command?.processTree ?? new ProcessTree({ job, attempt, leaderPid: null }, this.#group, log);
     try {
-      await hunt.end(await hunt.scan(), stopGraceMs);
+      await processTree.end(await processTree.scan(), stopGraceMs);
     } catch (error) {
       log.error('cannot look for the processes of an attempt', { job, error: messageOf(error) });
-      hunt.signalGroup('SIGKILL');
+      processTree.signalGroup('SIGKILL');
     }
   }
 
@@ -311,9 +312,9 @@ export class Attempt {
   async #followCommand(spawned: Extract<Spawned, { kind: 'spawned' }>): Promise<RunResult> {
     const { job, attempt, timeout_ms: timeoutMs } = this.#order;
     const { pid, exited } = spawned;
-    const hunt = new ProcessTree({ job, attempt, leaderPid: pid }, this.#group, this.#host.log);
-    const steering = new CommandSteering(spawned, hunt, this.#host.log);
-    this.#command = { pid, hunt, exited, steering };
+    const processTree = new ProcessTree({ job, attempt, leaderPid: pid }, this.#group, this.#host.log);
+    const steering = new CommandSteering(spawned, processTree, this.#host.log);
+    this.#command = { pid, processTree, exited, steering };
     // The terminal's size may have changed since the start.
     if (this.#size !== null) steering.resize(this.#size);
     if (!this.#hasStarted) this.#host.onStarted(pid);
@@ -343,7 +344,7 @@ export class Attempt {
     const isGone = this.#items !== null && this.#group?.isEmpty() === true;
     const leftRunning =
       this.#cause === null && !isGone
-        ? await this.#endLeftovers(hunt, await leftBehind(hunt, pid, durationMs), mayWait)
+        ? await this.#endLeftovers(processTree, await leftBehind(processTree, pid, durationMs), mayWait)
         : 0;
     const cause = (this.#cause ??= 'exited');
     await this.#ending;
@@ -359,14 +360,14 @@ export class Attempt {
    * in `> >(sort)`.
    * @returns how many it ended
    */
-  async #endLeftovers(hunt: ProcessTree, found: readonly ProcessRow[], mayWait: () => boolean): Promise<number> {
+  async #endLeftovers(processTree: ProcessTree, found: readonly ProcessRow[], mayWait: () => boolean): Promise<number> {
     let left = found;
     let isAtWork = true;
     let wroteAtMs = performance.now();
     while (left.length > 0 && isAtWork && mayWait()) {
       const bytesBefore = this.#writtenBytes();
       const ticksBefore = new Map(left.map(({ pid }) => [pid, pipeReaderAt(pid)?.ticks ?? 0]));
-      left = await hunt.waitUntilGone(left, LEFTOVER_SETTLE_MS, []);
+      left = await processTree.waitUntilGone(left, LEFTOVER_SETTLE_MS, []);
       const isWriting = this.#writtenBytes() > bytesBefore || this.#pumps.some((pump) => pump.isHeldBack);
       if (isWriting) wroteAtMs = performance.now();
       const mayCompute = performance.now() - wroteAtMs < LEFTOVER_COMPUTE_MS_MAX;
@@ -376,7 +377,7 @@ export class Attempt {
       };
       isAtWork = isWriting || (mayCompute && left.some(computes));
     }
-    if (left.length > 0 && this.#cause === null) await hunt.end(left, LEFTOVER_GRACE_MS);
+    if (left.length > 0 && this.#cause === null) await processTree.end(left, LEFTOVER_GRACE_MS);
     return left.length;
   }
 

@@ -24,7 +24,7 @@ type Command = Extract<Spawned, { kind: 'spawned' }>;
 /** Carries out what `attach` and Ctrl-Z ask of a running command: types, resizes, stops and continues. */
 export class CommandSteering {
   readonly #command: Command;
-  readonly #hunt: ProcessTree;
+  readonly #processTree: ProcessTree;
   readonly #log: Logger;
   readonly #modes: TerminalModes | null;
   readonly #typists = new RecentMap<string, { readonly count: number; readonly typed: Promise<void> }>(TYPISTS_MAX);
@@ -34,9 +34,9 @@ export class CommandSteering {
   /** How often the program had left the alternate screen when Ctrl-Z was last typed. */
   #screensLeftAtKey = 0;
 
-  constructor(command: Command, hunt: ProcessTree, log: Logger) {
+  constructor(command: Command, processTree: ProcessTree, log: Logger) {
     this.#command = command;
-    this.#hunt = hunt;
+    this.#processTree = processTree;
     this.#log = log;
     const modes = command.resize === null ? null : new TerminalModes();
     this.#modes = modes;
@@ -128,6 +128,6 @@ export class CommandSteering {
   #setStopped(isStopped: boolean): void {
     if (this.#isOver) return;
     this.#isStopped = isStopped;
-    this.#hunt.signalGroup(isStopped ? 'SIGSTOP' : 'SIGCONT');
+    this.#processTree.signalGroup(isStopped ? 'SIGSTOP' : 'SIGCONT');
   }
 }

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { machinesOf } from '../../../src/jobs/cluster/slurm-answers.ts';
 import { SlurmClient } from '../../../src/jobs/cluster/slurm-client.ts';
-import { srunWords, type Wishes } from '../../../src/jobs/cluster/srun-words.ts';
+import { srunWords, type JobNeeds } from '../../../src/jobs/cluster/srun-words.ts';
 import { slurmFinding } from '../../../src/daemon/doctor/cluster.ts';
 import type { Launchable } from '../../../src/processes/launcher-interface.ts';
 import { temporaryFolders, writeScript } from '../../fixtures/temporary-folder.ts';
@@ -61,7 +61,7 @@ describe('a look at a cluster', () => {
   });
 });
 
-it.each<[string, Partial<Wishes>, string]>([
+it.each<[string, Partial<JobNeeds>, string]>([
   ['', { needsGpu: true }, '--gres=gpu:1'],
   ['--gres=gpu:a100:1', { needsGpu: true }, '--gres=gpu:a100:1'],
   ['-G a100:2', { needsGpu: true }, '-G a100:2'],

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { NodeId } from '../../../src/util/ids.ts';
 import { type Logger, silentLogger } from '../../../src/util/log.ts';
-import { Nearby } from '../../../src/mesh/nearby.ts';
+import { NearbyMachines } from '../../../src/mesh/nearby.ts';
 import {
   AddressSaver,
   loadAddresses,
@@ -121,7 +121,7 @@ describe('machines nearby', () => {
   });
 
   test('are at most 64, the latest heard', () => {
-    const nearby = new Nearby();
+    const nearby = new NearbyMachines();
     for (let n = 0; n < 1000; n++) nearby.add(hint(n), n);
     const listed = nearby.list(1000);
     expect(listed).toHaveLength(64);
@@ -131,7 +131,7 @@ describe('machines nearby', () => {
   });
 
   test('go when they are silent, join, or turn out to be ourselves', () => {
-    const nearby = new Nearby();
+    const nearby = new NearbyMachines();
     nearby.add({ ...hint(1), claimedId: A }, 0);
     nearby.add({ ...hint(2), claimedId: B }, 100_000);
     expect(nearby.list(9_000_000)).toHaveLength(2);
@@ -141,7 +141,7 @@ describe('machines nearby', () => {
   });
 
   test('keep the address that was seen first, and have a name in any case', () => {
-    const nearby = new Nearby();
+    const nearby = new NearbyMachines();
     nearby.add({ ...hint(1, null), claimedId: A }, 0);
     nearby.add({ ...hint(2, null), claimedId: A }, 1);
     nearby.add(hint(3, null), 2);

@@ -7,7 +7,7 @@ const PATH_ENDS = String.raw`(?=$|[\s"':;,()<>|&=/])`;
 const ENDS_PATH = /^[\s"':;,()<>|&=/]?$/;
 const PATH = new RegExp(String.raw`${PATH_BEGINS}\/(?!\/)[^\s"':;,()<>|&]*`, 'g');
 
-export interface Ground {
+export interface PathContext {
   /** The project's real root and, if the shell calls it by another path, that one. */
   readonly roots: readonly string[];
   /** Names in `/`: `/api/v1` is a path only if `/api` exists. */
@@ -20,7 +20,7 @@ export interface OutsidePath {
 }
 
 /** Finds the first path outside project and system folders, and whether one before it (else any) is in the project. */
-export function findOutsidePath(value: string, { roots, topNames }: Ground): OutsidePath {
+export function findOutsidePath(value: string, { roots, topNames }: PathContext): OutsidePath {
   let isInProject = false;
   for (const { 0: path, index } of value.matchAll(PATH)) {
     // The root may hold characters that end a path elsewhere, such as a space, so it is compared as a whole.

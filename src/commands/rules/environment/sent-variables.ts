@@ -15,13 +15,13 @@ import {
 import { isSystemPath } from '../system-paths.ts';
 import type { SecretDecision } from '../secret-files.ts';
 import { isProxy, isProxyOnThisMachine } from './local-ports.ts';
-import { type Ground, findOutsidePath, translated } from './named-paths.ts';
+import { type PathContext, findOutsidePath, translated } from './named-paths.ts';
 import { describesMachine, fitsOnePlatform, keepsTools, looksSecret, mayBeChosen } from './variable-tables.ts';
 
 /** Limit for names and values together, in characters. They share a message with the command. */
 export const PASSED_CHARS_MAX = 256 * 1024;
 
-export interface Submitter extends Ground {
+export interface Submitter extends PathContext {
   readonly variables: ClientEnvironment;
   /** What a login shell sets at the submitter's node. The executor has its own of these. */
   readonly login: Readonly<Record<string, string>>;
@@ -110,15 +110,15 @@ interface SentValue {
 }
 
 /** Removes entries outside project and system folders from a path list. Other values are sent whole or not at all. */
-function withoutOutsidePaths(name: string, value: string, ground: Ground): SentValue {
+function withoutOutsidePaths(name: string, value: string, ground: PathContext): SentValue {
   const whole = findOutsidePath(value, ground);
   if (!isPathList(name, value)) return { value: whole.outside === null ? value : null, ...whole };
-  const judged = value.split(':').map((entry) => ({ entry, ...findOutsidePath(entry, ground) }));
-  const kept = judged.filter((entry) => entry.outside === null);
-  const isEmpty = kept.every(({ entry }) => entry === '') && kept.length < judged.length;
+  const checked = value.split(':').map((entry) => ({ entry, ...findOutsidePath(entry, ground) }));
+  const kept = checked.filter((entry) => entry.outside === null);
+  const isEmpty = kept.every(({ entry }) => entry === '') && kept.length < checked.length;
   return {
     value: isEmpty ? null : kept.map(({ entry }) => entry).join(':'),
-    outside: judged.find((entry) => entry.outside !== null)?.outside ?? null,
+    outside: checked.find((entry) => entry.outside !== null)?.outside ?? null,
     isInProject: kept.some((entry) => entry.isInProject),
   };
 }

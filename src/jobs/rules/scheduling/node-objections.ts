@@ -106,13 +106,13 @@ function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
  */
 function imagesReasons(node: Candidate, request: PlacementRequest, context: PlacementContext): Reason[] {
   const imagesAt = request.mustLeave !== undefined && request.usesContainers ? request.workspace?.imagesAt : null;
-  const keeper = context.nodes.find(({ id, state }) => id === imagesAt && state !== 'left');
-  const name = (keeper ?? context.unheard?.find(({ id }) => id === imagesAt))?.name;
+  const imageHolder = context.nodes.find(({ id, state }) => id === imagesAt && state !== 'left');
+  const name = (imageHolder ?? context.unheard?.find(({ id }) => id === imagesAt))?.name;
   if (name === undefined || imagesAt === node.id || node.isSelf) return [];
-  if (keeper !== undefined) {
-    const hasTool = toolCheck(keeper, request, context);
+  if (imageHolder !== undefined) {
+    const hasTool = toolCheck(imageHolder, request, context);
     const against = [
-      ...requirementReasons(request.requires, keeper.facts, null, hasTool),
+      ...requirementReasons(request.requires, imageHolder.facts, null, hasTool),
       ...missingToolReasons(request, hasTool),
     ];
     if (against.length > 0) return [];

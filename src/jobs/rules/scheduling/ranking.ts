@@ -81,9 +81,9 @@ export interface PassedOver {
  * runs on both nodes. The job waits no longer than the time that the wait should save.
  */
 export function passedOver(scored: readonly Scored[], backlog: Backlog): PassedOver[] {
-  const judged = scored.filter(({ score }) => score.slownessSource === 'history');
-  const full = judged.filter(({ node, score }) => score.slots <= 0 && node.load?.overloaded !== true);
-  return judged.flatMap((item): PassedOver[] => {
+  const measured = scored.filter(({ score }) => score.slownessSource === 'history');
+  const full = measured.filter(({ node, score }) => score.slots <= 0 && node.load?.overloaded !== true);
+  return measured.flatMap((item): PassedOver[] => {
     if (item.score.slots <= 0) return [];
     const faster = full.filter(({ score }) => score.runS < item.score.runS);
     const best = faster.reduce<Scored | null>(

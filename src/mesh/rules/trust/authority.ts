@@ -123,8 +123,8 @@ function isVoidBy(
   const revokes = inForce.get(grant.statement.by);
   if (revokes === undefined) return false;
   const byOthers = revokes.filter(({ statement }) => statement.by !== statement.node);
-  const judging = byOthers.length > 0 ? byOthers : revokes;
-  return !judging.every(({ statement, hash }) => {
+  const current = byOthers.length > 0 ? byOthers : revokes;
+  return !current.every(({ statement, hash }) => {
     const kept = keptCache.get(hash) ?? new Set(statement.kept);
     keptCache.set(hash, kept);
     return kept.has(grant.hash);

@@ -5,7 +5,7 @@ import {
   REFUSALS_BURST_MAX,
   REFUSALS_PER_S,
   REFUSING_ORIGINS_MAX,
-  RefusalTrail,
+  AuditedRefusals,
 } from '../../../../src/mesh/audit/audit-log.ts';
 
 const origin = (number: number): NodeId => String(number).padStart(52, 'a') as NodeId;
@@ -14,7 +14,7 @@ function rig() {
   const entries: AuditEntry[] = [];
   const clock = { nowMs: 0 };
   const audit = { append: (entry: AuditEntry) => void entries.push(entry), close: () => undefined };
-  return { entries, clock, trail: new RefusalTrail(audit, () => clock.nowMs) };
+  return { entries, clock, trail: new AuditedRefusals(audit, () => clock.nowMs) };
 }
 
 test('a flood of refused requests washes nothing out of the audit log, and is counted there', () => {
