@@ -48,7 +48,6 @@ export function example(command: Command, ...lines: readonly string[]): Command 
 
 export const examplesOf = (command: Command): readonly string[] => EXAMPLES.get(command) ?? [];
 
-/** Collects the values of an option that may be repeated. */
 export const repeat = (value: string, previous: readonly string[] | undefined): readonly string[] => [
   ...(previous ?? []),
   value,

@@ -38,7 +38,6 @@ export async function waitCommand(connect: Connect, job: string, json: boolean):
   });
 }
 
-/** The run object with the output that is kept of the job. */
 async function withLogs(api: ApiClient, result: RunObject): Promise<RunObject> {
   if (result.attempts === 0) return result;
   const [stdout, stderr] = [new JsonOutput(), new JsonOutput()];

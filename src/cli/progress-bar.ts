@@ -92,7 +92,6 @@ export class WaitLine {
   #preparingSinceMs: number | null = null;
   #timer: NodeJS.Timeout | null = null;
 
-  /** @param print prints notices, and the line if the stream is no terminal */
   constructor(stream: NodeJS.WriteStream, print: (line: string) => void) {
     this.#bar = stream.isTTY ? new ProgressBar(stream) : null;
     this.#print = print;

@@ -99,7 +99,6 @@ const tie = (text: string, there: Tie['there']): Tie => ({
   there,
 });
 
-/** The tie of a command that changes files of this machine. */
 export const changing = (text: string): Tie => tie(text, theirOwn);
 
 const VERBS = [

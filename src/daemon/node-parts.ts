@@ -91,8 +91,8 @@ export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
 }
 
 /**
- * Makes the parts of a node. Each gets this one record, and its options name the neighbours that it takes from it. A
- * constructor, and a copy of the record, may use only parts that were made earlier; a kept record has them all.
+ * Builds and connects the parts of a node. Each part gets this one record, and its options type names what it uses. A
+ * constructor, or a copy of the record, sees only the parts built earlier; a stored record sees them all.
  */
 export function joinParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodeParts {
   const { home, config, log, login, user, launcher, random, history } = setup;
@@ -202,7 +202,7 @@ function receiveJobMessage({ executorJobs, explain, originJobs }: NodeParts, fro
   else if (!explain.receive(from, message)) originJobs.receive(from, message);
 }
 
-/** Its result starts this node's part in a mesh, and ends commands here of nodes that are no members of it. */
+/** Returns a function that starts this node's `Mesh`, and ends the commands here of nodes that are not members. */
 function meshStarter(parts: NodeParts): (seed: MeshSeed) => Promise<Mesh> {
   let selfBefore: NodeId | null = null;
   return async (seed) => {

@@ -42,7 +42,6 @@ export function meshworkFailed({ error, reason }: RunReport): boolean {
   return error !== undefined || ['refused', 'lost', 'unknown', 'cancelled'].includes(reason ?? '');
 }
 
-/** Shortens a text to `charsMax` by leaving out its middle, and escapes control characters. */
 export const brief = (text: string, charsMax: number): string => fitText(text, null, ' … ', charsMax).text;
 
 export function briefNotices(notices: readonly string[]): string[] {

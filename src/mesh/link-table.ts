@@ -173,13 +173,11 @@ export class LinkTable {
     return this.#dialTarget(id, id, addresses);
   }
 
-  /** Closes a peer's link. If the peer is wanted, it is dialled again. */
   close(id: NodeId, reason: string): void {
     const entry = this.#links.get(id);
     if (entry !== undefined) this.#drop(entry, reason);
   }
 
-  /** Closes all links. Wanted peers are dialled again. */
   closeAll(reason: string): void {
     for (const entry of this.#links.values()) this.#drop(entry, reason);
   }

@@ -356,7 +356,6 @@ export class Mesh {
     if (this.#refusals.size < REFUSALS_SHOWN_MAX) this.#refusals.set(peer, itWhat);
   }
 
-  /** Ignores nodes that are no members. */
   #noteMismatch(peer: NodeId, mismatch: Mismatch): void {
     if (!this.trust.members.has(peer) || this.#mismatches.get(peer)?.text === mismatch.text) return;
     this.#mismatches.set(peer, mismatch);

@@ -1,3 +1,4 @@
+// Runs a file operation and turns expected errors, such as a missing file, into null.
 import { systemCodeOf } from '../util/errors.ts';
 
 /** For meshwork's own files: any error but a missing file is thrown. */
@@ -17,7 +18,6 @@ export function ifThere<T>(read: () => T, codes = ABSENT): T | null {
   }
 }
 
-/** Like `ifThere`, for a promise. */
 export async function whenThere<T>(read: Promise<T>, codes = ABSENT): Promise<T | null> {
   try {
     return await read;

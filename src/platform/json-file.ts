@@ -34,7 +34,6 @@ export function readJsonFile<T>(path: string, schema: z.ZodType<T>, bytesMax = I
 interface WriteOptions {
   /** Spaces for each level, in a file that people may read. */
   readonly indent?: number;
-  /** See `replaceFile`. */
   readonly flush?: boolean;
   readonly makesFolder?: boolean;
 }

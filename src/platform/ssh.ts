@@ -41,7 +41,6 @@ export function formatSshUrl({ host, port }: SshDestination): string {
   return `${SCHEME}${host.slice(0, at)}${place}${port === 0 ? '' : `:${port}`}`;
 }
 
-/** The destination as words of an ssh command, behind all options. */
 export const destinationWords = ({ host, port }: SshDestination): string[] => [
   ...(port === 0 ? [] : ['-p', String(port)]),
   '--',

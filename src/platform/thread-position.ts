@@ -8,7 +8,7 @@ class ThreadPosition {
   #head: Float64Array = new Float64Array(2);
   #path: Buffer = Buffer.alloc(0);
 
-  /** Begins anew for a new thread. That thread passes the returned memory to its own trail. */
+  /** Begins anew for a new thread. That thread passes the returned memory to its own instance. */
   renew(memory = new SharedArrayBuffer(HEAD_BYTES + PATH_BYTES_MAX)): SharedArrayBuffer {
     this.#head = new Float64Array(memory, 0, 2);
     this.#path = Buffer.from(memory, HEAD_BYTES);

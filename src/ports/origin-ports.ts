@@ -28,7 +28,6 @@ const LINES_MAX = 8;
 export interface JobThere extends AttemptKey {
   readonly node: NodeId;
   readonly name: string;
-  /** Whether the ports on which the job listens are opened here. */
   readonly comeHere: boolean;
   /** The ports of this machine that the job may reach. */
   readonly back: readonly number[];

@@ -63,13 +63,11 @@ export class FrameSocket {
     this.#socket.end(() => this.#socket.unref());
   }
 
-  /** Closes the socket at once. `onClose` gets the reason. */
   close(reason: string): void {
     this.#closeReason ??= reason;
     this.#socket.destroy();
   }
 
-  /** Writes one frame, by one call of the system. */
   #write(channel: Channel, parts: readonly Uint8Array[]): void {
     if (!this.#socket.writable) return;
     const bytes = parts.reduce((sum, part) => sum + part.byteLength, 0);

@@ -47,7 +47,6 @@ const OPTIONS: readonly ProcessOption[] = [
   { line: ({ merge }) => (merge ? 'exec 2>&1' : null), builtInto: ['pipes', 'terminal'] },
 ];
 
-/** The lines that a shell must run before it becomes the command. */
 export const optionLines = (order: RunnerRun, way: Way): string[] =>
   OPTIONS.flatMap(({ line, builtInto = [] }) => (builtInto.includes(way) ? [] : (line(order) ?? [])));
 

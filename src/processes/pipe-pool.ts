@@ -104,7 +104,6 @@ export class PipePool {
     this.#refill();
   }
 
-  /** Goes on to the next recipe after FAILURES_MAX failures. */
   #failed(recipe: Recipe, error: unknown): void {
     this.#making--;
     this.#log.warn('cannot make pipes', { shell: recipe.file, error: messageOf(error) });
@@ -146,7 +145,6 @@ function whenPipesMade(shell: ChildProcess): Promise<void> {
   });
 }
 
-/** Opens the pipes that a shell has made, and empties them. */
 function openBatch(pid: number, recipe: Recipe): Pipe[] {
   const pipes = openEnds(recipe.fds.map((fd) => `/proc/${pid}/fd/${fd}`));
   // Removes the texts of the here-documents.

@@ -46,7 +46,6 @@ export interface ClientOptions {
   readonly log: Logger;
   readonly logBytesMax: number;
   readonly contain: boolean;
-  /** Control groups that a dead runner has left, by attempt. */
   readonly groupsLeft: () => ReadonlyMap<string, ControlGroup>;
 }
 

@@ -34,7 +34,6 @@ export async function suspendKeyOf(leaderPid: number, device: string): Promise<S
   return hasStopSignal(status, 'SigCgt') ? 'is_read' : 'is_its_own';
 }
 
-/** Whether SIGTSTP is in one of the masks of /proc/PID/status. */
 function hasStopSignal(status: string, mask: 'SigIgn' | 'SigCgt'): boolean {
   const bits = BigInt(`0x${new RegExp(`^${mask}:\\s*(\\w+)`, 'm').exec(status)?.[1] ?? '0'}`);
   return ((bits >> BigInt(constants.signals.SIGTSTP - 1)) & 1n) === 1n;

@@ -1,3 +1,4 @@
+// Waits for the end of a process, which need not be a child of this one.
 import type { ChildProcess } from 'node:child_process';
 import { messageOf } from '../util/errors.ts';
 import { ifThere } from '../platform/if-there.ts';

@@ -35,7 +35,6 @@ export interface FrameFormat<Head> {
 export class FrameReader<Head> {
   readonly #format: FrameFormat<Head>;
   readonly #head: Uint8Array;
-  /** The frame whose head has come. */
   #open: { readonly head: Head; readonly body: Uint8Array } | null = null;
   /** How much of the head, or of the open frame's body, has come. */
   #filled = 0;

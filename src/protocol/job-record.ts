@@ -1,3 +1,4 @@
+// The schema of a job's record: what nodes store and report about a job.
 import { z } from 'zod';
 import {
   JOB_REASONS,
@@ -107,7 +108,6 @@ type SchemaOf<Field, Schema extends z.ZodType> = Field extends { initial: infer 
     : Schema
   : z.ZodOptional<Schema>;
 
-/** The schema of a field of a result, given that of its type. */
 export const fieldSchema = ({ initial }: ResultField, type: z.ZodType): z.ZodType =>
   initial === undefined ? type.optional() : initial === null ? type.nullable() : type;
 

@@ -1,3 +1,4 @@
+// Names that the daemon and the runner share for commands that a cluster's launcher starts.
 /** The files in the folder of a launch: the script that becomes the command, and srun's own messages. */
 export const LAUNCH_FILES = { script: 'job.sh', said: 'said' } as const;
 

@@ -81,7 +81,6 @@ export function mapFields<Name extends string, Field, Value>(
   return Object.fromEntries(values.filter(([, value]) => value !== undefined)) as Record<Name, Value>;
 }
 
-/** Those fields of `source` that a table names. */
 export const pickFields = <Source, Name extends keyof Source & string>(
   table: Readonly<Record<Name, ResultField>>,
   source: Source | null,

@@ -1,3 +1,4 @@
+// Checks whether another account could replace MESHWORK_HOME, which holds the node's key.
 import { ownCommand } from '../util/meshwork-command.ts';
 import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';

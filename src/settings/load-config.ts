@@ -58,7 +58,6 @@ export function nodeName(config: Config, host: string): string {
   return isNodeName(fit) && /[A-Za-z0-9]/.test(fit) ? fit : 'node';
 }
 
-/** The number of slots. In a container `cores` may be a fraction. */
 export function slotCount(config: Config, cores: number): number {
   if (config.slots !== 'auto') return config.slots;
   return Math.min(config.exec.launcher === '' ? Infinity : CLUSTER_SLOTS_MAX, Math.max(1, Math.ceil(cores)));

@@ -35,7 +35,6 @@ export function readSettingsFile(file: string): Read {
   return parseSettings(file, start);
 }
 
-/** Like `readSettingsFile`, for a file in a user's folder. */
 export const readUserSettingsFile = (file: string): Promise<Read> =>
   userFiles.readStart(file, SETTINGS_FILE_BYTES_MAX).then(
     (start) => parseSettings(file, start),

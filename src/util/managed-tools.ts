@@ -32,7 +32,6 @@ export const familyOf = (tool: string): string => FAMILIES.get(tool) ?? tool;
 export const companionsOf = (family: string): readonly string[] => COMPANIONS.get(family) ?? [];
 export const installedName = (family: string, version: string): string => `${family}@${version}`;
 
-/** The versions of a family that a node's managers have, by the tools of its facts. */
 export const managedVersions = (tools: Readonly<Record<string, string>>, family: string): string[] =>
   Object.values(tools).filter((version) => tools[installedName(family, version)] === version);
 

@@ -1,3 +1,4 @@
+// Builds the `meshwork …` commands that messages suggest, with `--home` if this node needs it.
 let ownHome: string | null = null;
 
 /** Sets the MESHWORK_HOME that suggested commands must name. `folder` is quoted; null: the usual one. */

@@ -39,7 +39,6 @@ export const BYTE_ORDER_MARK = '\uFEFF';
 export const withoutMark = (text: string): string =>
   text.startsWith(BYTE_ORDER_MARK) ? text.slice(BYTE_ORDER_MARK.length) : text;
 
-/** The first `charsMax` characters, and `…` if there are more. */
 export const shortened = (text: string, charsMax: number): string =>
   text.length > charsMax ? `${text.slice(0, charsMax)}…` : text;
 

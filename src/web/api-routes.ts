@@ -1,3 +1,4 @@
+// The requests that the page of `meshwork ui` sends, and how its server answers them.
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
 import { MeshError } from '../util/errors.ts';

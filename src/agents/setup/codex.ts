@@ -16,7 +16,6 @@ import { fileChange } from './settings-file.ts';
 
 /** How long Codex waits for a hook that names no time. */
 const CODEX_TIMEOUT_S = 600;
-/** See codex-hook.sh. */
 const PROGRAM = 'dist/codex-hook';
 const isOurs = (command: string): boolean => command.replace(/'$/, '').endsWith(`/${PROGRAM}`);
 

@@ -28,7 +28,6 @@ export interface Entry {
 const NEW_FILE_MODE = 0o600;
 const CONTEXT_LINES = 3;
 
-/** The copy of a file as it was before setup changed it last. */
 const copyOf = (file: string): string => `${file}.before-meshwork`;
 const textOf = (file: string): string => ifThere(() => readFileSync(file, 'utf8')) ?? '';
 

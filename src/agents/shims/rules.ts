@@ -57,7 +57,6 @@ const spellings = (name: string): string[] => [
   ...[...SAME_AS].flatMap(([other, to]) => (to === name ? other : [])),
 ];
 
-/** Derives the rules, and fills the lists into `template`, which is the text of shim.sh. */
 export function shimParts(template: string): ShimParts {
   const { programs, tools } = heavyWords();
   const launchers = new Set([...projectLaunchers(), TIMEOUT]);

@@ -1,3 +1,4 @@
+// `meshwork attach`: follows a running job and, if it has a terminal, lets the user type into it.
 import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import type { Command } from 'commander';

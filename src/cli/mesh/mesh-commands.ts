@@ -1,3 +1,4 @@
+// The commands `up`, `down`, `invite`, `join` and `leave`.
 import { existsSync } from 'node:fs';
 import { countOf } from '../../util/text.ts';
 import { hasCode, MeshError } from '../../util/errors.ts';

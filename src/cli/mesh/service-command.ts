@@ -1,3 +1,4 @@
+// `meshwork service`: installs, shows and removes the systemd or launchd service that starts the daemon.
 import type { Command } from 'commander';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
@@ -142,7 +143,6 @@ async function undoInstall(
   return new MeshError(code, `${messageOf(error).replace(/\.$/, '')}. ${state}${after}`, error);
 }
 
-/** Starts the daemon, by its service if one is installed. @returns its pid */
 async function startDaemon({ home, cliPath }: CliContext, { flags, env }: StartedWith): Promise<number> {
   const { api } = await ensureDaemon(home, 'cli', { cliPath, flags, env });
   api.close();

@@ -73,7 +73,6 @@ interface Item<T> {
   take(from: ContextSource): T | undefined | Promise<T | undefined>;
   /** Checks the item at a node that is asked for a slot. */
   check?(value: T, at: ContextTarget): Checked | Promise<Checked>;
-  /** Applies the item at the node that starts the command. */
   apply(value: T, at: Starting): Applied | Promise<Applied>;
   /** What the command will lack on a node that is too old for `JobContext`, as phrases for a notice. */
   lacking?(value: T, command: Command): readonly string[];

@@ -106,7 +106,6 @@ export interface WalkContext {
   readonly scripts: (name: string) => string | null;
   /** Like `scripts`, for a directory that `cd` chose (see `directoryAt`). Without it, only script names are used. */
   readonly scriptsAt?: (directory: string, name: string) => string | null;
-  /** The variables of the command's caller. */
   readonly env?: Readonly<Record<string, string>>;
   /** Whether a setting decides the class of the command, so that its package script need not be read. */
   readonly settled?: (name: string, args: readonly CommandArg[]) => boolean;

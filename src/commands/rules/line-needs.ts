@@ -258,7 +258,6 @@ const URL = /^(?!file:)[a-z][a-z\d+.-]*:\/\//i;
 const BEFORE_PATH = /^(?:[-+\w.]+=)+@?|^-[A-Za-z](?=[./\0])|^@/;
 /** Finds quoted paths that lead out of the directory in a program's text, such as the text after `python -c`. */
 const QUOTED_PATH = /(?<=["'>] ?)(?:\/[\w.-]+|~|\.\.)\/[^"'\s]*/g;
-/** A sign that a program's text changes files. */
 const CHANGES_FILES =
   /write|append|dump|save|unlink|remove|\brm|mkdir|makedirs|touch|rename|copy|move|system|exec|[^=-]> ?["'/]|["'][wax]b?\+?["']/i;
 

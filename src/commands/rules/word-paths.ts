@@ -52,7 +52,6 @@ export function few(paths: Paths): Paths {
   return leading.length < PATHS_MAX ? [...leading, ...NAMES] : UNKNOWN;
 }
 
-/** Where paths lead from these folders. */
 export const placesFrom = (folders: Paths, paths: Paths): Paths =>
   few(paths.flatMap((path) => (isAnchored(path) ? path : folders.map((folder) => `${folder}/${path}`))));
 
@@ -62,7 +61,6 @@ const joined = (parts: readonly Paths[]): Paths =>
 /** A `~` that a shell replaces by a home directory: `~/x`, `prefix=~/x`, `~ada/x`. */
 const TILDE = /^((?:[A-Za-z_]\w*=)?)~([\w.+-]*)(?=\/|$)/;
 
-/** Reads a word, with the paths that it may become. */
 export function expandWord(word: Word | Assignment, known: Known): CommandArg {
   const paths = word.type === 'Word' ? wordPaths(word, known) : joined([[`${word.name}=`], assigned(word, known)]);
   return { ...readWord(word), paths };
@@ -166,7 +164,6 @@ const searched: Printer = (args, known) => {
   return operandPaths(args).length === 1 && !args.some(({ text }) => /^-\w*[or]/.test(text)) ? known.stream : UNKNOWN;
 };
 
-/** The folders in which `find` begins. */
 export function startsOfFind(args: readonly CommandArg[]): readonly CommandArg[] {
   const words = args.filter(({ text }) => !/^-[HLPEXsx]$/.test(text));
   const end = words.findIndex(({ text }) => /^[-(!]/.test(text));
@@ -249,7 +246,7 @@ export function fedBy(name: string, args: readonly CommandArg[], known: Known): 
   return { token: own, paths: at < 0 ? known.stream : few(args.slice(at + 1).flatMap(pathsOf)) };
 }
 
-/** The words of a command, with the paths that it is handed. */
+/** Adds the paths that `xargs` or `find` hands to a command to that command's arguments. */
 export function withFed(args: readonly CommandArg[], fed: Fed | null): readonly CommandArg[] {
   if (fed === null) return args;
   const { token, paths } = fed;

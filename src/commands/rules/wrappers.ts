@@ -1,3 +1,4 @@
+// Wrappers are programs that run another command, such as `timeout`, `env` or `npx`. This file lists them.
 import { splitAtEquals } from '../../util/text.ts';
 import { unreachable } from '../../util/assert.ts';
 import { type CommandArg, nextOperand } from '../../settings/rules/command-pattern.ts';

@@ -67,7 +67,6 @@ async function foldersOutside(place: Place, { calls }: Caller): Promise<string[]
   return found.length === 0 ? [] : [`it runs a tool in ${namesOf([...new Set(found)])}, outside the project`];
 }
 
-/** Describes what the tools need from this machine that is not synced with the project. */
 async function toolNeeds({ roots, cwd }: Place, { calls, reader, env, machine }: Caller): Promise<string[]> {
   const isInProject = (path: string): boolean => roots.some((root) => isAtOrBelow(root, path));
   const around: Surroundings = {

@@ -14,7 +14,6 @@ export interface Surroundings {
   readonly env: Readonly<Record<string, string>>;
   readonly machine: SettingsSubject['machine'];
   readonly isInProject: (path: string) => boolean;
-  /** Says that a call reads a path outside the project. */
   readonly readsText: (call: ToolCall, path: string) => string;
   /** Says that something needs the ssh agent; null if the submitter has none. */
   readonly agentText: (what: string) => string | null;

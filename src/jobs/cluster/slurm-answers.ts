@@ -48,7 +48,6 @@ export function machinesOf(sinfo: string, partitions: readonly string[] | null):
   return [...machines.values()];
 }
 
-/** Slurm's reason for each job that waits, by the job's name. */
 export function reasonsOf(squeue: string): Map<string, string> {
   const rows = squeue.split('\n').map((line) => line.trim().split('|'));
   return new Map(rows.flatMap(([name = '', reason]) => (reason === undefined ? [] : [[name, reason]])));

@@ -49,7 +49,6 @@ export interface OriginParts extends OriginServiceOptions {
   readonly post: (input: OriginInput) => void;
   /** Another daemon takes the jobs over: everything that is not in the journal by then is left to that daemon. */
   readonly isReleased: () => boolean;
-  /** Answers those who wait for the end of the job. */
   readonly answerWaits: (job: JobId) => void;
 }
 

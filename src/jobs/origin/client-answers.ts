@@ -1,3 +1,4 @@
+// Builds the origin's answers for clients whose job is unfinished, or that reconnect after it has ended.
 import { MeshError } from '../../util/errors.ts';
 import type { JobId } from '../../util/ids.ts';
 import type { Origin } from '../rules/scheduling/origin.ts';
@@ -17,7 +18,6 @@ import { wayBackAhead } from '../../commands/environment/job-context.ts';
 /** How long a background submission waits until nodes have answered, or count as silent. */
 const FIRST_ANSWER_MS_MAX = RESERVE_TIMEOUT_MS + 500;
 
-/** The record of an unfinished job as of now. */
 export function recordOfActive(node: OriginServiceOptions, active: ActiveJob, atMs = nowMs()): JobRecord {
   const record = recordOfStage(node, active, atMs);
   const away = node.origin.awayOf(active.job, atMs);
@@ -38,7 +38,7 @@ function recordOfStage(node: OriginServiceOptions, active: ActiveJob, atMs: numb
   return stage.at === 'reading' && stage.waitsFor !== undefined ? { ...record, detail: stage.waitsFor } : record;
 }
 
-/** Answers the client's `submit` with the job as it is now. The client hears no more of it. */
+/** Answers the client's `submit` with the job's current state. The client gets no further events. */
 export function answerUnfinished(node: OriginServiceOptions, active: ActiveJob): void {
   const { stage } = active;
   const back = stage.at === 'scheduled' && stage.sent === null ? (stage.context?.ports?.back ?? []) : [];

@@ -67,7 +67,6 @@ export function outcomeForChanges(items: readonly ItemEnd[]): Outcome | undefine
   return whole.find((outcome) => outcome.kind !== 'exited' || outcome.code !== 0) ?? whole[0];
 }
 
-/** Adds to a record the changes and notices of the sync round that followed its command. */
 export function withReturned(record: JobRecord, { changes, notices, missing }: Returned): JobRecord {
   const error = record.error ?? (missing === null ? null : incomplete(missing));
   return { ...notices.reduce(withNotice, record), error, changes, finished_ms: Date.now() };

@@ -87,7 +87,6 @@ export class JobStoreState {
     for (const [job, entry] of dropped) this.dropped.set(job, { ...entry, mesh: entry.mesh ?? mesh });
   }
 
-  /** Entries that result in this state, for a new journal. */
   entries(): OriginEntry[] {
     return [
       ...this.dropped.values(),

@@ -75,7 +75,7 @@ export class OriginEnds {
     );
   }
 
-  /** Lets the items of a group finish that have ended before its last one, which goes on. */
+  /** Finishes the items of a group that have ended, while its last item keeps running. */
   async onLastRuns(active: ActiveJob, ended: readonly ItemEnd[]): Promise<void> {
     const { origin, projects, isReleased } = this.#options;
     const result = resultSoFar(active.job, origin.view(active.job, nowMs()));
@@ -103,7 +103,6 @@ export class OriginEnds {
       .map((result, at) => ({ ...this.#recordOf(itemOf(group, at), result), group: group.job }));
   }
 
-  /** Writes the records of items, unless they have one already, and tells the client. */
   #closeItems(group: ActiveJob, items: readonly JobRecord[]): void {
     const { store } = this.#options;
     for (const [index, item] of items.entries()) {
@@ -114,7 +113,7 @@ export class OriginEnds {
     }
   }
 
-  /** The one command that helps with a job of unknown outcome, if any does. */
+  /** Advice on which command helps with a job of unknown outcome, if any does. */
   #adviceOnLoss({ job, spec }: ActiveJob, { node, name }: AttemptPlace): readonly string[] {
     const ofChanges = this.#options.projects?.returns.lost(job, node, spec.durable) ?? [];
     if (ofChanges.length > 0 || this.#options.jobLinks.executor(node) !== null) return ofChanges;
@@ -206,7 +205,7 @@ export class OriginEnds {
     if (isNews && active !== undefined) active.notices = [...active.notices, notice];
     else if (isNews && record !== undefined) {
       const at = { finishedMs: Date.now(), cancelAsked: loose.unwanted };
-      // A result of another attempt stays, and so does a cancellation while the job waited for another attempt.
+      // The late outcome does not replace the result of a later attempt, nor a cancellation between two attempts.
       const isSuperseded = record.attempts > attempt || record.reason !== 'unknown';
       const reported = isSuperseded
         ? withNotice(record, notice)
@@ -226,7 +225,7 @@ export class OriginEnds {
   /** Lets the executor forget the attempt. With `waitForDisk`, the journal must be on the disk first. */
   ackWritten(node: NodeId, job: JobId, attempt: number, waitForDisk: boolean): void {
     if (waitForDisk) void this.#ackOnceOnDisk(node, job, attempt);
-    // After the answer to the client, who waits for it.
+    // Deferred, so that the waiting client gets its answer first.
     else setImmediate(() => this.ack(node, job, attempt));
   }
 
@@ -239,7 +238,6 @@ export class OriginEnds {
     }
   }
 
-  /** Lets the executor forget the attempt, and remembers that for `repeatAcks`. */
   ack(node: NodeId, job: JobId, attempt: number): void {
     this.#acked.set(node, [...(this.#acked.get(node) ?? []), { job, attempt }].slice(-ACKS_MAX));
     const isSent = this.#options.jobLinks.executor(node)?.send({ t: 'job.ack', job, attempt });

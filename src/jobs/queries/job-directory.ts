@@ -163,7 +163,6 @@ export class JobDirectory {
     return this.#fittingAnswer(questions.ask(node, question, waitMs, signal), node, question);
   }
 
-  /** Awaits another node's answer and drops records that the node was not asked for. */
   async #fittingAnswer(asked: Promise<JobAnswer>, node: NodeId, question: PlainQuestion): Promise<JobAnswer> {
     const answer = await asked;
     if (answer.kind !== 'records') return answer;

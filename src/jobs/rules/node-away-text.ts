@@ -26,7 +26,6 @@ export function awayText({ node, fate, in_ms: inMs }: Away): string {
   return `${node} is out of reach; ${follows[fate]}`;
 }
 
-/** Counts the time that is left of `away` down by `passedMs`. */
 export const awayAfter = (away: Away, passedMs: number): Away => ({
   ...away,
   in_ms: Math.max(0, away.in_ms - passedMs),

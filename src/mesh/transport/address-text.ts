@@ -1,3 +1,4 @@
+// Formats and normalises IP addresses.
 import { isIP, isIPv6 } from 'node:net';
 
 /** `::ffff:10.0.0.1`, an IPv4 peer on a dual-stack socket (RFC 4291 §2.5.5.2), becomes `10.0.0.1`. */

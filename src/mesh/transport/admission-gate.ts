@@ -117,7 +117,6 @@ export class AdmissionGate {
 /** Number of addresses that are looked at to find one to remove. It limits the work for each new connection. */
 const FORGET_CHECKS_MAX = 64;
 
-/** Counts a connection as pending until its ticket is used. */
 function countPending(
   entry: AddressEntry,
   counts: readonly [Set<Pending>, Set<Pending>],

@@ -118,7 +118,6 @@ export interface DialOptions extends Address {
 export interface PairOptions extends Address {
   /** The inviter's id from the token. It is checked before the request is made. */
   readonly expectedPeer: NodeId;
-  /** Makes the request: JSON of at most 4 KiB. */
   readonly makeRequest: (context: PairContext) => unknown;
   readonly signal?: CancelSignal;
   readonly timeoutMs?: number;

@@ -205,7 +205,6 @@ export class PeerSocketLink implements PeerLink {
     }
   }
 
-  /** Sends pings, and ends the link if a socket was silent for `silenceMs`. */
   #checkSilence(): void {
     const nowMs = performance.now();
     const { pingMs, silenceMs } = this.#facts.linkState.keepalive;

@@ -29,7 +29,6 @@ const MANAGERS: readonly Manager[] = [
   { variable: 'MISE_DATA_DIR', usual: '.local/share/mise', versions: 'installs' },
   { variable: 'ASDF_DATA_DIR', usual: '.asdf', versions: 'installs' },
 ];
-/** Where programs lie in the folder of a version. */
 const PROGRAM_FOLDERS = ['bin', 'installation/bin', 'go/bin', '.'];
 /** The version is taken from a folder's name only if it is whole there. Else the program is asked. */
 const WHOLE_VERSION = /^v?(\d+\.\d+\.\d+)(?:-[a-z]\w*-[\w-]+)?$/;
@@ -54,7 +53,6 @@ export class InstalledVersions {
   #installed: ReadonlyMap<string, Installed> = new Map();
   #listed: string | null = null;
 
-  /** @param ask gives the version of a program, or '' */
   constructor(env: Environment, home: string, ask: (name: string, path: string) => Promise<string>) {
     this.#env = env;
     this.#home = home;
@@ -89,7 +87,6 @@ export class InstalledVersions {
     this.#listed = null;
   }
 
-  /** Notes which of the tools that a job's reservation names are installed versions. */
   choose(job: JobId, tools: readonly string[]): void {
     const chosen = tools.filter((name) => this.#installed.has(name));
     if (chosen.length > 0) this.#chosen.set(job, chosen);

@@ -19,7 +19,7 @@ export function takeLock(file: string): LockResult {
   writeFileSync(mine, content, { mode: 0o600 });
   try {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      // As a link, the file appears with its whole content.
+      // The file is written under another name and then hard-linked, so it appears with its whole content.
       if (tryLink(mine, file)) return { ok: true, release: () => release(file, content) };
       const found = readIfThere(file);
       if (found === null) continue;

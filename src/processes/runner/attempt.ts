@@ -179,7 +179,6 @@ export class Attempt {
     if (this.#command !== null) this.#endTree(this.#command);
   }
 
-  /** Ignored if the command has no terminal. */
   resize(size: TerminalSize): void {
     if (this.#size === null) return;
     this.#size = size;

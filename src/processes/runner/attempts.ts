@@ -230,7 +230,6 @@ export class Attempts {
   }
 }
 
-/** Ends a log without a result with the outcome `unknown`. */
 function endUnknown(output: OutputLog, message: string): RunResult {
   const { stdout, stderr } = output.ends;
   const bytes = { stdout_bytes: stdout, stderr_bytes: stderr, truncated: false };

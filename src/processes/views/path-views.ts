@@ -203,7 +203,6 @@ export class PathViews {
     };
   }
 
-  /** @param line a line that the script which makes a view has printed */
   #noteMade(line: string, shown: readonly ShownFolder[]): void {
     if (!line.startsWith(MADE)) return;
     const top = line.slice(MADE.length);

@@ -25,7 +25,6 @@ export function systemPath(): string {
 }
 
 export interface ViewPlan {
-  /** The tree's real path. */
   readonly tree: string;
   readonly shown: readonly ShownFolder[];
   /** The folder on the disk for the tree's servers. It is null in a trial, which covers /sys instead: no program lies there. */

@@ -1,3 +1,4 @@
+// Types and limits for a project's files: paths, hashes, and the manifest that lists them for older nodes.
 import { z } from 'zod';
 
 /** Fixed limits on a project's files. Settings can only lower them. */

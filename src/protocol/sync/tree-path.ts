@@ -189,7 +189,6 @@ export function shownPath(bytes: string): string {
   return bytes.length > SHOWN_BYTES_MAX ? `${text}…` : text;
 }
 
-/** Whether the path is one of `tops` or lies below one. */
 export function isWithin(path: string, tops: ReadonlySet<string>): boolean {
   if (tops.size === 0) return false;
   for (let slash = path.indexOf('/'); slash !== -1; slash = path.indexOf('/', slash + 1)) {

@@ -38,7 +38,6 @@ interface ButtonsProps {
   readonly onDone: () => void;
 }
 
-/** What can be done with a job, and what came of it. */
 export function Buttons({ info: { record, digest }, diff, isOwn, onDone }: ButtonsProps): JSX.Element {
   // Null while the server is at work.
   const [said, setSaid] = useState<readonly string[] | null>([]);

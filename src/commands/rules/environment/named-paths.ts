@@ -39,7 +39,6 @@ export function findOutsidePath(value: string, { roots, topNames }: PathContext)
 
 const leadsUp = (path: string): boolean => /\/\.\.(?:\/|$)/.test(path);
 
-/** Replaces the project's root in a value by `tree`, its path on the other node. */
 export function translated(value: string, roots: readonly string[], tree: string): string {
   const names = roots
     .filter((root) => root !== tree)

@@ -12,7 +12,6 @@ const [OWN, KEPT, PORT] = ['<own>', '<kept>', '<port>'];
 interface ServerTool {
   /** These replace what the node's account has set. Other values of the submitter are sent only by `--env`. */
   readonly variables?: Readonly<Record<string, string>>;
-  /** Words that are appended to variables. */
   readonly appended?: Readonly<Record<string, string>>;
   /** For programs that no variable controls: the shell line that runs instead. `$mw_program` is the real program. */
   readonly wrapper?: { readonly programs: string; readonly line: string };

@@ -18,7 +18,6 @@ export interface ToolReads {
   readonly settings?: readonly UserSettings[];
   /** Which of the tool's stores on this machine to check; see `src/commands/tools/tool-stores.ts`. */
   readonly store?: 'node_modules' | 'maven' | 'mavenLocal' | 'lfs' | 'go by ssh';
-  /** Where the tool puts its output. */
   readonly outputs?: readonly Choice[];
   /** The compilers and wrappers of compilers that the tool runs. */
   readonly programs?: readonly Choice[];
@@ -486,7 +485,6 @@ export function valuesIn(patterns: readonly RegExp[], text: string): string[] {
   return groups.flatMap((group) => group.match(/(["'])[^"'\n]*\1/g)?.map((one) => one.slice(1, -1)) ?? group.trim());
 }
 
-/** The paths that a manifest names, without those that have variables. */
 export function pathsIn({ paths = [] }: Manifest, text: string): string[] {
   const all = valuesIn(paths, text).map((path) => path.replace(OWN_FOLDER, './'));
   return [...new Set(all.filter((path) => !/[$\0]/.test(path)))];

@@ -107,7 +107,6 @@ const inConfig = (file: string, ofMac: string): UserSettings['places'] => [
 ];
 const PIP = { form: sections, counts: allBut(/\.(?:index(?:-url)?|disable-pip-version-check|root-.*-action)$/) };
 
-/** The files of further tools, by the programs that read them. */
 export const OTHER_SETTINGS: Readonly<Record<string, readonly UserSettings[]>> = {
   'pip pip-compile pip-sync pipx pipenv tox nox': [
     { ...PIP, places: inConfig('pip/pip.conf', 'Application Support') },

@@ -219,7 +219,6 @@ export class AttemptWatch {
     return silenceEndsAtMs(silentMs, Math.min(reconnectMs, overdueAtMs - silentMs));
   }
 
-  /** The jobs of resumed attempts. */
   get resumed(): readonly JobId[] {
     return this.#loose.resumed.map(({ loose }) => loose.job);
   }
@@ -358,7 +357,6 @@ export class AttemptWatch {
     this.#originState.emit({ kind: 'attach', job, attempt, place, loose: true });
   }
 
-  /** Gives up a detached attempt if it is lost. Otherwise sets the time of the next check. */
   #giveUpIfLost(id: JobId, nowMs: number): void {
     const job = this.#originState.table.get(id);
     if (job?.state.kind !== 'detached') return;

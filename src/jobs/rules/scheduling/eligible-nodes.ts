@@ -1,3 +1,4 @@
+// One step of placement: of the nodes that could run a job, picks those that automatic routing considers.
 import { formatDuration, MS_PER_SECOND } from '../../../util/units.ts';
 import type { Reason } from '../../../protocol/jobs.ts';
 import { freeSlots, type Candidate } from './candidate.ts';
@@ -11,7 +12,6 @@ const SHORT_S = 1;
 
 const STAYS_HERE = ', but stays here: ';
 
-/** Whether the text of a route says that the job stays here for this reason. */
 export const staysBecause = (route: string, staysHere: { readonly text: string }): boolean =>
   route.includes(STAYS_HERE + staysHere.text);
 

@@ -1,3 +1,4 @@
+// One step of placement: collects the reasons why a node can't or shouldn't run a job.
 import { unreachable } from '../../../util/assert.ts';
 import type { NodeId } from '../../../util/ids.ts';
 import type { Random } from '../../../util/random.ts';

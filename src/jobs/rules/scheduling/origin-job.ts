@@ -217,7 +217,7 @@ export type OriginEffect =
     }
   /** The outcome of a loose attempt came late. Journal it, then acknowledge it. */
   | { readonly kind: 'late'; readonly loose: LooseAttempt; readonly ended: Ended }
-  /** A loose attempt ran on, as its node had said, but that node is lost again. */
+  /** A loose attempt was known to be running, but its node is out of reach again. */
   | { readonly kind: 'lost_again'; readonly loose: LooseAttempt }
   /** The outcome of a loose attempt will never be known. Journal it. */
   | { readonly kind: 'given_up'; readonly loose: LooseAttempt }

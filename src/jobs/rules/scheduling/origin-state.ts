@@ -82,7 +82,6 @@ export class OriginState {
     this.#effects.push(effect);
   }
 
-  /** Stores the job with its new state, and tells the user `detail`. */
   move(job: OriginJob, state: OriginJobState, detail: string): void {
     this.table.put({ ...job, state });
     this.announce(job.submission.job, reportedStateOf(state), detail);
@@ -122,7 +121,6 @@ export class OriginState {
     }
   }
 
-  /** Notes why this job waits, and with it all jobs that placement treats alike. */
   noteWhy(job: OriginJob, why: WhyWaiting): void {
     if (this.#why.size >= WHY_KEPT_MAX) this.#why.clear();
     this.#why.set(job.signature, why);

@@ -290,7 +290,7 @@ function notesOn(nodes: readonly Rejection[], verb: string): string[] {
   return more > 0 ? [...texts, `${more} more ${verb}`] : texts;
 }
 
-/** Output that a reason quotes comes after its first line. */
+/** Drops any output that a reason quotes, which follows its first line. */
 const firstLineOf = ({ code, text }: Reason): Reason => ({ code, text: text.split('\n')[0] ?? '' });
 
 /** An error text of several lines, which names each of these nodes with all its reasons. */

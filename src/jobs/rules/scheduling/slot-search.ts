@@ -20,7 +20,7 @@ const ORIGIN_JOBS_MAX = 8192;
 const LOST_LINKS_MAX = 1024;
 /** Nodes asked before a job goes back to the queue. */
 const TRIES_PER_ROUND_MAX = 4;
-/** Queued jobs looked at for a free slot that the first in the queue cannot use. */
+/** How many queued jobs are tried for a free slot that the first in the queue cannot use. */
 const LOOK_AHEAD_JOBS_MAX = 32;
 export const RESERVE_TIMEOUT_MS = 2000;
 /** Nodes are asked again for waiting jobs this often, ± a quarter, because `job.slot_free` may be lost. */

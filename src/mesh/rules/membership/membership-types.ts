@@ -17,7 +17,6 @@ export type MembershipInput =
   | { readonly kind: 'link_up'; readonly peer: NodeId; readonly link: number; readonly instance: number }
   /** `redialRefused`: the peer was redialled at once and refused. A refusal may also follow as `dial_refused`. */
   | { readonly kind: 'link_down'; readonly peer: NodeId; readonly link: number; readonly redialRefused?: boolean }
-  /** The peer refused the connection at every address known for it. */
   | { readonly kind: 'dial_refused'; readonly peer: NodeId }
   | { readonly kind: 'message'; readonly from: NodeId; readonly msg: MemberMessage }
   /** New facts or addresses of this node. It announces itself after the first of these. */

@@ -72,7 +72,6 @@ export class SelfRecord {
     return [{ kind: 'persist_incarnation', incarnation: next }];
   }
 
-  /** Announces a record with the stored incarnation, if that is a new one. */
   persisted(incarnation: number): MembershipEffect[] {
     if (incarnation === this.#persisting) this.#persisting = null;
     if (incarnation <= this.#incarnation) return [];

@@ -1,3 +1,4 @@
+// Works out from a mesh's signed statements who is an admin (an "authority"), and which revocations count.
 import type { NodeId, MeshId } from '../../../util/ids.ts';
 import type { Grant, StatementHash, Revoke, Statement } from '../../../protocol/trust.ts';
 

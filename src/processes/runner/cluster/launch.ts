@@ -69,7 +69,6 @@ export class Launch {
     return true;
   }
 
-  /** Call this when the launcher has exited. */
   async end(exit: Exit): Promise<LaunchedEnd> {
     const said = await whenThere(readFile(this.#path(LAUNCH_FILES.said), 'utf8'));
     const needed = `${this.#order.cwd} and ${dirname(this.#launched.folder)}`;
