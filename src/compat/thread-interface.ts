@@ -18,7 +18,7 @@ export interface OldOriginFiles {
 /** Below `MESHWORK_HOME/workspaces`: `<origin>/<attempt>.pack` holds what a job of an old origin changed. */
 export const CHANGE_PACKS_FOLDER = 'changes-for';
 
-/** Tells an old origin how far its session is. @returns the manifest or pack that it sends next; null if none follows */
+/** Reports a step to the old origin. @returns the manifest or pack that it sends next; null if none follows */
 export type OldTalk = (
   said:
     | { readonly t: 'begin' }

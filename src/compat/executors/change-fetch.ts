@@ -21,7 +21,7 @@ export interface FetchRequest {
   readonly patienceMs: number;
 }
 
-/** `away`: the executor is out of reach; what came is kept. `bad`: it did not send what it had announced. */
+/** `gone`: the executor has deleted the pack. `away`: it is out of reach. `bad`: it sent less than it announced. */
 export interface FetchRefusal {
   readonly kind: 'gone' | 'away' | 'bad';
   readonly message: string;
@@ -74,7 +74,7 @@ export class ChangeFetch {
         return err({ kind: isGone ? 'gone' : 'bad', message: end.failed.message });
       }
       const isFurther = sizeOf(part) > before;
-      // Only reads that the executor ended count as vain. Lost links say nothing about the pack and may come back.
+      // Only empty reads that the executor ended count against it. A lost link says nothing about the pack.
       if (isFurther) vain = 0;
       else if (end.kind === 'ended') vain += 1;
       if (isFurther) heardAtMs = performance.now();

@@ -25,7 +25,7 @@ export interface MirrorsOptions {
   readonly link: (node: NodeId) => TreeLink | null;
 }
 
-/** What the starts and the ends of jobs on old executors have in common. One mirror serves all jobs of a project there. */
+/** Queues the work on mirrors and builds the requests for their rounds. A project has one mirror per old executor. */
 export class Mirrors {
   readonly options: MirrorsOptions;
   readonly #turns = new KeyedQueue();
@@ -34,12 +34,12 @@ export class Mirrors {
     this.options = options;
   }
 
-  /** A mirror stays as it is while it is sent, and takes packs in the order in which their jobs ended. */
+  /** Queues work on a mirror, so that it does not change while it is sent, and takes packs in their jobs' order. */
   inTurn<T>({ scan, node }: TreeTerms, work: () => Promise<T>): Promise<T> {
     return this.#turns.take(`${scan.project.key}.${node}`, work);
   }
 
-  /** Finds a job whose changes are in a tree of that node, from before it went back to an earlier release. */
+  /** Finds a job whose changes are still in a tree of that node, from before the node was downgraded. */
   stranded({ scan, node }: TreeTerms): JobId | null {
     const own = this.options.jobs.all.filter(
       ({ terms }) => terms.scan.project.key === scan.project.key && terms.node === node,

@@ -32,7 +32,7 @@ import type { Mirrors } from './mirrors.ts';
 import type { OldStarts } from './old-starts.ts';
 import type { ShippedJob } from './shipped-jobs.ts';
 
-/** A manifest is written some time before the record of its job. */
+/** Manifests are kept this much longer, since each is written before the record of the job that needs it. */
 const SENT_KEPT_MS = 10 * 60_000;
 const ANY_SIZE = { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
 
@@ -49,8 +49,8 @@ export interface OldEndsOptions {
 type Brought = RoundOutcome | { readonly code: 'away' | 'gone' | 'bad'; readonly why: string };
 
 /**
- * The ends of all jobs. Those that were sent as a manifest, by this release or an earlier one, leave a change pack, which
- * comes home through the mirror.
+ * Extends `JobEnds` to jobs that were sent as a manifest, by this release or an earlier one. Such a job leaves a change
+ * pack on its executor. This class fetches the pack, and a round with the mirror applies it to the project.
  */
 export class AllJobEnds extends JobEnds {
   readonly #options: OldEndsOptions;
@@ -76,7 +76,7 @@ export class AllJobEnds extends JobEnds {
     if (message.t === 'ws.failed') this.#fetch.failed(from, message);
   }
 
-  /** Moves onto the shelf the changes that are to wait and are in reach now, such as those that an earlier release held. */
+  /** Fetches held changes whose node is reachable now, such as those of an earlier release, and shelves them. */
   shelveHeld(): void {
     for (const shipped of this.#shipped.all) {
       const isInReach = existsSync(this.#shipped.packOf(shipped)) || this.#mirrors.options.link(shipped.node) !== null;
@@ -172,7 +172,7 @@ export class AllJobEnds extends JobEnds {
   }
 
   override async catchUp(job: JobId): Promise<Returned | null> {
-    // A node that is back tells of the job's end by itself.
+    // A node that has reconnected reports the job's end unasked, so wait for that.
     for (const untilMs = nowMs() + APPLY_PATIENCE_MS; this.#isAwaited(job) && nowMs() < untilMs;) await pause(RETRY_MS);
     const shipped = this.#shipped.get(job);
     if (shipped === null || shipped.home !== undefined || !shipped.returns) return super.catchUp(job);
@@ -216,7 +216,7 @@ export class AllJobEnds extends JobEnds {
     return this.#shipped.save({ ...shipped, held, base: pack.base, why_cut: why, at_ms: Date.now() }, true);
   }
 
-  /** For a job that has finished here without its changes. */
+  /** Fetches and applies the changes of a job whose result was reported without them. */
   async #bringLate(shipped: ShippedJob, patienceMs: number): Promise<Brought> {
     const brought = await this.#bring(shipped, patienceMs, false);
     if ('why' in brought)
@@ -225,7 +225,7 @@ export class AllJobEnds extends JobEnds {
     return brought;
   }
 
-  /** Never rejects. */
+  /** Fetches and applies a pack, or joins the call that is doing so. Never rejects. */
   #bring(shipped: ShippedJob, patienceMs: number, isInOrder: boolean): Promise<Brought> {
     const { job } = shipped;
     const known = this.#bringing.get(job);
@@ -288,7 +288,7 @@ export class AllJobEnds extends JobEnds {
     return outcome;
   }
 
-  /** Earlier releases noted no terms. All that their packs hold was meant to come here. */
+  /** Earlier releases stored no terms. Their packs hold only what was meant to come here, so no budget applies. */
   async #termsOf({ terms, project, node, node_name: nodeName, shared }: ShippedJob): Promise<TreeTerms> {
     if (terms !== undefined) return terms;
     const scan = this.#options.projects.scanRequest(project, await settingsOf(project));
@@ -331,7 +331,7 @@ export class AllJobEnds extends JobEnds {
       .catch((error: unknown) => log.warn('mirrors could not be looked through', { error: messageOf(error) }));
   }
 
-  /** Notes which products the job left on its node, and strikes off earlier ones there that it asked to have back. */
+  /** Notes which products the job left on its node, and forgets earlier ones there that its outputs have fetched. */
   #noteProducts(terms: TreeTerms, outputs: readonly string[], { left_there: left }: ChangePack): void {
     const { registry } = this.#mirrors.options;
     const earlier = registry.productsOn(terms.scan.project, terms.node);

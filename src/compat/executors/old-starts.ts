@@ -11,7 +11,7 @@ import { goneBackText, isOldExecutor } from '../../sync/origin/project-parts.ts'
 import type { Mirrors } from './mirrors.ts';
 import type { Offer } from '../thread-interface.ts';
 
-/** How long a transfer may stand still. Other jobs of the project on that node wait for it. */
+/** How long a transfer may stall. It is bounded because the project's other jobs on that node wait for it. */
 const STILL_MS_MAX = 10 * 60_000;
 
 /** Starts jobs on old executors: a round fills the mirror, which is then sent as a manifest and packs. */
@@ -31,7 +31,7 @@ export class OldStarts implements OldStarter {
     const name = attemptName(wish);
     this.#sessions.set(name, session);
     void session.placed.then(() => this.#sessions.get(name) === session && this.#sessions.delete(name));
-    // The executor says nothing before `ws.open`, and the scheduler gives a silent start up.
+    // The scheduler gives up a start that is silent, and the executor sends nothing before `ws.open`.
     const signs = setInterval(() => start.onProgress(null), SYNC_SIGN_MS).unref();
     const sending = async (): Promise<void> => {
       if (signal.aborted) return;
@@ -46,7 +46,7 @@ export class OldStarts implements OldStarter {
       const lacks =
         stranded === null ? [] : [`what job ${stranded} changed is missing, since ${goneBackText(terms.nodeName)}`];
       start.onFilled({ ...outcome, startNotices: [...lacks, ...outcome.startNotices] });
-      // The node would overwrite the tree with that job's changes. By another key, the project gets another tree.
+      // The node would overwrite the tree with that job's changes. With another key, the project gets a new tree.
       const project = stranded === null ? wish.project : wish.project.split('').toReversed().join('');
       if (offer !== null) await this.#transfer(session, { ...start, wish: { ...wish, project } }, request, offer);
     };
@@ -121,7 +121,7 @@ export class OldStarts implements OldStarter {
   }
 }
 
-/** One job's `ws.open` and what follows it. */
+/** The origin's state of one job's transfer, from `ws.open` to `ws.ready`. */
 class Session {
   readonly node: NodeId;
   /** Resolves when the files are in place there, or were given up. */

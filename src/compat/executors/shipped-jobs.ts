@@ -25,7 +25,7 @@ const shippedJobSchema = z.object({
   /** Ignored files and times travel, and jobs share the tree. */
   shared: z.boolean().default(false),
   manifest: manifestHashSchema,
-  /** What the job's changes are relative to, if a later job has had its tree changed. */
+  /** The manifest that the job's changes are relative to, if a later job placed another one in its tree. */
   base: manifestHashSchema.optional(),
   returns: z.boolean(),
   /** These are as in TreeJob. */
@@ -56,7 +56,7 @@ export type ShippedJob = z.infer<typeof shippedJobSchema>;
 export class ShippedJobs {
   readonly #folder: string;
   readonly #jobs = new Map<JobId, ShippedJob>();
-  /** A record can't be read, so nobody knows which manifests are still needed. */
+  /** If a record can't be read, any stored manifest may still be needed, so none is deleted. */
   hasDamaged = false;
 
   constructor(folder: string, log: Logger) {

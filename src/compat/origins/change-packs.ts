@@ -27,8 +27,8 @@ export class ChangePacks {
   }
 
   /** The path of an attempt's pack. Node ids and job ids hold no character that is special in a path. */
-  #pathFor(origin: NodeId, { job, attempt }: AttemptKey): string {
-    return join(this.#folder, origin, `${attemptName({ job, attempt })}.pack`);
+  #pathFor(origin: NodeId, key: AttemptKey): string {
+    return join(this.#folder, origin, `${attemptName(key)}.pack`);
   }
 
   /** Sends a pack to its origin from an offset on, or `ws.failed` with the reason. */

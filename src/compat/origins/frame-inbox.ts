@@ -31,7 +31,7 @@ export class FrameInbox {
   /** The payloads that have not been used yet. Null stands for the end. */
   readonly #frames: (Uint8Array | null)[] = [];
   #hasManifest = false;
-  /** The size of the pack that `next` returned last, with its head. It is null until `next` has returned the manifest. */
+  /** The size of the pack that `next` returned last, with its head. Null until it has returned the manifest. */
   #usedBytes: number | null = null;
   #failure: TreeRefusal | null = null;
   /** How long the sender was waited for, and how many bytes came then, since `#waitForMore` began to count. */

@@ -2,7 +2,7 @@ import { FrameReader } from '../../protocol/framing.ts';
 import { MANIFEST_BYTES_MAX, PACK_BYTES_MAX } from '../../protocol/sync/tree-session.ts';
 
 /**
- * Frames that carry a project's files: `u8 kind | u32 length (big endian) | payload`. A compressed manifest comes first,
+ * Frames that carry a project's files: `u8 kind | u32 length (big endian) | payload`. The compressed manifest is first,
  * then packs, then the end. An old origin sends other kinds only to an executor that names a base in `ws.base`.
  */
 export const FRAME_HEAD_BYTES = 5;

@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto';
 import {
-  closeSync,
   constants,
   fstatSync,
   lstatSync,
@@ -42,6 +41,7 @@ import { ReplacedFiles } from './replaced-files.ts';
 import { type Memory, Placer } from './placer.ts';
 import { Receipts } from './receipts.ts';
 import { InPlaceWriter } from './in-place-writer.ts';
+import { closing, closingAsync } from '../../platform/closing.ts';
 
 const READ_BYTES = MIB;
 /** Checking the time slice costs as much as a system call, so it is done once for this many files. */
@@ -165,11 +165,7 @@ export class FolderEndpoint implements Endpoint {
       const hashed: (Hashed | null)[] = [];
       for (const wanted of files) {
         const file = ifThere(() => open(wanted.path), UNSEEN);
-        try {
-          hashed.push(file === null ? null : await slice.runInSlices(this.#hashing(wanted, file)));
-        } finally {
-          if (file !== null) closeSync(file.fd);
-        }
+        hashed.push(file && (await closingAsync(file, () => slice.runInSlices(this.#hashing(wanted, file)))));
       }
       return hashed;
     });
@@ -219,7 +215,7 @@ export class FolderEndpoint implements Endpoint {
     return this.withFiles(async (open) => {
       const file = ifThere(() => open(path), UNSEEN);
       if (file === null) return [];
-      try {
+      return closingAsync(file, async () => {
         const chunks = new ContentChunks();
         const slice = new TimeSlice();
         for (let done = 0; done < file.stat.size; done += READ_BYTES) {
@@ -227,15 +223,12 @@ export class FolderEndpoint implements Endpoint {
           if (slice.isOver()) await slice.pass();
         }
         return chunks.finish();
-      } finally {
-        closeSync(file.fd);
-      }
+      });
     });
   }
 
   async stage(name: string, offset: number, parts: readonly (number | Piece)[], body: Uint8Array): Promise<boolean> {
-    const fd = openSync(this.staged(name), constants.O_WRONLY | constants.O_CREAT, 0o600);
-    try {
+    return closingAsync(openSync(this.staged(name), constants.O_WRONLY | constants.O_CREAT, 0o600), async (fd) => {
       let [position, used] = [offset, 0];
       return await this.withFiles(async (open) => {
         const slice = new TimeSlice();
@@ -250,9 +243,7 @@ export class FolderEndpoint implements Endpoint {
         }
         return true;
       });
-    } finally {
-      closeSync(fd);
-    }
+    });
   }
 
   async stagedBytes(name: string): Promise<number> {
@@ -284,11 +275,7 @@ export class FolderEndpoint implements Endpoint {
 
   async hashOfStaged(name: string): Promise<string> {
     const fd = openSync(this.staged(name), constants.O_RDONLY);
-    try {
-      return (await new TimeSlice().runInSlices(hashing(fd))).hash;
-    } finally {
-      closeSync(fd);
-    }
+    return (await closingAsync(fd, () => new TimeSlice().runInSlices(hashing(fd)))).hash;
   }
 
   async clear(paths: readonly string[]): Promise<void> {
@@ -384,12 +371,7 @@ export class FolderEndpoint implements Endpoint {
 
   async #withFolders<T>(use: (folders: TreeFolders) => Promise<T> | T, isAlone = false): Promise<T> {
     const { root, owner, side } = this.#options;
-    const folders = new TreeFolders(root, owner, side === 'there' ? 'ours' : 'theirs', isAlone);
-    try {
-      return await use(folders);
-    } finally {
-      folders.close();
-    }
+    return closingAsync(new TreeFolders(root, owner, side === 'there' ? 'ours' : 'theirs', isAlone), use);
   }
 }
 
@@ -418,10 +400,8 @@ function readPiece(
 ): Uint8Array | null {
   const file = ifThere(() => open(path), UNSEEN);
   if (file === null) return null;
-  try {
+  return closing(file, () => {
     const bytes = readAt(file.fd, offset, size, into);
     return bytes.length === size ? bytes : null;
-  } finally {
-    closeSync(file.fd);
-  }
+  });
 }

@@ -10,6 +10,7 @@ import { hashOf } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import type { FolderEndpoint } from './folder-endpoint.ts';
 import { clearOn, placeOn } from './only-copy.ts';
+import { closing } from '../../platform/closing.ts';
 
 /**
  * Rewrites the records of uv and pnpm for a tree, so that these tools accept packages that were sent as up to date. uv
@@ -25,11 +26,7 @@ const RECORD_MODE = 0o644;
 function statsAt(root: string, paths: readonly string[]): (BigIntStats | null)[] {
   const folders = new TreeFolders(textOfBytes(root), null, 'theirs');
   const statOf = (where: Buffer | null) => where && lstatSync(where, { bigint: true });
-  try {
-    return paths.map((path) => ifThere(() => statOf(folders.find(path)), UNSEEN));
-  } finally {
-    folders.close();
-  }
+  return closing(folders, () => paths.map((path) => ifThere(() => statOf(folders.find(path)), UNSEEN)));
 }
 
 /** The times of a package's folder, or of its archive, as uv writes them. No link is followed. */

@@ -1,5 +1,4 @@
 import {
-  closeSync,
   constants,
   fchmodSync,
   fchownSync,
@@ -36,6 +35,7 @@ import { timeUsOf } from '../scan/scanners.ts';
 import { type ReplacedFiles, NO_LINKS, OTHER_DISK } from './replaced-files.ts';
 import type { Receipts } from './receipts.ts';
 import type { InPlaceWriter } from './in-place-writer.ts';
+import { closing } from '../../platform/closing.ts';
 
 const US_PER_SECOND = 1_000_000;
 const CREATE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
@@ -278,11 +278,10 @@ export class Placer {
   #setAttributes(spot: Spot, entry: FileEntry): Placed {
     const open = withReadable(spot.where, spot.stat?.mode ?? 0, () => openRegular(spot.where));
     if (open === null) return false;
-    try {
-      return this.#isOwn(open.stat, spot) && this.#note(spot.path, entry, this.#stamp(open.fd, entry));
-    } finally {
-      closeSync(open.fd);
-    }
+    return closing(
+      open,
+      () => this.#isOwn(open.stat, spot) && this.#note(spot.path, entry, this.#stamp(open.fd, entry)),
+    );
   }
 
   /** Whether the open file is the expected one. A job of another account could hard-link a file that it may not change. */
@@ -330,16 +329,14 @@ export class Placer {
 
   /** Writes the content, gives the file its owner, bits and time, and closes it. */
   #finish(fd: number, { where, stat }: Spot, entry: FileEntry, bytes: Uint8Array | null): Stats {
-    try {
+    return closing(fd, () => {
       if (bytes !== null) writeWithHoles(fd, bytes);
       const { side, owner: ofTree } = this.#options;
       const owner =
         side === 'there' ? ofTree : this.#ownerIn(where.toString('latin1', 0, where.lastIndexOf('/') + 1), stat);
       if (owner !== null) ifThere(() => fchownSync(fd, owner.uid, owner.gid), ['EPERM']);
       return this.#stamp(fd, entry);
-    } finally {
-      closeSync(fd);
-    }
+    });
   }
 
   /** The owner that a new file would get if a command made it in that folder; null if that is this process. */

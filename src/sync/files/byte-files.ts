@@ -1,5 +1,4 @@
 import {
-  closeSync,
   constants,
   fstatSync,
   openSync,
@@ -14,6 +13,7 @@ import { hash } from 'node:crypto';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import { freshStat } from './fresh-stat.ts';
+import { closing } from '../../platform/closing.ts';
 
 // File helpers that take paths as strings with one character per byte, since file names need not be UTF-8.
 
@@ -48,12 +48,10 @@ export function readBytes(file: string, bytesMax: number): Buffer | null {
   // Without O_NONBLOCK, opening a FIFO would wait for a writer.
   const fd = orNull(() => openSync(pathOf(file), constants.O_RDONLY | constants.O_NONBLOCK));
   if (fd === null) return null;
-  try {
+  return closing(fd, () => {
     const stats = fstatSync(fd);
     return stats.isFile() && stats.size <= bytesMax ? readFileSync(fd) : null;
-  } finally {
-    closeSync(fd);
-  }
+  });
 }
 
 export function readByteText(file: string): string | null {

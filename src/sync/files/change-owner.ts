@@ -1,6 +1,7 @@
-import { closeSync, fchownSync, lchownSync, lstatSync, openSync } from 'node:fs';
+import { fchownSync, lchownSync, lstatSync, openSync } from 'node:fs';
 import { ifThere } from '../../platform/if-there.ts';
 import { at, entriesIn, FOLDER_FLAGS, prefixOf, type TreeOwner } from './tree-folders.ts';
+import { closing } from '../../platform/closing.ts';
 
 /**
  * Gives a file, or a folder with all in it, to an account, without following links. A file that also has a name
@@ -16,12 +17,9 @@ export function handOver(where: Buffer, to: NonNullable<TreeOwner>, namesSeen = 
     else ifThere(() => lchownSync(where, to.uid, to.gid));
     return;
   }
-  const fd = openSync(where, FOLDER_FLAGS);
-  try {
+  closing(openSync(where, FOLDER_FLAGS), (fd) => {
     const prefix = prefixOf(fd, where);
     for (const { name } of entriesIn(prefix)) handOver(at(prefix, name.toString('latin1')), to, namesSeen);
     fchownSync(fd, to.uid, to.gid);
-  } finally {
-    closeSync(fd);
-  }
+  });
 }

@@ -35,10 +35,6 @@ export class ContentChunks {
   readonly #buffer = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES_MAX);
   #size = 0;
 
-  get count(): number {
-    return this.#chunks.length;
-  }
-
   readonly add = (bytes: Uint8Array): void => {
     for (let done = 0; done < bytes.length;) {
       const part = bytes.subarray(done, done + this.#buffer.length - this.#size);

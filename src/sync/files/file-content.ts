@@ -5,6 +5,7 @@ import type { ObjectHash } from '../../protocol/sync/manifest.ts';
 import { readAt } from '../../platform/file-bytes.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import type { TimeSlice } from './time-slice.ts';
+import { closing, closingAsync } from '../../platform/closing.ts';
 
 /** Helpers that read, write and hash regular files. O_NONBLOCK keeps a FIFO in a file's place from blocking the open. */
 export const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
@@ -50,11 +51,7 @@ export function* hashing(
 export async function hashFileInSlices(where: Buffer, mode: number, slice: TimeSlice): Promise<ObjectHash | null> {
   const open = withReadable(where, mode, () => openRegular(where));
   if (open === null) return null;
-  try {
-    return (await slice.runInSlices(hashing(open.fd))).hash;
-  } finally {
-    closeSync(open.fd);
-  }
+  return closingAsync(open, async () => (await slice.runInSlices(hashing(open.fd))).hash);
 }
 
 /** Calls `use` on a file. If access is denied, makes the file readable, calls `use` again and restores `mode`. */
@@ -79,9 +76,5 @@ export const secondsOf = (ms: number): number => (ms + 0.0005) / 1000;
 export function readRegular(where: Buffer, bytesMax: number): Buffer | null {
   const open = openRegular(where);
   if (open === null) return null;
-  try {
-    return open.stat.size > bytesMax ? null : readAt(open.fd, 0, open.stat.size);
-  } finally {
-    closeSync(open.fd);
-  }
+  return closing(open, () => (open.stat.size > bytesMax ? null : readAt(open.fd, 0, open.stat.size)));
 }

@@ -1,8 +1,9 @@
-import { accessSync, closeSync, constants, lstatSync, readdirSync, statfsSync, type Stats } from 'node:fs';
+import { accessSync, constants, lstatSync, readdirSync, statfsSync, type Stats } from 'node:fs';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { openRegular } from './file-content.ts';
 import { readAt } from '../../platform/file-bytes.ts';
+import { closing } from '../../platform/closing.ts';
 
 const IF_THERE = { throwIfNoEntry: false } as const;
 /** A new mount may get the device number of an old one, so what is known of devices is forgotten after this time. */
@@ -39,10 +40,8 @@ export function freshStat(where: string | Buffer): Stats | undefined {
 function askServer(where: Buffer, { size }: Stats): void {
   const file = openRegular(where);
   if (file === null) return;
-  try {
+  closing(file, () => {
     if (size > 0) readAt(file.fd, 0, 1);
     else accessSync(where, constants.X_OK);
-  } finally {
-    closeSync(file.fd);
-  }
+  });
 }

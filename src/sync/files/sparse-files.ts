@@ -1,6 +1,7 @@
-import { closeSync, constants, copyFileSync, fstatSync, ftruncateSync, openSync, statSync } from 'node:fs';
+import { constants, copyFileSync, fstatSync, ftruncateSync, openSync, statSync } from 'node:fs';
 import { KIB, MIB } from '../../util/units.ts';
 import { readAt, writeWhole } from '../../platform/file-bytes.ts';
+import { closing } from '../../platform/closing.ts';
 
 /** Writes and copies sparse files. Node.js can't find a file's holes, so every block of zeros becomes one. */
 
@@ -38,29 +39,18 @@ export function writeWithHoles(fd: number, bytes: Uint8Array, position = 0): voi
 
 /** Makes a file with these bytes that only its owner can read. */
 export function writeFileWithHoles(path: string, bytes: Uint8Array): void {
-  const fd = openSync(path, 'w', 0o600);
-  try {
-    writeWithHoles(fd, bytes);
-  } finally {
-    closeSync(fd);
-  }
+  closing(openSync(path, 'w', 0o600), (fd) => writeWithHoles(fd, bytes));
 }
 
 /** Copies a file and keeps its holes, which `copyFileSync` would fill. */
 export function copyWithHoles(from: string | Buffer, to: string | Buffer, flags = 0): void {
   const { size, blocks, mode } = statSync(from);
   if (blocks * SECTOR_BYTES + BLOCK_BYTES > size) return copyFileSync(from, to, flags);
-  const source = openSync(from, 'r');
-  try {
-    const target = openSync(to, (flags & constants.COPYFILE_EXCL) === 0 ? 'w' : 'wx', mode & 0o777);
-    try {
+  closing(openSync(from, 'r'), (source) => {
+    closing(openSync(to, (flags & constants.COPYFILE_EXCL) === 0 ? 'w' : 'wx', mode & 0o777), (target) => {
       const buffer = Buffer.allocUnsafeSlow(COPIED_BYTES);
       for (let at = 0; at < size; at += COPIED_BYTES)
         writeWithHoles(target, readAt(source, at, COPIED_BYTES, buffer), at);
-    } finally {
-      closeSync(target);
-    }
-  } finally {
-    closeSync(source);
-  }
+    });
+  });
 }

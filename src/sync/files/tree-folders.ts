@@ -22,14 +22,14 @@ import { ifThere } from '../../platform/if-there.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { nativePath } from './byte-files.ts';
 import { OWNER_ALL, OWNER_READS, unlock } from './folder-modes.ts';
-import type { TimeSlice } from './time-slice.ts';
+import { runAtOnce, type TimeSlice } from './time-slice.ts';
+import { closing } from '../../platform/closing.ts';
 
 /** Owner of the files in a tree; null if that is this process's own user. */
 export type TreeOwner = { readonly uid: number; readonly gid: number } | null;
 
 export const FOLDER_FLAGS = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 const NEW_FOLDER_MODE = 0o755;
-const STEP_FILES = 64;
 /** System calls take up to PATH_MAX bytes: 4,096 on Linux, 1,024 on macOS. Longer paths are walked folder by folder. */
 const STAT_PATH_BYTES_MAX = 2048;
 
@@ -49,7 +49,6 @@ interface OpenFolder {
   readonly fd: number;
   readonly prefix: string;
   readonly where: Buffer;
-  readonly isNew: boolean;
   /** Functions that take back the permissions which the owner was given, the latest first. */
   readonly relocks: (() => void)[];
 }
@@ -77,11 +76,11 @@ export class TreeFolders {
     this.#owner = owner;
     this.#isOurs = whose === 'ours';
     try {
-      this.#openFolder('', Buffer.from(root), false);
+      this.#openFolder('', Buffer.from(root));
     } catch (error) {
       if (systemCodeOf(error) !== 'EACCES' || !this.#isOurs) throw error;
       chmodSync(root, OWNER_ALL);
-      this.#openFolder('', Buffer.from(root), false);
+      this.#openFolder('', Buffer.from(root));
     }
   }
 
@@ -101,11 +100,6 @@ export class TreeFolders {
     const prefix = this.#enterEach(folder, discard);
     if (prefix === null) throw new Error('a folder that was made is none');
     return prefix;
-  }
-
-  /** True if `make` has made the folder entered last, so that it was empty. */
-  get isNew(): boolean {
-    return this.#lastEntered().isNew;
   }
 
   /**
@@ -172,10 +166,9 @@ export class TreeFolders {
     discard: ((prefix: string, name: string) => void) | null,
   ): boolean {
     const where = at(above.prefix, name);
-    let isNew = false;
     for (let attempt = 0; ; attempt++) {
       try {
-        this.#openFolder(path, where, isNew);
+        this.#openFolder(path, where);
         return true;
       } catch (error) {
         const code = systemCodeOf(error);
@@ -185,7 +178,6 @@ export class TreeFolders {
         if (attempt > 1) throw error;
         if (isOther) discard(above.prefix, name);
         this.#makeFolder(where, above);
-        isNew = true;
       }
     }
   }
@@ -200,15 +192,10 @@ export class TreeFolders {
     }
     const owner = this.#isOurs ? this.#owner : ownerFor(fstatSync(above.fd));
     if (owner === null) return;
-    const fd = openSync(where, FOLDER_FLAGS);
-    try {
-      fchownSync(fd, owner.uid, owner.gid);
-    } finally {
-      closeSync(fd);
-    }
+    closing(openSync(where, FOLDER_FLAGS), (fd) => fchownSync(fd, owner.uid, owner.gid));
   }
 
-  #openFolder(path: string, where: Buffer, isNew: boolean): void {
+  #openFolder(path: string, where: Buffer): void {
     const relock = path === '' || process.geteuid?.() === 0 ? null : unlock(where, lstatSync(where), OWNER_READS);
     let fd: number;
     try {
@@ -222,7 +209,7 @@ export class TreeFolders {
       where.length < STAT_PATH_BYTES_MAX &&
       (this.#stack.at(-1)?.prefix.startsWith(this.#root) ?? true);
     const prefix = isPlain ? `${where.toString('latin1')}/` : prefixOf(fd, where);
-    this.#stack.push({ path, fd, prefix, where, isNew, relocks: relock === null ? [] : [relock] });
+    this.#stack.push({ path, fd, prefix, where, relocks: relock === null ? [] : [relock] });
   }
 
   #lastEntered(): OpenFolder {
@@ -258,7 +245,7 @@ export class Remover {
   constructor(trash: string, leftovers: 'removed' | 'kept' = 'removed') {
     mkdirSync(trash, { recursive: true, mode: OWNER_ALL });
     this.#trash = bytesOfText(`${trash}/`);
-    if (leftovers === 'removed') for (const name of this.#leftovers()) this.remove(this.#trash, name);
+    if (leftovers === 'removed') runAtOnce(this.#removing(this.#leftovers()));
   }
 
   async emptyInSlices(slice: TimeSlice): Promise<void> {
@@ -269,77 +256,39 @@ export class Remover {
     return entriesIn(this.#trash).map((entry) => entry.name.toString('latin1'));
   }
 
-  /** @returns how many files and folders were removed */
-  remove(prefix: string, name: string): number {
-    let removed = 0;
-    for (const count of this.#removeInSteps(prefix, name)) removed += count;
-    return removed;
-  }
-
   /** Moves the entries to the trash at once, then deletes them with pauses for other operations. */
-  removeInSlices(prefix: string, names: readonly string[], slice: TimeSlice): Promise<number> {
-    return this.removeMoved(this.moveAway(prefix, names), slice);
+  removeInSlices(prefix: string, names: readonly string[], slice: TimeSlice): Promise<void> {
+    return slice.runInSlices(this.#removing(this.moveAway(prefix, names)));
   }
 
-  /** The first half of `removeInSlices`. @returns names in the trash, for `removeMoved` */
+  /** Moves the entries to the trash, without deleting them. @returns their names there */
   moveAway(prefix: string, names: readonly string[]): readonly string[] {
     return names.flatMap((name) =>
       lstatSync(at(prefix, name), { throwIfNoEntry: false }) === undefined ? [] : [this.#moveToTrash(prefix, name)],
     );
   }
 
-  /** The second half of `removeInSlices`. @returns how many files and folders were removed */
-  async removeMoved(moved: readonly string[], slice: TimeSlice): Promise<number> {
-    let removed = 0;
-    for (const name of moved) {
-      for (const count of this.#removeInSteps(this.#trash, name)) {
-        removed += count;
-        if (slice.isOver()) await slice.pass();
-      }
+  /** Deletes entries of the trash, and yields after each file. */
+  *#removing(names: readonly string[]): Generator<void, void> {
+    const waiting: string[] = [];
+    for (const name of names) {
+      const stat = lstatSync(at(this.#trash, name), { throwIfNoEntry: false });
+      if (stat?.isDirectory() === true) waiting.push(this.#moveToTrash(this.#trash, name));
+      else if (stat !== undefined) yield unlinkSync(at(this.#trash, name));
     }
-    return removed;
-  }
-
-  /** Yields how many files and folders were removed since the last step. */
-  *#removeInSteps(prefix: string, name: string): Generator<number> {
-    const stat = lstatSync(at(prefix, name), { throwIfNoEntry: false });
-    if (stat === undefined) return;
-    if (!stat.isDirectory()) {
-      unlinkSync(at(prefix, name));
-      yield 1;
-      return;
-    }
-    const waiting = [this.#moveToTrash(prefix, name)];
     for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
-      let removed = 0;
+      const prefix = `${this.#trash}${folder}/`;
       for (const entry of this.#unlockAndReadFolder(folder)) {
         const child = entry.name.toString('latin1');
-        try {
-          if (entry.isDirectory()) waiting.push(this.#moveToTrash(`${this.#trash}${folder}/`, child));
-          else {
-            unlinkSync(at(`${this.#trash}${folder}/`, child));
-            removed++;
-          }
-        } catch (error) {
-          // A process that outlived its job removed the entry first.
-          if (systemCodeOf(error) !== 'ENOENT') throw error;
-        }
-        if (removed < STEP_FILES) continue;
-        yield removed;
-        removed = 0;
+        // A process that outlived its job may remove the entry first.
+        ifThere(() =>
+          entry.isDirectory() ? waiting.push(this.#moveToTrash(prefix, child)) : unlinkSync(at(prefix, child)),
+        );
+        yield;
       }
-      yield removed + this.#removeEmptied(folder);
-    }
-  }
-
-  /** @returns 0 if a process still writes into the folder. Then it stays in the trash until the next Remover */
-  #removeEmptied(folder: string): number {
-    try {
-      rmdirSync(at(this.#trash, folder));
-      return 1;
-    } catch (error) {
-      if (systemCodeOf(error) !== 'ENOTEMPTY' && systemCodeOf(error) !== 'EEXIST') throw error;
-      return 0;
+      // If a process still writes into the folder, it stays in the trash until the next Remover.
+      ifThere(() => rmdirSync(at(this.#trash, folder)), ['ENOTEMPTY', 'EEXIST']);
+      yield;
     }
   }
 

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { closeSync, readlinkSync } from 'node:fs';
+import { readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
 import { z } from 'zod';
 import { parseJson } from '../../util/json.ts';
@@ -15,6 +15,7 @@ import { openRegular } from '../files/file-content.ts';
 import { readAt } from '../../platform/file-bytes.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
 import { type PackageContext, linkTo, printOf, withAllNeeded } from './package-source.ts';
+import { closing } from '../../platform/closing.ts';
 
 /** After this many files, a scan skips the packages whose own folder has not changed. */
 const CHECKED_FILES_MAX = 20_000;
@@ -174,13 +175,11 @@ async function contentsOf(
     if (slice.isOver()) await slice.pass();
     const opened = ifThere(() => openRegular(pathOf(place + file)), UNSEEN);
     if (opened === null) continue;
-    try {
+    closing(opened, () => {
       const bytes = readAt(opened.fd, 0, Math.min(opened.stat.size, HASHED_BYTES_MAX));
       if (isMachineCode(bytes.toString('latin1', 0, HEAD_BYTES))) isNative = true;
       else hash.update(`${file}\0${opened.stat.size}\0`).update(bytes);
-    } finally {
-      closeSync(opened.fd);
-    }
+    });
   }
   return { hash: printOf(hash.digest('hex')), ...(isNative ? { is_native: true } : {}) };
 }

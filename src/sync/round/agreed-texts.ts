@@ -1,4 +1,4 @@
-import { closeSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import {
   commonLinesLength,
@@ -16,6 +16,7 @@ import { readAt } from '../../platform/file-bytes.ts';
 import { createGit } from '../git/run-git.ts';
 import { isUnchanged, type Endpoint } from '../endpoint/folder-endpoint.ts';
 import type { ProjectStore } from './project-store.ts';
+import { closing } from '../../platform/closing.ts';
 
 /** Hashes, stores and merges the contents of files in the project's folder here. */
 
@@ -45,16 +46,14 @@ export async function keepHere({ endpoint, contents }: ProjectStore, files: read
         changed.push(path);
         continue;
       }
-      try {
+      closing(file, () => {
         const bytes = size > TEXT_BYTES_MAX ? null : readAt(file.fd, 0, size);
         const isAsSeen = (): boolean => file.stat.size === size && isUnchanged(file);
         const isKept = bytes === null ? contents.keepFile(hash, file.where, isAsSeen) : hashOf(bytes) === hash;
         if (!isKept) changed.push(path);
         else if (bytes !== null) contents.keepSurely(hash, bytes);
         unwrittenBytes += bytes?.length ?? 0;
-      } finally {
-        closeSync(file.fd);
-      }
+      });
       if (unwrittenBytes <= UNWRITTEN_BYTES_MAX) continue;
       contents.flush(true);
       unwrittenBytes = 0;

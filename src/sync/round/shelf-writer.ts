@@ -16,6 +16,7 @@ import { type GitChange, namesOfGitChange } from '../repository/git-shelf.ts';
 import type { Shelf, ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import type { RoundParts } from './compare.ts';
 import { namesOfPaths, quoted, wordFor } from './report.ts';
+import { closing } from '../../platform/closing.ts';
 
 /** At most this many losing versions of a round are also copied to `conflicts/JOB`, where people can open them. */
 const CONFLICT_COPIES_MAX = 1000;
@@ -147,7 +148,7 @@ export class ShelfWriter {
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     const folders = new TreeFolders(folder, null);
     const remove = (prefix: string, name: string): void => rmSync(at(prefix, name), { recursive: true, force: true });
-    try {
+    closing(folders, () => {
       for (const { path, after } of files) {
         const prefix = folders.make(folderOf(path), remove);
         const [where, staged] = [at(prefix, nameOf(path)), endpoint.staged()];
@@ -157,9 +158,7 @@ export class ShelfWriter {
         copyWithHoles(staged, where);
         chmodSync(where, after.mode | 0o400);
       }
-    } finally {
-      folders.close();
-    }
+    });
   }
 }
 

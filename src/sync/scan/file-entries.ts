@@ -1,4 +1,4 @@
-import { closeSync, constants, openSync, readSync, type Stats } from 'node:fs';
+import { constants, openSync, readSync, type Stats } from 'node:fs';
 import { HEAD_BYTES, isBoundContent, isBuildState } from '../rules/machine-code.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import type { Entry, FileEntry } from '../../protocol/sync/file-entry.ts';
@@ -8,6 +8,7 @@ import type { TimeSlice } from '../files/time-slice.ts';
 import { inodeOf, isSameStamp, type Stamp, timeUsOf } from './disk-facts.ts';
 import { HashCache, type Remembered } from './hash-cache.ts';
 import { isAlike, SnapshotMap } from './snapshot-map.ts';
+import { closing } from '../../platform/closing.ts';
 
 const MODE_MASK = 0o777;
 /** The files of packages that may be machine code are these, and those that are executable. */
@@ -221,13 +222,11 @@ function headOf(file: string): string {
   const flags = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
   const fd = ifThere(() => openSync(nativePath(file), flags), UNREADABLE);
   if (fd === null) return '';
-  try {
+  return closing(fd, () => {
     return head.toString(
       'latin1',
       0,
       ifThere(() => readSync(fd, head, 0, HEAD_BYTES, 0), [...UNREADABLE, 'ESPIPE']) ?? 0,
     );
-  } finally {
-    closeSync(fd);
-  }
+  });
 }

@@ -1,14 +1,4 @@
-import {
-  closeSync,
-  constants,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writevSync,
-} from 'node:fs';
+import { constants, mkdirSync, openSync, readdirSync, renameSync, rmSync, statSync, writevSync } from 'node:fs';
 import { join } from 'node:path';
 import { MIB } from '../../util/units.ts';
 import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
@@ -20,6 +10,7 @@ import { copyWithHoles, SECTOR_BYTES, writeFileWithHoles } from '../files/sparse
 import { StoredMap } from '../files/stored-map.ts';
 import { flushPath } from '../../platform/replace-file.ts';
 import { applyDifference, writeDifference } from './difference.ts';
+import { closing } from '../../platform/closing.ts';
 
 const PACK_BYTES_MAX = 32 * MIB;
 /** Beyond this size of all packs, texts that might only serve a merge are not kept any more. */
@@ -160,15 +151,12 @@ export class ContentStore {
   #write(parts: readonly Uint8Array[], places: ReadonlyMap<string, Place>): void {
     const offset = this.#packBytes.get(this.#pack) ?? 0;
     const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-    const fd = openSync(this.#pathOf(this.#pack), constants.O_WRONLY | constants.O_CREAT, 0o600);
-    try {
+    closing(openSync(this.#pathOf(this.#pack), constants.O_WRONLY | constants.O_CREAT, 0o600), (fd) => {
       const written = writevSync(fd, parts, offset);
       // A second write throws the error that cut the first one short.
       if (written < bytes) writeWhole(fd, Buffer.concat(parts).subarray(written), offset + written);
       this.#unsynced.add(this.#pathOf(this.#pack));
-    } finally {
-      closeSync(fd);
-    }
+    });
     this.#packBytes.set(this.#pack, offset + bytes);
     if (offset + bytes >= PACK_BYTES_MAX) this.#pack += 1;
     for (const [hash, place] of places) this.#index.set(hash, place);
@@ -181,12 +169,10 @@ export class ContentStore {
     if (pack === undefined || offset === undefined || size === undefined || size > TEXT_BYTES_MAX) return null;
     const fd = ifThere(() => openSync(this.#pathOf(pack), 'r'));
     if (fd === null) return null;
-    try {
+    return closing(fd, () => {
       const bytes = readAt(fd, offset, size);
       return hashOf(bytes) === hash ? bytes : null;
-    } finally {
-      closeSync(fd);
-    }
+    });
   }
 
   /** Writes a content to a new file. @returns false if it is not kept */

@@ -1,10 +1,11 @@
-import { closeSync, fstatSync, fsyncSync, openSync } from 'node:fs';
+import { fstatSync, fsyncSync, openSync } from 'node:fs';
 import { CHUNK_BYTES_MAX, type Chunk } from '../../protocol/sync/manifest.ts';
 import { ContentChunks } from '../files/chunker.ts';
 import { hashing } from '../files/file-content.ts';
 import { readAt, writeWhole } from '../../platform/file-bytes.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
+import { closingAsync } from '../../platform/closing.ts';
 
 /**
  * A large file can be stored as its difference to another version, the base. Such a file has a record for each chunk:
@@ -19,13 +20,12 @@ export async function writeDifference(whole: string, base: readonly Chunk[], to:
   const offsets = new Map<string, number>();
   base.reduce((at, { hash, size }) => (offsets.set(hash, at), at + size), 0);
   const [from, cutter, slice] = [openSync(whole, 'r'), new ContentChunks(), new TimeSlice()];
-  try {
+  return closingAsync(from, async () => {
     await slice.runInSlices(hashing(from, cutter.add));
     const chunks = cutter.finish();
     const ownBytes = chunks.reduce((sum, { hash, size }) => sum + (offsets.has(hash) ? 0 : size), 0);
     if (ownBytes * 2 > fstatSync(from).size) return false;
-    const fd = openSync(to, 'w', 0o600);
-    try {
+    await closingAsync(openSync(to, 'w', 0o600), async (fd) => {
       let at = 0;
       for (const { hash, size } of chunks) {
         const header = Buffer.alloc(HEADER_BYTES);
@@ -35,21 +35,16 @@ export async function writeDifference(whole: string, base: readonly Chunk[], to:
         if (slice.isOver()) await slice.pass();
       }
       fsyncSync(fd);
-    } finally {
-      closeSync(fd);
-    }
+    });
     return true;
-  } finally {
-    closeSync(from);
-  }
+  });
 }
 
 /** Puts the file together again. The caller checks its hash, since the base may have changed. */
 export async function applyDifference(difference: string, baseFd: number, to: string): Promise<void> {
   const [from, buffer, slice] = [openSync(difference, 'r'), Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX), new TimeSlice()];
-  try {
-    const fd = openSync(to, 'w', 0o600);
-    try {
+  return closingAsync(from, async () => {
+    await closingAsync(openSync(to, 'w', 0o600), async (fd) => {
       for (let [read, written] = [0, 0]; ;) {
         const header = readAt(from, read, HEADER_BYTES);
         if (header.length < HEADER_BYTES) return;
@@ -61,10 +56,6 @@ export async function applyDifference(difference: string, baseFd: number, to: st
         if (offset === NOT_IN_BASE) read += size;
         if (slice.isOver()) await slice.pass();
       }
-    } finally {
-      closeSync(fd);
-    }
-  } finally {
-    closeSync(from);
-  }
+    });
+  });
 }

@@ -6,6 +6,7 @@ import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { hashFileInSlices, hashOf, readRegular, withReadable } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
+import { closingAsync } from '../../platform/closing.ts';
 
 const FOLDER_DIGEST = 'folder';
 
@@ -13,13 +14,11 @@ const FOLDER_DIGEST = 'folder';
 export async function digestsOf(tree: string, paths: readonly string[]): Promise<(string | null)[]> {
   const folders = new TreeFolders(tree, null);
   const slice = new TimeSlice();
-  try {
+  return closingAsync(folders, async () => {
     const digests: (string | null)[] = [];
     for (const path of paths) digests.push(await digestOf(folders, path, slice));
     return digests;
-  } finally {
-    folders.close();
-  }
+  });
 }
 
 async function digestOf(folders: TreeFolders, path: string, slice: TimeSlice): Promise<string | null> {

@@ -11,6 +11,7 @@ import { isDiskFull } from '../files/file-content.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
+import { closingAsync } from '../../platform/closing.ts';
 
 /** Files of other nodes leave this much of the disk free, or a sixteenth of a small one. */
 const FREE_BYTES_MIN = 64 * MIB;
@@ -117,7 +118,7 @@ export async function folderBytes(root: string): Promise<number> {
   const folders = new TreeFolders(root, null);
   const slice = new TimeSlice();
   let bytes = 0;
-  try {
+  await closingAsync(folders, async () => {
     const waiting = [''];
     for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
       if (slice.isOver()) await slice.pass();
@@ -129,8 +130,6 @@ export async function folderBytes(root: string): Promise<number> {
         else if (folder.length <= TREE_PATH_BYTES_MAX) waiting.push(below(folder, name));
       }
     }
-  } finally {
-    folders.close();
-  }
+  });
   return bytes;
 }

@@ -22,7 +22,7 @@ import type { MirrorKey } from '../../thread-interface.ts';
 import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
 import type { Manifest } from '../../packs/manifest-entries.ts';
 
-/** A node can spoil `.git`. Git must not take the project's own files for a bare repository then, and read their `config`. */
+/** If a node damages `.git`, git must not take the project's files for a bare repository and obey their `config`. */
 const GIT_SETTINGS = '[safe]\n\tbareRepository = explicit\n';
 
 export interface MirrorSettings {
@@ -33,7 +33,7 @@ export interface MirrorSettings {
 
 /** A tree on this machine that stands for an old executor's in rounds. No command ever runs in it. */
 export class Mirror {
-  /** As text, and as bytes. */
+  /** The mirror's folder: `root` as text, and `top` with one character per byte. */
   readonly root: string;
   readonly top: string;
   readonly meta: string;
@@ -53,7 +53,7 @@ export class Mirror {
     writeFileSync(join(tree.meta, '.gitconfig'), GIT_SETTINGS);
     const env = { ...settings.env, HOME: tree.meta, XDG_CONFIG_HOME: tree.meta };
     [this.root, this.top, this.meta] = [tree.root, bytesOfText(tree.root), tree.meta];
-    // Without an agreed state nothing in a mirror is news: a job's pack is kept until a round has taken it.
+    // Without an agreed state no file in a mirror counts as changed: a job's pack is kept until a round has applied it.
     const earlier = { newerIn: () => Promise.resolve([]), forget: () => undefined };
     this.served = new TreeServer(tree, { earlier, trees, room: new TreeQuota(trees, Number.POSITIVE_INFINITY), env });
     this.git = new GitEndpoint({ root: tree.root, scratch: join(tree.meta, 'git'), env, side: 'there' });

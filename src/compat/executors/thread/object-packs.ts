@@ -1,6 +1,5 @@
 import { closeSync } from 'node:fs';
 import { MeshError } from '../../../util/errors.ts';
-import { MIB } from '../../../util/units.ts';
 import { decodeWant, objectsOf } from '../../packs/manifest-codec.ts';
 import { encodeBlock, OBJECT_HEAD_BYTES, type PackedObject } from '../../packs/object-pack.ts';
 import { shownPath } from '../../../protocol/sync/tree-path.ts';
@@ -9,30 +8,17 @@ import { hashOf, openRegular } from '../../../sync/files/file-content.ts';
 import { readAt } from '../../../platform/file-bytes.ts';
 import { isGitState, type Mirror } from './mirror.ts';
 import type { FileEntry, Manifest } from '../../packs/manifest-entries.ts';
-
-/** Only a pack with a single object is larger than this. */
-const PACK_BYTES = MIB;
+import { batchesOf } from '../../../sync/round/pipeline.ts';
 
 /** Yields the objects that an executor wants of a mirror, as packs of one block each. */
 export function* packsOf(mirror: Mirror, { entries }: Manifest, want: Uint8Array): Generator<Uint8Array> {
   const asked = decodeWant(want, objectsOf(entries));
   if (asked === null) throw new MeshError('io', 'it wants contents that were not offered');
   const wanted = new Set(asked.map(({ hash }) => hash));
-  let objects: PackedObject[] = [];
-  let bytes = 0;
-  for (const entry of entries) {
-    if (entry.kind !== 'file') continue;
-    for (const object of wantedOf(mirror, entry, wanted)) {
-      const more = OBJECT_HEAD_BYTES + object.bytes.length;
-      if (bytes > 0 && bytes + more > PACK_BYTES) {
-        yield encodeBlock(objects);
-        [objects, bytes] = [[], 0];
-      }
-      objects.push(object);
-      bytes += more;
-    }
-  }
-  if (bytes > 0) yield encodeBlock(objects);
+  const objects = function* (): Generator<PackedObject> {
+    for (const entry of entries) if (entry.kind === 'file') yield* wantedOf(mirror, entry, wanted);
+  };
+  for (const batch of batchesOf(objects(), ({ bytes }) => OBJECT_HEAD_BYTES + bytes.length)) yield encodeBlock(batch);
 }
 
 /** Yields the wanted objects of a file, and deletes them from `wanted`. */

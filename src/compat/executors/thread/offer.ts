@@ -1,4 +1,3 @@
-import { closeSync } from 'node:fs';
 import { brotliCompressSync, constants } from 'node:zlib';
 import { unifiedText } from '../../../util/byte-text.ts';
 import { MeshError } from '../../../util/errors.ts';
@@ -43,6 +42,7 @@ import { isGitState, type Mirror } from './mirror.ts';
 import type { SentStore } from './sent-store.ts';
 import type { Offer } from '../../thread-interface.ts';
 import type { FileEntry, ManifestEntry } from '../../packs/manifest-entries.ts';
+import { closingAsync } from '../../../platform/closing.ts';
 
 /** Describes a mirror as old executors expect a project: as a manifest that has `.git` as files, and ignore rules. */
 
@@ -91,7 +91,7 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
   };
 }
 
-/** The ignored folders and files that the round has not made alike, for their size or their place. */
+/** The ignored folders and files that the round did not copy to the mirror, being too large or bound to their place. */
 function apartOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: ScanHere, there: Scan): Set<string> {
   const apart = new Set(newerThere);
   for (const side of budget === null ? [] : [here, there]) {
@@ -108,7 +108,7 @@ function apartOf({ newerThere, budget }: RoundRequest, agreed: Entries, here: Sc
   return apart;
 }
 
-/** What is missing beyond the limits only lets more come back, which the round then leaves in the mirror. */
+/** Rules beyond the limits are dropped. The executor then sends more files back, which stay in the mirror. */
 function ignoreRulesOf(rules: TreeRules, scan: Scan, { top }: Mirror): IgnoreRules {
   const own = (folder: string, text: string): IgnoreRules[number] => ({ folder, text, source: 'project' });
   const paths = [...scan.entries.keys()];
@@ -137,7 +137,7 @@ function ignoreRulesOf(rules: TreeRules, scan: Scan, { top }: Mirror): IgnoreRul
 class Lister {
   readonly entries: ManifestEntry[] = [];
   readonly #parts: MirrorParts;
-  readonly #turn = new TimeSlice();
+  readonly #slice = new TimeSlice();
 
   constructor(parts: MirrorParts) {
     this.#parts = parts;
@@ -148,7 +148,7 @@ class Lister {
     const stat = lstatOrNull(where);
     if (stat === null) throw new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);
     const file = { kind: 'file', path, mode, mtimeMs } as const;
-    if (this.#turn.isOver()) await this.#turn.pass();
+    if (this.#slice.isOver()) await this.#slice.pass();
     if (hash !== null && stat.size <= WHOLE_FILE_BYTES_MAX)
       return void this.entries.push({ ...file, size: stat.size, hash: hash as ObjectHash, chunks: null });
     this.entries.push({ ...file, ...(await this.#read(where, path)) });
@@ -189,11 +189,9 @@ class Lister {
   async #read(where: string, path: string): Promise<Content> {
     const open = openRegular(pathOf(where));
     if (open === null) throw new MeshError('io', `${shownPath(path)} is gone from the copy that was to be sent`);
-    try {
+    return closingAsync(open, async () => {
       const chunks = open.stat.size > WHOLE_FILE_BYTES_MAX ? new ContentChunks() : null;
-      return { ...(await this.#turn.runInSlices(hashing(open.fd, chunks?.add))), chunks: chunks?.finish() ?? null };
-    } finally {
-      closeSync(open.fd);
-    }
+      return { ...(await this.#slice.runInSlices(hashing(open.fd, chunks?.add))), chunks: chunks?.finish() ?? null };
+    });
   }
 }

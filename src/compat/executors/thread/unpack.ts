@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { closeSync, fchmodSync, futimesSync, lstatSync, openSync, rmdirSync, rmSync, symlinkSync } from 'node:fs';
+import { fchmodSync, futimesSync, lstatSync, openSync, rmdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { GIT_CONFIG_BYTES_MAX, parseGitConfig, refusedKeys } from '../../../protocol/sync/git-config.ts';
 import { deltaOf, type GitState, withDelta } from '../../../sync/rules/git-state.ts';
@@ -35,10 +35,11 @@ import { isGitState, plainConfig } from './mirror.ts';
 import type { MirrorParts } from './offer.ts';
 import type { FetchedPack } from '../../thread-interface.ts';
 import { type FileEntry, isSameContent, type Manifest, type ManifestEntry } from '../../packs/manifest-entries.ts';
+import { closing, closingAsync } from '../../../platform/closing.ts';
 
-/** Names in capitals that are taken. Any other could be `config` or `commondir` on a disk that ignores case. */
+/** Accepted upper-case names in `.git`. Any other could be `config` or `commondir` on a disk that ignores case. */
 const IN_CAPITALS = /^(?:(?:[A-Z_]+_)?HEAD|MERGE_(?:MSG|MODE)|SQUASH_MSG)$/;
-/** Files of `.git` that nobody misses. */
+/** Files of `.git` that are dropped without a notice. */
 const GIT_NOISE = /^(?:[A-Z_]+|logs\/.*|objects\/.*|description|hooks\/.*\.sample|info\/refs|rr-cache\/.*)$/;
 const GIT_FILE_MODE = 0o644;
 const OWNER_READS = 0o400;
@@ -57,10 +58,10 @@ export class Unpacking {
   readonly #base: ReadonlyMap<string, ManifestEntry>;
   readonly #baseFolders: ReadonlySet<string>;
   readonly #pair: Pair;
-  /** What packs have brought: the hash if it came from the shared tree; else ''. */
-  readonly #told: StoredMap<string>;
+  /** The paths that earlier packs wrote, each with its hash if it came from the shared tree, or else ''. */
+  readonly #reported: StoredMap<string>;
   readonly #folders: TreeFolders;
-  readonly #turn = new TimeSlice();
+  readonly #slice = new TimeSlice();
 
   constructor(parts: MirrorParts, pack: ChangePackFile, terms: FetchedPack, base: Manifest) {
     this.#parts = parts;
@@ -69,7 +70,7 @@ export class Unpacking {
     this.#base = new Map(base.entries.map((entry) => [entry.path, entry]));
     this.#baseFolders = new Set(base.entries.flatMap(({ path }) => foldersAbove(path)));
     this.#pair = parts.store.pair(parts.request.node, parts.request.tree);
-    this.#told = new StoredMap(join(parts.mirror.meta, 'told'));
+    this.#reported = new StoredMap(join(parts.mirror.meta, 'told'));
     this.#folders = new TreeFolders(parts.mirror.root, null);
   }
 
@@ -79,7 +80,7 @@ export class Unpacking {
     const isDue = (path: string): boolean => !isWithin(path, skipped) || isProtected(path);
     const [changed, deleted] = [list.changed.filter(({ path }) => isDue(path)), list.deleted.filter(isDue)];
     const isFile = (path: string): boolean => wrongWithFilePath(path) === null;
-    try {
+    await closingAsync(this.#folders, async () => {
       this.#removeOldOutputs();
       await this.#takeFiles(
         changed.filter(({ path }) => isFile(path)),
@@ -89,25 +90,23 @@ export class Unpacking {
         changed.filter(({ path }) => !isFile(path)),
         deleted.filter((path) => !isFile(path)),
       );
-    } finally {
-      this.#folders.close();
-    }
+    });
   }
 
   /** Outputs are never agreed, so those of earlier jobs are still in the mirror. The executor may have deleted them. */
   #removeOldOutputs(): void {
     const globs = new OutputGlobs(this.#parts.request.jobs.flatMap(({ outputs }) => outputs));
-    for (const path of globs.isEmpty ? [] : this.#told.all.keys()) {
+    for (const path of globs.isEmpty ? [] : this.#reported.all.keys()) {
       if (!this.#pair.agreed.all.has(path) && globs.matches(path)) this.#remove(path);
     }
   }
 
   async #takeFiles(all: readonly ManifestEntry[], deleted: readonly string[]): Promise<void> {
     const { agreed } = this.#pair;
-    const changed = all.filter((entry) => !this.#isBeginningOfTold(entry));
+    const changed = all.filter((entry) => !this.#isBeginningOfReported(entry));
     const following = new Set<string>([
-      ...changed.flatMap((entry) => (this.#continuesTold(entry) ? [entry.path] : [])),
-      ...deleted.filter((path) => this.#terms.isInOrder && this.#toldAt(path) !== null),
+      ...changed.flatMap((entry) => (this.#continuesReported(entry) ? [entry.path] : [])),
+      ...deleted.filter((path) => this.#terms.isInOrder && this.#reportedAt(path) !== null),
     ]);
     const paths = [...deleted, ...changed.map(({ path }) => path)];
     const above = new Set(paths.flatMap(foldersAbove));
@@ -115,25 +114,25 @@ export class Unpacking {
     const inTheWay = [...agreed.all].flatMap(([path, { kind }]) =>
       isWithin(path, replacing) || (above.has(path) && kind !== 'folder') ? [path] : [],
     );
-    // The disk has the agreed state before it has the files, so that a crash makes no edit here look old.
+    // The agreed state is stored before the files are written. Otherwise a crash could make an edit here look agreed.
     for (const path of new Set([...paths, ...inTheWay])) if (!following.has(path)) this.#setBack(path);
     agreed.flush();
     for (const path of inTheWay) if (above.has(path)) this.#remove(path);
     for (const path of deleted) this.#remove(path);
-    // The pack names each folder that was left empty.
+    // Emptied folders can go: the pack lists those that the job left in place.
     for (const path of deleted.flatMap(foldersAbove).sort().toReversed()) this.#removeIfEmpty(path);
     const earlier = new Set(this.#pack.list.earlier);
     for (const entry of changed) {
       const keepsTime = this.#terms.isShared || earlier.has(entry.path);
-      if (this.#turn.isOver()) await this.#turn.pass();
+      if (this.#slice.isOver()) await this.#slice.pass();
       if (entry.kind === 'folder') this.#makeFolder(entry.path);
       else if (entry.kind === 'link') symlinkSync(pathOf(entry.target), this.#cleared(entry.path));
       else this.#write(entry.path, this.#pack.partsOf(entry), entry.mode, keepsTime ? entry.mtimeMs : null);
       if (entry.kind !== 'folder')
-        this.#told.set(entry.path, this.#terms.isShared && entry.kind === 'file' ? entry.hash : '');
+        this.#reported.set(entry.path, this.#terms.isShared && entry.kind === 'file' ? entry.hash : '');
     }
-    for (const path of deleted) this.#told.set(path, null);
-    this.#told.flush();
+    for (const path of deleted) this.#reported.set(path, null);
+    this.#reported.flush();
   }
 
   #setBack(path: string): void {
@@ -150,15 +149,15 @@ export class Unpacking {
    * The agreed file if another job of the shared tree has sent it, and this job's manifest lacks it. The job may have
    * worked on it, but need not: the executor takes it back when it places an older manifest.
    */
-  #toldAt(path: string): AgreedFile | null {
+  #reportedAt(path: string): AgreedFile | null {
     const [now, sent] = [fileOf(this.#pair.agreed.get(path)), this.#base.get(path)];
-    const isTold = this.#terms.isShared && now !== undefined && this.#told.get(path) === now.hash;
+    const isTold = this.#terms.isShared && now !== undefined && this.#reported.get(path) === now.hash;
     return isTold && (sent?.kind !== 'file' || sent.hash !== now.hash) ? now : null;
   }
 
-  /** A merge would take the lines twice that both jobs have sent. */
-  #continuesTold(entry: ManifestEntry): boolean {
-    const told = this.#toldAt(entry.path);
+  /** Whether the file begins with what another job has sent. A merge would duplicate those lines. */
+  #continuesReported(entry: ManifestEntry): boolean {
+    const told = this.#reportedAt(entry.path);
     if (told === null || entry.kind !== 'file' || entry.size < told.size) return false;
     const hash = createHash('sha256');
     let left = told.size;
@@ -169,9 +168,9 @@ export class Unpacking {
     return hash.digest('hex') === told.hash;
   }
 
-  /** The same, if a job that ended later has overtaken this one. */
-  #isBeginningOfTold(entry: ManifestEntry): boolean {
-    const told = this.#toldAt(entry.path);
+  /** Whether the file is a prefix of what another job has sent, as when a later job's pack came first. */
+  #isBeginningOfReported(entry: ManifestEntry): boolean {
+    const told = this.#reportedAt(entry.path);
     if (told === null || entry.kind !== 'file' || entry.size === 0 || entry.size >= told.size) return false;
     const where = this.#folders.find(entry.path);
     const content = where && readRegular(where, TEXT_BYTES_MAX);
@@ -195,7 +194,7 @@ export class Unpacking {
     // Objects are never deleted or replaced: other jobs may still need them, and the round checks those that it takes.
     const gone = deleted.filter((path) => isTaken(path) && isGitState(path));
     for (const file of files.filter(({ path }) => !isGitState(path) && this.#statAt(path) === undefined)) {
-      if (this.#turn.isOver()) await this.#turn.pass();
+      if (this.#slice.isOver()) await this.#slice.pass();
       this.#write(file.path, this.#pack.partsOf(file), GIT_FILE_MODE, null);
     }
     const states = files.filter(({ path }) => isGitState(path));
@@ -217,7 +216,7 @@ export class Unpacking {
     }
   }
 
-  /** @returns the paths that can't be set back, and whose change therefore can't be told from one made here */
+  /** @returns the paths that can't be set back, and whose change therefore can't be distinguished from one made here */
   async #setGitBack(repository: string, paths: readonly string[]): Promise<ReadonlySet<string>> {
     const { mirror, gitStates } = this.#parts;
     const unknown = new Set<string>();
@@ -319,14 +318,11 @@ export class Unpacking {
 
   /** @param mtimeMs null: now */
   #write(path: string, parts: Iterable<Uint8Array>, mode: number, mtimeMs: number | null): void {
-    const fd = openSync(this.#cleared(path), 'wx', 0o600);
-    try {
+    closing(openSync(this.#cleared(path), 'wx', 0o600), (fd) => {
       for (const part of parts) writeWhole(fd, part);
       fchmodSync(fd, mode | OWNER_READS);
       if (mtimeMs !== null && mtimeMs < Date.now()) futimesSync(fd, secondsOf(mtimeMs), secondsOf(mtimeMs));
-    } finally {
-      closeSync(fd);
-    }
+    });
   }
 }
 

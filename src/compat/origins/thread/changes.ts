@@ -81,7 +81,7 @@ export class TreeChanges {
     });
   }
 
-  /** An attempt is collected again if the daemon ended before it had written its end down. Its own rows don't count then. */
+  /** An attempt is collected again if the daemon stopped before recording its end. Its own rows don't count then. */
   #isOwn(row: Row): boolean {
     return row.by === this.#attempt;
   }

@@ -23,8 +23,9 @@ import { FILE_BYTES_MAX, PackWriter } from './pack-writer.ts';
 import { rowOf } from './plan.ts';
 import { type Found, isInGit, TreeReader } from './tree-reader.ts';
 import type { ManifestEntry } from '../../packs/manifest-entries.ts';
+import { closingAsync } from '../../../platform/closing.ts';
 
-/** Older contents of a file that is sent again and again are forgotten: the origin has a later one by then. */
+/** How many earlier versions of a file a row remembers. The origin has a later one by the time one is dropped. */
 const EARLIER_MAX = 16;
 const PROBLEMS_SHOWN_MAX = 5;
 
@@ -38,16 +39,10 @@ export interface Collecting {
 }
 
 /** Writes what a tree's origin lacks into a change pack, and notes that, so that no other job sends it again. */
-export async function collectTree(collecting: Collecting): Promise<ChangePack> {
-  const reader = new TreeReader(collecting.ledger.tree.root, collecting.job);
-  const writer = new PackWriter(collecting.pack);
-  try {
-    return await new Collector(collecting, reader, writer).collect();
-  } finally {
-    reader.close();
-    writer.close();
-  }
-}
+export const collectTree = (collecting: Collecting): Promise<ChangePack> =>
+  closingAsync(new TreeReader(collecting.ledger.tree.root, collecting.job), (reader) =>
+    closingAsync(new PackWriter(collecting.pack), (writer) => new Collector(collecting, reader, writer).collect()),
+  );
 
 class Collector {
   readonly #collecting: Collecting;
@@ -56,9 +51,9 @@ class Collector {
   readonly #changes: TreeChanges;
   readonly #isShared: boolean;
   readonly #entries: ManifestEntry[] = [];
-  readonly #told = new Map<string, Row>();
+  readonly #reported = new Map<string, Row>();
   /** Files were left for a later pack. */
-  #owes = false;
+  #hasPending = false;
 
   constructor(collecting: Collecting, reader: TreeReader, writer: PackWriter) {
     const { ledger, job, attempt } = collecting;
@@ -80,10 +75,10 @@ class Collector {
     const earlier = changed.map(({ path }) => path).filter((path) => changes.earlier.has(path));
     const list = { changed, deleted, earlier, ignored: this.#ignoredTops(deleted), touched };
     const written = changed.length + deleted.length === 0 ? {} : await this.#writer.finish(list);
-    // Nobody can tell which job changed what. So the origin gets sources with the jobs that go on.
+    // In a shared tree it is unknown which job changed what. So the jobs that still run send the changed sources.
     const othersBring = isCut && this.#isShared;
-    for (const path of deleted) this.#told.set(path, { content: GONE });
-    for (const [path, row] of this.#told) {
+    for (const path of deleted) this.#reported.set(path, { content: GONE });
+    for (const [path, row] of this.#reported) {
       if (othersBring && this.#reader.topOf(path, false) === null) continue;
       const before = ledger.rows.get(path);
       const contents = [before?.content ?? GONE, ...(before?.earlier ?? [])].slice(0, EARLIER_MAX);
@@ -92,7 +87,7 @@ class Collector {
     const { manifest, leftMs, awaited } = ledger.facts;
     ledger.save({
       // A job that still waits for its files has a manifest without these changes.
-      isBusy: this.#owes || ledger.tree.leases.size > 1,
+      isBusy: this.#hasPending || ledger.tree.leases.size > 1,
       leftMs: Math.max(leftMs, changes.leftMs),
       awaited: [...awaited.filter((other) => ledger.isPending(other)), ...(isCut ? [] : [attempt])],
     });
@@ -134,7 +129,7 @@ class Collector {
       return void problems.push(`${shownPath(path)} cannot be read there (${systemCodeOf(error)})`);
     }
     if (entry === null) {
-      this.#owes = true;
+      this.#hasPending = true;
       if (!this.#isShared) problems.push(`${shownPath(path)} changed while it was read: it stays there`);
       return;
     }
@@ -142,7 +137,7 @@ class Collector {
     const row = rowOf(entry, stat);
     // Another change within the same tick of the disk's clock would not show, so such a file is read again.
     const isRacy = row.stamp !== undefined && !isSettled(stat, startedMs);
-    this.#told.set(path, isRacy ? { ...row, stamp: [stat.size, stat.mtimeMs, 0, stat.ino] } : row);
+    this.#reported.set(path, isRacy ? { ...row, stamp: [stat.size, stat.mtimeMs, 0, stat.ino] } : row);
   }
 
   /** Adds unchanged sources that are newer than a product here, but not at the origin: there it would seem current. */
@@ -160,7 +155,7 @@ class Collector {
         : undefined;
       if (stat === undefined || !fitsStamp(row?.stamp, stat)) continue;
       await this.#add({ path: entry.path, stat, isEmpty: false });
-      if (this.#told.has(entry.path)) touched.push(entry.path);
+      if (this.#reported.has(entry.path)) touched.push(entry.path);
     }
     return touched;
   }

@@ -17,6 +17,7 @@ import { type Plan, type Planning, planOf } from './plan.ts';
 import { isGitFile, TreeReader } from './tree-reader.ts';
 import type { OldTalk } from '../../thread-interface.ts';
 import type { FileEntry } from '../../packs/manifest-entries.ts';
+import { closingAsync } from '../../../platform/closing.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;
@@ -26,7 +27,7 @@ type Refused<T> = Result<T, TreeRefusal>;
 export interface Filling extends Pick<Surroundings, 'trees' | 'room' | 'env'> {
   readonly open: WsOpen;
   readonly talk: OldTalk;
-  /** Runs work in a turn of the tree. Between turns, jobs in the tree may end. */
+  /** Runs work in the tree's queue. Jobs in the tree may end between two calls. */
   readonly inTurn: <T>(work: (ledger: Ledger) => Promise<T> | T) => Promise<T>;
 }
 
@@ -52,14 +53,11 @@ export async function fillTree(filling: Filling): Promise<Refused<null>> {
   const withPlan = <T>(use: (plan: Plan, planning: Planning) => Promise<T> | T): Promise<T> =>
     inTurn(async (ledger) => {
       filling.trees.makeRoot(tree);
-      const reader = new TreeReader(tree.root, { isGit: open.is_git, rules: open.rules });
-      try {
+      return closingAsync(new TreeReader(tree.root, { isGit: open.is_git, rules: open.rules }), async (reader) => {
         const isBusy = tree.name === SHARED_TREE && (ledger.facts.isBusy || tree.running.length > 0);
         const planning = { open, manifest: manifest.value, before, ledger, reader, isBusy };
         return await use(await planOf(planning), planning);
-      } finally {
-        reader.close();
-      }
+      });
     });
   const plan = await withPlan((first) => first);
   const bytes = writtenBy(plan).reduce((sum, { size }) => sum + size, plan.steps.length * ENTRY_BYTES);
@@ -70,8 +68,7 @@ export async function fillTree(filling: Filling): Promise<Refused<null>> {
   const isWanted = objects.map(({ hash }) => lacking.has(hash));
   const wanted = objects.filter((_, at) => isWanted[at]);
   const want = encodeWant(wanted.length === 0 ? 0 : objects.length, (at) => isWanted[at] === true);
-  const spool = new Spool(join(tree.meta, 'spool'), wanted);
-  try {
+  return closingAsync(new Spool(join(tree.meta, 'spool'), wanted), async (spool) => {
     const wantedBytes = wanted.reduce((sum, { size }) => sum + size, 0);
     let frame = await talk({ t: 'want', want, objects: wanted.length, bytes: wantedBytes });
     while (frame.ok && frame.value !== null) {
@@ -80,11 +77,9 @@ export async function fillTree(filling: Filling): Promise<Refused<null>> {
       frame = await talk({ t: 'received', objects: spool.objects, bytes: spool.bytes });
     }
     if (!frame.ok) return frame;
-    if (!spool.isComplete) return refused('not all was sent that was asked for');
+    if (spool.objects < wanted.length) return refused('not all was sent that was asked for');
     return await withPlan((second, planning) => place(filling, manifest.value, second, planning, spool));
-  } finally {
-    spool.close();
-  }
+  });
 }
 
 async function place(

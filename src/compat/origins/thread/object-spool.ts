@@ -71,10 +71,6 @@ export class Spool {
     return this.#places.size;
   }
 
-  get isComplete(): boolean {
-    return this.#awaited.size === 0;
-  }
-
   /** @returns what is wrong with the pack, or null */
   add(pack: Uint8Array): string | null {
     const objects = decodePack(pack);

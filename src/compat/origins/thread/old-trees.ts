@@ -16,11 +16,12 @@ import type { Tree } from '../../../sync/trees/tree.ts';
 import { collectTree } from './collect.ts';
 import { earlierNoteOf, hasEarlierRecords, removeEarlierRecords, takeOverEarlierRecords } from './earlier-records.ts';
 import { fillTree } from './fill.ts';
-import { GONE, Ledger, packFileOf, readFacts, removeLedger, writeFacts } from './tree-state.ts';
+import { GONE, Ledger, ledgerFolderOf, packFileOf, readFacts, writeFacts } from './tree-state.ts';
 import { foldersAbove, TreeReader } from './tree-reader.ts';
 import { CHANGE_PACKS_FOLDER, type OldOriginFiles, type OldTalk } from '../../thread-interface.ts';
 import { type AttemptKey, attemptName, type NodeId } from '../../../util/ids.ts';
 import { attemptOf, ExecutorOperations } from '../../../sync/thread/executor-operations.ts';
+import { closingAsync } from '../../../platform/closing.ts';
 
 /** Adds to an executor's operations those for old origins, and for trees that an earlier release has left here. */
 export class AllExecutorOperations extends ExecutorOperations implements OldOriginFiles, ExecutorFiles {
@@ -120,8 +121,7 @@ export class AllExecutorOperations extends ExecutorOperations implements OldOrig
     const ledger = this.#ledgerOf(tree);
     if (ledger.facts.manifest === null) return null;
     const rows = new Map([...ledger.rows.all].filter(([, row]) => row.content !== GONE && !ledger.isPending(row.by)));
-    const reader = new TreeReader(tree.root, { isGit: false, rules: [] });
-    try {
+    return closingAsync(new TreeReader(tree.root, { isGit: false, rules: [] }), async (reader) => {
       const root = bytesOfText(tree.root);
       const known = foldersAbove(Array.from(rows.keys(), (path) => `${path}/`));
       const newer: string[] = [];
@@ -132,9 +132,7 @@ export class AllExecutorOperations extends ExecutorOperations implements OldOrig
         if (!isOld) newer.push(path);
       }
       return [...new Set([...newer, ...foldersAbove(newer)])];
-    } finally {
-      reader.close();
-    }
+    });
   }
 
   /** @param ending an attempt that has ended */
@@ -164,7 +162,7 @@ export class AllExecutorOperations extends ExecutorOperations implements OldOrig
 }
 
 function forget(tree: Tree): void {
-  removeLedger(tree);
+  rmSync(ledgerFolderOf(tree), { recursive: true, force: true });
   if (!hasEarlierRecords(tree)) return;
   removeEarlierRecords(tree);
   tree.update({ manifest: undefined, rules: undefined });

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { MeshError } from '../../../util/errors.ts';
 import { ifThere, UNSEEN } from '../../../platform/if-there.ts';
 import type { Entry } from '../../../protocol/sync/file-entry.ts';
-import { BODY_BYTES_MAX, PATHS_PER_CALL_MAX, type Placing } from '../../../protocol/sync/tree-calls.ts';
+import { type Placing } from '../../../protocol/sync/tree-calls.ts';
 import { foldedPath, folderOf, isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
 import { pathOf } from '../../../sync/files/byte-files.ts';
@@ -16,24 +16,26 @@ import { ledgerFolderOf } from './tree-state.ts';
 import { foldersOf, type Plan, type Planning, rowOf, type Step, timesOf } from './plan.ts';
 import { foldersAbove, gitPartAt, isDependency, isInGit, TreeReader } from './tree-reader.ts';
 import type { FileEntry } from '../../packs/manifest-entries.ts';
+import { closingAsync } from '../../../platform/closing.ts';
+import { batchesOf } from '../../../sync/round/pipeline.ts';
 
 const US_PER_MS = 1000;
 const COMPILED = /\.(?:o|obj|a|so|d|class|pyc)$/;
 /** An origin of protocols 1 and 2 says what the tree is to hold. What a running job made is moved aside first. */
 const byOrigin: WhySpare = () => 'unwanted';
 
-/** Carries a plan out, by the same means as a round. */
+/** Carries out a plan through `FolderEndpoint`, as a round does. */
 export class PlanPlacer {
   readonly #planning: Planning;
   readonly #spool: Spool;
-  readonly #side: FolderEndpoint;
+  readonly #endpoint: FolderEndpoint;
   readonly #stats = new Map<string, Stats>();
 
   constructor(planning: Planning, spool: Spool, owner: TreeOwner) {
     const { tree } = planning.ledger;
     this.#planning = planning;
     this.#spool = spool;
-    this.#side = new FolderEndpoint({
+    this.#endpoint = new FolderEndpoint({
       side: 'there',
       root: tree.root,
       own: ledgerFolderOf(tree),
@@ -63,24 +65,26 @@ export class PlanPlacer {
       await this.#place([{ path, entry: { kind: 'folder' } }], new Uint8Array(0));
     }
     let done = 0;
-    for (const batch of batchesOf(steps)) {
+    for (const batch of batchesOf(steps, ({ entry, isWritten }) =>
+      entry.kind === 'file' && isWritten ? entry.size : 0,
+    )) {
       await this.#placeBatch(batch, timeOf);
       await onPlaced((done += batch.length));
     }
     if (!isBusy) await this.#removeExtras(folders);
-    await this.#side.finish();
+    await this.#endpoint.finish();
     // From now on a change shows in a file's stamp.
     await waitForDiskClock(Date.now(), join(ledgerFolderOf(ledger.tree), 'clock'));
   }
 
   #place(placings: readonly Placing[], body: Uint8Array): ReturnType<typeof placeOn> {
-    return placeOn(this.#side, { placings, body, areClocksApart: false }, byOrigin);
+    return placeOn(this.#endpoint, { placings, body, areClocksApart: false }, byOrigin);
   }
 
   async #delete(paths: readonly string[], wanted: ReadonlySet<string>): Promise<void> {
     const { reader } = this.#planning;
     const isFolder = (path: string): boolean => reader.statAt(path)?.isDirectory() === true;
-    await clearOn(this.#side, paths, (path) => (isFolder(path) ? null : 'agreed'));
+    await clearOn(this.#endpoint, paths, (path) => (isFolder(path) ? null : 'agreed'));
     this.#removeEmpty([...foldersAbove(paths.map((path) => `${path}/`))].filter((path) => !wanted.has(path)));
   }
 
@@ -91,13 +95,13 @@ export class PlanPlacer {
     }
   }
 
-  /** What a job made of a file or a ref gets another name, unless a tool makes it again. */
+  /** Frees a path. A file or ref that a job changed is kept under another name, unless a tool can make it again. */
   async #clearWay(path: string, isDisputed: boolean): Promise<void> {
     const { reader } = this.#planning;
     const top = reader.topOf(path, false);
     const isRemade = top !== null && (isDependency(top) || COMPILED.test(path));
     const isKept = isInGit(path) ? path.startsWith('refs/', gitPartAt(path)) : !isRemade;
-    if (!isDisputed || !isKept) return clearOn(this.#side, [path], isDisputed ? () => 'remakeable' : byOrigin);
+    if (!isDisputed || !isKept) return clearOn(this.#endpoint, [path], isDisputed ? () => 'remakeable' : byOrigin);
     let number = 1;
     while (reader.statAt(`${path}.meshwork-kept-${number}`) !== undefined) number += 1;
     const where = reader.folders.find(path);
@@ -110,7 +114,7 @@ export class PlanPlacer {
       const isBusyFolder = this.#planning.isBusy && stat?.isDirectory() === true;
       if (isDisputed || isInTheWay) await this.#clearWay(entry.path, isDisputed || isBusyFolder);
     }
-    const present = await this.#side.entriesAt(steps.map(({ entry }) => entry.path));
+    const present = await this.#endpoint.entriesAt(steps.map(({ entry }) => entry.path));
     const placings: Placing[] = [];
     const body: Uint8Array[] = [];
     for (const step of steps) {
@@ -144,10 +148,10 @@ export class PlanPlacer {
   }
 
   async #stage({ chunks }: FileEntry): Promise<string> {
-    const name = this.#side.newStagedName();
+    const name = this.#endpoint.newStagedName();
     let offset = 0;
     for (const chunk of chunks ?? []) {
-      await this.#side.stage(name, offset, [chunk.size], this.#spool.read(chunk));
+      await this.#endpoint.stage(name, offset, [chunk.size], this.#spool.read(chunk));
       offset += chunk.size;
       if (this.#planning.reader.turn.isOver()) await this.#planning.reader.turn.pass();
     }
@@ -157,9 +161,8 @@ export class PlanPlacer {
   /** Products of earlier jobs stay. In a private tree only dependencies do, and with `--clean` nothing. */
   async #removeExtras(folders: ReadonlySet<string>): Promise<void> {
     const { open, manifest, ledger } = this.#planning;
-    // The .gitignore files may be others by now.
-    const reader = new TreeReader(ledger.tree.root, { isGit: open.is_git, rules: open.rules });
-    try {
+    // A new reader is needed, since placing may have changed the .gitignore files.
+    return closingAsync(new TreeReader(ledger.tree.root, { isGit: open.is_git, rules: open.rules }), async (reader) => {
       const apart = new Set(open.ignored?.apart);
       const stays = (path: string, isFolder: boolean): boolean => {
         if (open.clean || folders.has(path)) return false;
@@ -173,38 +176,22 @@ export class PlanPlacer {
         (path) => void (folders.has(path) || path === '' || extras.push(path)),
       );
       const wanted = new Set<string>(manifest.entries.map(({ path }) => path));
-      const spelled = new Set<string>();
+      const spelled = new Set([...wanted].map(foldedPath));
       const isWanted = (path: string, { ino }: Stats): boolean => {
         if (wanted.has(path) || folders.has(path)) return true;
-        if (spelled.size === 0) for (const one of wanted) spelled.add(foldedPath(one));
         // Where names fold, a folder that stayed may have another spelling than the manifest gives it.
-        const other = spelled.has(foldedPath(path)) ? manifest.entries.find(isSpelling(path)) : undefined;
-        return other !== undefined && reader.statAt(other.path)?.ino === ino;
+        const isSpelling = (one: string): boolean =>
+          folderOf(one) !== folderOf(path) && foldedPath(one) === foldedPath(path);
+        const other = spelled.has(foldedPath(path)) ? [...wanted].find(isSpelling) : undefined;
+        return other !== undefined && reader.statAt(other)?.ino === ino;
       };
       const others = found.filter(({ path, stat }) => !isWanted(path, stat));
       for (const { path, stat } of others) if (!stat.isDirectory() && !stays(path, false)) extras.push(path);
-      await clearOn(this.#side, extras, byOrigin);
+      await clearOn(this.#endpoint, extras, byOrigin);
       this.#removeEmpty(others.flatMap(({ path, stat }) => (stat.isDirectory() ? [path] : [])));
-    } finally {
-      reader.close();
-    }
+    });
   }
 }
-
-const isSpelling =
-  (path: string) =>
-  (entry: { readonly path: string }): boolean =>
-    folderOf(entry.path) !== folderOf(path) && foldedPath(entry.path) === foldedPath(path);
 
 const notPlaced = (path: string, why: string): MeshError =>
   new MeshError('io', `${shownPath(path)} cannot be put in place there (${why}); nothing has run`);
-
-function* batchesOf(steps: readonly Step[]): Generator<readonly Step[]> {
-  let [from, bytes] = [0, 0];
-  for (const [at, { entry, isWritten }] of steps.entries()) {
-    bytes += entry.kind === 'file' && isWritten ? entry.size : 0;
-    if (bytes < BODY_BYTES_MAX && at - from < PATHS_PER_CALL_MAX && at < steps.length - 1) continue;
-    yield steps.slice(from, at + 1);
-    [from, bytes] = [at + 1, 0];
-  }
-}

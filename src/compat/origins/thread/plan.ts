@@ -77,7 +77,7 @@ export async function planOf(planning: Planning): Promise<Plan> {
   return { steps, deletions, rows };
 }
 
-/** Origins of version 1 give files that come back a time of their own, which is no change. */
+/** Whether the file can keep its time. Origins of protocol 1 give returned files a new time, which is no change. */
 function hasItsTime(
   { path, hash, mtimeMs }: FileEntry,
   was: ManifestEntry | undefined,

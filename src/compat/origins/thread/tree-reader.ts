@@ -18,7 +18,7 @@ import { IgnoreMatcher } from './ignore-matcher.ts';
 
 /** All .gitignore files are read into memory. Those beyond this size in all don't count. */
 const IGNORE_FILES_BYTES_MAX = 4 * MIB;
-/** The content of what is known to be none of those that it is compared with. */
+/** Stands for the content of a file that was not read, because its size shows that it differs. */
 const OTHER = 'other';
 
 /** @returns the position behind `.git/` (for `.git` itself, the path's length); -1 outside of `.git` folders */
@@ -65,7 +65,7 @@ export class TreeReader {
     return where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
   }
 
-  /** As `contentOf`. A file is read only if its row does not tell, and it has the row's size or `size`. */
+  /** As `contentOf`. A file is read only if its row's stamp is outdated, and it has the row's size or `size`. */
   async contentAt(path: string, stat: Stats | undefined, row: Row | undefined, size = -1): Promise<string> {
     if (stat?.isFile() === true && row !== undefined && fitsStamp(row.stamp, stat)) return row.content;
     const where = stat === undefined ? null : this.folders.find(path);

@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readFileSync, rmSync, type Stats } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { ifThere } from '../../../platform/if-there.ts';
@@ -15,7 +15,7 @@ export const stampOf = ({ size, mtimeMs, ctimeMs, ino }: Stats): Stamp => [size,
 export const fitsStamp = (stamp: Stamp | undefined, stat: Stats): boolean =>
   stamp !== undefined && stampOf(stat).every((value, at) => value === stamp[at]);
 
-/** The contents of a path that is no file or link. */
+/** The values of `Row.content` for a deleted path and for a folder. */
 export const GONE = '';
 export const FOLDER = 'folder';
 
@@ -73,7 +73,7 @@ export function readManifest(file: string, hash: ManifestHash | null): HashedMan
   return manifest.ok ? { ...manifest.value, hash, bytes } : null;
 }
 
-/** What is known of a tree whose origin speaks version 1 or 2 of the protocol. Such an origin keeps no agreed state. */
+/** Records which version of each path an old origin has. Such an origin keeps no agreed state, so its executor must. */
 export class Ledger {
   readonly tree: Tree;
   readonly rows: StoredMap<Row>;
@@ -81,7 +81,7 @@ export class Ledger {
   readonly #packs: string;
   readonly #isPending = new Map<string, boolean>();
 
-  /** Reads the files. The ledger is valid for one turn of the tree. @param packs the folder of the origin's packs */
+  /** A ledger is valid only within one task of the tree's queue. @param packs the folder of the origin's packs */
   constructor(tree: Tree, packs: string) {
     this.tree = tree;
     this.#packs = packs;
@@ -120,7 +120,3 @@ export class Ledger {
 }
 
 export const packFileOf = (packs: string, attempt: string): string => join(packs, `${attempt}.pack`);
-
-export function removeLedger(tree: Tree): void {
-  rmSync(ledgerFolderOf(tree), { recursive: true, force: true });
-}
