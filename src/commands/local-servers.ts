@@ -1,3 +1,5 @@
+// Finds the servers on localhost that a command may need, such as a database. The command may run elsewhere only if
+// tunnels can lead their ports back here.
 import { relative, resolve } from 'node:path';
 import { escapeControls } from '../util/escape.ts';
 import type { JobId, NodeId } from '../util/ids.ts';
@@ -15,11 +17,6 @@ import { system } from '../platform/system/this-system.ts';
 import { type ClientEnvironment, type JobContext, type JobSpec, PORTS_MAX } from '../protocol/job-spec.ts';
 import { SmallFileReader } from '../platform/small-file-reader.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
-
-/**
- * Finds the servers on localhost that a command may need, such as a database. The command may run elsewhere only if
- * tunnels can lead their ports back here.
- */
 
 /** Caches the ports that an environment or a list of files names. The jobs of a batch share both. */
 const PORTS = new WeakMap<object, NamedPort[]>();

@@ -75,21 +75,19 @@ export class DataLeftBehind {
     const { workspaces } = await files.list();
     const bytes = workspaces.reduce((sum, one) => sum + one.bytes, 0);
     const ran = executorJobs.records('').filter((job) => job.mesh === mesh().id && job.origin_id !== self());
-    const reported: string[] = [];
+    const lines: string[] = [];
     if (workspaces.length > 0) {
       const projects = workspaces.length === 1 ? 'a project' : `${workspaces.length} projects`;
       const whose = this.#names([...new Set(workspaces.map(({ origin }) => origin))]);
-      reported.push(
+      lines.push(
         `this node keeps files of ${projects} of ${whose} (${formatSize(bytes)}): \`${ownCommand('workspaces rm')}\` removes them`,
       );
     }
     if (ran.length > 0) {
       const commands = ran.length === 1 ? 'a command' : `${ran.length} commands`;
-      reported.push(
-        `this node keeps the output of ${commands} of others for ${keepDays} days at most (jobs.keep_days)`,
-      );
+      lines.push(`this node keeps the output of ${commands} of others for ${keepDays} days at most (jobs.keep_days)`);
     }
-    return reported;
+    return lines;
   }
 
   #names(nodes: readonly NodeId[]): string {

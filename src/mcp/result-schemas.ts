@@ -1,10 +1,10 @@
+// Schemas of the tools' results, which clients check. Unknown fields are allowed: later versions may add some.
 import { z } from 'zod';
 import { REPORTED_LOAD_NAMES } from '../client/types.ts';
 import { fieldSchema } from '../protocol/job-record.ts';
 import { JOB_REASONS, JOB_STATES, mapFields, RESULT_FIELDS, type ResultType } from '../protocol/result-fields.ts';
 import { jsonSchemaOf } from './tool-arguments.ts';
 
-/** Schemas of the tools' results, which clients check. Unknown fields are allowed: later versions may add some. */
 const count = z.number();
 const text = z.string();
 const errorShape = z.looseObject({ code: text, message: text });

@@ -50,12 +50,8 @@ export function loadAddresses(path: string, log: Logger): ReadonlyMap<NodeId, re
 }
 
 /** A failure is only logged. */
-export function saveAddresses(
-  path: string,
-  addressesByNode: ReadonlyMap<NodeId, readonly Address[]>,
-  log: Logger,
-): void {
-  const peers = [...addressesByNode].slice(0, PEERS_KEPT_MAX).map(([id, addresses]) => ({ id, addresses }));
+export function saveAddresses(path: string, byNode: ReadonlyMap<NodeId, readonly Address[]>, log: Logger): void {
+  const peers = [...byNode].slice(0, PEERS_KEPT_MAX).map(([id, addresses]) => ({ id, addresses }));
   try {
     writeJsonFile(path, { version: 1, peers }, { indent: 1, flush: true });
   } catch (error) {
@@ -76,14 +72,14 @@ const SAVE_AFTER_MS = 1000;
 /** Writes the members' last-known addresses to members.json, a moment after they changed. */
 export class AddressSaver {
   readonly #path: string;
-  readonly #addressesByNode: () => ReadonlyMap<NodeId, readonly Address[]>;
+  readonly #byNode: () => ReadonlyMap<NodeId, readonly Address[]>;
   readonly #log: Logger;
   #timer: NodeJS.Timeout | null = null;
   #hasSavedOne = false;
 
-  constructor(path: string, addressesByNode: () => ReadonlyMap<NodeId, readonly Address[]>, log: Logger) {
+  constructor(path: string, byNode: () => ReadonlyMap<NodeId, readonly Address[]>, log: Logger) {
     this.#path = path;
-    this.#addressesByNode = addressesByNode;
+    this.#byNode = byNode;
     this.#log = log;
   }
 
@@ -99,7 +95,7 @@ export class AddressSaver {
   #save(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
-    const known = [...this.#addressesByNode()].filter(([, addresses]) => addresses.length > 0);
+    const known = [...this.#byNode()].filter(([, addresses]) => addresses.length > 0);
     this.#hasSavedOne = known.length > 0;
     saveAddresses(this.#path, new Map(known), this.#log);
   }

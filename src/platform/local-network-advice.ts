@@ -1,11 +1,8 @@
+// Since macOS 15 a launch agent needs its user's permission to connect to the local network, while programs that
+// Terminal or ssh has started don't (Apple's TN3179). Without it connections fail with EHOSTUNREACH, as to a machine
+// that is off.
 import { basename } from 'node:path';
 import type { DialAnswer } from '../protocol/doctor.ts';
-
-/**
- * Since macOS 15 a launch agent needs its user's permission to connect to the local network, while programs that
- * Terminal or ssh has started don't (Apple's TN3179). Without it connections fail with EHOSTUNREACH, as to a machine
- * that is off.
- */
 
 /** For people: the entry to allow, which is named after this process's program. Null on other systems. */
 export const localNetworkAdvice = (os: string): string | null =>

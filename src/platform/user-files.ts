@@ -1,3 +1,7 @@
+// How the daemon and the runner touch paths that a user or a peer names. A call on such a path may never return: macOS
+// holds it until somebody answers a dialog, and a dead network mount for good. So none is made on the main thread.
+// Node.js has four threads for all other calls, the journals' too, and these take only IN_POOL_MAX of them. While those
+// hang, further calls go to a spare process with many threads, so that other folders can still be used.
 import { type ChildProcess, spawn } from 'node:child_process';
 import fs, { type Stats } from 'node:fs';
 import { join } from 'node:path';
@@ -11,12 +15,6 @@ import { Pending } from './pending-requests.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
 import { workspaceTrail } from './thread-position.ts';
 
-/**
- * How the daemon and the runner touch paths that a user or a peer names. A call on such a path may never return: macOS
- * holds it until somebody answers a dialog, and a dead network mount for good. So none is made on the main thread.
- * Node.js has four threads for all other calls, the journals' too, and these take only IN_POOL_MAX of them. While those
- * hang, further calls go to a spare process with many threads, so that other folders can still be used.
- */
 const IN_POOL_MAX = 2;
 const SPARE_THREADS = 256;
 /** A call that takes longer than this counts as blocked. */

@@ -1,7 +1,5 @@
-/**
- * Says once how a command's process is started. Each `Way` only carries this description out.
- * A view is no further way: it wraps the command in programs that pass on what their process was given.
- */
+// Says once how a command's process is started. Each `Way` only carries this description out. A view is no further way:
+// it wraps the command in programs that pass on what their process was given.
 import { failed, findExecutable, type NotStarted, type Program } from './program-search.ts';
 import { COOKIE_NAME, cookieOf } from './process-tree.ts';
 import type { JobId } from '../util/ids.ts';

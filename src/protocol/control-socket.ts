@@ -1,3 +1,4 @@
+// Messages of `MESHWORK_HOME/control.sock`, framed by framing.ts. Stream frames there carry jobs' output and input.
 import { z } from 'zod';
 import { DAY_MS } from '../util/units.ts';
 import { INVITE_TTL_MS_MAX } from './limits.ts';
@@ -13,7 +14,6 @@ import type { Load, ReportedLoadName } from './load-fields.ts';
 import { type Steered, steeringSchema } from './steering.ts';
 import { nodeIdSchema } from './trust.ts';
 
-/** Messages of `MESHWORK_HOME/control.sock`, framed by framing.ts. Stream frames there carry jobs' output and input. */
 export const PEERS_MAX = 64;
 export const SHELF_PATHS_MAX = 10_000;
 export const ESTIMATES_MAX = 20_000;

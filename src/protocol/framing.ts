@@ -1,5 +1,4 @@
-/** Frames on the control socket and the runner's: `u32 length of the rest, big endian | u8 channel | body`. */
-
+// Frames on the control socket and the runner's: `u32 length of the rest, big endian | u8 channel | body`.
 /** The body is one JSON message in UTF-8. */
 export const CHANNEL_CONTROL = 0;
 /** The body is one stream frame. */

@@ -1,3 +1,4 @@
+// Questions to another member about its jobs, on the link's control socket. Only `submit` and `admin` get answers.
 import { z } from 'zod';
 import { countOf } from '../util/text.ts';
 import { jobRecordSchema, wallMsSchema } from './job-record.ts';
@@ -6,7 +7,6 @@ import { steeredSchema, steeringSchema } from './steering.ts';
 import { STREAM_CREDIT_BYTES_MAX } from './stream-mux.ts';
 import { nodeIdSchema } from './trust.ts';
 
-/** Questions to another member about its jobs, on the link's control socket. Only `submit` and `admin` get answers. */
 export const JOBS_LISTED_MAX = 500;
 const prefix = z.string().regex(/^[0-9A-HJKMNP-TV-Z]{4,26}$/);
 /** `merged`: both, in the order in which they were read from the pipes. */

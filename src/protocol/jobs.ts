@@ -1,3 +1,4 @@
+// Messages between an origin and an executor, on the control socket of their link.
 import { z } from 'zod';
 import { GROUP_ITEMS_MAX } from './groups.ts';
 import { isJobId, isLeaseId, type JobId, type LeaseId } from '../util/ids.ts';
@@ -16,7 +17,6 @@ import { changePackSchema } from './sync/changes.ts';
 import { STREAM_ID_MAX } from './stream-frame.ts';
 import { STREAM_CREDIT_BYTES_MAX } from './stream-mux.ts';
 
-/** Messages between an origin and an executor, on the control socket of their link. */
 export const ATTEMPTS_MAX = 16;
 /** Jobs that a node runs beside its slots. Further ones take a slot, or wait. */
 export const SLOTLESS_MAX = 64;

@@ -1,10 +1,10 @@
+// Entries of `MESHWORK_HOME/jobs/origin.journal`, one per line. Entries of unknown jobs are skipped.
 import { z } from 'zod';
 import { jobRecordSchema, SHOWN_COMMAND_CHARS_MAX } from './job-record.ts';
 import { clientEnvironmentSchema, jobSpecSchema, NESTING_MAX, PATH_CHARS_MAX } from './job-spec.ts';
 import { attemptResultSchema, ATTEMPTS_MAX, attemptShape, jobIdSchema, leaseIdSchema } from './jobs.ts';
 import { meshIdSchema, nodeIdSchema } from './trust.ts';
 
-/** Entries of `MESHWORK_HOME/jobs/origin.journal`, one per line. Entries of unknown jobs are skipped. */
 const texts = z.array(z.string().max(4096)).max(ATTEMPTS_MAX);
 const count = z.int().nonnegative();
 /** Milliseconds since 1970 on this node's clock, for retention and for people. */

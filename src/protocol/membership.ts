@@ -1,9 +1,9 @@
+// Messages about members, on the control socket between any two linked nodes (docs/protocol.md).
 import { z } from 'zod';
 import { isMeshId, isNodeId, type MeshId, type NodeId } from '../util/ids.ts';
 import { KIB, MS_PER_SECOND } from '../util/units.ts';
 import { factsSchema, loadSchema } from './facts.ts';
 
-/** Messages about members, on the control socket between any two linked nodes (docs/protocol.md). */
 export const ADDRESSES_MAX = 16;
 export const MEMBERS_MAX = 1024;
 export const RECORD_BYTES_MAX = 64 * KIB;

@@ -1,8 +1,7 @@
+// Messages about the TCP ports of jobs, and about connections through them (docs/protocol.md, "Ports").
 import { z } from 'zod';
 import { PORTS_MAX, portSchema } from './job-spec.ts';
 import { attemptShape, jobIdSchema, streamIdSchema } from './jobs.ts';
-
-/** Messages about the TCP ports of jobs, and about connections through them (docs/protocol.md, "Ports"). */
 
 /** Nodes of earlier versions know none of these messages. */
 export const TUNNELS_PROTOCOL = 3;

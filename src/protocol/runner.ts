@@ -1,14 +1,12 @@
+// Messages on `runner.sock`. In StreamMux the daemon is `first`, and only it opens streams, by naming them in orders.
+// The methods of the interface `Runner` explain the orders of the same names. The runner imports only types from here
+// and checks orders by hand (src/processes/runner/orders.ts), because zod would cost memory and time at its start.
 import { z } from 'zod';
 import { LOG_STREAMS, logReadSchema } from './job-query.ts';
 import { commandSchema, executionSchema, groupField, PATH_CHARS_MAX, terminalSizeSchema } from './job-spec.ts';
 import { attemptShape, itemEndsSchema, runResultSchema, streamIdSchema, stopSignalSchema } from './jobs.ts';
 import { steeredSchema, steeringSchema } from './steering.ts';
 
-/**
- * Messages on `runner.sock`. In StreamMux the daemon is `first`, and only it opens streams, by naming them in orders.
- * The methods of the interface `Runner` explain the orders of the same names. The runner imports only types from here
- * and checks orders by hand (src/processes/runner/orders.ts), because zod would cost memory and time at its start.
- */
 const ORDER_CHARS_MAX = 40;
 const userId = z.int().min(0).max(0xffff_fffe);
 

@@ -1,7 +1,7 @@
+// What `attach` and Ctrl-Z ask of a running attempt. It goes unchanged from the client to the executor's runner.
 import { z } from 'zod';
 import { terminalSizeSchema } from './job-spec.ts';
 
-/** What `attach` and Ctrl-Z ask of a running attempt. It goes unchanged from the client to the executor's runner. */
 export const STEERING_PROTOCOL = 3;
 const KEYS_CHARS_MAX = 32_768;
 const NAME_CHARS_MAX = 64;

@@ -1,4 +1,4 @@
-/** Frames of streams: `u8 kind | u32 stream id (big endian) | payload`. Links, control socket and runner use them. */
+// Frames of streams: `u8 kind | u32 stream id (big endian) | payload`. Links, control socket and runner use them.
 export const STREAM_HEADER_BYTES = 5;
 /** Largest DATA payload. It limits how long one stream can delay the others on its socket. */
 export const STREAM_CHUNK_BYTES_MAX = 64 * 1024;

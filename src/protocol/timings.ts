@@ -1,4 +1,4 @@
-/** The timeouts whose lengths depend on each other. Those that concern a single module are defined there. */
+// The timeouts whose lengths depend on each other. Those that concern a single module are defined there.
 import { MS_PER_SECOND } from '../util/units.ts';
 
 /** Each node tells its linked peers its load this often, and sooner where it changed much. */

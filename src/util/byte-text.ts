@@ -1,5 +1,4 @@
-/** Byte strings hold one character (U+0000 to U+00FF) per byte, for paths that may not be UTF-8. */
-
+// Byte strings hold one character (U+0000 to U+00FF) per byte, for paths that may not be UTF-8.
 const ASCII = /^[\0-\x7f]*$/;
 const REPLACEMENT = 0xfffd;
 

@@ -1,4 +1,4 @@
-/** Identifiers with a type for each kind, so that none is mistaken for another. Text is checked where it comes in. */
+// Identifiers with a type for each kind, so that none is mistaken for another. Text is checked where it comes in.
 declare const brand: unique symbol;
 type Branded<K extends string> = string & { readonly [brand]: K };
 

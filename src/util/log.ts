@@ -1,4 +1,4 @@
-/** The daemon logs through this interface; pure rules never log. Fields are flat and hold no secrets. */
+// The daemon logs through this interface; pure rules never log. Fields are flat and hold no secrets.
 export type LogFields = Readonly<Record<string, string | number | boolean | null | undefined>>;
 
 export interface Logger {

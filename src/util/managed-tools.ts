@@ -1,5 +1,4 @@
-/** How version managers group programs. A node lists each version that they have among its tools, as `node@22.1.0`. */
-
+// How version managers group programs. A node lists each version that they have among its tools, as `node@22.1.0`.
 /** The programs that have one version, by the name of their family. Any other program is a family of its own. */
 export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map([
   ['node', ['node']],

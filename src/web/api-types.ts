@@ -1,6 +1,5 @@
+// The messages between the server of `meshwork ui` and its page. Texts of other nodes come with controls escaped.
 import type { Check, DiffReport, JobRecord, LoadSample, NodeReport } from '../client/types.ts';
-
-/** The messages between the server of `meshwork ui` and its page. Texts of other nodes come with controls escaped. */
 
 export type Result = 'waiting' | 'running' | 'ok' | 'failed' | 'cancelled';
 

@@ -1,12 +1,9 @@
+// `run --auto` stands in for a command that was typed without it, such as `make 2>&1 | tail -5`. Each line of meshwork
+// would take the place of one of that command's, so outside of a terminal there is at most one.
 import { escapeControls } from '../../util/escape.ts';
 import { changeCounts } from '../../client/changes.ts';
 import type { RunObject } from '../../client/types.ts';
 import type { JobOptions } from '../job-options.ts';
-
-/**
- * `run --auto` stands in for a command that was typed without it, such as `make 2>&1 | tail -5`. Each line of meshwork
- * would take the place of one of that command's, so outside of a terminal there is at most one.
- */
 
 const LINE_CHARS_MAX = 150;
 

@@ -1,14 +1,11 @@
+// A command may use another descriptor of its caller, as in `cat <(echo one)` or `cat <&3`. A job can't have those, so
+// such a command runs as a child of this process, or is refused.
 import { fstatSync, lstatSync, readdirSync, type Stats } from 'node:fs';
 import { MeshError } from '../../util/errors.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { nodeMeant } from '../../client/nodes.ts';
 import type { JobOptions } from '../job-options.ts';
 import { ifThere } from '../../platform/if-there.ts';
-
-/**
- * A command may use another descriptor of its caller, as in `cat <(echo one)` or `cat <&3`. A job can't have those, so
- * such a command runs as a child of this process, or is refused.
- */
 
 /** The ways to name a descriptor: `/dev/fd/3`, `/proc/self/fd/3`, `<&3`, `>&3` and `read -u 3`. */
 const NAMED = /(?:\/dev\/fd\/|\/proc\/self\/fd\/|[<>]&\s*|\bread\s+(?:-\w+\s+)*-\w*u\s*)(\d{1,4})(?![\w.])/g;

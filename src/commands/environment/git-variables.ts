@@ -1,3 +1,6 @@
+// Git tells its hooks by variables which repository and index it works with. Another node gets none of these variables,
+// and has only the repository that git finds without them. If the two differ, a check there would test other content
+// than is being committed here.
 import { join, resolve } from 'node:path';
 import { namesOf } from '../../util/text.ts';
 import { isAtOrBelow } from '../../util/paths.ts';
@@ -6,12 +9,6 @@ import type { StaysHere } from '../rules/placement-request.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { type SmallFileReader, realPlace } from '../../platform/small-file-reader.ts';
 import type { ToolCall } from '../tools/tool-calls.ts';
-
-/**
- * Git tells its hooks by variables which repository and index it works with. Another node gets none of these variables,
- * and has only the repository that git finds without them. If the two differ, a check there would test other content
- * than is being committed here.
- */
 
 interface Repository {
   readonly top: string;

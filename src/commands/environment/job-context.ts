@@ -1,8 +1,6 @@
-/**
- * What a command inherits from its caller. The record (`JobContext`) is begun by the client with what only its process
- * knows, completed by the origin, and applied by the node that starts the command. A new item is a field of that type
- * and an entry in `ITEMS`. Variables and umask travel beside the record, where nodes of every release expect them.
- */
+// What a command inherits from its caller. The record (`JobContext`) is begun by the client with what only its process
+// knows, completed by the origin, and applied by the node that starts the command. A new item is a field of that type
+// and an entry in `ITEMS`. Variables and umask travel beside the record, where nodes of every release expect them.
 import { MeshError } from '../../util/errors.ts';
 import type { JobId } from '../../util/ids.ts';
 import { fitLimits } from '../../util/ulimits.ts';

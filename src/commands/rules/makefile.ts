@@ -1,6 +1,5 @@
+// Finds the shell lines that a makefile runs. All conditions count as true, and make's functions as unknown.
 import { CONTAINER_CLIENTS } from './environment/server-tools.ts';
-
-/** Finds the shell lines that a makefile runs. All conditions count as true, and make's functions as unknown. */
 
 const EXPANSIONS_MAX = 4;
 const LINES_MAX = 256;

@@ -1,5 +1,4 @@
-/** Tables that say what each program does with the paths among its words. */
-
+// Tables that say what each program does with the paths among its words.
 /**
  * What a program does with a path. Some values need explaining:
  * - `search`: the program reads the path. The word may also be a pattern, so it counts only if the file exists;

@@ -1,8 +1,7 @@
+// Works out what a shell may make of a word, as far as that tells where a path leads.
 import type { Assignment, ParameterExpansionPart, SyntaxNode, Word, WordPart } from 'unbash';
 import { baseName, type CommandArg, lookup } from '../../settings/rules/command-pattern.ts';
 import { readWord } from './shell-line.ts';
-
-/** Works out what a shell may make of a word, as far as that tells where a path leads. */
 
 /** Marks in `CommandArg.paths` for what a shell fills in. Words never hold a NUL, so they can't contain a mark. */
 export const FILLED_IN = {

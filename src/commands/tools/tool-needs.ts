@@ -1,3 +1,4 @@
+// Finds what a command's tools need from outside the project, by checking on the disk what TOOL_READS lists.
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { escapeControls } from '../../util/escape.ts';
 import { namesOf } from '../../util/text.ts';
@@ -19,8 +20,6 @@ import { placesOf, readSettings, settingsIn } from './user-settings.ts';
 import { filesOutside, type Place, type Tie } from '../outside-files.ts';
 import type { ToolCall } from './tool-calls.ts';
 import { STORES, type Surroundings } from './tool-stores.ts';
-
-/** Finds what a command's tools need from outside the project, by checking on the disk what TOOL_READS lists. */
 
 const MANIFESTS_MAX = 256;
 const TEXTS_MAX = 3;

@@ -5,14 +5,14 @@ import type { ToolReads } from '../rules/tools/tool-reads.ts';
 import { withoutComments } from '../rules/tools/tool-settings.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import type { SmallFileReader } from '../../platform/small-file-reader.ts';
-import type { SettingsSubject } from './user-settings.ts';
+import type { Subject } from './user-settings.ts';
 import type { ToolCall } from './tool-calls.ts';
 
 /** Where a call runs, with the helpers for reading files there. */
 export interface Surroundings {
   readonly reader: SmallFileReader;
   readonly env: Readonly<Record<string, string>>;
-  readonly machine: SettingsSubject['machine'];
+  readonly machine: Subject['machine'];
   readonly isInProject: (path: string) => boolean;
   readonly readsText: (call: ToolCall, path: string) => string;
   /** Says that something needs the ssh agent; null if the submitter has none. */

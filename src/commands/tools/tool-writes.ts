@@ -1,3 +1,4 @@
+// Looks up the output paths and the programs that variables and settings choose for the tools of TOOL_READS.
 import { dirname, join, relative, resolve } from 'node:path';
 import { namesOf } from '../../util/text.ts';
 import { isAtOrBelow } from '../../util/paths.ts';
@@ -11,8 +12,6 @@ import { type SmallFileReader, realPlace } from '../../platform/small-file-reade
 import { placesOf } from './user-settings.ts';
 import { changing, type Place, type Tie, whatItChanges } from '../outside-files.ts';
 import type { ToolCall } from './tool-calls.ts';
-
-/** Looks up the output paths and the programs that variables and settings choose for the tools of TOOL_READS. */
 
 type Variables = Readonly<Record<string, string>>;
 

@@ -1,3 +1,4 @@
+// Compares the settings that tools have in the submitter's home with those in the executor's. Only hashes are sent.
 import { createHash } from 'node:crypto';
 import { parse as parseToml, TomlError } from 'smol-toml';
 import { namesOf } from '../../util/text.ts';
@@ -7,8 +8,6 @@ import type { UserSettings } from '../rules/tools/tool-settings.ts';
 import type { Facts } from '../../protocol/facts.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs.ts';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
-
-/** Compares the settings that tools have in the submitter's home with those in the executor's. Only hashes are sent. */
 
 type Environment = Readonly<Record<string, string>>;
 
@@ -20,7 +19,7 @@ const UNREAD = 'too large to be compared';
 const FURTHER = 'further settings';
 
 /** Whose settings are read, and for which words of a command. */
-export interface SettingsSubject {
+export interface Subject {
   readonly env: Environment;
   readonly machine: Pick<Facts, 'os' | 'arch'>;
   readonly words: readonly string[];
@@ -29,7 +28,7 @@ export interface SettingsSubject {
 }
 
 /** Adds the machine's own Rust target to the words, since its settings count although no command names it. */
-const withTarget = ({ words, machine: { os, arch } }: SettingsSubject): string[] => [
+const withTarget = ({ words, machine: { os, arch } }: Subject): string[] => [
   ...words,
   `${arch === 'arm64' ? 'aarch64' : 'x86_64'}-${os === 'darwin' ? 'apple-darwin' : 'unknown-linux-gnu'}`,
 ];
@@ -46,17 +45,13 @@ export function placesOf({ places }: UserSettings, env: Environment): string[] {
 }
 
 /** The settings in a text that can change the result of a command with these words, each with a hash of its value. */
-export function settingsIn(
-  { form, counts }: UserSettings,
-  text: string,
-  subject: SettingsSubject,
-): Map<string, string> {
+export function settingsIn({ form, counts }: UserSettings, text: string, whose: Subject): Map<string, string> {
   const hashes = new Map<string, string>();
   for (const [whole, value] of form === 'toml' ? tomlEntries(text) : form(text)) {
     const key = whole.slice(0, SETTING_CHARS_MAX);
     // Secrets are recognised by variable names, so `nexusPass` and `env.A_TOKEN.value` are converted to that style.
     const name = whole.replace(/\.value$/, '').replaceAll(/[.-]|(?<=[a-z])(?=[A-Z])/g, '_');
-    if (!counts(key, withTarget(subject), value) || looksSecret(name.slice(-SETTING_CHARS_MAX), value)) continue;
+    if (!counts(key, withTarget(whose), value) || looksSecret(name.slice(-SETTING_CHARS_MAX), value)) continue;
     // A key may come several times, as the properties of Maven's profiles do.
     const [kept, reported] = hashes.has(key) || hashes.size < SETTINGS_MAX - 1 ? [key, value] : [FURTHER, key + value];
     // The login in an address is a secret, too.
@@ -82,16 +77,16 @@ function tomlEntries(text: string): (readonly [string, string])[] {
 
 export async function readSettings(
   settings: UserSettings,
-  subject: SettingsSubject,
+  whose: Subject,
   reader: SmallFileReader,
 ): Promise<ToolSettings> {
-  const places = placesOf(settings, subject.env);
+  const places = placesOf(settings, whose.env);
   const texts = await Promise.all(places.map((place) => reader.text(place)));
   const at = texts.findIndex((text) => text !== null);
   const isCut = at >= 0 && (await reader.isCut(places[at] ?? ''));
-  const hashes = isCut ? new Map([[UNREAD, '']]) : settingsIn(settings, texts[at] ?? '', subject);
-  const all = { file: settings.places[0], words: [...subject.words], hashes: Object.fromEntries(hashes) };
-  return subject.isForOlder === true ? settingsForOlder(all) : all;
+  const hashes = isCut ? new Map([[UNREAD, '']]) : settingsIn(settings, texts[at] ?? '', whose);
+  const all = { file: settings.places[0], words: [...whose.words], hashes: Object.fromEntries(hashes) };
+  return whose.isForOlder === true ? settingsForOlder(all) : all;
 }
 
 const settingsNamed = (file: string): UserSettings | undefined =>
@@ -104,10 +99,7 @@ export function settingsForOlder(all: ToolSettings): ToolSettings {
 }
 
 /** Says for each file in which settings this node differs from a submitter. A file that no entry names is not read. */
-export async function otherSettings(
-  theirs: readonly ToolSettings[],
-  of: Omit<SettingsSubject, 'words'>,
-): Promise<string[]> {
+export async function otherSettings(theirs: readonly ToolSettings[], of: Omit<Subject, 'words'>): Promise<string[]> {
   const reader = new SmallFileReader();
   const texts: string[] = [];
   for (const { file, words, hashes } of theirs) {

@@ -342,12 +342,8 @@ export interface NestedJobs {
  * Limits what a process inside a job may ask of the daemon; null: it may ask that. This prevents mistakes and is no
  * security boundary, since the client itself names its `parent`.
  */
-export function refusalInsideJob(
-  request: ApiRequest,
-  parent: string | null,
-  nestedJobs: NestedJobs,
-): ApiErrorBody | null {
-  const depth = parent === null ? null : nestedJobs.depthOf(parent);
+export function refusalInsideJob(request: ApiRequest, parent: string | null, nested: NestedJobs): ApiErrorBody | null {
+  const depth = parent === null ? null : nested.depthOf(parent);
   if (parent === null || depth === null) return null;
   const notPermitted = (why: string): ApiErrorBody => ({
     code: 'not_permitted',
@@ -375,7 +371,7 @@ export function refusalInsideJob(
     case 'signal':
     case 'resize':
     case 'steer':
-      if (nestedJobs.isWithin(request.params.job, parent)) return null;
+      if (nested.isWithin(request.params.job, parent)) return null;
       return notPermitted('a job may follow and end only the jobs that it submitted');
     default:
       return notPermitted('a job cannot steer the mesh');
@@ -383,7 +379,7 @@ export function refusalInsideJob(
 }
 
 /** The parent of what a client submits, with the depth of the new job; null if the client runs in no known job. */
-export function parentOf(parent: string | null, nestedJobs: NestedJobs): ParentJob | null {
-  const depth = parent === null ? null : nestedJobs.depthOf(parent);
+export function parentOf(parent: string | null, nested: NestedJobs): ParentJob | null {
+  const depth = parent === null ? null : nested.depthOf(parent);
   return parent === null || depth === null ? null : { job: parent as JobId, depth: depth + 1 };
 }

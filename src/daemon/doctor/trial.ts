@@ -108,11 +108,9 @@ async function tryStep(trial: Trial, step: Step): Promise<Finding> {
     if (step.hasWorked(end)) return well(step.name, step.worked);
     const why = end.result.reason === 'refused' ? await whyBusy(trial, spec) : null;
     if (why !== null) return well(TRIAL, notTried(why));
-    const reported = whatHappened(end);
+    const what = whatHappened(end);
     const isLost = end.result.reason === 'lost' || end.result.reason === 'unknown';
-    return isLost
-      ? fault(TRIAL, notTried(reported))
-      : fault(step.name, `${step.failed}: ${reported}`, commandIn(reported));
+    return isLost ? fault(TRIAL, notTried(what)) : fault(step.name, `${step.failed}: ${what}`, commandIn(what));
   } finally {
     trial.interrupted.removeEventListener('abort', stop);
     if (!over.signal.aborted || trial.interrupted.aborted) job.cancel();
@@ -159,9 +157,9 @@ function submit({ api, root }: Trial, { stdin, whenReady }: Step, spec: JobSpec)
 async function whyBusy({ api, node }: Trial, spec: JobSpec): Promise<string | null> {
   const refusal = await whyTakesNone(api, node, spec);
   if (refusal !== null) return refusal.isFault ? null : refusal.text;
-  const reported = (await api.call('status', {})).nodes.find(({ id }) => id === node);
-  const taken = (reported?.jobs_running ?? 0) - (reported?.jobs_slotless ?? 0);
-  return taken >= (reported?.slots ?? Number.POSITIVE_INFINITY) ? 'all its slots are taken' : null;
+  const what = (await api.call('status', {})).nodes.find(({ id }) => id === node);
+  const taken = (what?.jobs_running ?? 0) - (what?.jobs_slotless ?? 0);
+  return taken >= (what?.slots ?? Number.POSITIVE_INFINITY) ? 'all its slots are taken' : null;
 }
 
 function whatHappened({ result, stdout, stderr }: StepEnd): string {

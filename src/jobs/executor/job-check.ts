@@ -40,10 +40,10 @@ export async function checkJob(
     const refusal = whyNotAccepted(context, from);
     if (refusal !== null) return { ok: false, reasons: [refusal] };
     if (context.drain.isDrained) return { ok: false, reasons: [drainedReason(null)] };
-    const checked = (reserve.group?.commands ?? [reserve.command]).map((one) =>
+    const verdicts = (reserve.group?.commands ?? [reserve.command]).map((one) =>
       checkExecPolicy(one, context.config.exec),
     );
-    reasons.push(...checked.flatMap((one) => (one.ok ? [] : one.error)).slice(0, 1));
+    reasons.push(...verdicts.flatMap((one) => (one.ok ? [] : one.error)).slice(0, 1));
     const left = (reserve.variables ?? []).filter((name) => !maySet(name, context.config.exec));
     if (left.length > 0) {
       reasons.push({ code: 'not_accepted', text: `lets nobody else set ${namesOf(left)} (exec.env_allow)` });

@@ -1,7 +1,7 @@
+// Messages between the daemon and its mDNS thread, which are checked, since that thread reads the network.
 import { z } from 'zod';
 import { isNodeName } from '../../util/ids.ts';
 
-/** Messages between the daemon and its mDNS thread, which are checked, since that thread reads the network. */
 export const MESSAGE_CHARS_MAX = 500;
 const port = z.int().min(1).max(65_535);
 const claimedId = z.string().regex(/^[a-z2-7]{52}$/);

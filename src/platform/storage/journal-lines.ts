@@ -1,8 +1,8 @@
+// A record is a line `crc32 of the JSON (8 hex digits) SPACE json NEWLINE`. So damage affects only single lines.
 import { crc32 } from 'node:zlib';
 import { NEWLINE } from '../../util/text.ts';
 import type { JournalDamage } from './journal-interface.ts';
 
-/** A record is a line `crc32 of the JSON (8 hex digits) SPACE json NEWLINE`. So damage affects only single lines. */
 const HEADER_BYTES = 9;
 const SPACE = 0x20;
 /** A lost newline joins two records. At most this many places in a line are tried as the start of one. */

@@ -1,10 +1,10 @@
+// Validates orders without zod, which would take most of the runner's memory. A test compares it with the schemas.
 import { isTable, parseJson } from '../../util/json.ts';
 import { isJobId, type JobId } from '../../util/ids.ts';
 import type { ItemEnd, Outcome, RunResult } from '../../protocol/jobs.ts';
 import type { RunnerRefused, RunnerRun, ToRunner } from '../../protocol/runner.ts';
 import type { Steering } from '../../protocol/steering.ts';
 
-/** Validates orders without zod, which would take most of the runner's memory. A test compares it with the schemas. */
 type Fields = Readonly<Record<string, unknown>>;
 type Check<T> = (value: unknown) => value is T;
 type Checks<T> = { readonly [K in keyof T]-?: Check<T[K]> };

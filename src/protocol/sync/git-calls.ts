@@ -1,8 +1,7 @@
+// The calls by which an origin reads and moves the repositories of a tree on an executor, and their answers.
 import { z } from 'zod';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { wrongWithFilePath } from './tree-path.ts';
-
-/** The calls by which an origin reads and moves the repositories of a tree on an executor, and their answers. */
 
 const REPOSITORIES_MAX = 4096;
 const WORDS_CHARS_MAX = 1000;

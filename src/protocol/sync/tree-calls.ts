@@ -1,3 +1,6 @@
+// The calls by which an origin works on its tree at an executor during a round. A call and its answer are JSON with a
+// body of bytes beside it (`sync/endpoint/call-frame.ts`). The executor decides nothing, and the origin trusts no
+// answer.
 import { z } from 'zod';
 import { MIB } from '../../util/units.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../limits.ts';
@@ -7,11 +10,6 @@ import { jobIdSchema } from '../jobs.ts';
 import { CHUNKS_PER_FILE_MAX, MANIFEST_ENTRIES_MAX, TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { treeRulesSchema } from './tree-rules.ts';
 import { projectKeySchema, treeNameSchema } from './tree-session.ts';
-
-/**
- * The calls by which an origin works on its tree at an executor during a round. A call and its answer are JSON with a
- * body of bytes beside it (`sync/endpoint/call-frame.ts`). The executor decides nothing, and the origin trusts no answer.
- */
 
 /** Limit for a call or an answer. The largest is the first list of a tree, with about 200 bytes for each file. */
 export const CALL_BYTES_MAX = 128 * MIB;

@@ -1,9 +1,6 @@
 // Build tools such as Gradle, Bazel and sccache leave servers running, which must not be shared between views.
-/**
- * A command sees its project at the origin's path in a view. A server that was started outside, or in another view,
- * finds other files at that path. This table says for each tool how its commands are kept from such a server.
- */
-
+// A command sees its project at the origin's path in a view. A server that was started outside, or in another view,
+// finds other files at that path. This table says for each tool how its commands are kept from such a server.
 /** Every command in a view has this variable. It names a folder with a short path that only this view has. */
 export const VIEW_VARIABLE = 'MW_VIEW';
 /** Placeholders in the table: the view's own folder, a lasting folder beside the tree, and a port. */

@@ -1,7 +1,6 @@
+// Compares versions (docs/placement.md) as tools print them: `v20.11.1`, `1.79.0-nightly`, `17.0.9+9`, `1.8.0_392`.
 import { toolOfPlugin } from '../../../util/managed-tools.ts';
 import { lookup } from '../../../settings/rules/command-pattern.ts';
-
-/** Compares versions (docs/placement.md) as tools print them: `v20.11.1`, `1.79.0-nightly`, `17.0.9+9`, `1.8.0_392`. */
 
 /** Only the major versions of these are compared, because their minor releases promise to be compatible. */
 const MAJOR_ONLY = new Set(['node', 'nodejs', 'npm', 'npx', 'corepack', 'java', 'javac', 'jar']);

@@ -1,5 +1,4 @@
-/** The settings that tools have in a user's home. A setting counts unless it is known to change no result. */
-
+// The settings that tools have in a user's home. A setting counts unless it is known to change no result.
 /** A file in the user's home. Every node has its own, so they are compared. */
 export interface UserSettings {
   /** Where it may lie. The first is its name for people and other nodes. Those with a variable that is set win. */

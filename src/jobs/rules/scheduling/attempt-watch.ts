@@ -40,7 +40,7 @@ interface Key {
  * the output that was sent before.
  */
 export class AttemptWatch {
-  readonly #originState: OriginState;
+  readonly #shared: OriginState;
   readonly #search: SlotSearch;
   readonly #loose = new UnresolvedAttempts();
   /** Nodes with a link. Some are not among `nodes()` yet, and restored jobs must not take them for unreachable. */
@@ -48,9 +48,9 @@ export class AttemptWatch {
   readonly #silentSinceMs: (node: NodeId) => number | null;
 
   /** @param silentSinceMs when a node that answers no probes was last heard; null for other nodes */
-  constructor(originState: OriginState, search: SlotSearch, silentSinceMs: (node: NodeId) => number | null) {
+  constructor(shared: OriginState, search: SlotSearch, silentSinceMs: (node: NodeId) => number | null) {
     this.#silentSinceMs = silentSinceMs;
-    this.#originState = originState;
+    this.#shared = shared;
     this.#search = search;
   }
 
@@ -65,14 +65,14 @@ export class AttemptWatch {
       route: place?.route ?? '',
       submittedAtMs: nowMs - restored.queueMs,
     };
-    const patience = { patientUntilMs: nowMs + this.#originState.timings.restoreMs, wasPlaceable: true };
+    const patience = { patientUntilMs: nowMs + this.#shared.timings.restoreMs, wasPlaceable: true };
     const job = this.#search.enter(submission, { ...known, ...patience }, nowMs);
     if (place === null) {
-      if (restored.cancelAsked) this.#originState.finish(job, { kind: 'cancelled' }, nowMs);
-      else this.#originState.announceWaiting(submission.job, nowMs);
+      if (restored.cancelAsked) this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
+      else this.#shared.announceWaiting(submission.job, nowMs);
       return;
     }
-    const cancelDeadlineMs = restored.cancelAsked ? nowMs + this.#originState.timings.reconnectMs : null;
+    const cancelDeadlineMs = restored.cancelAsked ? nowMs + this.#shared.timings.reconnectMs : null;
     this.#detach(job, { ...place, reservedAtMs: nowMs }, { startedAtMs: nowMs, cancelDeadlineMs }, nowMs);
     if (this.#isInReach(place.node)) this.#askAfter(submission.job, nowMs);
   }
@@ -87,9 +87,9 @@ export class AttemptWatch {
     const sent = this.#sent(from, message);
     if (sent?.state.kind === 'starting') {
       const { place: at } = sent.state;
-      this.#originState.move(sent.job, { kind: 'running', place: at, startedAtMs: nowMs }, `runs on ${at.name}`);
+      this.#shared.move(sent.job, { kind: 'running', place: at, startedAtMs: nowMs }, `runs on ${at.name}`);
     } else if (sent?.state.kind === 'cancelling' || sent?.state.kind === 'detached') {
-      this.#originState.table.put({ ...sent.job, state: { ...sent.state, startedAtMs: nowMs } });
+      this.#shared.table.put({ ...sent.job, state: { ...sent.state, startedAtMs: nowMs } });
     }
   }
 
@@ -102,7 +102,7 @@ export class AttemptWatch {
 
   /** The node never got `job.start`, so the job is queued again, unless it was cancelled. */
   onStartNotWritten(key: Key, text: string, nowMs: number): void {
-    const job = this.#originState.table.get(key.job);
+    const job = this.#shared.table.get(key.job);
     if (job === undefined || job.attempt !== key.attempt) return;
     const { state } = job;
     if (!wasSent(state) || state.kind === 'running') return;
@@ -112,14 +112,14 @@ export class AttemptWatch {
   /** Finishes the job, or runs it again if its outcome is lost and it may. Of a loose attempt, only reports the end. */
   onEnded(from: NodeId, ended: JobMessageOf<'job.ended'>, nowMs: number): void {
     const loose = this.#loose.take(ended, from);
-    if (loose !== null) return this.#originState.emit({ kind: 'late', loose, ended });
+    if (loose !== null) return this.#shared.emit({ kind: 'late', loose, ended });
     const sent = this.#sent(from, ended);
     if (sent === null || sent.state.kind === 'detached') return;
-    this.#originState.replies.noteEnded(from, sent.job.submission.placement.slotless);
+    this.#shared.replies.noteEnded(from, sent.job.submission.placement.slotless);
     const { place } = sent.state;
     const loss = lossOf(ended, sent.state);
     if (loss !== null && this.#runAgain(sent, loss, true, nowMs)) return;
-    this.#originState.finish(sent.job, { kind: 'ended', place, ended }, nowMs);
+    this.#shared.finish(sent.job, { kind: 'ended', place, ended }, nowMs);
   }
 
   /** The node still has the attempt, so a detached job counts as running again, or as being cancelled. */
@@ -131,21 +131,17 @@ export class AttemptWatch {
     const startedAtMs = sent.state.startedAtMs ?? nowMs;
     if (cancelDeadlineMs === null) {
       const away = message.running ? {} : { hasEndedAway: true };
-      return this.#originState.move(
-        sent.job,
-        { kind: 'running', place: at, startedAtMs, ...away },
-        `runs on ${at.name}`,
-      );
+      return this.#shared.move(sent.job, { kind: 'running', place: at, startedAtMs, ...away }, `runs on ${at.name}`);
     }
-    const deadlineMs = nowMs + this.#originState.timings.cancelMs;
+    const deadlineMs = nowMs + this.#shared.timings.cancelMs;
     const detail = `is being ended on ${at.name}`;
-    this.#originState.move(sent.job, { kind: 'cancelling', place: at, startedAtMs, deadlineMs }, detail);
+    this.#shared.move(sent.job, { kind: 'cancelling', place: at, startedAtMs, deadlineMs }, detail);
   }
 
   /** The node does not know the attempt. Queues the job again if certainly nothing ran, else gives the attempt up. */
   onGone(from: NodeId, message: JobMessageOf<'job.gone'>, nowMs: number): void {
     const loose = this.#loose.take(message, from);
-    if (loose !== null) return this.#originState.emit({ kind: 'given_up', loose });
+    if (loose !== null) return this.#shared.emit({ kind: 'given_up', loose });
     const sent = this.#sent(from, message);
     if (sent?.state.kind !== 'detached' || !sent.state.asked) return;
     const { place: at } = sent.state;
@@ -158,7 +154,7 @@ export class AttemptWatch {
   /** Asks the node what became of all attempts there whose state is unknown. */
   onLinkUp(node: NodeId, nowMs: number): void {
     this.#linked.add(node);
-    for (const job of this.#originState.table.at(node)) {
+    for (const job of this.#shared.table.at(node)) {
       if (job.state.kind === 'detached') this.#askAfter(job.submission.job, nowMs);
     }
     for (const loose of this.#loose.at(node)) this.#askAfterLoose(loose);
@@ -168,7 +164,7 @@ export class AttemptWatch {
     this.#linked.delete(node);
     for (const resumed of this.#loose.resumed) {
       if (resumed.loose.place.node !== node || resumed.away !== null) continue;
-      this.#loose.setAway(resumed, nowMs, nowMs + this.#originState.timings.refusedMs);
+      this.#loose.setAway(resumed, nowMs, nowMs + this.#shared.timings.refusedMs);
     }
   }
 
@@ -179,12 +175,12 @@ export class AttemptWatch {
     const cancelDeadlineMs =
       state.kind === 'cancelling' ? state.deadlineMs : state.kind === 'detached' ? state.cancelDeadlineMs : null;
     this.#detach(job, at, { startedAtMs, cancelDeadlineMs }, nowMs);
-    this.#originState.emit({ kind: 'detached', job: job.submission.job, attempt: job.attempt });
+    this.#shared.emit({ kind: 'detached', job: job.submission.job, attempt: job.attempt });
     this.#giveUpIfLost(job.submission.job, nowMs);
   }
 
   onNodesChanged(nowMs: number): void {
-    for (const job of this.#originState.table.everyDetached()) this.#giveUpIfLost(job.submission.job, nowMs);
+    for (const job of this.#shared.table.everyDetached()) this.#giveUpIfLost(job.submission.job, nowMs);
     this.loseResumed(nowMs);
   }
 
@@ -200,20 +196,20 @@ export class AttemptWatch {
     const startedAtMs = state.kind === 'starting' ? silentMs : (state.startedAtMs ?? silentMs);
     const endsAtMs = state.kind === 'detached' ? state.endsAtMs : this.#endsAtMs(job, startedAtMs, silentMs, silentMs);
     const atMs = state.kind === 'detached' ? Math.min(endsAtMs, this.#earlierEndMs(state)) : endsAtMs;
-    if (this.#originState.options.endsWithClient?.(job.submission.job) !== true) return { fate: 'unknown', atMs };
+    if (this.#shared.options.endsWithClient?.(job.submission.job) !== true) return { fate: 'unknown', atMs };
     return { fate: atMs < endsAtMs || atMs >= this.#overdueAtMs(job, startedAtMs) ? 'given_up' : 'ends', atMs };
   }
 
   /** When a detached job is given up because it was cancelled, or because nobody listens at its node; else infinity. */
   #earlierEndMs({ place, sinceMs, cancelDeadlineMs }: DetachedState): number {
     const refusedSinceMs = this.#view(place.node)?.refusedSinceMs ?? Number.POSITIVE_INFINITY;
-    const downMs = Math.max(sinceMs + this.#originState.timings.refusedMs, refusedSinceMs + SUSPICION_MS);
+    const downMs = Math.max(sinceMs + this.#shared.timings.refusedMs, refusedSinceMs + SUSPICION_MS);
     return Math.min(downMs, cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
   }
 
   /** When the wait for a node ends. The wait begins at `silentMs` if the link fell silent, else at `closedMs`. */
   #endsAtMs(job: OriginJob, startedAtMs: number, silentMs: number | null, closedMs: number): number {
-    const { reconnectMs } = this.#originState.timings;
+    const { reconnectMs } = this.#shared.timings;
     const overdueAtMs = this.#overdueAtMs(job, startedAtMs);
     if (silentMs === null) return Math.min(closedMs + reconnectMs, overdueAtMs);
     return silenceEndsAtMs(silentMs, Math.min(reconnectMs, overdueAtMs - silentMs));
@@ -233,11 +229,11 @@ export class AttemptWatch {
       const { loose, away } = resumed;
       if (away === null) continue;
       const known = { startedAtMs: null, cancelDeadlineMs: null, asked: false };
-      const endsAtMs = away.sinceMs + this.#originState.timings.reconnectMs;
+      const endsAtMs = away.sinceMs + this.#shared.timings.reconnectMs;
       const state = { kind: 'detached', place: loose.place, endsAtMs, ...known, ...away } as const;
       if (this.#whyLost(loose.job, state, Number.POSITIVE_INFINITY, nowMs) !== null) {
         this.#loose.suspend(loose);
-        this.#originState.emit({ kind: 'lost_again', loose });
+        this.#shared.emit({ kind: 'lost_again', loose });
       } else if (nowMs >= away.deadlineMs) {
         this.#loose.setAway(resumed, away.sinceMs, endsAtMs);
       }
@@ -261,17 +257,17 @@ export class AttemptWatch {
       case 'running': {
         this.#sendCancel({ job: id, attempt: job.attempt }, at.node);
         const startedAtMs = state.kind === 'running' ? state.startedAtMs : null;
-        const deadlineMs = nowMs + this.#originState.timings.cancelMs;
+        const deadlineMs = nowMs + this.#shared.timings.cancelMs;
         const detail = `is being ended on ${at.name}`;
-        return this.#originState.move(job, { kind: 'cancelling', place: at, startedAtMs, deadlineMs }, detail);
+        return this.#shared.move(job, { kind: 'cancelling', place: at, startedAtMs, deadlineMs }, detail);
       }
       case 'detached': {
         if (state.cancelDeadlineMs !== null) return;
         if (state.asked) this.#sendCancel({ job: id, attempt: job.attempt }, at.node);
-        const cancelDeadlineMs = nowMs + this.#originState.timings.cancelAwayMs;
+        const cancelDeadlineMs = nowMs + this.#shared.timings.cancelAwayMs;
         const deadlineMs = Math.min(state.deadlineMs, cancelDeadlineMs);
         const detail = `is to be ended on ${at.name}, once it is in reach`;
-        return this.#originState.move(job, { ...state, cancelDeadlineMs, deadlineMs }, detail);
+        return this.#shared.move(job, { ...state, cancelDeadlineMs, deadlineMs }, detail);
       }
       case 'cancelling':
         return;
@@ -301,7 +297,7 @@ export class AttemptWatch {
 
   /** The job that a message is about; null unless this attempt of it was sent to that node. */
   #sent(from: NodeId, key: Key): Sent | null {
-    const job = this.#originState.table.get(key.job);
+    const job = this.#shared.table.get(key.job);
     if (job === undefined || job.attempt !== key.attempt) return null;
     const { state } = job;
     if (!wasSent(state) || state.place.node !== from) return null;
@@ -309,7 +305,7 @@ export class AttemptWatch {
   }
 
   #view(node: NodeId) {
-    return this.#originState.options.nodes().find(({ id }) => id === node);
+    return this.#shared.options.nodes().find(({ id }) => id === node);
   }
 
   #isInReach(node: NodeId): boolean {
@@ -325,7 +321,7 @@ export class AttemptWatch {
   ): void {
     const endsAtMs = this.#endsAtMs(job, known.startedAtMs ?? nowMs, this.#silentSinceMs(at.node), nowMs);
     const deadlineMs = Math.min(
-      nowMs + this.#originState.timings.refusedMs,
+      nowMs + this.#shared.timings.refusedMs,
       known.cancelDeadlineMs ?? Number.POSITIVE_INFINITY,
       endsAtMs,
     );
@@ -338,27 +334,27 @@ export class AttemptWatch {
       asked: false,
       deadlineMs,
     } as const;
-    this.#originState.move(job, state, `ran on ${at.name}, which is out of reach now: waits for it to come back`);
+    this.#shared.move(job, state, `ran on ${at.name}, which is out of reach now: waits for it to come back`);
   }
 
   /** Asks a detached job's node what became of it, once for each link. If the job is cancelled, has the node end it. */
   #askAfter(id: JobId, nowMs: number): void {
-    const job = this.#originState.table.get(id);
+    const job = this.#shared.table.get(id);
     if (job?.state.kind !== 'detached' || job.state.asked) return;
     const { state, attempt } = job;
     if (state.cancelDeadlineMs !== null) this.#sendCancel({ job: id, attempt }, state.place.node);
-    this.#originState.table.put({ ...job, state: { ...state, asked: true, deadlineMs: nowMs + ATTACH_TIMEOUT_MS } });
-    this.#originState.emit({ kind: 'attach', job: id, attempt, place: state.place, loose: false });
+    this.#shared.table.put({ ...job, state: { ...state, asked: true, deadlineMs: nowMs + ATTACH_TIMEOUT_MS } });
+    this.#shared.emit({ kind: 'attach', job: id, attempt, place: state.place, loose: false });
   }
 
   #askAfterLoose(loose: LooseAttempt): void {
     const { job, attempt, place } = loose;
     if (loose.unwanted) this.#sendCancel({ job, attempt }, place.node);
-    this.#originState.emit({ kind: 'attach', job, attempt, place, loose: true });
+    this.#shared.emit({ kind: 'attach', job, attempt, place, loose: true });
   }
 
   #giveUpIfLost(id: JobId, nowMs: number): void {
-    const job = this.#originState.table.get(id);
+    const job = this.#shared.table.get(id);
     if (job?.state.kind !== 'detached') return;
     const { state } = job;
     const overdueAtMs = this.#overdueAtMs(job, state.startedAtMs ?? state.sinceMs);
@@ -366,19 +362,19 @@ export class AttemptWatch {
     if (lost !== null) return this.#giveUp({ job, state }, lost, nowMs);
     if (nowMs < state.deadlineMs) return;
     const lastMs = Math.min(state.endsAtMs, state.cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
-    this.#originState.table.put({ ...job, state: { ...state, deadlineMs: lastMs } });
+    this.#shared.table.put({ ...job, state: { ...state, deadlineMs: lastMs } });
   }
 
   #overdueAtMs(job: OriginJob, startedAtMs: number): number {
     // The time limit does not count while a command waits in a cluster, which may be for any time.
     const isOnCluster = wasSent(job.state) && this.#view(job.state.place.node)?.load?.cluster !== undefined;
     if (isOnCluster) return Number.POSITIVE_INFINITY;
-    return startedAtMs + (termsOf(job).timeoutMs ?? Number.POSITIVE_INFINITY) + this.#originState.timings.cancelMs;
+    return startedAtMs + (termsOf(job).timeoutMs ?? Number.POSITIVE_INFINITY) + this.#shared.timings.cancelMs;
   }
 
   #whyLost(job: JobId, state: DetachedState, overdueAtMs: number, nowMs: number): string | null {
     const { place: at, cancelDeadlineMs } = state;
-    const { isMember } = this.#originState.options;
+    const { isMember } = this.#shared.options;
     const view = this.#view(at.node);
     const awayMs = nowMs - state.sinceMs;
     const what = state.startedAtMs === null ? 'may have run' : 'had begun, and may have run to its end';
@@ -393,15 +389,13 @@ export class AttemptWatch {
       return `${at.name} does not say what became of the command: it may have run`;
     }
     const isRefused = view?.state === 'dead' && view.refusedSinceMs !== undefined;
-    if (isRefused && awayMs >= this.#originState.timings.refusedMs) {
+    if (isRefused && awayMs >= this.#shared.timings.refusedMs) {
       return `${at.name} went down after the command was sent there: it ${what}`;
     }
     if (nowMs < state.endsAtMs) return null;
     if (nowMs >= overdueAtMs) return `${at.name} is out of reach, and the command's time is over: it ${what}`;
     const then =
-      this.#originState.options.endsWithClient?.(job) === true
-        ? 'if it still runs, that node ends it'
-        : 'it may run still';
+      this.#shared.options.endsWithClient?.(job) === true ? 'if it still runs, that node ends it' : 'it may run still';
     return `${at.name} has stayed out of reach: the command ${what}; ${then}`;
   }
 
@@ -409,16 +403,16 @@ export class AttemptWatch {
   #requeueUnstarted({ job, state }: Sent, reason: Reason, nowMs: number): void {
     const { place: at } = state;
     const isUnwanted = state.kind === 'cancelling' || (state.kind === 'detached' && state.cancelDeadlineMs !== null);
-    if (isUnwanted) return this.#originState.finish(job, { kind: 'cancelled' }, nowMs);
+    if (isUnwanted) return this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
     if (job.attempt >= ATTEMPTS_MAX) {
       const rejected = [{ id: at.node, name: at.name, reasons: [reason], relaxable: false, passing: false }];
       const message = `it was not started in ${job.attempt} attempts, last on ${at.name}: ${reason.text}; nothing ran`;
-      return this.#originState.refuse(job, 'refused', message, rejected, nowMs);
+      return this.#shared.refuse(job, 'refused', message, rejected, nowMs);
     }
     const reported = isFinal(reason) ? withRefusal(job, at.node, [reason]) : job;
-    this.#originState.emit({ kind: 'requeued', job: job.submission.job, attempt: job.attempt });
+    this.#shared.emit({ kind: 'requeued', job: job.submission.job, attempt: job.attempt });
     const detail = `was not started on ${at.name}: ${reason.text}`;
-    this.#originState.move({ ...reported, attempt: job.attempt + 1 }, { kind: 'queued' }, detail);
+    this.#shared.move({ ...reported, attempt: job.attempt + 1 }, { kind: 'queued' }, detail);
   }
 
   /** Runs the job again if that is allowed, else finishes it with an unknown outcome. The attempt may still run. */
@@ -428,8 +422,8 @@ export class AttemptWatch {
     const cancelled = state.kind === 'cancelling' || (state.kind === 'detached' && state.cancelDeadlineMs !== null);
     if (!cancelled && this.#runAgain(sent, message, false, nowMs)) return;
     // This must be read first, because the job's client is forgotten once `finish` was reported.
-    const unwanted = cancelled || this.#originState.options.endsWithClient?.(id) === true;
-    this.#originState.finish(job, { kind: 'unknown', place: state.place, message }, nowMs);
+    const unwanted = cancelled || this.#shared.options.endsWithClient?.(id) === true;
+    this.#shared.finish(job, { kind: 'unknown', place: state.place, message }, nowMs);
     this.#addLoose({ job: id, attempt: job.attempt, place: state.place, unwanted });
   }
 
@@ -438,25 +432,25 @@ export class AttemptWatch {
     const { place: at } = state;
     const { job: id } = job.submission;
     if (job.reruns.length >= termsOf(job).retries || job.attempt >= ATTEMPTS_MAX) return false;
-    if ((this.#originState.options.rerunObstacle?.(id) ?? null) !== null) return false;
+    if ((this.#shared.options.rerunObstacle?.(id) ?? null) !== null) return false;
     const text = `attempt ${job.attempt} on ${at.name}: ${message}`;
     const next = avoiding({ ...job, reruns: [...job.reruns, text], lostAt: at, attempt: job.attempt + 1 }, at.node);
     if (!this.#search.isPlaceable(next, nowMs)) return false;
     const loose = { job: id, attempt: job.attempt, place: at, unwanted: true };
     if (!over) this.#addLoose(loose);
-    this.#originState.emit({ kind: 'rerun', loose, over, text });
-    this.#originState.move({ ...next, impossibleSinceMs: null }, { kind: 'queued' }, `is run again: ${text}`);
-    this.#originState.announceWaiting(id, nowMs);
+    this.#shared.emit({ kind: 'rerun', loose, over, text });
+    this.#shared.move({ ...next, impossibleSinceMs: null }, { kind: 'queued' }, `is run again: ${text}`);
+    this.#shared.announceWaiting(id, nowMs);
     return true;
   }
 
   #addLoose(loose: LooseAttempt): void {
     const dropped = this.#loose.add(loose);
-    if (dropped !== null) this.#originState.emit({ kind: 'given_up', loose: dropped });
+    if (dropped !== null) this.#shared.emit({ kind: 'given_up', loose: dropped });
   }
 
   #sendCancel({ job, attempt }: Key, to: NodeId): void {
-    this.#originState.emit({ kind: 'send', to, message: { t: 'job.cancel', job, attempt } });
+    this.#shared.emit({ kind: 'send', to, message: { t: 'job.cancel', job, attempt } });
   }
 }
 

@@ -25,34 +25,34 @@ import { SyncWatch } from './sync-watch.ts';
  *    `late` may follow.
  */
 export class Origin {
-  readonly #originState: OriginState;
+  readonly #shared: OriginState;
   readonly #search: SlotSearch;
   readonly #sync: SyncWatch;
   readonly #watch: AttemptWatch;
   readonly #reach: ReachWatch;
 
   constructor(options: OriginOptions) {
-    this.#originState = new OriginState(options);
-    this.#search = new SlotSearch(this.#originState);
-    this.#sync = new SyncWatch(this.#originState, this.#search);
-    this.#reach = new ReachWatch(this.#originState, (job, silentMs) => this.#prospectOf(job, silentMs));
-    this.#watch = new AttemptWatch(this.#originState, this.#search, (node) => this.#reach.silentSinceMs(node));
+    this.#shared = new OriginState(options);
+    this.#search = new SlotSearch(this.#shared);
+    this.#sync = new SyncWatch(this.#shared, this.#search);
+    this.#reach = new ReachWatch(this.#shared, (job, silentMs) => this.#prospectOf(job, silentMs));
+    this.#watch = new AttemptWatch(this.#shared, this.#search, (node) => this.#reach.silentSinceMs(node));
   }
 
   get jobsQueued(): number {
-    return this.#originState.table.queuedCount;
+    return this.#shared.table.queuedCount;
   }
 
   get jobsKept(): number {
-    return this.#originState.table.size;
+    return this.#shared.table.size;
   }
 
   candidates(): Candidate[] {
-    return this.#originState.candidates();
+    return this.#shared.candidates();
   }
 
   unheard(): readonly UnheardMember[] {
-    return this.#originState.unheard();
+    return this.#shared.unheard();
   }
 
   mayChangeWithLinks(placement: Impossible, nowMs: number): boolean {
@@ -64,7 +64,7 @@ export class Origin {
   }
 
   view(job: JobId, nowMs: number): JobView | null {
-    return this.#originState.view(job, nowMs);
+    return this.#shared.view(job, nowMs);
   }
 
   /** What becomes of the job if its node stays out of reach; null if the node is in reach. */
@@ -78,7 +78,7 @@ export class Origin {
   }
 
   nodeNameOf(job: JobId): string | null {
-    const state = this.#originState.table.get(job)?.state;
+    const state = this.#shared.table.get(job)?.state;
     return state !== undefined && 'place' in state ? state.place.name : null;
   }
 
@@ -90,7 +90,7 @@ export class Origin {
   /** When to call `step` with `timer`; null if nothing is due. */
   nextDeadlineMs(): number | null {
     const deadlineMs = Math.min(
-      this.#originState.table.nextDeadlineMs(),
+      this.#shared.table.nextDeadlineMs(),
       this.#search.retryAtMs ?? Number.POSITIVE_INFINITY,
       this.#watch.nextDeadlineMs(),
       this.#reach.nextDeadlineMs(),
@@ -102,9 +102,9 @@ export class Origin {
   step(input: OriginInput, nowMs: number): OriginEffect[] {
     this.#handle(input, nowMs);
     this.#search.pump(nowMs);
-    if (input.kind === 'submit') this.#originState.announceWaiting(input.submission.job, nowMs);
+    if (input.kind === 'submit') this.#shared.announceWaiting(input.submission.job, nowMs);
     this.#search.arm(nowMs);
-    const effects = this.#originState.takeEffects();
+    const effects = this.#shared.takeEffects();
     if (effects.some(({ kind }) => kind === 'state')) this.#reach.begin(nowMs);
     return effects;
   }
@@ -112,7 +112,7 @@ export class Origin {
   /** A transfer of files fails at the latest when the link is closed, so the times of transfers are upper bounds. */
   #prospectOf(id: JobId, silentSinceMs: number): Prospect | null {
     const closedAtMs = silentSinceMs + LINK_CLOSED_MS_MAX;
-    const job = this.#originState.table.get(id);
+    const job = this.#shared.table.get(id);
     if (job === undefined) return { fate: 'changes_wait', atMs: closedAtMs + CHANGES_PATIENCE_MS };
     return job.state.kind === 'syncing' ? { fate: 'not_begun', atMs: closedAtMs } : this.#watch.prospectOf(job);
   }
@@ -122,7 +122,7 @@ export class Origin {
       case 'submit':
         return this.#search.onSubmit(input.submission, nowMs);
       case 'restore':
-        assert(this.#originState.table.get(input.job.submission.job) === undefined, 'a job was restored twice');
+        assert(this.#shared.table.get(input.job.submission.job) === undefined, 'a job was restored twice');
         return this.#watch.onRestore(input.job, nowMs);
       case 'restore_loose':
         return this.#watch.onRestoreLoose(input.loose);
@@ -170,7 +170,7 @@ export class Origin {
       case 'job.gone':
         return this.#watch.onGone(from, message, nowMs);
       case 'job.slot_free':
-        return this.#originState.replies.noteSlotFree(from, message.load, nowMs);
+        return this.#shared.replies.noteSlotFree(from, message.load, nowMs);
       case 'job.items':
       case 'job.reserve':
       case 'job.release':
@@ -188,10 +188,10 @@ export class Origin {
 
   /** Jobs that were not started there are placed again. Those that may run there become `detached`, or are given up. */
   #onLinkDown(node: NodeId, nowMs: number): void {
-    this.#originState.replies.forget(node);
+    this.#shared.replies.forget(node);
     this.#search.noteLinkLost(node, nowMs);
     this.#watch.forgetLink(node, nowMs);
-    for (const job of this.#originState.table.at(node)) {
+    for (const job of this.#shared.table.at(node)) {
       const { state } = job;
       if (state.kind === 'reserving') this.#search.tryNext(job, state, nowMs);
       else if (state.kind === 'syncing') this.#sync.onLinkDown(job, state, nowMs);
@@ -201,18 +201,17 @@ export class Origin {
 
   /** Finishes a job that was not started. Else has its command ended, and waits some time for the node to say so. */
   #onCancel(id: JobId, nowMs: number): void {
-    const job = this.#originState.table.get(id);
+    const job = this.#shared.table.get(id);
     if (job === undefined) return this.#watch.onCancelResumed(id);
     const { state } = job;
     // A grant that comes later finds no job and is released.
-    if (state.kind === 'queued' || state.kind === 'reserving')
-      this.#originState.finish(job, { kind: 'cancelled' }, nowMs);
+    if (state.kind === 'queued' || state.kind === 'reserving') this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
     else if (state.kind === 'syncing') this.#sync.onCancel(job, state, nowMs);
     else this.#watch.onCancel(job, state, nowMs);
   }
 
   #onTimer(nowMs: number): void {
-    for (const job of this.#originState.table.due(nowMs)) {
+    for (const job of this.#shared.table.due(nowMs)) {
       const { state } = job;
       if (state.kind === 'reserving') this.#search.onReserveTimeout(job, state, nowMs);
       else if (state.kind === 'syncing') this.#sync.onDeadline(job, state, nowMs);

@@ -44,14 +44,14 @@ interface Contact {
  * deadline that a client is told is the deadline that `AttemptWatch` keeps.
  */
 export class ReachWatch {
-  readonly #originState: OriginState;
+  readonly #shared: OriginState;
   readonly #prospectOf: ProspectOf;
   readonly #contacts = new Map<NodeId, Contact>();
   #reported = new Map<JobId, WatchedJob & Prospect>();
   #checkAtMs = Number.POSITIVE_INFINITY;
 
-  constructor(originState: OriginState, prospectOf: ProspectOf) {
-    this.#originState = originState;
+  constructor(shared: OriginState, prospectOf: ProspectOf) {
+    this.#shared = shared;
     this.#prospectOf = prospectOf;
   }
 
@@ -61,8 +61,7 @@ export class ReachWatch {
 
   /** Call this when a job may have come to depend on another node. The checks stop once no job does. */
   begin(nowMs: number): void {
-    if (this.#originState.options.heardAtMs !== undefined)
-      this.#checkAtMs = Math.min(this.#checkAtMs, nowMs + CHECK_MS);
+    if (this.#shared.options.heardAtMs !== undefined) this.#checkAtMs = Math.min(this.#checkAtMs, nowMs + CHECK_MS);
   }
 
   /** When a silent node was last heard; null if it is not silent. */
@@ -94,17 +93,17 @@ export class ReachWatch {
     for (const reported of this.#reported.values()) {
       if (reported.node !== node) continue;
       this.#reported.delete(reported.job);
-      this.#originState.emit({ kind: 'reach', job: reported.job, name: reported.name, away: null });
+      this.#shared.emit({ kind: 'reach', job: reported.job, name: reported.name, away: null });
     }
   }
 
   onTimer(nowMs: number): void {
     if (nowMs < this.#checkAtMs) return;
     const hasStoodStill = nowMs - this.#checkAtMs > LATE_MS;
-    const views = this.#originState.options.nodes();
+    const views = this.#shared.options.nodes();
     const self = views.find(({ isSelf }) => isSelf)?.id;
-    const homeward = this.#originState.options.homeward?.() ?? [];
-    const jobs = [...this.#originState.table.placed(), ...homeward].filter(({ node }) => node !== self);
+    const homeward = this.#shared.options.homeward?.() ?? [];
+    const jobs = [...this.#shared.table.placed(), ...homeward].filter(({ node }) => node !== self);
     const nodes = new Set(jobs.map(({ node }) => node));
     for (const node of this.#contacts.keys()) if (!nodes.has(node)) this.#contacts.delete(node);
     for (const node of nodes) {
@@ -116,7 +115,7 @@ export class ReachWatch {
   }
 
   #check(node: NodeId, probesMax: number, hasStoodStill: boolean, nowMs: number): void {
-    const heardAtMs = this.#originState.options.heardAtMs?.(node) ?? null;
+    const heardAtMs = this.#shared.options.heardAtMs?.(node) ?? null;
     let contact = this.#contacts.get(node);
     if (contact === undefined || (heardAtMs !== null && heardAtMs !== contact.heardAtMs)) {
       this.onHeard(node);
@@ -129,7 +128,7 @@ export class ReachWatch {
     contact.probes += 1;
     // Further pings would only pile up behind those that are under way.
     const isDue = heardAtMs === null ? contact.probes % CHECKS_PER_DIAL === 0 : !contact.isSilent;
-    if (isDue) this.#originState.emit({ kind: 'probe', node });
+    if (isDue) this.#shared.emit({ kind: 'probe', node });
   }
 
   #tell(jobs: readonly WatchedJob[], nowMs: number): void {
@@ -142,7 +141,7 @@ export class ReachWatch {
       this.#reported.set(one.job, { ...one, ...prospect });
       const was = before.get(one.job);
       if (was?.fate === prospect.fate && Math.abs(was.atMs - prospect.atMs) <= MOVED_MS_MIN) continue;
-      this.#originState.emit({ kind: 'reach', job: one.job, name: one.name, away: this.awayOf(one.job, nowMs) });
+      this.#shared.emit({ kind: 'reach', job: one.job, name: one.name, away: this.awayOf(one.job, nowMs) });
     }
   }
 }

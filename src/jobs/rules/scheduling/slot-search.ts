@@ -40,13 +40,13 @@ type ReservingState = Extract<OriginJobState, { kind: 'reserving' }>;
  * O4 The queue's order holds among jobs that could take the same slot (`pump`).
  */
 export class SlotSearch {
-  readonly #originState: OriginState;
+  readonly #shared: OriginState;
   readonly #linkLostAtMs = new RecentMap<NodeId, number>(LOST_LINKS_MAX);
   #sequence = 0;
   #retryAtMs: number | null = null;
 
-  constructor(originState: OriginState) {
-    this.#originState = originState;
+  constructor(shared: OriginState) {
+    this.#shared = shared;
   }
 
   get retryAtMs(): number | null {
@@ -55,7 +55,7 @@ export class SlotSearch {
 
   /** If jobs wait, sets `retryAtMs` to about RETRY_MS from now, unless it is set. Called at the end of each step. */
   arm(nowMs: number): void {
-    const { table, options } = this.#originState;
+    const { table, options } = this.#shared;
     if (table.queuedCount === 0) this.#retryAtMs = null;
     else this.#retryAtMs ??= nowMs + RETRY_MS * (0.75 + 0.5 * options.random.next());
   }
@@ -85,29 +85,29 @@ export class SlotSearch {
     });
     // The parent of a nested job waits for it, and may hold the memory.
     const entered = termsOf(job).parent === null ? job : withoutMemoryNeed(job);
-    this.#originState.table.put(entered);
+    this.#shared.table.put(entered);
     return entered;
   }
 
   /** Queues a new job. Refuses it if the queue is full, or if no node can take it, unless links are still to come. */
   onSubmit(submission: Submission, nowMs: number): void {
-    const { table } = this.#originState;
+    const { table } = this.#shared;
     assert(table.get(submission.job) === undefined, 'a job id was submitted twice');
     const isFull = table.queuedCount >= QUEUED_JOBS_MAX || table.size >= ORIGIN_JOBS_MAX;
     const job = this.enter(submission, {}, nowMs);
     if (isFull) {
       const message = `${table.queuedCount - 1} jobs wait for a slot already, more are not taken; nothing ran`;
-      return this.#originState.refuse(job, 'queue_full', message, [], nowMs);
+      return this.#shared.refuse(job, 'queue_full', message, [], nowMs);
     }
-    const placement = this.#placementOf(job, this.#originState.candidates(), nowMs);
+    const placement = this.#placementOf(job, this.#shared.candidates(), nowMs);
     if (placement.kind === 'candidates') return table.put({ ...job, wasPlaceable: true });
     if (this.#waitsForLinks(job, placement, nowMs)) return this.#noteWhy(job, placement);
-    this.#originState.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
+    this.#shared.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
   }
 
   /** Uses a granted slot: starts its job, or first sends the files. If that job needs it no more, releases it. */
   onReserved(from: NodeId, message: JobMessageOf<'job.reserved'>, nowMs: number): void {
-    const { table, replies } = this.#originState;
+    const { table, replies } = this.#shared;
     replies.noteLoad(from, message.load, nowMs);
     const { lease } = message;
     if (lease === null) return;
@@ -119,19 +119,19 @@ export class SlotSearch {
       const differs = [...state.differs, ...(message.differs ?? [])];
       const reported = { isOther, route, tools, ...(differs.length === 0 ? {} : { differs }) };
       const at: AttemptPlace = { node, name, lease, instance, cwd, ...reported, reservedAtMs, syncMs: 0 };
-      if (isShipped) this.#originState.beginSync(job, at, nowMs);
-      else this.#originState.start(job, at, nowMs);
+      if (isShipped) this.#shared.beginSync(job, at, nowMs);
+      else this.#shared.start(job, at, nowMs);
       return;
     }
     const inUse = state !== undefined && 'place' in state && state.place.node === from && state.place.lease === lease;
     if (inUse) return;
     const release = { t: 'job.release', job: message.job, attempt: message.attempt, lease } as const;
-    this.#originState.emit({ kind: 'send', to: from, message: release });
+    this.#shared.emit({ kind: 'send', to: from, message: release });
   }
 
   /** Remembers a final refusal. If the job waited for this answer, asks the next node for a slot. */
   onRefused(from: NodeId, message: JobMessageOf<'job.refused'>, nowMs: number): void {
-    const { table, replies } = this.#originState;
+    const { table, replies } = this.#shared;
     // Lack of memory and `draining` are temporary, like a lack of slots: the node's later reports show a change. A node
     // that shuts down also says `draining`.
     const job = table.get(message.job);
@@ -152,35 +152,34 @@ export class SlotSearch {
 
   /** Checks a queued job again after a change. Ends it if no node can take it any more, unless that may pass. */
   reconsider(id: JobId, nowMs: number): void {
-    const job = this.#originState.table.get(id);
-    if (job?.state.kind === 'queued')
-      this.#check(job, this.#placementOf(job, this.#originState.candidates(), nowMs), nowMs);
+    const job = this.#shared.table.get(id);
+    if (job?.state.kind === 'queued') this.#check(job, this.#placementOf(job, this.#shared.candidates(), nowMs), nowMs);
   }
 
   /** Once `retryAtMs` is over, checks all queued jobs again, and tells the first ones their places. */
   onTimer(nowMs: number): void {
     if (this.#retryAtMs === null || nowMs < this.#retryAtMs) return;
     this.#retryAtMs = null;
-    this.#originState.replies.stopWaitingAtOldest(TRIES_PER_ROUND_MAX);
-    const nodes = this.#originState.candidates();
+    this.#shared.replies.stopWaitingAtOldest(TRIES_PER_ROUND_MAX);
+    const nodes = this.#shared.candidates();
     const placements = new Map<string, Placement>();
-    for (const job of this.#originState.table.everyQueued()) {
+    for (const job of this.#shared.table.everyQueued()) {
       const placement = placements.get(job.signature) ?? this.#placementOf(job, nodes, nowMs);
       placements.set(job.signature, placement);
       if (!isBetterApart(job, placement, nowMs)) this.#check(job, placement, nowMs);
-      else this.#originState.refuse(job, 'refused', 'no node that takes this group has a slot; nothing ran', [], nowMs);
+      else this.#shared.refuse(job, 'refused', 'no node that takes this group has a slot; nothing ran', [], nowMs);
     }
-    this.#originState.announceProgress(nowMs);
+    this.#shared.announceProgress(nowMs);
   }
 
   /** Asks nodes to take the waiting jobs, in order. Jobs that need no slot come first. */
   pump(nowMs: number): void {
-    const { table, replies } = this.#originState;
+    const { table, replies } = this.#shared;
     if (table.queuedCount === 0) return;
-    let nodes = this.#askInOrder(() => table.slotlessQueued(), true, this.#originState.candidates(), nowMs);
+    let nodes = this.#askInOrder(() => table.slotlessQueued(), true, this.#shared.candidates(), nowMs);
     for (const job of table.nestedQueued().slice(0, LOOK_AHEAD_JOBS_MAX)) {
       if (replies.mayAskToLend(job.submission.job, nowMs) && this.#askParentToLend(job, nodes, nowMs))
-        nodes = this.#originState.candidates();
+        nodes = this.#shared.candidates();
     }
     this.#askInOrder(() => table.queued(nowMs, LOOK_AHEAD_JOBS_MAX), false, nodes, nowMs);
   }
@@ -188,12 +187,12 @@ export class SlotSearch {
   /** Asks nodes to take one job after the other while any node is worth asking. @returns the updated nodes */
   #askInOrder(jobs: () => OriginJob[], slotless: boolean, known: Candidate[], nowMs: number): Candidate[] {
     let nodes = known;
-    const hasHope = (): boolean => nodes.some((node) => this.#originState.replies.isWorthAsking(node, slotless));
+    const hasHope = (): boolean => nodes.some((node) => this.#shared.replies.isWorthAsking(node, slotless));
     const hopeless = new Set<string>();
     for (const job of hasHope() ? jobs() : []) {
       if (!hasHope() || hopeless.size >= LOOK_AHEAD_JOBS_MAX) break;
       if (hopeless.has(job.signature)) continue;
-      if (this.#ask(job, [], nodes, nowMs)) nodes = this.#originState.candidates();
+      if (this.#ask(job, [], nodes, nowMs)) nodes = this.#shared.candidates();
       else hopeless.add(job.signature);
     }
     return nodes;
@@ -201,18 +200,17 @@ export class SlotSearch {
 
   /** Asks the best node not asked in this round. Without one, the job waits again, or ends if no node can take it. */
   tryNext(job: OriginJob, state: ReservingState, nowMs: number): void {
-    const { table } = this.#originState;
+    const { table } = this.#shared;
     const tried = [...state.tried, state.node];
     table.put({ ...job, state: { kind: 'queued' } });
     const queued = table.get(job.submission.job) ?? job;
-    const isAsked =
-      tried.length < TRIES_PER_ROUND_MAX && this.#ask(queued, tried, this.#originState.candidates(), nowMs);
-    if (!isAsked) this.#originState.announceWaiting(job.submission.job, nowMs);
+    const isAsked = tried.length < TRIES_PER_ROUND_MAX && this.#ask(queued, tried, this.#shared.candidates(), nowMs);
+    if (!isAsked) this.#shared.announceWaiting(job.submission.job, nowMs);
   }
 
   onReserveTimeout(job: OriginJob, state: ReservingState, nowMs: number): void {
-    this.#originState.replies.noteFull(state.node, nowMs);
-    if (job.submission.placement.slotless) this.#originState.replies.noteFullForSlotless(state.node);
+    this.#shared.replies.noteFull(state.node, nowMs);
+    if (job.submission.placement.slotless) this.#shared.replies.noteFullForSlotless(state.node);
     this.tryNext(job, state, nowMs);
   }
 
@@ -225,22 +223,22 @@ export class SlotSearch {
     const own = nodes.find(({ isSelf }) => isSelf);
     const next = placement.ordered.find(({ id }) => id === own?.id);
     if (next === undefined) return false;
-    this.#originState.replies.noteLendAsked(job.submission.job, nowMs);
+    this.#shared.replies.noteLendAsked(job.submission.job, nowMs);
     this.#requestSlot(placeable, next, [], nowMs);
     return true;
   }
 
   isPlaceable(job: OriginJob, nowMs: number): boolean {
-    return this.#placementOf(job, this.#originState.candidates(), nowMs).kind === 'candidates';
+    return this.#placementOf(job, this.#shared.candidates(), nowMs).kind === 'candidates';
   }
 
   /** How many queued jobs only that node could take, whether it is drained already or not. */
   strandedBy(id: NodeId, nowMs: number): number {
-    const nodes = this.#originState.candidates().map((node) => {
+    const nodes = this.#shared.candidates().map((node) => {
       return node.id === id && node.load !== null ? { ...node, load: { ...node.load, draining: true } } : node;
     });
     const isStranded = new Map<string, boolean>();
-    return this.#originState.table.everyQueued().filter((job) => {
+    return this.#shared.table.everyQueued().filter((job) => {
       const known = isStranded.get(job.signature) ?? waitsForUndrainOf(id, this.#placementOf(job, nodes, nowMs));
       isStranded.set(job.signature, known);
       return known;
@@ -252,7 +250,7 @@ export class SlotSearch {
     const placement = this.#placementOf(job, nodes, nowMs);
     const placeable = this.#check(job, placement, nowMs);
     if (placeable === null || placement.kind === 'impossible') return false;
-    const { replies } = this.#originState;
+    const { replies } = this.#shared;
     const { slotless } = job.submission.placement;
     const worth = new Set(nodes.filter((node) => replies.isWorthAsking(node, slotless)).map((node) => node.id));
     const fresh = placement.ordered.filter(({ id }) => !job.avoided.includes(id));
@@ -277,9 +275,9 @@ export class SlotSearch {
     const lackedMemorySinceMs = job.lackedMemorySinceMs ?? (lacksMemory ? nowMs : null);
     const waiting = { ...job, passedOverSinceMs, lackedMemorySinceMs };
     if (lacksMemory && nowMs - (lackedMemorySinceMs ?? nowMs) >= MEMORY_WAIT_MS_MAX) {
-      this.#originState.table.put(withoutMemoryNeed(waiting));
+      this.#shared.table.put(withoutMemoryNeed(waiting));
     } else if (passedOverSinceMs !== job.passedOverSinceMs || lackedMemorySinceMs !== job.lackedMemorySinceMs) {
-      this.#originState.table.put(waiting);
+      this.#shared.table.put(waiting);
     }
   }
 
@@ -289,27 +287,27 @@ export class SlotSearch {
     const isShipped = sendsProject(submission, isSelf);
     const asked = { node, name, route, tools, differs, isShipped, tried, askedAtMs: nowMs };
     const deadlineMs = nowMs + RESERVE_TIMEOUT_MS;
-    this.#originState.move({ ...job, route }, { kind: 'reserving', ...asked, deadlineMs }, `asks ${name} for a slot`);
+    this.#shared.move({ ...job, route }, { kind: 'reserving', ...asked, deadlineMs }, `asks ${name} for a slot`);
     const message = reserveMessage(submission, { attempt, dryRun: false, isSelf, installed, spared });
-    this.#originState.emit({ kind: 'send', to: node, message });
+    this.#shared.emit({ kind: 'send', to: node, message });
   }
 
   #placementOf(job: OriginJob, nodes: readonly Candidate[], nowMs: number): Placement {
-    const { table, options } = this.#originState;
+    const { table, options } = this.#shared;
     const { rules, random, historyOf } = options;
     const { submission, refusals, passedOverSinceMs: sinceMs } = job;
     const others = table.queuedCount - (table.get(submission.job)?.state.kind === 'queued' ? 1 : 0);
     const backlog = { jobs: Math.max(0, others), passedOverMs: sinceMs === null ? 0 : nowMs - sinceMs };
     const history = historyOf === undefined ? {} : { history: historyOf(submission) };
-    const unheard = this.#originState.unheard();
+    const unheard = this.#shared.unheard();
     return place(submission.placement, { nodes, unheard, rules, random, refusals, backlog, ...history });
   }
 
   /** Whether a node may still turn up that can take the job, because this node has just started and lacks links. */
   mayChangeWithLinks({ code, rejected }: Impossible, nowMs: number): boolean {
-    const { settledAtMs } = this.#originState.options;
+    const { settledAtMs } = this.#shared.options;
     if (settledAtMs === undefined || nowMs >= settledAtMs()) return false;
-    const unheard = new Set(this.#originState.unheard().map(({ id }) => id));
+    const unheard = new Set(this.#shared.unheard().map(({ id }) => id));
     if (code === 'unknown_node') return unheard.size > 0;
     return rejected.some(({ id, passing }) => passing || unheard.has(id));
   }
@@ -320,7 +318,7 @@ export class SlotSearch {
 
   /** The wait for a node that may be restarting counts from the loss of its link, so a whole batch waits only once. */
   #waitsForLinks(job: OriginJob, placement: Impossible, nowMs: number): boolean {
-    const { timings, options } = this.#originState;
+    const { timings, options } = this.#shared;
     const mayBeRestarting = ({ id, reasons }: Rejection): boolean => {
       const awayMs = nowMs - (this.#linkLostAtMs.get(id) ?? Number.NEGATIVE_INFINITY);
       if (awayMs >= timings.restoreMs || reasons.some(({ code }) => code !== 'state' && code !== 'unreachable'))
@@ -333,12 +331,12 @@ export class SlotSearch {
 
   #noteWhy(job: OriginJob, placement: Placement): void {
     const nodes = placement.kind === 'impossible' ? [] : placement.ordered.map(({ id }) => id);
-    this.#originState.noteWhy(job, { text: whyWaitingText(placement, this.#originState.replies), nodes });
+    this.#shared.noteWhy(job, { text: whyWaitingText(placement, this.#shared.replies), nodes });
   }
 
   /** Ends a queued job that no node can take, unless that may pass. @returns the job as it is now, or null if ended */
   #check(job: OriginJob, placement: Placement, nowMs: number): OriginJob | null {
-    const { table } = this.#originState;
+    const { table } = this.#shared;
     const { impossibleSinceMs: sinceMs } = job;
     this.#noteWhy(job, placement);
     if (placement.kind === 'candidates') {
@@ -356,12 +354,12 @@ export class SlotSearch {
     const mayPass = job.wasPlaceable && placement.rejected.some(({ passing }) => passing);
     const isAnswered = job.submission.placement.target.kind === 'node' && job.refusals.size > 0;
     const isPatient = (nowMs < job.patientUntilMs && !isAnswered) || this.#waitsForLinks(job, placement, nowMs);
-    if (isPatient || (mayPass && (sinceMs === null || nowMs - sinceMs < this.#originState.timings.impossibleMs))) {
+    if (isPatient || (mayPass && (sinceMs === null || nowMs - sinceMs < this.#shared.timings.impossibleMs))) {
       const waiting = { ...job, impossibleSinceMs: sinceMs ?? nowMs };
       table.put(waiting);
       return waiting;
     }
-    this.#originState.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
+    this.#shared.refuse(job, placement.code, placement.message, placement.rejected, nowMs);
     return null;
   }
 }

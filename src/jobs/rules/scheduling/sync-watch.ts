@@ -25,17 +25,17 @@ interface Syncing {
  * O6 A transfer that is no longer needed is stopped (`sync_abort`), and its lease released if there is a link.
  */
 export class SyncWatch {
-  readonly #originState: OriginState;
+  readonly #shared: OriginState;
   readonly #search: SlotSearch;
 
-  constructor(originState: OriginState, search: SlotSearch) {
-    this.#originState = originState;
+  constructor(shared: OriginState, search: SlotSearch) {
+    this.#shared = shared;
     this.#search = search;
   }
 
   /** Starts the job once its files are there, or queues it again if that fails. Ignored for an earlier lease. */
   onInput(input: SyncInput, nowMs: number): void {
-    const job = this.#originState.table.get(input.job);
+    const job = this.#shared.table.get(input.job);
     if (job?.state.kind !== 'syncing' || job.state.place.lease !== input.lease) return;
     const { state } = job;
     switch (input.kind) {
@@ -43,7 +43,7 @@ export class SyncWatch {
         return this.#progress({ job, state }, input, nowMs);
       case 'synced': {
         const syncMs = Math.max(0, nowMs - state.sinceMs);
-        return this.#originState.start(job, { ...state.place, cwd: input.cwd, syncMs }, nowMs);
+        return this.#shared.start(job, { ...state.place, cwd: input.cwd, syncMs }, nowMs);
       }
       case 'sync_failed':
         this.#releaseLease({ job, state });
@@ -55,7 +55,7 @@ export class SyncWatch {
 
   /** The executor no longer has the job's lease, so the job is queued again. */
   onNotStarted(from: NodeId, message: JobMessageOf<'job.not_started'>, nowMs: number): void {
-    const job = this.#originState.table.get(message.job);
+    const job = this.#shared.table.get(message.job);
     if (job?.state.kind !== 'syncing' || job.attempt !== message.attempt || job.state.place.node !== from) return;
     const { state } = job;
     this.#stopAndRelease({ job, state });
@@ -67,14 +67,14 @@ export class SyncWatch {
     this.#stopTransfer({ job, state });
     const patient = {
       ...job,
-      patientUntilMs: Math.max(job.patientUntilMs, nowMs + this.#originState.timings.reconnectMs),
+      patientUntilMs: Math.max(job.patientUntilMs, nowMs + this.#shared.timings.reconnectMs),
     };
     this.#requeue(patient, `has lost its link to ${state.place.name} while files were sent there; nothing ran`);
   }
 
   onCancel(job: OriginJob, state: SyncingState, nowMs: number): void {
     this.#stopAndRelease({ job, state });
-    this.#originState.finish(job, { kind: 'cancelled' }, nowMs);
+    this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
   }
 
   onDeadline(job: OriginJob, state: SyncingState, nowMs: number): void {
@@ -87,25 +87,25 @@ export class SyncWatch {
     const { phase, detail } = input;
     const { name } = state.place;
     const moved = { ...job, state: { ...state, phase, detail, deadlineMs: nowMs + SYNC_SILENCE_MS } };
-    this.#originState.table.put(moved);
+    this.#shared.table.put(moved);
     if (phase === state.phase && detail === state.detail) return;
     const what = phase === 'preparing' ? `${name}: prepares dependencies` : `sends the project's files to ${name}`;
     const more = phase === 'preparing' ? `${name}: ${detail}` : `${what}: ${detail}`;
-    this.#originState.announce(job.submission.job, phase, detail === '' ? what : more);
+    this.#shared.announce(job.submission.job, phase, detail === '' ? what : more);
   }
 
   #failed({ job, state }: Syncing, reason: Reason, final: boolean, nowMs: number): void {
     const { node, name } = state.place;
     const counted = withSyncFailure(job, node);
     const isGivenUp = final || (counted.syncFailures.get(node) ?? 0) >= SYNC_FAILURES_MAX;
-    if (!final) this.#originState.replies.noteFull(node, nowMs);
+    if (!final) this.#shared.replies.noteFull(node, nowMs);
     const reported = isGivenUp ? withRefusal(counted, node, [reason]) : counted;
     this.#requeue(reported, `did not get its files to ${name}: ${reason.text}; nothing ran`);
     this.#search.reconsider(job.submission.job, nowMs);
   }
 
   #requeue(job: OriginJob, detail: string): void {
-    this.#originState.move(job, { kind: 'queued' }, detail);
+    this.#shared.move(job, { kind: 'queued' }, detail);
   }
 
   #stopAndRelease(syncing: Syncing): void {
@@ -115,12 +115,12 @@ export class SyncWatch {
 
   #stopTransfer({ job, state }: Syncing): void {
     const { node, lease } = state.place;
-    this.#originState.emit({ kind: 'sync_abort', job: job.submission.job, attempt: job.attempt, lease, node });
+    this.#shared.emit({ kind: 'sync_abort', job: job.submission.job, attempt: job.attempt, lease, node });
   }
 
   #releaseLease({ job, state }: Syncing): void {
     const { node, lease } = state.place;
     const message = { t: 'job.release', job: job.submission.job, attempt: job.attempt, lease } as const;
-    this.#originState.emit({ kind: 'send', to: node, message });
+    this.#shared.emit({ kind: 'send', to: node, message });
   }
 }
