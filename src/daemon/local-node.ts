@@ -168,9 +168,9 @@ export class LocalNode {
 
   /** How many jobs a job is inside of. Commands that prepare a workspace get the maximum, so they can't submit any. */
   #depthOf(job: string): number | null {
-    const { projects, executorJobs, originJobs } = this.#parts;
+    const { projects, executor, originJobs } = this.#parts;
     if (projects.preparer.running.has(job)) return NESTING_MAX;
-    return isJobId(job) ? (executorJobs.nestingOf(job) ?? originJobs.nestingOf(job)) : null;
+    return isJobId(job) ? (executor.nestingOf(job) ?? originJobs.nestingOf(job)) : null;
   }
 
   /** Translates `spec.cwd` to the path here: the job `parent`, which submits `spec`, may see its project elsewhere. */
@@ -192,7 +192,7 @@ export class LocalNode {
   #passOnFacts(detected: DetectedFacts): void {
     const { state, executorJobs, config, control, originJobs } = this.#parts;
     state.setDetected(detected);
-    executorJobs.slotsChanged(slotCount(config, detected.cores));
+    executorJobs.post({ kind: 'slots_changed', slots: slotCount(config, detected.cores) });
     control.factsChanged(state.facts());
     originJobs.nodesChanged();
   }

@@ -41,8 +41,8 @@ export interface LocalProjectsOptions extends ThisNode {
   readonly files: CompatFiles & ProjectFiles & ExecutorFiles;
   readonly views: PathViews;
   readonly executor: Pick<Executor, 'holdsLease'>;
-  readonly originJobs: Pick<OriginService, 'isOpen' | 'parentOf' | 'postSync' | 'noteSync' | 'announce'>;
-  readonly executorJobs: Pick<ExecutorService, 'runningJobs' | 'postLease'>;
+  readonly originJobs: Pick<OriginService, 'isOpen' | 'parentOf' | 'post' | 'noteSync' | 'announce'>;
+  readonly executorJobs: Pick<ExecutorService, 'runningJobs' | 'post'>;
 }
 
 /** Connects the sync parts of this node: for its own projects as an origin, and for others' as an executor. */
@@ -63,7 +63,7 @@ export class LocalProjects implements ProjectCarrier {
   #sweepTimer: NodeJS.Timeout | null = null;
 
   constructor(options: LocalProjectsOptions) {
-    const { home, log, link, login, hasThisPlatform } = options;
+    const { home, log, login } = options;
     this.#options = options;
     this.#registry = new ProjectRegistry(join(home.workspaces, 'projects.json'), log);
     this.#jobs = new TreeJobs(join(home.workspaces, 'jobs'), log);
@@ -78,18 +78,9 @@ export class LocalProjects implements ProjectCarrier {
       isOpen: (job: JobId) => options.originJobs.isOpen(job),
       receiverOf: (node: NodeId) => this.#receiverOf(node),
     };
-    const projects = new ProjectService({
-      ...shared,
-      self: () => ({ id: options.self(), name: options.name }),
-      isAlone: () => options.mesh().trust.members.size <= 1,
-      isAlike: (node) => hasThisPlatform(node) && link(node)?.ownPaths !== false,
-    });
+    const projects = new ProjectService(shared);
     this.service = projects;
-    const rounds = new RoundQueue({
-      ...shared,
-      jobsOf: (project) => projects.jobsOf(project),
-      noteApplied: (project) => projects.noteApplied(project),
-    });
+    const rounds = new RoundQueue({ ...shared, projects });
     this.passing = new TemporaryProjects({ ...shared, projects });
     this.#ticker = new LiveRounds({ ...shared, rounds });
     const mirrors = new Mirrors({ ...shared, shipped: new ShippedJobs(join(home.workspaces, 'changes'), log) });
@@ -100,7 +91,7 @@ export class LocalProjects implements ProjectCarrier {
       projects,
       rounds,
       old: this.#oldStarts,
-      post: (input) => options.originJobs.postSync(input),
+      post: (input) => options.originJobs.post(input),
       notify: (job, notices, sent) => options.originJobs.noteSync(job, notices, sent),
       announce: (job, notice) => options.originJobs.announce(job, notice),
       shownAs: (job, path) => this.placeOfParent(job)?.fromTree(path) ?? path,
@@ -112,12 +103,10 @@ export class LocalProjects implements ProjectCarrier {
       ...shared,
       filler: (...session) => this.#oldOrigins.filler(...session),
       preparer: this.preparer,
-      folder: home.trees,
       visible: [home.path, login.home],
       accountHome: login.home,
-      origin: link,
       holdsLease: (from, key) => options.executor.holdsLease(from, key, nowMs()),
-      post: (input) => options.executorJobs.postLease(input),
+      post: (input) => options.executorJobs.post(input),
     });
   }
 

@@ -6,7 +6,6 @@ import { MS_PER_SECOND } from '../../util/units.ts';
 import { endedEntry, startedEntry, type AttemptFacts } from '../rules/executor/attempt-records.ts';
 import { RUNNER_SILENT } from '../rules/executor/admission.ts';
 import type { AttemptResult, ExecutorEffect, ExecutorInput } from '../rules/executor/executor-state.ts';
-import type { LeaseInput } from '../../sync/rules/sync-events.ts';
 import { whyNoInput } from '../../commands/rules/exec-policy.ts';
 import { pause } from '../../platform/pause.ts';
 import { blockedPaths, blockedText } from '../../platform/user-files.ts';
@@ -17,7 +16,6 @@ import type { AttemptSpec, Command } from '../../protocol/job-spec.ts';
 import { emptyResult, type ItemEnd, type JobMessage, type JobMessageOf, type RunResult } from '../../protocol/jobs.ts';
 import type { AttemptEntry } from '../../protocol/journal-entries.ts';
 import { GroupItems, OUTCOME_CHARS_MAX, textOf } from './group-items.ts';
-import { recordOfAttempts } from './job-end.ts';
 import { MemoryWatch } from './memory-watch.ts';
 import { RunnerHeartbeat } from './runner-heartbeat.ts';
 import type { ExecutorJobs, ExecutorServiceOptions } from './executor-options.ts';
@@ -31,12 +29,11 @@ import type { AttemptTrees } from '../../sync/executor/tree-sessions.ts';
 import { takeOverWorkspaces } from './take-over-trees.ts';
 import { groupsLeft } from '../../processes/control-groups.ts';
 import { type RunEffect, runRequestOf, environmentOf } from './run-request.ts';
+import { attachOrigin } from './attach-origin.ts';
+import { recordsOfAttempts } from './job-end.ts';
 
 /** How often attempts that are too old are dropped, besides at each attempt's end. */
 const RETENTION_MS = 600_000;
-/** While the runner restarts, a reconnecting origin is retried at this interval, and finally gets no output. */
-const RUNNER_WAIT_MS = 250;
-const RUNNER_WAITS_MAX = 40;
 /** How long the jobs of an origin that leaves may take to end, and how often that is checked. */
 const FORGET_MS_MAX = 15_000;
 const FORGET_CHECK_MS = 50;
@@ -65,8 +62,9 @@ export class ExecutorService implements ExecutorJobs {
   readonly #endedAlone = new Set<string>();
   readonly #refusals: AuditedRefusals;
   #idle: (() => void)[] = [];
-  readonly #post: (input: ExecutorInput) => void;
-  readonly #retention: NodeJS.Timeout;
+  /** Gives an input to the executor's rules. */
+  readonly post: (input: ExecutorInput) => void;
+  readonly #retention = setInterval(() => this.#dropExpired(), RETENTION_MS).unref();
   readonly #compaction = setInterval(() => this.compact(), COMPACTION_MS).unref();
 
   constructor(options: ExecutorServiceOptions) {
@@ -79,11 +77,9 @@ export class ExecutorService implements ExecutorJobs {
     const { post } = options.loop.add<ExecutorInput, ExecutorEffect>(options.executor, { kind: 'timer' }, (effect) =>
       this.#carryOut(effect),
     );
-    this.#post = post;
-    this.#retention = setInterval(() => this.#dropExpired(), RETENTION_MS);
-    this.#retention.unref();
+    this.post = post;
     this.#pulse = new RunnerHeartbeat(options.runner, (answers) => {
-      this.#post({ kind: 'runner_answers', answers });
+      this.post({ kind: 'runner_answers', answers });
       if (!answers) this.#endOverdue();
     });
   }
@@ -115,19 +111,12 @@ export class ExecutorService implements ExecutorJobs {
     return this.#options.attempts.notice ?? (blocked === undefined ? null : `this node ${blockedText(blocked)}`);
   }
 
-  nestingOf(job: JobId): number | null {
-    return this.#options.executor.nestingOf(job);
-  }
-
   records(prefix: string, endedSinceMs = 0): readonly JobRecord[] {
-    const byJob = new Map<JobId, AttemptFacts[]>();
-    for (const facts of [...this.#options.attempts.records.find(prefix), ...this.items.factsOf(prefix)]) {
-      if (facts.end !== null && facts.end.atMs < endedSinceMs) continue;
-      // The origin lists the items of a group that has ended.
-      if (facts.end?.result.items !== undefined && facts.job !== prefix) continue;
-      byJob.set(facts.job, [...(byJob.get(facts.job) ?? []), facts]);
-    }
-    return [...byJob.values()].flatMap((attempts) => recordOfAttempts(attempts, this.#options) ?? []);
+    const found = [...this.#options.attempts.records.find(prefix), ...this.items.factsOf(prefix)];
+    // The origin lists the items of a group that has ended.
+    const isListed = ({ job, end }: AttemptFacts): boolean =>
+      end === null || (end.atMs >= endedSinceMs && (end.result.items === undefined || job === prefix));
+    return recordsOfAttempts(found.filter(isListed), this.#options);
   }
 
   droppedAt(prefix: string, only: MeshId | null = null): number | null {
@@ -136,7 +125,7 @@ export class ExecutorService implements ExecutorJobs {
 
   cancel(job: JobId): boolean {
     if (!this.isRunning(job)) return false;
-    this.#post({ kind: 'cancel', job });
+    this.post({ kind: 'cancel', job });
     return true;
   }
 
@@ -145,14 +134,14 @@ export class ExecutorService implements ExecutorJobs {
     for (const { job, from } of this.#options.attempts.records.running) {
       if (isMember(from)) continue;
       this.#options.log.warn('a job of a node that is no member any more is ended', { job, origin: from });
-      this.#post({ kind: 'cancel', job });
+      this.post({ kind: 'cancel', job });
     }
   }
 
   /** Ends the commands of an origin, waits FORGET_MS_MAX at most for that, and deletes what is kept of ended ones. */
   async forget(origin: NodeId): Promise<void> {
     const { records } = this.#options.attempts;
-    for (const { job, from } of records.running) if (from === origin) this.#post({ kind: 'cancel', job });
+    for (const { job, from } of records.running) if (from === origin) this.post({ kind: 'cancel', job });
     const untilMs = nowMs() + FORGET_MS_MAX;
     while (records.running.some(({ from }) => from === origin) && nowMs() < untilMs) await pause(FORGET_CHECK_MS);
     for (const attempt of records.find('')) if (attempt.from === origin && attempt.end !== null) this.#drop(attempt);
@@ -160,20 +149,12 @@ export class ExecutorService implements ExecutorJobs {
 
   receive(from: NodeId, message: JobMessage): void {
     const asked = message.t === 'job.reserve' ? this.#options.launcher.asked(message) : message;
-    this.#post({ kind: 'message', from, message: asked });
-  }
-
-  postLease(input: LeaseInput): void {
-    this.#post(input);
+    this.post({ kind: 'message', from, message: asked });
   }
 
   linkDown(peer: NodeId, heardAtMs?: number): void {
     this.#links.sweep();
-    this.#post({ kind: 'link_down', peer, heardAtMs });
-  }
-
-  slotsChanged(slots: number): void {
-    this.#post({ kind: 'slots_changed', slots });
+    this.post({ kind: 'link_down', peer, heardAtMs });
   }
 
   whenIdle(): Promise<void> {
@@ -192,7 +173,7 @@ export class ExecutorService implements ExecutorJobs {
 
   /** Called when the runner has died. Does nothing while changes of its attempts are still being collected. */
   runnerLost(message: string): void {
-    if (this.#running.size === 0) this.#post({ kind: 'runner_lost', message });
+    if (this.#running.size === 0) this.post({ kind: 'runner_lost', message });
   }
 
   /** Takes over what an earlier daemon left. Call this once, with the first runner, before any request is served. */
@@ -204,7 +185,7 @@ export class ExecutorService implements ExecutorJobs {
     const restored = attempts.records.restore(has, Date.now());
     for (const entry of restored.entries) this.#record(entry);
     for (const each of has) if (each.kind === 'ended') workspaces?.release(attemptKey(each));
-    this.#post({
+    this.post({
       kind: 'restored',
       attempts: restored.attempts,
       given: restored.given,
@@ -268,7 +249,7 @@ export class ExecutorService implements ExecutorJobs {
       case 'run':
         return this.#askToRun(effect);
       case 'attach':
-        return this.#attach(effect, RUNNER_WAITS_MAX);
+        return attachOrigin({ ...this.#options, streams: this.#links, post: this.post }, effect);
       case 'detach':
         this.#record({ e: 'detached', ...attemptKey(effect) });
         this.#options.runner()?.detach(attemptKey(effect));
@@ -302,7 +283,7 @@ export class ExecutorService implements ExecutorJobs {
     const verdict = await this.#contexts.verdictOn(from, reserve);
     if (!verdict.ok && !reserve.dry_run)
       this.#auditRefusal(from, reserve, verdict.reasons.map(({ text }) => text).join('; '));
-    this.#post({ kind: 'checked', job: reserve.job, attempt: reserve.attempt, from, verdict });
+    this.post({ kind: 'checked', job: reserve.job, attempt: reserve.attempt, from, verdict });
   }
 
   #auditRefusal(by: NodeId, { job, attempt, command }: AttemptKey & { readonly command: Command }, why: string): void {
@@ -323,7 +304,7 @@ export class ExecutorService implements ExecutorJobs {
         if (obstacle !== null) {
           this.#contexts.ended(start.job);
           if (isShipped) this.#options.workspaces?.release(attemptKey(start), true);
-          this.#post({ kind: 'not_run', ...attemptKey(start), reason: { code, text: obstacle } });
+          this.post({ kind: 'not_run', ...attemptKey(start), reason: { code, text: obstacle } });
         }
         for (const each of later) this.#carryOut(each);
       });
@@ -378,7 +359,7 @@ export class ExecutorService implements ExecutorJobs {
         if (pid !== null && this.#startsChildren) this.memory.started(by, pid);
         if (request.timeout_ms !== null && this.#startsChildren)
           this.#deadlines.set(attemptName(by), { job, attempt, kind: 'timeout', atMs: nowMs() + request.timeout_ms });
-        this.#post({ kind: 'started', job, attempt });
+        this.post({ kind: 'started', job, attempt });
       },
       onLastRuns: (ended, pid) => this.#onLastRuns(by, ended, pid),
       onEnded: (result) => this.#onRunnerEnded(by, result),
@@ -409,31 +390,6 @@ export class ExecutorService implements ExecutorJobs {
     this.#endedAlone.add(attemptName(key));
     this.#links.close(key);
     this.#ended({ ...key, by }, { ...emptyResult({ kind, code: null, signal: null }), lost: true });
-  }
-
-  /** Reconnects an attempt with its origin after a lost link. While the runner restarts, tries again later. */
-  #attach(effect: Extract<ExecutorEffect, { kind: 'attach' }>, triesLeft: number): void {
-    const { job, attempt } = effect.attach;
-    const link = this.#options.jobLinks.origin(effect.from);
-    if (link === null) return;
-    const runner = this.#options.runner();
-    if (runner === null && effect.attach.streams !== null && triesLeft > 0) {
-      setTimeout(() => {
-        if (!link.mux.isDead) this.#attach(effect, triesLeft - 1);
-      }, RUNNER_WAIT_MS);
-      return;
-    }
-    const ready = (stdinOffset: number): void => this.#post({ kind: 'attach_ready', job, attempt, stdinOffset });
-    if (this.#links.attach(effect, link, runner, ready)) return;
-    this.#options.log.warn('an origin named streams that are in use', { job, attempt, origin: effect.from });
-    link.send({
-      t: 'job.gone',
-      job,
-      attempt,
-      instance: runner?.instance ?? '',
-      kind: 'unknown',
-      message: 'the streams of the request are in use or too many',
-    });
   }
 
   #onLastRuns(by: EndedBy, ended: readonly ItemEnd[], pid?: number): void {
@@ -472,7 +428,7 @@ export class ExecutorService implements ExecutorJobs {
     for (const entry of this.items.ended(by, result)) this.#options.audit.append(entry);
     const isKept = this.#record(endedEntry(by, result, Date.now()));
     this.#options.workspaces?.release(attemptKey(by));
-    this.#post({ kind: 'ended', job: by.job, attempt: by.attempt, result });
+    this.post({ kind: 'ended', job: by.job, attempt: by.attempt, result });
     // Its origin waits for the end, and the runner for nothing.
     if (isKept) this.#options.runner()?.acknowledge(attemptKey(by));
     this.#dropExpired();
@@ -490,7 +446,7 @@ export class ExecutorService implements ExecutorJobs {
     const key = attemptKey(attempt);
     this.#options.runner()?.drop(key);
     this.#record({ e: 'dropped', ...key, at_ms: Date.now(), mesh });
-    this.#post({ kind: 'dropped', ...key });
+    this.post({ kind: 'dropped', ...key });
   }
 
   #record(entry: AttemptEntry): boolean {

@@ -47,10 +47,14 @@ function exitCodeOfSignal(signal: string): number | null {
   return number === undefined ? null : 128 + number;
 }
 
-/** Builds a job's record from the executor's data. The origin's record is preferred. @param attempts newest last */
-export function recordOfAttempts(attempts: readonly AttemptFacts[], node: ThisNode): JobRecord | null {
-  const newest = attempts.at(-1);
-  if (newest === undefined) return null;
+/** The records of jobs as their executor knows them; those of their origins are better. */
+export function recordsOfAttempts(attempts: readonly AttemptFacts[], node: ThisNode): JobRecord[] {
+  // A later attempt of a job replaces the earlier one.
+  const newest = new Map(attempts.map((attempt) => [attempt.job, attempt]));
+  return [...newest.values()].map((attempt) => recordOf(attempt, node));
+}
+
+function recordOf(newest: AttemptFacts, node: ThisNode): JobRecord {
   const result = newest.end?.result ?? null;
   const facts = node.facts();
   const wait = result === null ? node.launcher.waitOf(newest) : undefined;

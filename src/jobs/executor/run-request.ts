@@ -56,7 +56,7 @@ export function environmentOf(node: ExecutorServiceOptions, { from, start }: Run
  * The command behind a shell that sets its limits, so that these bind nothing but the command.
  * @param passesShell it is started through the shell of a view, after which its functions must be set again
  */
-export function withContext(command: Command, lines: readonly string[], env: Variables, passesShell: boolean): Command {
+function withContext(command: Command, lines: readonly string[], env: Variables, passesShell: boolean): Command {
   const losesLoader = command.kind === 'line' && Object.keys(env).some(isOfMacLoader);
   const carried = passesShell || losesLoader || lines.length > 0 ? droppedByShell(env) : [];
   return lines.length + carried.length === 0

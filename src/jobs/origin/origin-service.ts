@@ -1,13 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { errorCodeOf, MeshError, messageOf } from '../../util/errors.ts';
+import { MeshError } from '../../util/errors.ts';
 import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
 import { isJobId, makeJobId, type JobId, type MeshId, type NodeId } from '../../util/ids.ts';
-import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
-import { tellIfBlocked, userFiles } from '../../platform/user-files.ts';
 import { droppedAt } from '../rules/executor/attempt-records.ts';
 import type { OriginEffect, OriginInput, WatchedJob } from '../rules/scheduling/origin-job.ts';
-import type { SyncInput } from '../../sync/rules/sync-events.ts';
-import { whatKeepsHere } from '../../commands/rules/placement-request.ts';
 import type { ApiResults, GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ClientEnvironment, JobSpec, TerminalSize } from '../../protocol/job-spec.ts';
@@ -17,14 +13,12 @@ import { DAEMON_DOWN } from '../rules/node-away-text.ts';
 import { OriginEffects } from './origin-effects.ts';
 import { asSubmitted, eventsOfEnded } from './groups.ts';
 import { resumedRecordOf, withoutApplyAdvice } from './job-records.ts';
-import type { PreparedJob } from './job-preparation.ts';
 import { StepTimes } from './job-trace.ts';
 import {
   markToEnd,
   keptFrom,
   NOT_PLACED,
   openEntryOf,
-  termsOf,
   type ActiveJob,
   type OriginServiceOptions,
   type ParentJob,
@@ -36,7 +30,8 @@ import type { SentFiles } from '../../sync/origin/job-starts.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 import { OriginEnds } from './origin-ends.ts';
-import { recordOfActive, lateAnswer, answerUnfinished, waitForFirstAnswer } from './client-answers.ts';
+import { recordOfActive, lateAnswer, answerUnfinished } from './client-answers.ts';
+import { JobIntake } from './job-intake.ts';
 
 const WAITS_MAX = 4096;
 
@@ -64,9 +59,11 @@ export class OriginService implements OriginJobs {
   readonly #jobs = new Map<JobId, ActiveJob>();
   /** Callers that wait for a job's end, each by the function that answers it. */
   readonly #waits = new Map<() => void, JobId>();
-  readonly #post: (input: OriginInput) => void;
+  /** Gives an input to the scheduler. */
+  readonly post: (input: OriginInput) => void;
   readonly #effects: OriginEffects;
   readonly #ends: OriginEnds;
+  readonly #intake: JobIntake;
   readonly #restore: OriginRestore;
   readonly #compaction = setInterval(() => this.compact(), COMPACTION_MS).unref();
   #released = false;
@@ -77,18 +74,19 @@ export class OriginService implements OriginJobs {
     const { post } = options.loop.add<OriginInput, OriginEffect>(options.origin, { kind: 'timer' }, (effect) =>
       this.#effects.carryOut(effect),
     );
-    this.#post = (input) => {
+    this.post = (input) => {
       if (!this.#released) post(input);
     };
     const parts = {
       ...options,
       jobs: this.#jobs,
-      post: this.#post,
+      post: this.post,
       isReleased: () => this.#released,
       answerWaits: (job: JobId) => this.#answerWaits(job),
     };
     this.#ends = new OriginEnds(parts);
     this.#effects = new OriginEffects(parts, this.#ends);
+    this.#intake = new JobIntake({ ...parts, ends: this.#ends });
     this.#restore = new OriginRestore({ ...parts, ends: this.#ends });
   }
 
@@ -155,11 +153,14 @@ export class OriginService implements OriginJobs {
     const entry = spec.durable && environment !== null ? { ...open, environment } : open;
     const { active, result } = this.#addJob(entry, onEvent, environment, new StepTimes(nowMs()));
     active.streams = this.#effects.openClientStreams(active, client);
-    if (spec.durable) void this.#submitDurable(active, result);
-    else {
+    if (spec.durable) {
+      // Nobody reads the output of a background job here; the executor's log keeps it.
+      this.#effects.letReaderGo(active);
+      void this.#intake.submitDurable(active, result);
+    } else {
       onEvent({ kind: 'accepted', job });
       this.#options.store.note(active.entry);
-      void this.#prepare(active);
+      void this.#intake.prepare(active);
     }
     return { job, result };
   }
@@ -214,9 +215,8 @@ export class OriginService implements OriginJobs {
     active.spec = { ...active.spec, terminal: size };
     const sent = sentOf(active);
     if (sent === null) return false;
-    return (
-      this.#options.jobLinks.executor(sent.node)?.send({ t: 'job.resize', job, attempt: sent.attempt, size }) ?? false
-    );
+    const link = this.#options.jobLinks.executor(sent.node);
+    return link?.send({ t: 'job.resize', job, attempt: sent.attempt, size }) ?? false;
   }
 
   cancel(job: JobId): boolean {
@@ -255,7 +255,7 @@ export class OriginService implements OriginJobs {
         this.#ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
         return true;
       case 'scheduled':
-        this.#post({ kind: 'cancel', job });
+        this.post({ kind: 'cancel', job });
         return true;
       case 'returning':
         this.#options.projects?.returns.giveUp(job);
@@ -269,7 +269,7 @@ export class OriginService implements OriginJobs {
     if (!origin.resumedJobs.includes(job)) return false;
     const loose = store.loose.find((one) => one.job === job && !one.unwanted);
     if (loose !== undefined) store.note({ e: 'loose', ...loose, unwanted: true });
-    this.#post({ kind: 'cancel', job });
+    this.post({ kind: 'cancel', job });
     return true;
   }
 
@@ -355,10 +355,6 @@ export class OriginService implements OriginJobs {
     });
   }
 
-  postSync(input: SyncInput): void {
-    this.#post(input);
-  }
-
   /** Sets the notices about the files that were sent for an attempt, and notes how many these were. */
   noteSync(job: JobId, notices: readonly string[], sent: SentFiles): void {
     const active = this.#jobs.get(job);
@@ -393,11 +389,11 @@ export class OriginService implements OriginJobs {
   /** Tells the scheduler, and repeats acknowledgements that may have been lost with the earlier link. */
   linkUp(node: NodeId): void {
     this.#ends.repeatAcks(node);
-    this.#post({ kind: 'link_up', node });
+    this.post({ kind: 'link_up', node });
   }
 
   linkDown(node: NodeId): void {
-    this.#post({ kind: 'link_down', node });
+    this.post({ kind: 'link_down', node });
     // Don't wait for a stopped node: it won't be back soon, and the changes of an interrupted job are held anyway.
     for (const { job, stage } of this.#jobs.values()) {
       const isOver = stage.at === 'returning' && stage.isNodeDown && stage.reported.executed_on_id === node;
@@ -406,7 +402,7 @@ export class OriginService implements OriginJobs {
   }
 
   nodesChanged(): void {
-    this.#post({ kind: 'nodes_changed' });
+    this.post({ kind: 'nodes_changed' });
   }
 
   #addJob(
@@ -422,64 +418,6 @@ export class OriginService implements OriginJobs {
     const active = keptFrom(entry, { onEvent, resolve }, environment, steps);
     this.#jobs.set(entry.job, active);
     return { active, result };
-  }
-
-  /** Writes the job to the disk before it is placed, and answers the client without waiting for the job's end. */
-  async #submitDurable(active: ActiveJob, result: Promise<RunObject>): Promise<void> {
-    const { job, entry } = active;
-    // Nobody reads the output of a background job here; the executor's log keeps it.
-    this.#effects.letReaderGo(active);
-    try {
-      await this.#options.store.noteDurably(entry);
-    } catch (error) {
-      const message = `the job could not be written to the disk (${messageOf(error)}); nothing was run`;
-      this.#ends.finish(job, { kind: 'refused', code: 'io', message, rejected: [], ...NOT_PLACED });
-      this.#options.store.forget(job);
-      return;
-    }
-    active.client?.onEvent({ kind: 'accepted', job });
-    await this.#prepare(active);
-    await waitForFirstAnswer(this.#options.origin, active, result);
-    if (this.#jobs.get(job) === active) answerUnfinished(this.#options, active);
-  }
-
-  async #prepare(active: ActiveJob): Promise<void> {
-    const { job, spec, entry } = active;
-    // The job may have been cancelled while its entry was written.
-    if (active.end !== null) return this.#ends.finish(job, { kind: 'cancelled', ...NOT_PLACED });
-    active.stage = { at: 'reading' };
-    const onBlocked = (detail: string): void => {
-      if (this.#jobs.get(job) !== active) return;
-      active.stage = { at: 'reading', waitsFor: detail };
-      active.client?.onEvent({ kind: 'state', state: 'queued', node: null, detail });
-      // A client that only waits until the job is under way gets its answer now.
-      if (active.spec.durable) answerUnfinished(this.#options, active);
-    };
-    try {
-      const { notices = [], ...submission } = await tellIfBlocked(() => this.#read(active), spec.cwd, onBlocked);
-      if (this.#jobs.get(job) !== active) return;
-      active.notices = [...active.notices, ...notices];
-      const [staysHere, context] = [whatKeepsHere(submission.placement), submission.context];
-      active.stage = { at: 'scheduled', staysHere, sent: null, syncNotices: [], passed: null, context };
-      this.#post({ kind: 'submit', submission: { ...submission, terms: termsOf(entry) } });
-    } catch (error) {
-      const code = errorCodeOf(error);
-      if (!(error instanceof MeshError))
-        this.#options.log.error('a job could not be prepared', { job, error: messageOf(error) });
-      this.#ends.finish(job, { kind: 'refused', code, message: messageOf(error), rejected: [], ...NOT_PLACED });
-    } finally {
-      // The job was cancelled meanwhile, so what was noted about its project must be removed.
-      if (this.#jobs.get(job) !== active) this.#options.projects?.finished(job, null);
-    }
-  }
-
-  async #read(active: ActiveJob): Promise<PreparedJob> {
-    const { job, spec, environment } = active;
-    const shown = environment?.['PWD'];
-    if (shown?.startsWith('/') === true && shown !== spec.cwd) {
-      if ((await whenThere(userFiles.realpath(shown), UNREADABLE)) === spec.cwd) active.shownCwd = shown;
-    }
-    return this.#options.prepare(job, spec, environment);
   }
 
   *#all(): Iterable<JobRecord> {

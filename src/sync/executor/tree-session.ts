@@ -1,10 +1,8 @@
 import { basename } from 'node:path';
 import { HOUR_MS } from '../../util/units.ts';
 import type { PathViews } from '../../processes/views/path-views.ts';
-import type { TreeOwner } from '../files/tree-folders.ts';
 import { messageOf } from '../../util/errors.ts';
 import { attemptKey, type NodeId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { tellIfBlocked, userFiles } from '../../platform/user-files.ts';
@@ -13,11 +11,11 @@ import { SYNC_SIGN_MS } from '../../protocol/timings.ts';
 import type { OldJob, OpenedTree, ExecutorFiles, TreeRefusal } from '../thread/executor-interface.ts';
 import { REASON_CHARS_MAX } from '../../protocol/jobs.ts';
 import type { TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
-import type { Config } from '../../settings/config-schema.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { type AskedPlace, folderWithin, placeOf, type ProjectPlace, whatShunsView } from './project-path.ts';
 import { type DependencyInstaller, wrongStepPath } from './dependency-installer.ts';
 import type { TreeLink } from '../thread/tree-channel.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 
 const PROGRESS_MS_MIN = 200;
 const NOTICES_MAX = 16;
@@ -39,12 +37,10 @@ export interface Filler {
   close(why: string): void;
 }
 
-export interface SessionOptions {
+export interface SessionOptions extends ThisNode {
   readonly files: ExecutorFiles;
   readonly preparer: DependencyInstaller;
-  readonly log: Logger;
-  readonly user: TreeOwner;
-  readonly exec: Pick<Config['exec'], 'mode'>;
+  readonly exec: Pick<ThisNode['config']['exec'], 'mode'>;
   readonly views: PathViews;
   /** Folders of this machine that must stay visible to commands. */
   readonly visible: readonly string[];
@@ -249,7 +245,7 @@ export class TreeSession {
 /** Answers `programs` of `ws.taken`. An origin that gets no shell of this account must not learn which paths exist. */
 export async function programsOf(
   asked: readonly string[],
-  { exec, user }: Pick<SessionOptions, 'exec' | 'user'>,
+  { exec, user }: Pick<SessionOptions, 'exec'> & { readonly user: object | null },
 ): Promise<Record<string, string>> {
   const paths = exec.mode === 'shell' && user === null ? asked : asked.filter((path) => SYSTEM_PYTHON.test(path));
   const real = await Promise.all(paths.map((path) => whenThere(userFiles.realpath(path), UNREADABLE)));

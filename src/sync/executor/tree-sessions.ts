@@ -22,9 +22,6 @@ import { serveChannel, type TreeLink } from '../thread/tree-channel.ts';
 const SESSIONS_MAX = 1024;
 
 interface TreeSessionsOptions extends SessionOptions {
-  /** The folder in which all trees lie. */
-  readonly folder: string;
-  readonly origin: (node: NodeId) => TreeLink | null;
   /** Whether the origin holds that lease for a job whose files are sent. Its rights were checked before. */
   readonly holdsLease: (from: NodeId, key: LeaseKey) => boolean;
 }
@@ -57,8 +54,8 @@ export class TreeSessions {
   }
 
   receive(from: NodeId, message: Wish | TreeMessageOf<'ws.filled' | 'ws.close' | 'ws.channel'>): void {
-    const { files, log, origin } = this.#options;
-    const link = origin(from);
+    const { files, log } = this.#options;
+    const link = this.#options.link(from);
     switch (message.t) {
       case 'ws.tree':
       case 'ws.open':
@@ -126,12 +123,13 @@ export class TreeSessions {
   }
 
   isWithin(cwd: string): boolean {
-    return cwd.startsWith(`${this.#options.folder}/`);
+    return cwd.startsWith(`${this.#options.home.trees}/`);
   }
 
   /** Takes over the trees of these attempts, which an earlier daemon started, and frees all others. */
   async restore(attempts: readonly AttemptKey[]): Promise<void> {
-    const { files, log, folder } = this.#options;
+    const { files, log, home } = this.#options;
+    const folder = home.trees;
     if (!existsSync(folder)) return;
     const keys = attempts.map(attemptKey);
     await files.releaseAllBut(keys).catch((error: unknown) => {

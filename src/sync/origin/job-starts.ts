@@ -4,7 +4,6 @@ import { unreachable } from '../../util/assert.ts';
 import { bytesOfText } from '../../util/byte-text.ts';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import type { JobId, LeaseId, NodeId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
 import { formatDuration, MS_PER_SECOND } from '../../util/units.ts';
 import type { SyncInput, SyncKey } from '../rules/sync-events.ts';
 import { reasonOf } from '../../protocol/refusal-reasons.ts';
@@ -35,6 +34,7 @@ import { buildsNamedBy, dependenciesTo, type JobProject, type ProjectService } f
 import { RepeatedNotices } from './repeated-notices.ts';
 import { uncarriedNotices } from './unsent-paths.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 
 const WITHHELD_MAX = 64;
 const LABEL_CHARS_MAX = 255;
@@ -71,15 +71,12 @@ export interface OldStarter {
   send(start: OldStart): Promise<void>;
 }
 
-export interface JobStartsOptions {
+export interface JobStartsOptions extends ThisNode {
   readonly old?: OldStarter;
   readonly projects: ProjectService;
   readonly rounds: RoundQueue;
   readonly jobs: TreeJobs;
   readonly registry: ProjectRegistry;
-  readonly log: Logger;
-  readonly link: (node: NodeId) => TreeLink | null;
-  readonly hasThisPlatform: (node: NodeId) => boolean;
   readonly receiverOf: (node: NodeId) => Receiver | null;
   readonly post: (input: SyncInput) => void;
   /** The path by which the job's submitter knows a path of this machine. */

@@ -43,8 +43,8 @@ import { sendCommand } from './consented-paths.ts';
 import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './project-parts.ts';
 import { leadsUp, type ProjectSettings } from './project-settings.ts';
 import { uncarriedNotices, whyUncarried } from './unsent-paths.ts';
-import type { Config } from '../../settings/config-schema.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 
 /** An older scan is repeated before the project's files are sent, unless scanning is slow. */
 const SCAN_AGE_MS_MAX = 1000;
@@ -52,15 +52,10 @@ const SCAN_AGE_MS_MAX = 1000;
 const SCAN_AGE_PER_DURATION = 2;
 const NAMES_SHOWN_MAX = 5;
 
-export interface ProjectServiceOptions {
+export interface ProjectServiceOptions extends ThisNode {
   readonly files: Pick<ProjectFiles, 'findProject' | 'survey'> & Pick<ExecutorFiles, 'readInstall'>;
   readonly registry: ProjectRegistry;
   readonly secrets: SecretDecisions;
-  readonly config: Pick<Config, 'workspaces' | 'sync'>;
-  readonly self: () => { readonly id: NodeId; readonly name: string };
-  readonly isAlone: () => boolean;
-  /** Whether the node has this platform and shows projects at their own paths, so that build folders pass to it. */
-  readonly isAlike: (node: NodeId) => boolean;
   /** What is known of a node that can take dependencies as they are installed; null for any other. */
   readonly receiverOf: (node: NodeId) => Receiver | null;
 }
@@ -207,7 +202,7 @@ export class ProjectService {
   /** Adds to a report of `explain` what the node that it has chosen would run first, and what would not travel. */
   withPreparation(job: JobId, report: ExplainReport): ExplainReport {
     const [scanned, node] = [this.#jobs.get(job), report.would_run_on_id as NodeId | null];
-    if (scanned === undefined || node === null || node === this.#options.self().id) return report;
+    if (scanned === undefined || node === null || node === this.#options.self()) return report;
     const { prepare } = dependenciesTo(this.#options.receiverOf(node), scanned);
     const steps = prepare.ok && scanned.awaits(prepare.value) ? prepare.value : [];
     const announced = this.announcement(scanned, node, report.would_run_on ?? node, steps);
@@ -323,7 +318,9 @@ export class ProjectService {
     differences: ReadonlyMap<NodeId, string>,
   ): WorkspaceTerms {
     const { project, survey, warm, settings, sync } = scanned;
-    const { registry, isAlike, receiverOf } = this.#options;
+    const { registry, hasThisPlatform, link, receiverOf } = this.#options;
+    /** Whether the node has this platform and shows projects at their own paths, so that build folders pass to it. */
+    const isAlike = (node: NodeId): boolean => hasThisPlatform(node) && link(node)?.ownPaths !== false;
     const productsAt = registry.productsAt(project);
     const lacksOf = (node: NodeId): Lacks => survey.warm[warm.indexOf(node)] ?? survey.cold;
     /** Names ignored files that are too large for automatic routing to send, unless a node has newer ones; else null. */
@@ -368,9 +365,9 @@ export class ProjectService {
 
   /** Whether the job could run on another node, so that its files would be sent. */
   mayLeave({ target, requires }: JobSpec, { class: jobClass, mustLeave }: ClassifiedCommand): boolean {
-    if (this.#options.isAlone()) return false;
+    if (this.#options.mesh().trust.members.size <= 1) return false;
     if (mustLeave !== undefined) return true;
-    const { id, name } = this.#options.self();
+    const [id, name] = [this.#options.self(), this.#options.name];
     switch (target.kind) {
       case 'local':
         return false;

@@ -1,7 +1,6 @@
 import { bytesOfText } from '../../util/byte-text.ts';
 import { MeshError, messageOf } from '../../util/errors.ts';
-import type { JobId, NodeId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
+import type { JobId } from '../../util/ids.ts';
 import { namesOf } from '../../util/text.ts';
 import { RecentMap } from '../../util/recent-map.ts';
 import { bindsProject } from '../rules/newest-products.ts';
@@ -18,13 +17,13 @@ import type {
 import type { Project, ScanRequest } from '../thread/executor-interface.ts';
 import { isUnchanged, joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
-import type { Config } from '../../settings/config-schema.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { TreeChannel, type TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import { decisionsOf, goneBackText, isOldExecutor } from './project-parts.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 
 /** How long a node may be silent in the round before a start, and in others, which are tried again. */
 const PATIENCE_MS = 30_000;
@@ -36,18 +35,12 @@ const SERVES_MS = 1000;
 const SERVING_MAX = 256;
 const NOTICES_MAX = 16;
 
-export interface RoundQueueOptions {
+export interface RoundQueueOptions extends ThisNode {
   readonly files: Pick<ProjectFiles, 'round'>;
   readonly jobs: TreeJobs;
   readonly registry: ProjectRegistry;
   readonly secrets: SecretDecisions;
-  readonly config: Pick<Config, 'workspaces'>;
-  readonly conflicts: string;
-  readonly log: Logger;
-  readonly link: (node: NodeId) => TreeLink | null;
-  /** How many jobs of the project are under way, wherever they are. */
-  readonly jobsOf: (project: Project) => number;
-  readonly noteApplied: (project: Project) => void;
+  readonly projects: { jobsOf(project: Project): number; noteApplied(project: Project): void };
 }
 
 /** A request for a round with a tree. All requests that wait for the same tree share one round. */
@@ -157,10 +150,10 @@ export class RoundQueue {
 
   /** How many jobs of the project have not started in a tree, and how many run in one. */
   #underWay(project: Project): { readonly waiting: number; readonly running: number } {
-    const { jobs, jobsOf } = this.#options;
+    const { jobs, projects } = this.#options;
     const started = jobs.all.filter(({ terms, stage }) => terms.scan.project.key === project.key && stage !== 'owed');
     const running = started.filter(({ stage }) => stage === 'running').length;
-    return { waiting: Math.max(0, jobsOf(project) - started.length), running };
+    return { waiting: Math.max(0, projects.jobsOf(project) - started.length), running };
   }
 
   /** Lets an item of a batch start without a round of its own, if a recent round for another item covers it. */
@@ -236,7 +229,7 @@ export class RoundQueue {
   }
 
   #requestOf(terms: TreeTerms, wishes: readonly Wish[], jobs: readonly TreeJob[], link: TreeLink): RoundRequest {
-    const { config, conflicts, secrets, registry } = this.#options;
+    const { config, home, secrets, registry } = this.#options;
     const { node, tree, scan } = terms;
     const has = (wanted: Wish['why']): boolean => wishes.some(({ why }) => why === wanted);
     const all = [...jobs, ...wishes].map((one) => one.terms);
@@ -267,20 +260,20 @@ export class RoundQueue {
       newerThere: registry.productsOn(scan.project, node).map(bytesOfText),
       bytesMax: config.workspaces.quota_bytes,
       shelfBytesMax: config.workspaces.shelf_bytes_max,
-      conflicts,
+      conflicts: home.conflicts,
     };
   }
 
   /** Adds the round's changes and notices to each job of the tree, and advances the stage of those that have ended. */
   #note(terms: TreeTerms, request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
-    const { jobs: store, registry, noteApplied } = this.#options;
+    const { jobs: store, registry, projects } = this.#options;
     const { changes, fault } = outcome;
     const hasRested = request.isTick && (fault?.code === 'rests' || fault?.code === 'no_project');
     const rested = hasRested ? [`for a while no files went to or from ${terms.nodeName}: ${fault.message}`] : [];
     const notices = [...outcome.notices, ...rested.filter((one) => jobs.some((job) => !job.notices.includes(one)))];
     const isFull = request.kind !== 'outward' && fault === null;
     const hasNews = !isUnchanged(changes) || notices.length > 0;
-    if (hasNews) noteApplied(terms.scan.project);
+    if (hasNews) projects.noteApplied(terms.scan.project);
     for (const job of jobs) {
       // A job that ended during the round needs another round.
       const isOver = isFull && job.stage !== 'running' && !outcome.running.includes(job.job);

@@ -1,16 +1,15 @@
 import { MeshError, messageOf } from '../../util/errors.ts';
 import type { NodeId } from '../../util/ids.ts';
-import type { Logger } from '../../util/log.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ProjectFiles } from '../thread/origin-interface.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type { ApiParams, ApiResults } from '../../protocol/control-socket.ts';
 import { GONE_MAX } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import type { TreeLink } from '../thread/tree-channel.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import type { ProjectService } from './project-service.ts';
 import type { TreeJobs } from './tree-jobs.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 
 const OPEN_MAX = 256;
 /** A cancelled job has 5 s before it is killed. */
@@ -20,13 +19,11 @@ const POLL_MS = 100;
 const NOTIFY_AFTER_MS = [0, 100, 1000, 5000, 20_000];
 const ANSWER_AFTER_MS = 250;
 
-export interface TemporaryProjectsOptions {
+export interface TemporaryProjectsOptions extends ThisNode {
   readonly files: Pick<ProjectFiles, 'findProject' | 'forgetProject'>;
   readonly projects: Pick<ProjectService, 'jobsOf'>;
   readonly registry: ProjectRegistry;
   readonly jobs: TreeJobs;
-  readonly log: Logger;
-  readonly link: (node: NodeId) => TreeLink | null;
 }
 
 /** Projects that last only as long as the client that made them, such as those of `doctor --try`. No node keeps them. */

@@ -16,6 +16,7 @@ import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { specOf } from '../../jobs/origin/origin-rig.ts';
 import { lacking, SURVEY } from './plain-survey.ts';
 import { typed } from '../../../fixtures/typed.ts';
+import { fakeNode } from '../../../fixtures/this-node.ts';
 
 const folder = temporaryFolders();
 const nodeId = (number: number): NodeId => base32(new Uint8Array(33).fill(number)).slice(0, 52) as NodeId;
@@ -51,13 +52,17 @@ class Rig {
       },
       registry: this.registry,
       secrets: this.secrets,
-      config: {
-        sync: { ignored_bytes_max: 1e9, ignored_files_max: 1e5 },
-        workspaces: { files_max: 100, project_bytes_max: 1000, quota_bytes: 1, shelf_bytes_max: 1, keep_days: 1 },
-      },
-      self: () => ({ id: SELF, name: 'here' }),
-      isAlone: () => this.isAlone,
-      isAlike: () => this.isAlike,
+      ...fakeNode({
+        config: {
+          sync: { ignored_bytes_max: 1e9, ignored_files_max: 1e5 },
+          workspaces: { files_max: 100, project_bytes_max: 1000, quota_bytes: 1, shelf_bytes_max: 1, keep_days: 1 },
+        },
+        self: () => SELF,
+        name: 'here',
+        link: () => null,
+        mesh: () => ({ trust: { members: { size: this.isAlone ? 1 : 2 } } }),
+        hasThisPlatform: () => this.isAlike,
+      }),
       receiverOf: () => null,
     });
   }

@@ -30,6 +30,7 @@ import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
 import { JoinedMuxes } from '../../protocol/joined-muxes.ts';
 import { SURVEY } from './plain-survey.ts';
 import { typed } from '../../../fixtures/typed.ts';
+import { fakeNode } from '../../../fixtures/this-node.ts';
 
 export const LEASE = 'a'.repeat(26) as LeaseId;
 export const EXITED: Outcome = { kind: 'exited', code: 0 };
@@ -106,9 +107,16 @@ export class RoundsRig {
     const shared = {
       jobs,
       registry,
-      log,
-      link,
-      config: CONFIG,
+      ...fakeNode({
+        log,
+        link,
+        config: CONFIG,
+        home: { conflicts: join(home, 'conflicts') },
+        self: () => idOf('here'),
+        name: 'here',
+        mesh: () => ({ trust: { members: this.#links } }),
+        hasThisPlatform: () => true,
+      }),
       secrets: new SecretDecisions(join(home, 'secrets.json')),
     };
     const projects = new ProjectService({
@@ -118,17 +126,12 @@ export class RoundsRig {
         findProject: async () => ok({ root: home, key: '1'.repeat(32), kind: 'plain' }),
         survey: async () => ok(SURVEY),
       },
-      self: () => ({ id: idOf('here'), name: 'here' }),
-      isAlone: () => false,
-      isAlike: () => true,
       receiverOf: () => null,
     });
     const rounds = new RoundQueue({
       ...shared,
       files: { round: (request, ask) => this.#round(request, ask) },
-      conflicts: join(home, 'conflicts'),
-      jobsOf: (project) => projects.jobsOf(project),
-      noteApplied: (project) => projects.noteApplied(project),
+      projects,
     });
     [this.jobs, this.#service] = [jobs, projects];
     this.ticker = new LiveRounds({ rounds, jobs, isOpen: (job) => this.open.has(job) });
@@ -137,7 +140,6 @@ export class RoundsRig {
       ...shared,
       projects,
       rounds,
-      hasThisPlatform: () => true,
       receiverOf: () => null,
       post: (input) => {
         this.posted.push(input);
