@@ -1,6 +1,7 @@
 import { connect } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
+import { err, ok, type Result } from '../util/result.ts';
 import { withoutShims } from '../util/paths.ts';
 import { FrameSocket } from '../processes/frame-socket.ts';
 import { MeshError, messageOf, systemCodeOf, type ErrorCode } from '../util/errors.ts';
@@ -22,16 +23,15 @@ import type { StreamMux } from '../protocol/stream-mux.ts';
 import { PROTOCOL_VERSION } from '../protocol/version.ts';
 import { socketAddress } from '../settings/home-paths.ts';
 import { deadline } from '../platform/pause.ts';
+import { Pending } from '../platform/pending-requests.ts';
 
 const HELLO_TIMEOUT_MS = 5000;
 /** Size as JSON. Environment and command line together must fit into one message to the runner. */
 const ENVIRONMENT_BYTES_MAX = 768 * KIB;
 const NEEDS_ENVIRONMENT: ReadonlySet<ApiMethod> = new Set(['submit', 'attach', 'explain', 'classify', 'secrets']);
 
-interface Pending {
+interface OpenRequest {
   readonly method: ApiMethod;
-  readonly resolve: (result: unknown) => void;
-  readonly reject: (error: MeshError) => void;
   readonly onEvent: (event: JobEvent | GroupEvent) => void;
 }
 
@@ -85,12 +85,16 @@ export class ApiConnection {
       }
       const dropsContext =
         !this.#state.knowsRounds && method === 'submit' && 'context' in (params as ApiParams<'submit'>).spec;
-      const answer = dropsContext ? (result: unknown) => resolve(withoutLimitsNotice(result)) : resolve;
-      this.#state.pending.set(id, { method, resolve: answer, reject, onEvent });
+      this.#state.pending.add(id, { method, onEvent }, (answer) => {
+        if (answer.ok) resolve(dropsContext ? withoutLimitsNotice(answer.value) : answer.value);
+        else reject(answer.error);
+      });
       const known = this.#state.knowsRounds ? params : withoutContext(params);
       if (this.#channel.sendControl({ t: 'request', id, method, params: known })) return;
-      this.#state.pending.delete(id);
-      reject(new MeshError('bad_argument', 'the request is larger than 1 MiB; nothing was run'));
+      this.#state.pending.settle(
+        id,
+        err(new MeshError('bad_argument', 'the request is larger than 1 MiB; nothing was run')),
+      );
     });
   }
 
@@ -171,7 +175,7 @@ function environmentTooLarge(): MeshError {
 
 /** The state of one socket: requests that wait for their answers, and whether the daemon may come back. */
 class SocketState {
-  readonly pending = new Map<number, Pending>();
+  readonly pending = new Pending<number, Result<unknown, MeshError>, OpenRequest>();
   readonly closed: Promise<string>;
   mayComeBack = true;
   knowsRounds = false;
@@ -191,21 +195,16 @@ class SocketState {
       if (message.comes_back) this.#lastTaken = message.last_request ?? Infinity;
       return;
     }
-    const waiting = this.pending.get(message.id);
-    if (waiting === undefined) return;
-    if (message.t === 'event') return waiting.onEvent(message.event);
-    this.pending.delete(message.id);
-    if (message.ok) waiting.resolve(message.result);
-    else waiting.reject(new MeshError(message.error.code as ErrorCode, message.error.message));
+    if (message.t === 'event') this.pending.aboutOf(message.id)?.onEvent(message.event);
+    else if (message.ok) this.pending.settle(message.id, ok(message.result));
+    else this.pending.settle(message.id, err(new MeshError(message.error.code as ErrorCode, message.error.message)));
   }
 
   /** Rejects all open requests. @returns the error that they got */
   rejectAll(reason: string): MeshError {
     const error = connectionLost(reason);
-    for (const [id, { method, reject }] of this.pending) {
-      reject(method === 'submit' && id > this.#lastTaken ? daemonRestarting() : error);
-    }
-    this.pending.clear();
+    for (const [id, { method }] of this.pending.entries())
+      this.pending.settle(id, err(method === 'submit' && id > this.#lastTaken ? daemonRestarting() : error));
     this.#settleClosed(reason);
     return error;
   }

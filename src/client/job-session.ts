@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream';
-import { MeshError, messageOf } from '../util/errors.ts';
+import { hasCode, MeshError, messageOf } from '../util/errors.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../protocol/control-socket.ts';
 import type { JobSpec, TerminalSize } from '../protocol/job-spec.ts';
 import type { JobId } from '../util/ids.ts';
@@ -132,7 +132,7 @@ export class JobSession implements JobHandle {
       try {
         return await answer;
       } catch (error) {
-        if (error instanceof MeshError && error.code === 'daemon_restarting' && restarts < RESTARTS_MAX) {
+        if (hasCode(error, 'daemon_restarting') && restarts < RESTARTS_MAX) {
           connection = await this.#waitToSubmit(connection);
           answer = this.#submit(connection);
           continue;
