@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { DAY_MS } from '../util/units.ts';
 import { createDiscovery } from '../mesh/discovery/discovery.ts';
 import { PathViews } from '../processes/views/path-views.ts';
 import { KNOWN_TOOLS } from '../platform/machine/version-questions.ts';
@@ -45,7 +46,6 @@ import { SyncThread } from '../sync/thread/sync-thread.ts';
 import type { CompatFiles } from '../compat/thread-interface.ts';
 
 const TOOL_RULES: ToolRules = { compatible, pinSatisfied, isCatalogued: (tool) => KNOWN_TOOLS.has(tool) };
-const DAY_MS = 86_400_000;
 
 /** What the daemon has opened and found out before it joins the parts of its node. */
 export interface NodeSetup extends Pick<ThisNode, 'home' | 'config' | 'log' | 'name' | 'login' | 'user'> {

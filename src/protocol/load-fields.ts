@@ -55,4 +55,6 @@ export type Load = { [K in Exclude<keyof Fields, LaterName>]: ValueOf<Fields[K]>
 export type ReportedLoadName = { [K in keyof Fields]: Fields[K] extends { reported: true } ? K : never }[keyof Fields];
 
 export const LOAD_NAMES = Object.keys(LOAD_FIELDS) as (keyof Load)[];
-export const REPORTED_LOAD_NAMES = LOAD_NAMES.filter((name): name is ReportedLoadName => 'told' in LOAD_FIELDS[name]);
+export const REPORTED_LOAD_NAMES = LOAD_NAMES.filter(
+  (name): name is ReportedLoadName => 'reported' in LOAD_FIELDS[name],
+);
