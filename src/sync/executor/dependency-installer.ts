@@ -152,7 +152,6 @@ class Preparation {
     this.#env = { ...env, ...UNATTENDED };
   }
 
-  /** @returns notices for people */
   async carryOut(): Prepared<readonly string[]> {
     const { files, openedTree, wish, log } = this.#context;
     const note = parseNote(await files.readNote(openedTree.id, NOTE));

@@ -127,7 +127,6 @@ export class Exchange {
     return deltaOf(this.#agreed, this.#there.state).some(([key]) => isOfHistory(key));
   }
 
-  /** Whether HEAD is detached here, and on a branch there. */
   get hasLeftBranch(): boolean {
     if (this.#here === null || this.#there === null) return false;
     return branchOf(this.#here.state) === null && branchOf(this.#there.state) !== null;

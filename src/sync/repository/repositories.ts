@@ -55,7 +55,6 @@ export class Repositories {
     return repository;
   }
 
-  /** Lists the repositories in whose work trees the root lies. */
   around(): Repository[] {
     return foldersAbove(this.root ?? '').flatMap((top) => {
       const places = gitPlacesOf(top);
@@ -69,7 +68,6 @@ export class Repositories {
     return repository;
   }
 
-  /** Whether the folder has a `.git` of any kind, usable or not. */
   hasDotGit(folder: string): boolean {
     const top = this.topOf(folder);
     return top !== null && lstatOrNull(`${top}/.git`) !== null;

@@ -66,7 +66,6 @@ export class Fetcher {
     return this.#staged.get(path) ?? {};
   }
 
-  /** Reads a small file that was fetched whole. */
   bytesOf(path: string): Uint8Array | null {
     const staged = this.#staged.get(path);
     return staged === undefined || staged.appends

@@ -72,7 +72,6 @@ export class Report {
   }
 }
 
-/** Names paths, which are bytes, in one line of text. */
 export function namesOfPaths(paths: readonly string[], shownMax = 8): string {
   return namesOf(paths.slice(0, shownMax).map(textOfBytes), paths.length, shownMax);
 }

@@ -175,7 +175,6 @@ export function commitOf(state: GitState): string | null {
 export const shortId = (id: string): string => id.slice(0, SHORT_ID_CHARS);
 export const shortName = (ref: string): string => shownPath(ref.replace(/^(?:ref: )?refs\/[^/]+\//, ''));
 
-/** Names what these keys are about, for people. */
 export function namesOfKeys(keys: readonly string[]): string[] {
   const nameOf = (key: string): string => {
     if (key.startsWith(BRANCHES)) return `branch ${shortName(key)}`;

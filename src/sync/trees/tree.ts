@@ -67,7 +67,6 @@ export class Tree {
     }
   }
 
-  /** @returns null if there is no such tree, or if its record is damaged. */
   static read(projectFolder: string, key: Pick<Tree, 'origin' | 'project' | 'name'>): Tree | null {
     const record = readRecord(join(projectFolder, `${key.name}.slot`, 'slot.json'), recordSchema);
     return record === null ? null : new Tree(projectFolder, key, record);
