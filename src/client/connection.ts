@@ -38,7 +38,6 @@ interface OpenRequest {
 /** One socket to this machine's daemon. Once lost it stays closed: ApiClient opens another one when that is needed. */
 export class ApiConnection {
   readonly daemon: { readonly pid: number; readonly version: string };
-  /** Resolves with the reason when the connection closes. */
   readonly whenClosed: Promise<string>;
   readonly #channel: FrameSocket;
   readonly #state: SocketState;
@@ -200,7 +199,6 @@ class SocketState {
     else this.pending.settle(message.id, err(new MeshError(message.error.code as ErrorCode, message.error.message)));
   }
 
-  /** Rejects all open requests. @returns the error that they got */
   rejectAll(reason: string): MeshError {
     const error = connectionLost(reason);
     for (const [id, { method }] of this.pending.entries())

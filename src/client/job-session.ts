@@ -157,7 +157,7 @@ export class JobSession implements JobHandle {
     const streams = { stdin: stdinId, stdout: this.#stdout.open(mux), stderr: this.#stderr.open(mux) };
     if (this.#stdin !== null && stdinId !== null) this.#stdin.moveTo(mux, stdinId);
     else if (stdin !== null && stdinId !== null) {
-      // A terminal that is gone is told by a signal, so a read error matters only for other input.
+      // A signal reports a terminal that is gone, so a read error matters only for other input.
       this.#stdin = new InputFeed(mux, stdinId, stdin, this.#spec.terminal === null ? () => this.cancel() : null);
     }
     const params = { spec: this.#spec, streams, window_bytes: STREAM_WINDOW_BYTES };

@@ -1,3 +1,4 @@
+// Turns the outcome of an attempt into the reason, exit code and error that a job's record shows.
 import { constants } from 'node:os';
 import { unreachable } from '../../util/assert.ts';
 import type { AttemptFacts } from '../rules/executor/attempt-records.ts';

@@ -53,7 +53,7 @@ export function environmentOf(node: ExecutorServiceOptions, { from, start }: Run
 }
 
 /**
- * The command behind a shell that sets its limits, so that these bind nothing but the command.
+ * Wraps a command in a shell that sets its limits, so that they apply to nothing but the command.
  * @param passesShell it is started through the shell of a view, after which its functions must be set again
  */
 function withContext(command: Command, lines: readonly string[], env: Variables, passesShell: boolean): Command {
