@@ -8,7 +8,7 @@ import { CLI, run } from '../fixtures/nodes.ts';
 import { temporaryFolders } from '../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
-const MARKS = ['CommanderError', 'ZodError', 'CoreLoop', 'registerTool', 'ExecaError'];
+const MARKS = ['CommanderError', 'ZodError', 'MachineLoop', 'registerTool', 'ExecaError'];
 
 function builtText(start: string): string {
   const name = readdirSync(dirname(CLI)).find((each) => each.startsWith(start));
@@ -29,8 +29,8 @@ function homeBelowFile(): string {
 it('each kind of process has only its own parts', () => {
   expect(marksIn('cli.js')).toEqual([]);
   expect(marksIn('front-')).toEqual(['CommanderError']);
-  expect(marksIn('daemon-')).toEqual(['CommanderError', 'ZodError', 'CoreLoop']);
-  expect(marksIn('mcp-')).not.toContain('CoreLoop');
+  expect(marksIn('daemon-')).toEqual(['CommanderError', 'ZodError', 'MachineLoop']);
+  expect(marksIn('mcp-')).not.toContain('MachineLoop');
 });
 
 it('the build for the quick commands lacks only what other commands import late', () => {

@@ -6,7 +6,7 @@ function joined(parts: readonly Uint8Array[]): Uint8Array {
   return Uint8Array.from(parts.flatMap((part) => [...part]));
 }
 
-describe('HeadTail', () => {
+describe('HeadAndTail', () => {
   test('keeps the first and the last bytes of the whole, and tells how many are missing', () => {
     fc.assert(
       fc.property(
