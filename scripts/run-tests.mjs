@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { suitesTouchedBy } from './touched-suites.mjs';
 
 const NODE_NEWEST = '24.21.0';
@@ -26,6 +26,8 @@ const ON_NEWEST = [
 ];
 /** Each further thread of the compiler checks much of the same types again, and takes a core from the tests. */
 const TSC = ['node_modules/typescript/bin/tsc', '--singleThreaded', '-p'];
+/** How many of the test files that took longest are listed after a run. */
+const SLOWEST_SHOWN = 20;
 const NODE_ARM64 = '20.20.2';
 const PNPM = '10.33.0';
 /** From version 12 on, npm skips install scripts that nobody has approved. */
@@ -60,6 +62,10 @@ if (unknown.length > 0) {
 const environment = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !name.startsWith('MESHWORK_') || name === 'MESHWORK_SEEDS'),
 );
+// Extra certificates triple the start of each Node.js process. Only npm gets them: see test/fixtures/npm-settings.ts.
+const { NODE_EXTRA_CA_CERTS } = environment;
+delete environment.NODE_EXTRA_CA_CERTS;
+environment.TEST_EXTRA_CA_CERTS = NODE_EXTRA_CA_CERTS;
 // The temporary folder of macOS lies behind a link, and its path leaves too little room for those of sockets.
 if (process.platform === 'darwin') environment.TMPDIR = realpathSync('/tmp');
 const work = mkdtempSync(join(tmpdir(), 'meshwork-test-'));
@@ -100,6 +106,13 @@ async function check(title, command, args) {
   }
 }
 
+function printSlowest(files) {
+  const timed = files.map(({ name, startTime, endTime }) => ({ name, seconds: (endTime - startTime) / 1000 }));
+  console.log('The test files that took longest:');
+  for (const { name, seconds } of timed.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN))
+    console.log(`${seconds.toFixed(0).padStart(5)} s  ${relative('.', name)}`);
+}
+
 /** @param args what vitest is to run, all suites where it is empty */
 async function test(title, node, args) {
   const report = join(work, `${title.replaceAll(' ', '-')}.json`);
@@ -114,6 +127,7 @@ async function test(title, node, args) {
   let counted = { numPassedTests: 0, numFailedTests: 0 };
   try {
     counted = JSON.parse(readFileSync(report, 'utf8'));
+    if (args.length === 0) printSlowest(counted.testResults);
   } catch (error) {
     console.log(`no report of "${title}": ${error.message}`);
   }
@@ -127,7 +141,9 @@ async function test(title, node, args) {
 async function installed(name, version, ...more) {
   const where = join(work, 'installed', name);
   const args = ['install', '--prefix', where, '--no-save', '--no-audit', '--no-fund', `${name}@${version}`];
-  if (await step(`install ${name} ${version}`, 'npm', [...args, ...more, '--loglevel=error'])) {
+  if (
+    await step(`install ${name} ${version}`, 'npm', [...args, ...more, '--loglevel=error'], { NODE_EXTRA_CA_CERTS })
+  ) {
     return join(where, 'node_modules', name);
   }
   failed += 1;
@@ -213,13 +229,13 @@ async function testAll(node) {
     check('types', node, [...TSC, 'tsconfig.json']),
     check('types of the core', node, [...TSC, 'tsconfig.core.json']),
     check('types of the page', node, [...TSC, 'src/web/page']),
-    check('lint', 'npx', ['oxlint', '--deny-warnings', 'src', 'test', 'scripts']),
-    check('format', 'npx', ['oxfmt', '--check', 'src', 'test', 'scripts']),
-    check('unused code', 'npx', ['knip']),
+    check('lint', 'node_modules/.bin/oxlint', ['--deny-warnings', 'src', 'test', 'scripts']),
+    check('format', 'node_modules/.bin/oxfmt', ['--check', 'src', 'test', 'scripts']),
+    check('unused code', 'node_modules/.bin/knip', []),
     checkShellFiles(),
   ]);
   // Before npm 11, packing builds anew, which would take dist away from running tests.
-  await Promise.all([check('package', 'npx', ['publint', '--strict']), installTools()]);
+  await Promise.all([check('package', 'node_modules/.bin/publint', ['--strict']), installTools()]);
   await Promise.all([checks, changed === undefined ? testSuites(node) : testChanged(node)]);
 }
 

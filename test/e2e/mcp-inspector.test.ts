@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { isLacking } from '../fixtures/needs.ts';
 import { CLI, run, startProgram } from '../fixtures/nodes.ts';
+import { npmSettings } from '../fixtures/npm-settings.ts';
 import { soak } from '../fixtures/soak.ts';
 
 /** A second, independent client: MCP Inspector's command line. It is no dependency: npm fetches it for this test. */
@@ -27,7 +28,7 @@ beforeAll(async () => {
   writeFileSync(join(root, 'package.json'), '{"name":"inspector-test","private":true}');
   const install = ['install', '--ignore-scripts', '--no-audit', '--no-fund', '--fetch-retries=1', INSPECTOR];
   try {
-    const ran = await startProgram('npm', install, { cwd: root, timeoutMs: INSTALL_MS_MAX, env: npmSettings() }).done;
+    const ran = await startProgram('npm', install, { cwd: root, timeoutMs: INSTALL_MS_MAX, env: npmSettings }).done;
     if (ran.code !== 0) missing = `npm could not install it: ${ran.stderr.toString().slice(-500)}`;
   } catch (error) {
     missing = String(error);
@@ -39,14 +40,6 @@ afterAll(async () => {
   if (missing === null) await run(home, ['down']);
   if (root !== '') rmSync(root, { recursive: true, force: true });
 });
-
-/** Registry and certificates as npm is set up here. */
-function npmSettings(): Record<string, string | undefined> {
-  const names = Object.keys(process.env).filter((name) =>
-    /^npm_config_|_proxy$|^NODE_EXTRA_CA_CERTS$|^SSL_CERT_/i.test(name),
-  );
-  return Object.fromEntries(names.map((name) => [name, process.env[name]]));
-}
 
 interface Inspected {
   readonly tools?: readonly { readonly name: string }[];

@@ -11,6 +11,7 @@ import {
   type Running,
   type RunOptions,
 } from '../fixtures/nodes.ts';
+import { npmSettings } from '../fixtures/npm-settings.ts';
 import { sized } from '../fixtures/soak.ts';
 
 /**
@@ -26,10 +27,6 @@ const folder = realpathSync(mkdtempSync(join(tmpdir(), 'mwt-')));
 const packed = join(folder, 'packed');
 const clone = join(folder, 'clone');
 const fromGit = join(folder, 'from-git');
-/** npm's own settings as they are here. */
-const npmSettings = Object.fromEntries(
-  Object.entries(process.env).filter(([name]) => /^(npm_config_|NPM_CONFIG_|NODE_EXTRA_CA)/.test(name)),
-);
 
 /** Starts a program that is looked for in `bin`, beside the Node.js that runs these tests, and on the PATH. */
 const startIn = (bin: string, program: string, args: readonly string[], options: RunOptions = {}): Running => {

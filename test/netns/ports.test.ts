@@ -10,6 +10,7 @@ import { ForeignPeer, type Machine } from '../fixtures/foreign-peer.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { type RunOptions, until } from '../fixtures/nodes.ts';
+import { npmSettings } from '../fixtures/npm-settings.ts';
 import { sized } from '../fixtures/soak.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 
@@ -340,7 +341,10 @@ describe('ports', () => {
         'index.html': '<body></body><script type="module" src="/main.js"></script>',
         'main.js': source('first'),
       });
-      execFileSync('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'], { cwd: app });
+      execFileSync('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'], {
+        cwd: app,
+        env: { ...process.env, ...npmSettings },
+      });
       await keep('meshwork run --on tower -- npx vite', { cwd: app }).says('localhost:5173 leads to tower');
       const executablePath = join(peer.homes.desk, 'browser');
       writeScript(executablePath, `exec nsenter -t ${peer.node('desk').pid} --net ${CHROMIUM} "$@"`);
