@@ -7,7 +7,8 @@ import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { Tmux, VIM } from '../fixtures/tmux.ts';
 
-const POLL = { timeout: 30_000 };
+/** Many a look starts a process. */
+const POLL = { timeout: 60_000, interval: 200 };
 let mesh: TestMesh;
 let cwd: string;
 

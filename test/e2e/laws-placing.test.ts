@@ -8,6 +8,7 @@ import { TestMesh } from '../fixtures/nodes.ts';
 import { folderOnOtherDisk } from '../fixtures/other-disk.ts';
 import { LIVE, type Place, type PlayedProject, type ProjectFiles } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
+import { STEP_MS_MAX } from '../fixtures/step-shell.ts';
 
 const mesh = new RoundsMesh(['n1', 'n2', 'mac']);
 
@@ -120,7 +121,7 @@ describe('a change arrives as the kind of change that it was', () => {
     const [output, pid] = (await place.only(`f=$(mktemp); ${line} > $f 2>&1 & echo $f $!`)).trim().split(' ');
     const printed = (): Promise<string> => place.only(`cat ${output}`);
     if (place.name === 'here') onTestFinished(() => void process.kill(Number(pid)));
-    return (text) => expect.poll(printed, { timeout: 20_000 }).toContain(text);
+    return (text) => expect.poll(printed).toContain(text);
   }
 
   it('so `node --watch` there sees every save', async () => {
@@ -160,7 +161,7 @@ describe('a write in place that is cut off is taken back', () => {
     if (victim === 'n1') await p.here.only(line);
     const { ended } = await p.submit('n1', victim === 'here' ? line : 'true');
     const over = Promise.allSettled([ended]);
-    for (const untilMs = Date.now() + 30_000; statSync(written).size === 6 && Date.now() < untilMs;)
+    for (const untilMs = Date.now() + STEP_MS_MAX; statSync(written).size === 6 && Date.now() < untilMs;)
       await setImmediate();
     await mesh.restart(victim, 'killed');
     await over;

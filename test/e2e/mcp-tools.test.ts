@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
-import { TestMesh, until } from '../fixtures/nodes.ts';
+import { PATIENT_LIMIT_S, TestMesh, until } from '../fixtures/nodes.ts';
 import { wasPassedOver } from '../fixtures/passed-over.ts';
 import { sized } from '../fixtures/soak.ts';
 
@@ -72,7 +72,7 @@ describe('cluster_bash', () => {
   });
 
   it('ends a command after timeout_s, with its tree', async () => {
-    const { document, isError } = await bash('echo before; sleep 600 & wait', { timeout_s: 6 });
+    const { document, isError } = await bash('echo before; sleep 600 & wait', { timeout_s: PATIENT_LIMIT_S });
     expect(isError).toBe(false);
     expect(document).toMatchObject({ reason: 'timeout', return_code: 124, stdout: 'before\n', success: false });
   });

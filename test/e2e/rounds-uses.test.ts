@@ -10,7 +10,7 @@ import type { NodeId } from '../../src/util/ids.ts';
 import { caselessDisk, lacksCaselessDisk } from '../fixtures/caseless-disk.ts';
 import { filesOf, namesIn } from '../fixtures/folder-state.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { sleepWords, startProgram, until } from '../fixtures/nodes.ts';
+import { PATIENT_LIMIT_S, sleepWords, startProgram, until } from '../fixtures/nodes.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 import type { PlayedProject, ProjectFiles } from '../fixtures/played-project.ts';
 import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
@@ -106,7 +106,7 @@ describe('builds', () => {
 describe('commands that overlap', () => {
   it('`apply` of one that timed out overwrites and deletes nothing that the next one wrote', async () => {
     const p = await mesh.project(LETTERS);
-    const job = await p.start('n1', { timeout_ms: 3000 });
+    const job = await p.start('n1', { timeout_ms: PATIENT_LIMIT_S * 1000 });
     await job.only('echo first > a; echo first > b; rm old.txt');
     const { reason, changes } = await until('the job times out', () => p.results[0]);
     expect([reason, changes.held_back.toSorted()]).toEqual(['timeout', ['a', 'b', 'old.txt']]);

@@ -34,7 +34,7 @@ it.each([
   tmux.enter(':set columns?');
   await tmux.shows(new RegExp(`columns=${resized}`));
   tmux.enter(':s/first/second/ | wq');
-  await expect.poll(() => readFileSync(join(root, 'src/note.txt'), 'utf8'), { timeout: 30_000 }).toBe('second\n');
+  await expect.poll(() => readFileSync(join(root, 'src/note.txt'), 'utf8')).toBe('second\n');
 
   tmux.enter('clear; python3');
   await tmux.shows(/>>>$/);

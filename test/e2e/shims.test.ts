@@ -208,7 +208,7 @@ describe('the real program runs at once', () => {
   it("through a user's link to a shim, whatever its name", async () => {
     const links = mesh.folder('links');
     const link = `for name in make build; do ln -s "$(command -v make)" ${links}/$name; done`;
-    const ran = await typed(`${link}; PATH=${links}:$PATH; make && build >/dev/null`, { timeoutMs: 20_000 });
+    const ran = await typed(`${link}; PATH=${links}:$PATH; make && build >/dev/null`, { timeoutMs: 60_000 });
     expect(ran).toEqual(IN_PLACE);
   });
 

@@ -10,10 +10,10 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
-import { CLI, startProgram, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { CLI, PATIENT_LIMIT_S, startProgram, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, RELEASED, SECOND_RELEASE } from '../fixtures/other-builds.ts';
 import { someOf } from '../fixtures/soak.ts';
 
@@ -26,7 +26,7 @@ let projects = 0;
 const read = (name: string): string => readFileSync(join(project, name), 'utf8');
 const has = (name: string): boolean => existsSync(join(project, name));
 const git = (...args: readonly string[]): string => execFileSync('git', args, { cwd: project }).toString().trimEnd();
-const gate = (name: string): string => join(mesh.root, `${name}-${projects}`);
+const gate = (name: string): string => join(mesh.root, `${name}-${basename(project)}`);
 const waitFor = (name: string): string => `until [ -e '${gate(name)}' ]; do sleep 0.05; done`;
 const open = (name: string): void => writeFileSync(gate(name), '');
 const LINES = 'one\ntwo\nthree\nfour\nfive\nsix\n';
@@ -175,7 +175,10 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
   });
 
   it('holds the changes of a job that timed out', async () => {
-    const ran = await runOld('echo late > late.txt; git add .; git commit -qm late; sleep 98761', ['--timeout', '3s']);
+    const ran = await runOld('echo late > late.txt; git add .; git commit -qm late; sleep 98761', [
+      '--timeout',
+      `${PATIENT_LIMIT_S}s`,
+    ]);
     expect([ran.changes?.held_back, has('late.txt')]).toEqual([expect.arrayContaining(['late.txt']), false]);
     expect(await runOld('ls; git log --format=%s')).toMatchObject({ stdout: 'a.txt\nsub\nfirst\n' });
     expect(await desk.must(['diff', ran.job_id])).toContain('+late');

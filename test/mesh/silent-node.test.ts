@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { ifThere } from '../../src/platform/if-there.ts';
 import { processesWith } from '../fixtures/mesh-nodes.ts';
-import { type Ran, type Running, type StatusJson, TestMesh, until } from '../fixtures/nodes.ts';
+import { PATIENT_LIMIT_S, type Ran, type Running, type StatusJson, TestMesh, until } from '../fixtures/nodes.ts';
 import { soak } from '../fixtures/soak.ts';
 
 let mesh: TestMesh;
@@ -47,7 +47,7 @@ describe('a node whose runner does not answer', () => {
   it('ends what its time limit or its user ends, and takes nothing new until it answers', async () => {
     const cancelled = await begun();
     // Long enough that the runner stands still before it could end the command itself, also on a busy machine.
-    const limited = await begun('--timeout', '3s');
+    const limited = await begun('--timeout', `${PATIENT_LIMIT_S}s`);
     stop(runnerOfThere());
     cancelled.child.kill('SIGINT');
     // It can't be known yet that nothing answers: the command waits there, and runs nowhere twice.
@@ -84,7 +84,7 @@ describe('a node whose runner does not answer', () => {
 
 describe('a node whose daemon stands still', () => {
   it('holds nobody longer than the time limit of a command', async () => {
-    const { done } = await begun('--timeout', '2s');
+    const { done } = await begun('--timeout', `${PATIENT_LIMIT_S}s`);
     stop((await mesh.node('there').status()).daemon_pid);
     const ran = await done;
     expect([ran.code, ran.stderr.toString()]).toEqual([
