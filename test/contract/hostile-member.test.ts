@@ -507,7 +507,7 @@ describe('membership and trust', () => {
     const items = Array.from({ length: 64 }, (_, version) =>
       signed({ ...ownRecord.record, incarnation: 2 ** 41, version }),
     );
-    const records = Array.from({ length: 120 }, (_, n) =>
+    const records = Array.from({ length: sized(120, 40) }, (_, n) =>
       JSON.stringify({
         t: 'member.records',
         items: items.map((item) => ({ ...item, record: { ...item.record, version: item.record.version + n } })),
@@ -515,7 +515,7 @@ describe('membership and trust', () => {
     );
     const link = await open();
     // As many at a time as are taken from one node; of records there is no such bound.
-    const statementsTwice = Array.from({ length: 10 }, () => [statements, statements]);
+    const statementsTwice = Array.from({ length: sized(10, 4) }, () => [statements, statements]);
     const answersDuring = async (flood: readonly (readonly string[])[]): Promise<number> => {
       const over = new AbortController();
       let answers = 0;

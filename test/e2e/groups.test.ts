@@ -5,9 +5,13 @@ import type { GroupEvent, JobRecord, RunObject } from '../../src/client/types.ts
 import { type RunOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
 import { PLAIN_JOB } from '../fixtures/plain-spec.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
+import { sized } from '../fixtures/soak.ts';
 
 type Line = RunObject & { readonly arg: string };
-const COUNT = 80;
+/** A batch forms groups once four of its items were short. */
+const COUNT = sized(80, 32);
+/** The item that is slow, fails or is denied. */
+const ODD = COUNT / 2;
 const NUMBERS = Array.from({ length: COUNT }, (_, at) => String(at + 1));
 
 describe('short items of a batch go in groups', () => {
@@ -36,15 +40,12 @@ describe('short items of a batch go in groups', () => {
     return desk().start(words, { cwd: root, input: NUMBERS.join('\n'), ...options });
   }
 
-  /** Each item notes that it has run. The one with that number then waits until `gate` exists. */
-  function mapWithSlow(slow: number, flags: readonly string[] = []) {
+  /** Each item notes that it has run. The odd one then waits until `gate` exists. */
+  function mapWithSlow() {
     const folder = mesh.folder(`marks-${projects}`);
     const [gate, log] = [join(folder, 'gate'), join(folder, 'log')];
     const wait = `echo $MESHWORK_JOB_ID > ${folder}/id; until [ -e ${gate} ]; do sleep 0.05; done`;
-    const running = map(
-      `n={}; echo $n >> ${log}; echo out $n; : > $n.made; if [ $n = ${slow} ]; then ${wait}; fi`,
-      flags,
-    );
+    const running = map(`n={}; echo $n >> ${log}; echo out $n; : > $n.made; if [ $n = ${ODD} ]; then ${wait}; fi`);
     const idOfSlow = () =>
       until('it waits', () =>
         existsSync(`${folder}/id`) ? /\w{26}/.exec(readFileSync(`${folder}/id`, 'utf8'))?.[0] : undefined,
@@ -89,23 +90,23 @@ describe('short items of a batch go in groups', () => {
   });
 
   it('and a slow one holds up no other, and can be read and cancelled by its id', async () => {
-    const { running, idOfSlow, ran } = mapWithSlow(40);
+    const { running, idOfSlow, ran } = mapWithSlow();
     const job = await idOfSlow();
     await until(
       'all others are home',
       () => readdirSync(root).filter((name) => name.endsWith('.made')).length >= COUNT - 1,
     );
-    await until('those before it are printed', () => linesOf(running.stdoutSoFar()).length === 39);
-    expect((await record(job)).command).toContain('n=40;');
-    expect(await desk().must(['logs', job])).toBe('out 40\n');
+    await until('those before it are printed', () => linesOf(running.stdoutSoFar()).length === ODD - 1);
+    expect((await record(job)).command).toContain(`n=${ODD};`);
+    expect(await desk().must(['logs', job])).toBe(`out ${ODD}\n`);
     await desk().must(['cancel', job]);
     const lines = linesOf((await running.done).stdout);
-    expect(lines.map(({ reason }) => reason)).toEqual(NUMBERS.map((n) => (n === '40' ? 'cancelled' : 'exited')));
-    expect([ran(), lines[39]?.job_id]).toEqual([NUMBERS, job]);
+    expect(lines.map(({ reason }) => reason)).toEqual(NUMBERS.map((n) => (Number(n) === ODD ? 'cancelled' : 'exited')));
+    expect([ran(), lines[ODD - 1]?.job_id]).toEqual([NUMBERS, job]);
   });
 
   it.each(['desk', 'peer'])('and each runs once although the daemon of %s crashes', async (name) => {
-    const { running, idOfSlow, ran, open } = mapWithSlow(30);
+    const { running, idOfSlow, ran, open } = mapWithSlow();
     await idOfSlow();
     await mesh.node(name).crash();
     await mesh.node(name).up();
@@ -115,7 +116,7 @@ describe('short items of a batch go in groups', () => {
     // A submission that the daemon had not answered may be lost. It is never run twice.
     const done = lines.filter(({ reason }) => reason === 'exited');
     expect([lines.length, code, ran()]).toEqual([COUNT, Math.min(101, COUNT - done.length), [...new Set(ran())]]);
-    expect(done.map(({ arg }) => arg)).toEqual(expect.arrayContaining(name === 'peer' ? NUMBERS : ['30']));
+    expect(done.map(({ arg }) => arg)).toEqual(expect.arrayContaining(name === 'peer' ? NUMBERS : [String(ODD)]));
     for (const { arg, stdout: text, notices } of done) {
       expect(existsSync(join(root, `${arg}.made`))).toBe(true);
       if (notices.length === 0) expect(text).toBe(`out ${arg}\n`);
@@ -125,8 +126,8 @@ describe('short items of a batch go in groups', () => {
 
   it('one after the other with -j 1, and none after a failure with --halt', async () => {
     const log = join(mesh.folder('order'), 'log');
-    const { code } = await map(`echo {} >> ${log}; [ {} != 50 ]`, ['-j', '1', '--halt', 'soon,fail=1']).done;
-    expect([code, readFileSync(log, 'utf8').trim().split('\n')]).toEqual([1, NUMBERS.slice(0, 50)]);
+    const { code } = await map(`echo {} >> ${log}; [ {} != ${ODD} ]`, ['-j', '1', '--halt', 'soon,fail=1']).done;
+    expect([code, readFileSync(log, 'utf8').trim().split('\n')]).toEqual([1, NUMBERS.slice(0, ODD)]);
   });
 
   // On a busy machine `map` finds no item short. This group is sent whatever the machine does, and begins at least one.
@@ -148,9 +149,9 @@ describe('short items of a batch go in groups', () => {
   });
 
   it('and only that one is refused which the node denies', async () => {
-    const input = NUMBERS.map((n) => (n === '60' ? 'rmdir' : 'true')).join('\n');
+    const input = NUMBERS.map((n) => (Number(n) === ODD ? 'rmdir' : 'true')).join('\n');
     const lines = linesOf((await map('{} x', [], { input }).done).stdout);
-    expect(lines.flatMap(({ success }, at) => (success === true ? [] : at + 1))).toEqual([60]);
-    expect(JSON.stringify(lines[59])).toContain('exec.deny');
+    expect(lines.flatMap(({ success }, at) => (success === true ? [] : at + 1))).toEqual([ODD]);
+    expect(JSON.stringify(lines[ODD - 1])).toContain('exec.deny');
   });
 });

@@ -83,11 +83,14 @@ const CMAKE = `cmake_minimum_required(VERSION 3.10)
 project(app NONE)
 add_custom_target(say ALL cmake -E cat \${CMAKE_SOURCE_DIR}/main.c VERBATIM)
 `;
+/** Large means over the budget for ignored files, so a small budget saves sending hundreds of megabytes. */
+const SMALL_BUDGET = { MESHWORK_SYNC_IGNORED_BYTES_MAX: String(16 * MIB) };
+const LARGE_BYTES = 20 * MIB;
 const CLONE = 'rm -f "$0"; mkdir "$0"; echo clone > "$0/main.c"';
 
 describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))('an agent with two Macs and a Linux builder', () => {
   let machines: UnlikeMachines;
-  beforeAll(async () => void (machines = await UnlikeMachines.start()));
+  beforeAll(async () => void (machines = await UnlikeMachines.start(() => SMALL_BUDGET)));
   afterAll(async () => machines.stop());
 
   const project = ({ files, source, text }: Kind, more = {}): string =>
@@ -150,7 +153,7 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))('an agent with t
 
   it('sends no large build of the Mac along, and is not held back by it', async () => {
     const root = project(C, { 'build/huge.o': Buffer.from('cffaedfe0c000001', 'hex') });
-    truncateSync(join(root, 'build/huge.o'), 300 * MIB);
+    truncateSync(join(root, 'build/huge.o'), LARGE_BYTES);
     for (const machine of ['builder', 'laptop'] as const) {
       expect(ranOn(machine, await machines.on(machine, root, 'ls'))).toBe('Makefile\nmain.c\n');
     }
@@ -158,8 +161,8 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))('an agent with t
 
   it('sends large ignored data along if a requirement leads away', async () => {
     const root = machines.project({ '.gitignore': 'data/\n', 'data/set.bin': '' });
-    truncateSync(join(root, 'data/set.bin'), 300 * MIB);
-    expect(ranOn('builder', await machines.on('builder', root, 'wc -c < data/set.bin'))).toBe(`${300 * MIB}\n`);
+    truncateSync(join(root, 'data/set.bin'), LARGE_BYTES);
+    expect(ranOn('builder', await machines.on('builder', root, 'wc -c < data/set.bin'))).toBe(`${LARGE_BYTES}\n`);
   });
 
   it('is told what a build left on the builder, and fetches it that way', async () => {

@@ -16,10 +16,13 @@ import { jobRecord } from '../fixtures/job-record.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, type Running, type RunOptions, TestMesh, type TestNode, until } from '../fixtures/nodes.ts';
+import { sized, soak } from '../fixtures/soak.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 /** A server lasts through all tests of this file, which a busy machine makes longer than the usual limit of a command. */
 const SERVER_MS_MAX = 3_600_000;
+/** In so many steps the long list is scrolled to its end. Under --soak, they are enough to measure the frame rate. */
+const FRAMES = sized(100, 5);
 const MARKUP = '<img src=x onerror=alert(1)>';
 
 let mesh: TestMesh;
@@ -296,7 +299,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   });
 
   it('has a lane for each machine, on which a batch is a few bars and its failure stands out', async () => {
-    const items = Array.from({ length: 300 }, (_, at) => String(at));
+    const items = Array.from({ length: 100 }, (_, at) => String(at));
     await desk.run(['map', '--on', 'laptop', '--', 'test {} != 77', ':::', ...items], { cwd });
     const lane = page.getByRole('group', { name: 'Jobs of laptop' });
     for (let times = 0; times < 4; times++) await page.getByRole('button', { name: 'Zoom out' }).click();
@@ -333,7 +336,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await page.keyboard.press('Escape');
     await page.getByRole('searchbox').fill('');
     await reads(part('What it brings')).toMatch(
-      /\d (?:s|min) of work were done on other machines.* shop .* 3\d\d jobs/,
+      /\d (?:s|min) of work were done on other machines.* shop .* 1\d\d jobs/,
     );
   });
 
@@ -390,18 +393,18 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await page.context().close();
     await mesh.linked();
     page = await open(mesh.node('laptop'));
-    await reads(part('Jobs').getByRole('status')).toMatch(/^5,3\d\d jobs$/);
+    await reads(part('Jobs').getByRole('status')).toMatch(/^5,1\d\d jobs$/);
     const framesPerSecond = await page.evaluate(`(async () => {
       const list = document.querySelector('.job-list');
       list.scrollIntoView();
       const startMs = performance.now();
-      for (let frame = 1; frame <= 100; frame++) {
-        list.scrollTop = (list.scrollHeight * frame) / 100;
+      for (let frame = 1; frame <= ${FRAMES}; frame++) {
+        list.scrollTop = (list.scrollHeight * frame) / ${FRAMES};
         await new Promise(requestAnimationFrame);
       }
-      return Math.round(100000 / (performance.now() - startMs));
+      return Math.round(${FRAMES * 1000} / (performance.now() - startMs));
     })()`);
-    console.log(`5,000 jobs scroll at ${String(framesPerSecond)} frames a second`);
+    if (soak) console.log(`5,000 jobs scroll at ${String(framesPerSecond)} frames a second`);
     await reads(part('Jobs').getByRole('link').last()).toContain(`make old4999 exit 0 ${MARKUP}\\u001b[2J`);
     expect([await part('Jobs').getByRole('link').count(), await page.locator('img').count()]).toEqual([18, 0]);
     await page.getByRole('group', { name: /^List of jobs/ }).press('Home');

@@ -2,7 +2,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { dirname, join } from 'node:path';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { diskClockMovedOn } from '../../fixtures/disk-clock.ts';
 import { COMMAND_ENV, RoundTrips, seenIn, sh } from '../../fixtures/round-trips.ts';
 import { sized, someOf } from '../../fixtures/soak.ts';
@@ -11,7 +11,7 @@ import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 /** A project from one folder to another and back: the same commands here and there. */
 const temporaryFolder = temporaryFolders();
 
-function newProject(): string {
+function newProject({ hasLargeFile = false } = {}): string {
   const root = temporaryFolder();
   const put = (path: string, content: string, mode = 0o644): void => {
     mkdirSync(dirname(join(root, path)), { recursive: true });
@@ -26,7 +26,7 @@ function newProject(): string {
   put('build/old.bin', 'a product of this side\n');
   put('edited.txt', 'committed\n');
   put('new\nline.txt', 'n\n');
-  put('big.bin', Array.from({ length: 400_000 }, (_, index) => String(index)).join('\n'));
+  if (hasLargeFile) put('big.bin', Array.from({ length: 400_000 }, (_, index) => String(index)).join('\n'));
   execFileSync(
     '/bin/sh',
     ['-c', 'ln -s src/b.txt link && git init -q -b main . && git add -A && git commit -qm first'],
@@ -53,7 +53,7 @@ const COMMANDS = [
 
 describe('a command that ran there', () => {
   it.each(someOf(COMMANDS, 5))('leaves the same tree, output and exit code as here: %j', async (line) => {
-    const here = newProject();
+    const here = newProject({ hasLargeFile: line.includes('big.bin') });
     const there = temporaryFolder();
     execFileSync('cp', ['-a', `${here}/.`, there]);
     const local = sh(here, line);
@@ -82,7 +82,7 @@ describe('a command that ran there', () => {
       5,
     ),
   )('leaves ignored files, too, as it does here: %j', async (line) => {
-    const here = newProject();
+    const here = newProject({ hasLargeFile: line.includes('big.bin') });
     const there = temporaryFolder();
     execFileSync('cp', ['-a', `${here}/.`, there]);
     const local = sh(here, line);
@@ -116,7 +116,7 @@ describe('a command that ran there', () => {
   });
 
   it('returns to a project that goes on: no conflicts, little to send, edits are kept', async () => {
-    const root = newProject();
+    const root = newProject({ hasLargeFile: true });
     const mesh = new RoundTrips(temporaryFolder());
     const first = await mesh.run(root, 'echo 1 > made; date > stamp');
     expect(first.applied.changes.returned).toEqual(['made', 'stamp']);
@@ -164,7 +164,7 @@ describe('a command that ran there', () => {
       stdio: 'ignore',
     });
     try {
-      await vi.waitUntil(() => existsSync(join(root, 'server.log')) && statSync(join(root, 'server.log')).size > 0);
+      await expect.poll(() => statSync(join(root, 'server.log')).size).toBeGreaterThan(0);
       for (let round = 0; round < 5; round++) {
         const trip = await mesh.run(root, 'head -n 1 server.log; echo made > made');
         expect(trip).toMatchObject({ stdout: 'line\n', status: 0 });
@@ -280,7 +280,7 @@ describe('any commands, one after the other, with edits in between', () => {
   });
 
   it('does not send there again what was made there, be it small or large', async () => {
-    const here = newProject();
+    const here = newProject({ hasLargeFile: true });
     const trips = new RoundTrips(temporaryFolder());
     await trips.run(here, 'true');
     const made = 'head -c 100000 /dev/urandom > small; head -c 5000000 /dev/urandom > large; printf x >> big.bin';
