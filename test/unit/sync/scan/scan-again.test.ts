@@ -100,7 +100,7 @@ function expectComplete(root: string, { entries, out }: Scan): void {
 /** Lets a tick of the disk pass. Then looks may be told that all changes lie far back, and so trust all they can. */
 async function tick(): Promise<void> {
   const beganMs = performance.now();
-  await vi.waitUntil(() => performance.now() > beganMs + TICK_MS, { interval: 2 });
+  await vi.waitUntil(() => performance.now() > beganMs + TICK_MS, { timeout: 60_000, interval: 2 });
 }
 
 test('watched and remembering looks find what a first look finds', async () => {

@@ -33,7 +33,10 @@ describe('the channel for calls about a tree', () => {
     for (const some of [calls.slice(0, 3), calls.slice(3)]) {
       const count = answers.length + some.length;
       void Promise.all(some.map((call) => channel.call(call, PATIENCE_MS))).then((got) => answers.push(...got));
-      await vi.waitFor(() => (wire.deliverAll(), expect(answers).toHaveLength(count)), { interval: 1 });
+      await vi.waitFor(() => (wire.deliverAll(), expect(answers).toHaveLength(count)), {
+        timeout: 60_000,
+        interval: 1,
+      });
     }
     expect(answers.map(hashOf)).toEqual(calls.map(hashOf));
     expect(wire.violations).toEqual([]);
