@@ -287,32 +287,74 @@ describe.each(RELEASES)('an executor of release %s', (release) => {
 });
 
 describe.each(RELEASES)('an origin that is updated from release %s', (release) => {
-  beforeEach(async () => {
-    await startMesh({ desk: buildAt(release).cli, old: buildAt(release).cli });
-    newProject();
-    return () => mesh.stop();
-  });
+  const startOldMesh = (): Promise<void> => startMesh({ desk: buildAt(release).cli, old: buildAt(release).cli });
 
-  it('moves held changes onto the shelf, from where they come without replacing newer work', async () => {
-    const consent = (await runOld('echo A=1 > .envrc; echo came > came.txt')).job_id;
-    const cut = await cancelled(
-      'echo job > sub/b.txt; echo c > c.txt; git add c.txt; git commit -qm job; echo e > e.txt',
-    );
-    await update(desk);
-    await until('both are on the shelf', () => readdirSync(join(desk.home, 'workspaces', 'changes')).length === 0);
-    await until('what nothing needs is gone', () => !existsSync(join(desk.home, 'workspaces', 'scan')));
-    await old.down();
-    write('came.txt', 'mine\n');
-    write('sub/b.txt', 'mine\n');
-    expect([has('.envrc'), has('c.txt'), git('log', '--format=%s')]).toEqual([false, false, 'first']);
-    expect(await desk.must(['diff', cut])).toContain('+job');
-    await desk.must(['apply', consent]);
-    await desk.run(['apply', cut]);
-    expect(['.envrc', 'came.txt', 'sub/b.txt', 'e.txt'].map(read)).toEqual(['A=1\n', 'mine\n', 'mine\n', 'e\n']);
-    expect(git('log', '--format=%s')).toBe('job\nfirst');
+  // One update serves these tests. Each has a project of its own, and leaves the mesh as the next one needs it.
+  describe('while jobs run and changes are held', () => {
+    const FATES = ['stays old', 'is updated, too'];
+    const running: { readonly root: string; readonly job: string }[] = [];
+    const records = (): string[] => readdirSync(join(desk.home, 'workspaces', 'changes'));
+    let held: { readonly root: string; readonly consent: string; readonly cut: string };
+
+    beforeAll(async () => {
+      await startOldMesh();
+      newProject();
+      const consent = (await runOld('echo A=1 > .envrc; echo came > came.txt')).job_id;
+      const cut = await cancelled(
+        'echo job > sub/b.txt; echo c > c.txt; git add c.txt; git commit -qm job; echo e > e.txt',
+      );
+      held = { root: project, consent, cut };
+      while (running.length < FATES.length) {
+        newProject();
+        const then = 'echo job >> a.txt; rm sub/b.txt; git add early.txt; git commit -qm job';
+        running.push({ root: project, job: await begin('echo early > early.txt', 'updated', then) });
+      }
+      await update(desk);
+      await until('both are on the shelf', () =>
+        records().every((name) => running.some(({ job }) => name.includes(job))),
+      );
+    });
+    afterAll(() => mesh.stop());
+
+    it.each(FATES)('keeps the changes of a running job whose executor %s', async (fate) => {
+      const { root = '', job = '' } = running[FATES.indexOf(fate)] ?? {};
+      project = root;
+      if (fate !== 'stays old') await update(old);
+      write('a.txt', LINES.replace('one', 'ONE'));
+      await finish(job, 'updated');
+      expect([read('early.txt'), has('sub/b.txt'), git('log', '--format=%s')]).toEqual([
+        'early\n',
+        false,
+        'job\nfirst',
+      ]);
+      expect(read('a.txt')).toContain('ONE');
+      expect(read('a.txt') + (await desk.must(['diff', job]))).toContain('job\n');
+      expect(await runOld('cat early.txt; head -1 a.txt')).toMatchObject({ stdout: 'early\nONE\n' });
+    });
+
+    it('moves held changes onto the shelf, from where they come without replacing newer work', async () => {
+      const { root, consent, cut } = held;
+      project = root;
+      await until(
+        'what nothing needs is gone',
+        () => records().length === 0 && !existsSync(join(desk.home, 'workspaces', 'scan')),
+      );
+      await old.down();
+      write('came.txt', 'mine\n');
+      write('sub/b.txt', 'mine\n');
+      expect([has('.envrc'), has('c.txt'), git('log', '--format=%s')]).toEqual([false, false, 'first']);
+      expect(await desk.must(['diff', cut])).toContain('+job');
+      await desk.must(['apply', consent]);
+      await desk.run(['apply', cut]);
+      expect(['.envrc', 'came.txt', 'sub/b.txt', 'e.txt'].map(read)).toEqual(['A=1\n', 'mine\n', 'mine\n', 'e\n']);
+      expect(git('log', '--format=%s')).toBe('job\nfirst');
+    });
   });
 
   it('fetches what waits on a node that was away, and keeps a commit that was made here before the update', async () => {
+    await startOldMesh();
+    onTestFinished(() => mesh.stop());
+    newProject();
     const cut = await cancelled('echo c > c.txt; git add c.txt; git commit -qm job');
     write('d.txt', 'd\n');
     git('add', '.');
@@ -325,22 +367,6 @@ describe.each(RELEASES)('an origin that is updated from release %s', (release) =
     await desk.must(['apply', cut]);
     expect([read('c.txt'), read('d.txt'), git('status', '--short')]).toEqual(['c\n', 'd\n', '']);
     expect(git('log', '--format=%s')).toBe('job\nmine\nfirst');
-  });
-
-  it.each(['stays old', 'is updated, too'])('keeps the changes of a running job whose executor %s', async (fate) => {
-    const job = await begin(
-      'echo early > early.txt',
-      'updated',
-      'echo job >> a.txt; rm sub/b.txt; git add early.txt; git commit -qm job',
-    );
-    await update(desk);
-    if (fate !== 'stays old') await update(old);
-    write('a.txt', LINES.replace('one', 'ONE'));
-    await finish(job, 'updated');
-    expect([read('early.txt'), has('sub/b.txt'), git('log', '--format=%s')]).toEqual(['early\n', false, 'job\nfirst']);
-    expect(read('a.txt')).toContain('ONE');
-    expect(read('a.txt') + (await desk.must(['diff', job]))).toContain('job\n');
-    expect(await runOld('cat early.txt; head -1 a.txt')).toMatchObject({ stdout: 'early\nONE\n' });
   });
 });
 
