@@ -8,11 +8,8 @@ const YOUNG_SPACE = '--max-semi-space-size=4';
  * processor time of a first sync (measured).
  */
 const OLD_SPACE = '--initial-old-space-size=48';
-/**
- * V8 counts dead buffers as growth, and frees them cheaply only at 32 MB. With a lower limit, it collects the whole
- * heap.
- */
-const GROWTH = '--heap-growing-percent=200';
+/** Without this, V8 lets the heap grow to four times its live size: 60 MB after 2,000 jobs (measured). */
+const GROWTH = '--heap-growing-percent=60';
 /** Without this, glibc keeps freed memory for each of a dozen threads: 10 to 20 MB after a large project (measured). */
 export const MALLOC_ARENAS = { name: 'MALLOC_ARENA_MAX', value: '2' } as const;
 
