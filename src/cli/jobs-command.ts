@@ -9,7 +9,7 @@ import { withApi, type Connect } from './connect.ts';
 import { exitCodeOf } from './run/exit-code.ts';
 import { jobsView, stateText } from './jobs-view.ts';
 import { colourWanted, JsonOutput, printError, printJson, printLine, terminalColumns, withOutput } from './output.ts';
-import { tellingReach } from './reach-line.ts';
+import { tellingNews } from './reach-line.ts';
 import { reportCancellation, reportEnd } from './run/run-report.ts';
 
 /** `jobs`: lists the unfinished jobs of the whole mesh, and the last few ended ones or all that are stored. */
@@ -27,7 +27,7 @@ export async function jobsCommand(connect: Connect, all: boolean, json: boolean)
 export async function waitCommand(connect: Connect, job: string, json: boolean): Promise<number> {
   return withApi(connect, async (api) => {
     const ended = api.call('wait', { job, wait_ms: null });
-    const result = runObjectOf(await (json ? ended : tellingReach(api, job, ended)));
+    const result = runObjectOf(await (json ? ended : tellingNews(api, job, ended, 'reach')));
     if (json) printJson(await withLogs(api, result));
     else {
       reportEnd(result);

@@ -7,8 +7,9 @@ import type { ApiResults, LogStream } from '../client/types.ts';
 import { withApi, type Connect } from './connect.ts';
 import { signalExitCode } from './run/exit-code.ts';
 import { stateText } from './jobs-view.ts';
-import { outputFault, printError, printJson, writeTo } from './output.ts';
-import { tellingReach } from './reach-line.ts';
+import { outputFault, printError, printJson } from './output.ts';
+import { tellingNews } from './reach-line.ts';
+import { writeJobOutput } from './run/live-notices.ts';
 import { reportOutputFault } from './run/run-report.ts';
 
 export interface LogsOptions {
@@ -36,7 +37,7 @@ export async function logsCommand(
     try {
       if (lines === null && process.stderr.isTTY) await sayWhatItWaitsFor(api, job);
       const reading = api.logs(request, lines ?? plainOutput(stream));
-      const read = await (request.follow && !json ? tellingReach(api, job, reading) : reading);
+      const read = await (request.follow ? tellingNews(api, job, reading, json ? 'notices' : undefined) : reading);
       lines?.end(read);
       return 0;
     } catch (error) {
@@ -69,7 +70,7 @@ async function lastJob(api: ApiClient): Promise<string> {
 
 function plainOutput(stream: LogStream): LogsIo {
   return {
-    onBytes: (bytes) => writeTo(process.stdout, bytes.slice()),
+    onBytes: (bytes) => writeJobOutput(process.stdout, bytes),
     onGap: (from, to) => printError(gapText(stream, from, to)),
     onAttempt: (attempt) =>
       printError(`the command was run again: what follows is the output of attempt ${attempt}, from offset 0`),

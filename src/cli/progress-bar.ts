@@ -4,6 +4,7 @@ import type { JobEvent } from '../client/types.ts';
 import type { Progress } from '../client/batch/batch.ts';
 import { printDimError } from './output.ts';
 import { ReachLine } from './reach-line.ts';
+import { showNotice } from './run/live-notices.ts';
 
 const REDRAW_MS = 200;
 const PLAIN_MS = 30 * MS_PER_SECOND;
@@ -113,7 +114,7 @@ export class WaitLine {
   announce(notice: string): void {
     this.#bar?.clear();
     this.announced.add(notice);
-    this.#print(notice);
+    showNotice(notice);
   }
 
   /** Removes the line. Call this before anything else is written, and at the end. */

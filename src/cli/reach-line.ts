@@ -3,8 +3,9 @@ import { MS_PER_SECOND } from '../util/units.ts';
 import { pause } from '../platform/pause.ts';
 import type { ApiClient } from '../client/api-client.ts';
 import { awayAfter, awayText, backText } from '../jobs/rules/node-away-text.ts';
-import type { Away, JobEvent } from '../client/types.ts';
+import type { Away, JobEvent, JobRecord } from '../client/types.ts';
 import { printDimError } from './output.ts';
+import { showNotice, wasShown } from './run/live-notices.ts';
 
 /** If stderr is no terminal, a loss is reported only after this time, so that scripts don't see short hiccups. */
 const PLAIN_QUIET_MS = 3 * MS_PER_SECOND;
@@ -63,27 +64,41 @@ export class ReachLine {
 }
 
 /**
- * Reports when a job's node goes out of reach or comes back, until `waiting` has settled. It polls the daemon, for
- * commands that get no events of the job.
+ * Reports a job's notices, and when its node goes out of reach or comes back, until `waiting` has settled. It polls the
+ * daemon, for commands that get no events of the job. @param only limits the reports to one of the two kinds
  */
-export async function tellingReach<T>(api: ApiClient, job: string, waiting: Promise<T>): Promise<T> {
+export async function tellingNews<T>(
+  api: ApiClient,
+  job: string,
+  waiting: Promise<T>,
+  only?: 'reach' | 'notices',
+): Promise<T> {
   const [line, over] = [new ReachLine(), new AbortController()];
+  const tell = ({ executed_on: node, away, notices }: JobRecord): void => {
+    if (only !== 'notices' && node !== null) line.note(node, away ?? null);
+    if (only !== 'reach') for (const notice of notices) if (!wasShown(notice)) showNotice(notice);
+  };
   try {
-    return await Promise.race([waiting, askForReach(api, job, line, over.signal).then(() => waiting)]);
+    return await Promise.race([waiting, pollRecord(api, job, tell, over.signal).then(() => waiting)]);
   } finally {
     over.abort();
     line.close();
   }
 }
 
-async function askForReach(api: ApiClient, name: string, line: ReachLine, over: AbortSignal): Promise<void> {
+async function pollRecord(
+  api: ApiClient,
+  name: string,
+  tell: (record: JobRecord) => void,
+  over: AbortSignal,
+): Promise<void> {
   let job = name;
   for (await pause(ASK_AGAIN_MS, over); !over.aborted; await pause(ASK_AGAIN_MS, over)) {
     try {
       const record = await api.call('job', { job });
       if (over.aborted || record.state === 'finished') return;
       job = record.job;
-      if (record.executed_on !== null) line.note(record.executed_on, record.away ?? null);
+      tell(record);
     } catch (error) {
       // The caller's own request gets the same error, and reports it if it lasts.
       if (!(error instanceof MeshError)) throw error;

@@ -41,7 +41,7 @@ export interface LocalProjectsOptions extends ThisNode {
   readonly files: CompatFiles & ProjectFiles & ExecutorFiles;
   readonly views: PathViews;
   readonly executor: Pick<Executor, 'holdsLease'>;
-  readonly originJobs: Pick<OriginService, 'isOpen' | 'parentOf' | 'post' | 'noteSync' | 'announce'>;
+  readonly originJobs: Pick<OriginService, 'isOpen' | 'parentOf' | 'post' | 'noteSync' | 'announce' | 'tell'>;
   readonly executorJobs: Pick<ExecutorService, 'runningJobs' | 'post'>;
 }
 
@@ -80,7 +80,7 @@ export class LocalProjects implements ProjectCarrier {
     };
     const projects = new ProjectService(shared);
     this.service = projects;
-    const rounds = new RoundQueue({ ...shared, projects });
+    const rounds = new RoundQueue({ ...shared, projects, tell: (job, text) => options.originJobs.tell(job, text) });
     this.passing = new TemporaryProjects({ ...shared, projects });
     this.#ticker = new LiveRounds({ ...shared, rounds });
     const mirrors = new Mirrors({ ...shared, shipped: new ShippedJobs(join(home.workspaces, 'changes'), log) });

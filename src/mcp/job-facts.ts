@@ -2,7 +2,7 @@
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import type { JobRecord } from '../client/types.ts';
 import { pickFields, RESULT_FIELDS } from '../protocol/result-fields.ts';
-import { brief, briefChanges, briefNotices } from './run-report.ts';
+import { brief, briefChanges, briefNotices, NOTICES_MAX } from './run-report.ts';
 import { inToolWords, shown, shownDeep } from './shown-text.ts';
 import type { JsonDocument } from './tool.ts';
 
@@ -45,7 +45,9 @@ export function jobFacts(record: JobRecord): JsonDocument {
 }
 
 export function jobNotices(record: JobRecord, own: readonly string[] = []): string[] {
-  return briefNotices([...own, ...record.notices]);
+  // A server may run for days. Its latest notices matter most, and earlier calls have shown the others.
+  const ofJob = record.state === 'finished' ? record.notices : record.notices.slice(own.length - NOTICES_MAX);
+  return briefNotices([...own, ...ofJob]);
 }
 
 export function listedJob(record: JobRecord): JsonDocument {

@@ -10,7 +10,7 @@ import type { JsonDocument } from './tool.ts';
 
 /** Size limit of one result as JSON: clients warn about longer ones or cut them (Claude Code: 25,000 tokens). */
 export const RESULT_CHARS_MAX = 45_000;
-const NOTICES_MAX = 12;
+export const NOTICES_MAX = 12;
 const NOTICE_CHARS_MAX = 800;
 const LINE_CHARS_MAX = 2000;
 const PATH_CHARS_MAX = 5000;

@@ -12,9 +12,10 @@ import type { JobRecord, Steered, Steering, TerminalSize } from '../../client/ty
 import { type CliContext, withApi } from '../connect.ts';
 import { waitCommand } from '../jobs-command.ts';
 import { stateText } from '../jobs-view.ts';
-import { outputFault, printError, writeTo } from '../output.ts';
-import { tellingReach } from '../reach-line.ts';
+import { outputFault, printError } from '../output.ts';
+import { tellingNews } from '../reach-line.ts';
 import { signalExitCode } from '../run/exit-code.ts';
+import { noteModes, writeJobOutput } from '../run/live-notices.ts';
 import { LentTerminal } from '../run/terminal.ts';
 import { cutToWidth } from '../text-table.ts';
 import { example, type Wiring } from '../command-context.ts';
@@ -153,7 +154,7 @@ async function follow(
         // After leaving, this process still sends the last keys, but the terminal is the user's again.
         if (hasLeft) return;
         terminal?.onOutput(bytes);
-        await writeTo(process.stdout, bytes.slice());
+        await writeJobOutput(process.stdout, bytes);
       },
       onGap: (from, to) => printError(gapText('merged', from, to)),
       onAttempt: (attempt) => {
@@ -165,7 +166,7 @@ async function follow(
   );
   try {
     const ends = [read.then(() => 'ended' as const), ...(left === null ? [] : [left])];
-    const end = await tellingReach(api, job, Promise.race(ends));
+    const end = await tellingNews(api, job, Promise.race(ends));
     hasLeft = end === 'left';
     terminal?.takeBack();
     if (hasLeft) await within(Promise.allSettled([typed, once({ act: 'leave' })]), LEAVE_MS_MAX);
@@ -185,6 +186,7 @@ function lend(terminal: LentTerminal, steer: Steer, modes: readonly string[]): P
     terminal.lendTo({ steer, resize, cancel: null, leave: () => resolve('left') });
     // Whoever stopped the job may be gone, and a stopped program draws nothing.
     void steerOrTell(steer, { act: 'continue' }, 'the job was not told to go on');
+    noteModes(modes);
     terminal.takeUp(modes);
   });
 }

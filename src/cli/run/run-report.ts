@@ -8,10 +8,12 @@ import { refusalReport } from '../../client/refusal.ts';
 import type { RunObject } from '../../client/types.ts';
 import { printAside } from './changes-view.ts';
 import { EXIT_MESHWORK } from './exit-code.ts';
+import { printWaitingNotices, wasShown } from './live-notices.ts';
 import { endLine } from './one-line.ts';
 import { outputFault, printError, printJson } from '../output.ts';
 
 export function reportEnd(result: RunObject): void {
+  printWaitingNotices();
   for (const line of [...otherNotices(result), ...failureOf(result)]) printError(line);
 }
 
@@ -20,7 +22,8 @@ function remedyOf({ reason, notices, job_id: job }: RunObject): string | undefin
   return reason === 'unknown' || reason === 'lost' ? adviceOf({ job, notices }) : undefined;
 }
 
-const otherNotices = (result: RunObject): string[] => result.notices.filter((one) => one !== remedyOf(result));
+const otherNotices = (result: RunObject): string[] =>
+  result.notices.filter((one) => one !== remedyOf(result) && !wasShown(one));
 
 const isExitHidden = ({ reason, error }: RunObject): boolean => reason === 'exited' && error?.code === 'incomplete';
 

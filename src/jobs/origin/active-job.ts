@@ -126,6 +126,8 @@ export interface ActiveJob {
   /** For a group whose last item is still running: that item's index in the group. */
   lastItem?: number;
   notices: readonly string[];
+  /** The latest notices of `tellRunning`. They are shown while the job is unfinished, and are not in its result. */
+  news: readonly string[];
   stage: JobStage;
   /** Null for a job of an earlier daemon, because the times of its first steps were not stored. */
   readonly steps: StepTimes | null;
@@ -148,6 +150,7 @@ export const keptFrom = (
   // A shell at a terminal ignores SIGTERM, and ends its own jobs at a hangup.
   stopSignal: entry.spec.shell === true ? 'SIGHUP' : null,
   notices: entry.notices,
+  news: [],
   stage: { at: 'accepted' },
   steps,
 });

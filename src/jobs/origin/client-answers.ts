@@ -17,6 +17,7 @@ import { wayBackAhead } from '../../commands/environment/job-context.ts';
 
 /** How long a background submission waits until nodes have answered, or count as silent. */
 const FIRST_ANSWER_MS_MAX = RESERVE_TIMEOUT_MS + 500;
+const NEWS_MAX = 12;
 
 export function recordOfActive(node: OriginServiceOptions, active: ActiveJob, atMs = nowMs()): JobRecord {
   const record = recordOfStage(node, active, atMs);
@@ -30,12 +31,27 @@ function recordOfStage(node: OriginServiceOptions, active: ActiveJob, atMs: numb
   const { spec } = lastItem === undefined ? active : itemOf(active, lastItem);
   if (stage.at === 'returning') return stage.reported;
   const { ports = [], notices: ofPorts = [] } = node.ports?.origin.of(job) ?? {};
-  const notices = [...ofPorts, ...noticesOf(active)];
+  const notices = [...new Set([...ofPorts, ...noticesOf(active), ...active.news])];
   const facts = { ...factsOfJob(node, entry, spec), notices };
   const view = stage.at === 'scheduled' ? node.origin.view(job, atMs) : null;
   const record = liveRecordOf(view, { ...facts, received: streams?.received ?? null }, atMs);
   if (ports.length > 0) return { ...record, ports };
   return stage.at === 'reading' && stage.waitsFor !== undefined ? { ...record, detail: stage.waitsFor } : record;
+}
+
+/**
+ * Tells all who follow an unfinished job of something that has just happened: its client by an event, and `logs -f`,
+ * `attach`, `job_output` and the page by its record. Those tell notices apart by their text, so a repeated one gets the
+ * time of day. A notice that also belongs in the result must be added to `active.notices` as well.
+ */
+export function tellRunning(node: OriginServiceOptions, active: ActiveJob, text: string): void {
+  const isRepeated = active.news.some((one) => one.startsWith(text));
+  const notice = isRepeated ? `${text} (again at ${new Date().toTimeString().slice(0, 'hh:mm:ss'.length)})` : text;
+  if (active.news.includes(notice)) return;
+  active.news = [...active.news, notice].slice(-NEWS_MAX);
+  // Clients act on the state of every event, for example by leaving the terminal's raw mode, so it must be the true one.
+  const { state, executed_on: name } = recordOfActive(node, active);
+  if (state !== 'finished') active.client?.onEvent({ kind: 'state', state, node: name, detail: notice, notice });
 }
 
 /** Answers the client's `submit` with the job's current state. The client gets no further events. */

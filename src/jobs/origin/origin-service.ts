@@ -30,7 +30,7 @@ import type { SentFiles } from '../../sync/origin/job-starts.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 import { OriginEnds } from './origin-ends.ts';
-import { recordOfActive, lateAnswer, answerUnfinished } from './client-answers.ts';
+import { recordOfActive, lateAnswer, answerUnfinished, tellRunning } from './client-answers.ts';
 import { JobIntake } from './job-intake.ts';
 
 const WAITS_MAX = 4096;
@@ -363,13 +363,18 @@ export class OriginService implements OriginJobs {
     active.steps?.addSent(sent);
   }
 
-  /** Adds a notice about what is going to happen, and tells the client at once. */
+  /** Like `tell`, but only once for each text, and the job's result has the notice, too. */
   announce(job: JobId, notice: string): void {
     const active = this.#jobs.get(job);
     if (active === undefined || active.notices.includes(notice)) return;
     active.notices = [...active.notices, notice];
-    const node = this.#options.origin.nodeNameOf(job);
-    active.client?.onEvent({ kind: 'state', state: 'syncing', node, detail: notice, notice });
+    this.tell(job, notice);
+  }
+
+  /** Tells all who follow the job at once, see `tellRunning`. Does nothing if the job has finished. */
+  tell(job: JobId, notice: string): void {
+    const active = this.#jobs.get(job);
+    if (active !== undefined) tellRunning(this.#options, active, notice);
   }
 
   /** Removes the advice to run `meshwork apply` from the job's record, since all held changes were applied. */

@@ -41,6 +41,8 @@ export interface RoundQueueOptions extends ThisNode {
   readonly registry: ProjectRegistry;
   readonly secrets: SecretDecisions;
   readonly projects: { jobsOf(project: Project): number; noteApplied(project: Project): void };
+  /** Passes a notice to all who follow a running job. */
+  readonly tell: (job: JobId, notice: string) => void;
 }
 
 /** A request for a round with a tree. All requests that wait for the same tree share one round. */
@@ -88,6 +90,8 @@ export class RoundQueue {
   readonly #serving = new RecentMap<string, Serving>(SERVING_MAX);
   /** For each tree, the notices of rounds that had no job to report to. The next job that starts there gets them. */
   readonly #unreported = new RecentMap<string, readonly string[]>(SERVING_MAX);
+  /** For each tree whose rounds rest, the notice that said so. */
+  readonly #resting = new RecentMap<string, string>(SERVING_MAX);
   readonly #channels = new WeakMap<TreeLink['mux'], TreeChannel>();
 
   constructor(options: RoundQueueOptions) {
@@ -193,6 +197,7 @@ export class RoundQueue {
     const beganMs = nowMs();
     const outcome = this.#withUnreported(request, wishes, await this.#options.files.round(request, ask));
     this.#noteServing(request, wishes, beganMs, outcome);
+    this.#tellRunning(request, jobs, outcome);
     this.#note(terms, request, jobs, outcome);
     for (const { starting, signal } of wishes) if (signal?.aborted !== true) starting?.onFilled(outcome);
     return outcome;
@@ -264,12 +269,29 @@ export class RoundQueue {
     };
   }
 
+  /** Tells running jobs the round's notices, and when rounds begin or cease to rest. A server never reaches its result. */
+  #tellRunning(request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
+    const [tree, why] = [treeIdOf(request), whyResting(request, outcome)];
+    const resting = why === null ? null : `no files go to or from ${request.nodeName} for now: ${why}`;
+    const lines = resting === null || resting === this.#resting.get(tree) ? [] : [resting];
+    if (resting !== null) this.#resting.set(tree, resting);
+    else if (outcome.fault === null && this.#resting.delete(tree))
+      lines.push(`files go to and from ${request.nodeName} again`);
+    // Most notices stay true from round to round, but a second conflict in one file is a second event.
+    const isEvent = outcome.changes.conflicts.length > 0;
+    for (const { job, stage, notices } of jobs) {
+      if (stage !== 'running' && !outcome.running.includes(job)) continue;
+      const news = outcome.notices.filter((one) => isEvent || !notices.includes(one));
+      for (const notice of [...lines, ...news]) this.#options.tell(job, notice);
+    }
+  }
+
   /** Adds the round's changes and notices to each job of the tree, and advances the stage of those that have ended. */
   #note(terms: TreeTerms, request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
     const { jobs: store, registry, projects } = this.#options;
     const { changes, fault } = outcome;
-    const hasRested = request.isTick && (fault?.code === 'rests' || fault?.code === 'no_project');
-    const rested = hasRested ? [`for a while no files went to or from ${terms.nodeName}: ${fault.message}`] : [];
+    const why = whyResting(request, outcome);
+    const rested = why === null ? [] : [`for a while no files went to or from ${terms.nodeName}: ${why}`];
     const notices = [...outcome.notices, ...rested.filter((one) => jobs.some((job) => !job.notices.includes(one)))];
     const isFull = request.kind !== 'outward' && fault === null;
     const hasNews = !isUnchanged(changes) || notices.length > 0;
@@ -279,7 +301,7 @@ export class RoundQueue {
       const isOver = isFull && job.stage !== 'running' && !outcome.running.includes(job.job);
       const own = isOver ? changes : { ...changes, left_there: [] };
       const unmatched = isOver ? unmatchedNotices(job, outcome) : [];
-      const allNotices = [...new Set([...job.notices, ...notices, ...unmatched])].slice(0, NOTICES_MAX);
+      const allNotices = [...new Set([...job.notices, ...notices, ...unmatched])].slice(-NOTICES_MAX);
       const stage = isOver ? ({ stage: outcome.hasPending ? 'owed' : 'home' } as const) : {};
       const change = { changes: joinedChanges(job.changes, own), notices: allNotices, ...stage };
       if (hasNews || isOver) store.update(job, change, hasNews || outcome.hasPending);
@@ -298,6 +320,9 @@ export class RoundQueue {
     );
   }
 }
+
+const whyResting = ({ isTick }: RoundRequest, { fault }: RoundOutcome): string | null =>
+  isTick && (fault?.code === 'rests' || fault?.code === 'no_project') ? fault.message : null;
 
 function roundJobOf({ stage, ...all }: TreeJob): RoundJob {
   const { job, isLive, whyCut, sinceMs, named, removed, cleared, outputs, isPreparing } = all;

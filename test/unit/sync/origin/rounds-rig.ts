@@ -129,6 +129,7 @@ export class RoundsRig {
       receiverOf: () => null,
     });
     const rounds = new RoundQueue({
+      tell: () => undefined,
       ...shared,
       files: { round: (request, ask) => this.#round(request, ask) },
       projects,
