@@ -244,7 +244,7 @@ export class JoinAndLeave {
     const notices = [
       ...(member.expiresWallMs === null ? [] : ['its membership has no end any more, as that of every admin']),
       ...(mesh.links.get(node) === null
-        ? [`${name} is out of reach, and learns of it once it is linked: keep this node in the mesh until then`]
+        ? [`${name} is unreachable, and learns of it once it is linked: keep this node in the mesh until then`]
         : []),
     ];
     return { node, name, changed: true, notices };

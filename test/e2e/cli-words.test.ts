@@ -115,7 +115,7 @@ describe('run --on all', () => {
     expect(processesNamed(sleep)).toEqual([]);
   });
 
-  it('leaves out a drained node, and counts one that is out of reach as failed', async () => {
+  it('leaves out a drained node, and counts one that is unreachable as failed', async () => {
     await laptop.must(['drain']);
     await tower.down();
     await desk.sees(
@@ -124,7 +124,7 @@ describe('run --on all', () => {
     );
     const { code, err } = await said(desk, 'run', '--on', 'all', '--', 'true');
     await Promise.all([laptop.must(['undrain']), tower.up()]);
-    expect(err).toMatch(/laptop is left out: it is drained[^]*failed on 1 of 2: tower \(out of reach\)/);
+    expect(err).toMatch(/laptop is left out: it is drained[^]*failed on 1 of 2: tower \(unreachable\)/);
     expect(code).toBe(125);
     await mesh.linked();
   });

@@ -340,12 +340,12 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     );
   });
 
-  it('shows a drained machine, one out of reach, and what doctor advises', async () => {
+  it('shows a drained machine, an unreachable one, and what doctor advises', async () => {
     await desk.must(['drain', 'laptop']);
     await reads(card('laptop')).toContain('drained');
     await desk.must(['undrain', 'laptop']);
     await mesh.node('tower').crash();
-    await reads(card('tower')).toMatch(/^tower out of reach since \d\d:\d\d/);
+    await reads(card('tower')).toMatch(/^tower unreachable since \d\d:\d\d/);
     await reads(part('Health')).toMatch(/✕ tower, .* Copy/);
     await part('Health').getByRole('button', { name: 'Copy' }).first().click();
     await expect.poll(() => page.evaluate('navigator.clipboard.readText()')).toContain('meshwork');

@@ -65,7 +65,7 @@ describe('a node that dies', () => {
 });
 
 describe('a member that was silent since this node started', () => {
-  it('is told as out of reach, not as unknown, and runs what it is given once it is back', async () => {
+  it('is told as unreachable, not as unknown, and runs what it is given once it is back', async () => {
     const [a, b, c] = [node(0), node(1), node(2)];
     await c.kill();
     // Both forget what they held of it, so that nobody tells them.

@@ -89,7 +89,7 @@ describe('a node whose daemon stands still', () => {
     const ran = await done;
     expect([ran.code, ran.stderr.toString()]).toEqual([
       125,
-      expect.stringMatching(/there is out of reach.*time is over/),
+      expect.stringMatching(/there is unreachable.*time is over/),
     ]);
   });
 });

@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
 import { until } from '../fixtures/nodes.ts';
 
-const AWAY = /tower is out of reach; if it stays so, its foreground commands end in (\d+) s/;
+const AWAY = /tower is unreachable; if it stays so, its foreground commands end in (\d+) s/;
 
 function machines(env: Readonly<Record<string, string>> = {}) {
   const peer = new ForeignPeer({ hasLan: true, env });
@@ -73,7 +73,7 @@ describe('a link that is cut for good', () => {
     cut();
     expect((await job.done).code).toBe(125);
     const last = lastLineOf(job.errors());
-    expect(last).toMatch(/tower has stayed out of reach: .*may have run.* stays there; once tower is back/);
+    expect(last).toMatch(/tower has stayed unreachable: .*may have run.* stays there; once tower is back/);
     const [command = '', ...more] = commandsIn(job.errors());
     expect([commandsIn(last), more]).toEqual([[command], []]);
     expect(await type(command)).toMatchObject({ code: 125, stderr: expect.stringContaining('nothing was changed') });

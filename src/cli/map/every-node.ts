@@ -80,7 +80,7 @@ function reportRound(runs: readonly NodeRun[], { cwd, sync }: JobSpec): void {
 }
 
 function endOf(run: RunReport): string {
-  if (run.error?.code === 'node_unreachable') return 'out of reach';
+  if (run.error?.code === 'node_unreachable') return 'unreachable';
   if (run.reason === 'timeout') return 'timed out';
   return run.reason === 'exited' ? `exit ${exitCodeOf(run)}` : (run.signal ?? run.reason ?? 'unknown');
 }

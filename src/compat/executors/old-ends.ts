@@ -187,7 +187,7 @@ export class AllJobEnds extends JobEnds {
     if ('why' in brought && brought.code === 'away')
       throw new MeshError(
         'job_unreachable',
-        `what job ${job} changed is on ${name}, which is out of reach; nothing was changed`,
+        `what job ${job} changed is on ${name}, which is unreachable; nothing was changed`,
       );
     throw new MeshError(
       'io',
@@ -264,7 +264,7 @@ export class AllJobEnds extends JobEnds {
       const { kind: code, message } = fetched.error;
       return {
         code,
-        why: code === 'away' ? 'that node is out of reach' : `${name} did not send them (${message})`,
+        why: code === 'away' ? 'that node is unreachable' : `${name} did not send them (${message})`,
       };
     }
     const why = shipped.why_cut === undefined ? 'an earlier release held it' : shipped.why_cut;

@@ -125,7 +125,7 @@ export function resumedRecordOf(record: JobRecord, wallMs: number): JobRecord {
   return {
     ...record,
     state: 'running',
-    detail: `runs on ${record.executed_on ?? 'its node'}, which was out of reach for long`,
+    detail: `runs on ${record.executed_on ?? 'its node'}, which was unreachable for long`,
     finished_ms: null,
     reason: null,
     error: null,

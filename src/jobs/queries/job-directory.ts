@@ -292,5 +292,5 @@ function ambiguous(prefix: string, reported: readonly ReportedRecord[], unsent: 
 /** Says which nodes would know more about a job that is out of reach. */
 function whereOf({ job, origin, executed_on: executor }: JobRecord): string {
   const nodes = executor === null || executor === origin ? `${origin} is` : `${origin} and ${executor} are`;
-  return `job ${job} was submitted at ${origin}${executor === null ? '' : ` and ran on ${executor}`}: ${nodes} out of reach`;
+  return `job ${job} was submitted at ${origin}${executor === null ? '' : ` and ran on ${executor}`}: ${nodes} unreachable`;
 }

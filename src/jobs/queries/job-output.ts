@@ -121,7 +121,7 @@ export class JobOutput {
     // A job that ran here before this node left a mesh names the id that this node had then.
     if (node === self() || (mux === null && own.ran(record.job))) return own.read(what, sink);
     if (mux === null) {
-      const text = `${record.executed_on ?? 'the node'}, where job ${record.job} ran, is out of reach, and its output is there`;
+      const text = `${record.executed_on ?? 'the node'}, where job ${record.job} ran, is unreachable, and its output is there`;
       return errorAnswer('job_unreachable', text);
     }
     const streamId = mux.nextId();
@@ -153,7 +153,7 @@ const hasBegun = ({ executed_on_id: node, attempt, state }: JobRecord): boolean 
   node !== null && attempt > 0 && state !== 'syncing' && state !== 'preparing';
 
 function outOfReach(record: JobRecord, position: number): MeshError {
-  const text = `${record.executed_on ?? 'its node'}, where job ${record.job} runs, has been out of reach for ${UNREACHABLE_MS_MAX / 1000} s; read on later from offset ${position}`;
+  const text = `${record.executed_on ?? 'its node'}, where job ${record.job} runs, has been unreachable for ${UNREACHABLE_MS_MAX / 1000} s; read on later from offset ${position}`;
   return new MeshError('job_unreachable', text);
 }
 

@@ -91,7 +91,7 @@ export class JobSteering {
     const question = { kind: 'steer', job, attempt, steering } as const;
     if (node === self()) return ownSteering.answer(node, question);
     const protocol = link(node)?.protocol ?? null;
-    if (protocol === null) return errorAnswer('job_unreachable', `${name}, where job ${job} runs, is out of reach`);
+    if (protocol === null) return errorAnswer('job_unreachable', `${name}, where job ${job} runs, is unreachable`);
     if (protocol >= STEERING_PROTOCOL) return questions.ask(node, question, ANSWER_MS_MAX, signal);
     const text = `${name} has an earlier release of meshwork, whose jobs can't be attached to or stopped: update it`;
     return errorAnswer('protocol_mismatch', text);

@@ -23,7 +23,7 @@ export function awayText({ node, fate, in_ms: inMs }: Away): string {
     not_begun: `the command has not begun there; if it stays so, it goes back to the queue within ${time}`,
     changes_wait: `the command has ended there; if it stays so, the wait for its changes ends within ${time}`,
   };
-  return `${node} is out of reach; ${follows[fate]}`;
+  return `${node} is unreachable; ${follows[fate]}`;
 }
 
 export const awayAfter = (away: Away, passedMs: number): Away => ({

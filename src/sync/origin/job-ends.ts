@@ -146,7 +146,7 @@ export class JobEnds {
       throw new MeshError('io', `what job ${job} changed on ${nodeName} is not here: ${missing ?? fault?.message}`);
     throw new MeshError(
       'job_unreachable',
-      `what job ${job} changed is on ${nodeName}, which is out of reach; nothing was changed`,
+      `what job ${job} changed is on ${nodeName}, which is unreachable; nothing was changed`,
     );
   }
 
@@ -203,7 +203,7 @@ export function lostNotice(job: JobId, name: string, mayGoOn = false): string {
 
 function awayNotice(job: JobId, name: string): string {
   const then = `once ${name} is back, \`${ownCommand(`apply ${job}`)}\` applies it`;
-  return `what it changed is still on ${name}, which is out of reach; ${then}`;
+  return `what it changed is still on ${name}, which is unreachable; ${then}`;
 }
 
 export function lateNotice(job: JobId, name: string): string {

@@ -56,7 +56,7 @@ export function stateOf(machine: Machine, nowMs: number): { readonly kind: strin
   if (!reachable || state !== 'alive' || machine.away !== undefined)
     return {
       kind: 'away',
-      text: `${machine.stopped === true ? 'stopped' : state === 'left' ? 'gone' : 'out of reach'}${since}`,
+      text: `${machine.stopped === true ? 'stopped' : state === 'left' ? 'gone' : 'unreachable'}${since}`,
     };
   const taken = slotsTaken(machine);
   if (slots !== null && taken >= slots) return { kind: 'busy', text: 'busy: all slots taken' };

@@ -4,7 +4,7 @@ import { ReachLine } from '../../../src/cli/reach-line.ts';
 
 const away = (inMs: number) => ({ node: 'laptop', fate: 'ends', in_ms: inMs }) as const;
 const lost = (seconds: number): string =>
-  `laptop is out of reach; if it stays so, its foreground commands end in ${seconds} s`;
+  `laptop is unreachable; if it stays so, its foreground commands end in ${seconds} s`;
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }));
 afterEach(() => void vi.useRealTimers());
@@ -16,7 +16,7 @@ test('a terminal is told at once, and once for all jobs of a batch', () => {
   expect(lines).toEqual([lost(58), 'laptop is back']);
 });
 
-test('no transfer is said to go on while its node is out of reach', () => {
+test('no transfer is said to go on while its node is unreachable', () => {
   const lines: string[] = [];
   const line = new WaitLine({ isTTY: false } as NodeJS.WriteStream, (text) => lines.push(text));
   const event = { kind: 'state', state: 'syncing', node: 'laptop', detail: 'sends files' } as const;

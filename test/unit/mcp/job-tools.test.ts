@@ -113,7 +113,7 @@ describe('job_output', () => {
     expect(document['next']).toBeUndefined();
   });
 
-  it('still says how a job ended whose output is out of reach', async () => {
+  it('still says how a job ended whose output is unreachable', async () => {
     const daemon = daemonWith(recordOf(FINISHED));
     daemon.onLogs = () => Promise.reject(new MeshError('job_unreachable', 'tower is away'));
     expect(await jobOutput(of(daemon)).run({ job_id: ID }, quiet())).toMatchObject({

@@ -334,7 +334,7 @@ export class AttemptWatch {
       asked: false,
       deadlineMs,
     } as const;
-    this.#shared.move(job, state, `ran on ${at.name}, which is out of reach now: waits for it to come back`);
+    this.#shared.move(job, state, `ran on ${at.name}, which is unreachable now: waits for it to come back`);
   }
 
   /** Asks a detached job's node what became of it, once for each link. If the job is cancelled, has the node end it. */
@@ -393,10 +393,10 @@ export class AttemptWatch {
       return `${at.name} went down after the command was sent there: it ${what}`;
     }
     if (nowMs < state.endsAtMs) return null;
-    if (nowMs >= overdueAtMs) return `${at.name} is out of reach, and the command's time is over: it ${what}`;
+    if (nowMs >= overdueAtMs) return `${at.name} is unreachable, and the command's time is over: it ${what}`;
     const then =
       this.#shared.options.endsWithClient?.(job) === true ? 'if it still runs, that node ends it' : 'it may run still';
-    return `${at.name} has stayed out of reach: the command ${what}; ${then}`;
+    return `${at.name} has stayed unreachable: the command ${what}; ${then}`;
   }
 
   /** Queues the job for its next attempt. Ends it instead if it was cancelled, or has had too many attempts. */

@@ -78,7 +78,7 @@ describe('a foreground job', () => {
     await rig.settle();
     expect(taken.bytes).toHaveLength(100_000);
     rig.cut();
-    expect(rig.service.record(job)?.detail).toContain('out of reach');
+    expect(rig.service.record(job)?.detail).toContain('unreachable');
     front.stdin?.write(numbered(100_000, 50_000));
     front.stdin?.end();
     await rig.settle();

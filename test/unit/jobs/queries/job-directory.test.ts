@@ -256,7 +256,7 @@ describe('jobs of the mesh', () => {
     expect([notices, more]).toEqual([[], 0]);
   });
 
-  test('name who is out of reach and who does not answer', async () => {
+  test('name who is unreachable and who does not answer', async () => {
     const net = new Net('abc');
     net.isolate('b');
     net.deaf.add(idOf('c'));
@@ -743,7 +743,7 @@ describe('a member that is not linked yet when this node starts', () => {
     expect(await listed).toMatchObject({ jobs: [{ job: J1 }], notices: [] });
   });
 
-  test('and is out of reach where it is not after a moment', async () => {
+  test('and is unreachable where it is not after a moment', async () => {
     const net = new Net('ab');
     net.unlink(A, B);
     net.node('a').questions.linkExpected(B);

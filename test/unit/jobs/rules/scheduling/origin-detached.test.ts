@@ -31,7 +31,7 @@ function detachedWorld(terms = {}, ...others: string[]) {
   return { world, job, first };
 }
 
-describe('a job whose executor is out of reach', () => {
+describe('a job whose executor is unreachable', () => {
   test('goes on where it was once the link is back', () => {
     const { world, job } = detachedWorld();
     world.waitFor(world.nowMs + 30_000);

@@ -251,7 +251,7 @@ describe('nodes that are no candidates', () => {
     expect(names(decide({ target: { kind: 'node', node: 'betat' } }, nodes))).toEqual(['betatwo']);
   });
 
-  test('a member that was never heard of is told as one that is out of reach, and is no reason to run nowhere', () => {
+  test('a member that was never heard of is told as one that is unreachable, and is no reason to run nowhere', () => {
     const context = {
       nodes: [self()],
       unheard: [{ id: idOf('deaf'), name: 'gamma' }],
