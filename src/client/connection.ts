@@ -144,7 +144,9 @@ function needsRounds(method: ApiMethod, params: unknown): boolean {
 /** The daemon of the first release refuses a job with a field that it does not know. */
 function withoutContext(params: unknown): unknown {
   const { spec } = params as Partial<ApiParams<'explain'>>;
-  return spec === undefined ? params : { ...(params as object), spec: { ...spec, context: undefined } };
+  return spec === undefined
+    ? params
+    : { ...(params as object), spec: { ...spec, context: undefined, typed: undefined } };
 }
 
 function withoutLimitsNotice(result: unknown): ApiResults['submit'] {

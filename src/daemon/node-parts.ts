@@ -1,3 +1,4 @@
+import { isBeforeProtocol4 } from '../protocol/version.ts';
 import { join } from 'node:path';
 import { DAY_MS } from '../util/units.ts';
 import { createDiscovery } from '../mesh/discovery/discovery.ts';
@@ -148,6 +149,7 @@ function preparationContext(parts: NodeParts): PreparationContext {
   const servers: ServerAccess = {
     sent: (submitted) => environments.sent(submitted),
     isOlder: (node) => link(node) !== null && ports.tunnels.linkTo(node) === null,
+    isBeforeProtocol4: (node) => isBeforeProtocol4(link(node)),
   };
   return { ...parts, projects: projects.service, servers };
 }
@@ -164,6 +166,7 @@ function newOrigin(parts: NodeParts, basis: ExplainBasis): Origin {
     heardAtMs: (node) => link(node)?.heardAtMs() ?? null,
     rerunObstacle: (job) => parts.originJobs.rerunObstacle(job),
     endsWithClient: (job) => parts.originJobs.endsWithClient(job),
+    longWaitMs: (job) => parts.originJobs.longWaitMs(job),
     homeward: () => parts.originJobs.homeward,
   });
 }

@@ -124,7 +124,7 @@ export class RunnerClient implements RunnerProcess {
     if (this.#open.has(attemptName(name))) return notRun('this attempt is running already.');
     this.#open.set(attemptName(name), { name, handlers, result: null, notRun });
     const { logBytesMax, contain } = this.#options;
-    if (this.#send({ t: 'runner.run', ...request, log_bytes_max: logBytesMax, contain })) return;
+    if (this.#send({ t: 'runner.run', log_bytes_max: logBytesMax, ...request, contain })) return;
     this.#open.delete(attemptName(name));
     notRun('the command and its environment exceed 1 MiB. Nothing was run.');
   }

@@ -6,7 +6,7 @@ import type { Steered, Steering } from '../protocol/steering.ts';
 import type { StreamMux } from '../protocol/stream-mux.ts';
 
 /** An attempt to run. The runner's client adds the settings that are the same for all. */
-export type RunRequest = Omit<RunnerRun, 't' | 'log_bytes_max' | 'contain'>;
+export type RunRequest = Omit<RunnerRun, 't' | 'log_bytes_max' | 'contain'> & Partial<Pick<RunnerRun, 'log_bytes_max'>>;
 
 export interface RunHandlers {
   /** Called once the process exists; before that with null, if the search for its program hangs. */

@@ -17,7 +17,7 @@ export type SuspendKey = 'stops' | 'is_read' | 'is_its_own';
 
 /** @param device the terminal, such as /dev/pts/3 @throws if the command has ended, or `stty` or `ps` fails */
 export async function suspendKeyOf(leaderPid: number, device: string): Promise<SuspendKey> {
-  const settings = await outputOf('stty', [system.hasProc ? '-F' : '-f', device, '-a']);
+  const settings = await settingsOf(device);
   const isSignal = /\sisig\s/.test(settings) && /\ssusp = \^Z/.test(settings);
   if (!system.hasProc) {
     // Nothing tells here what a process does with a signal. A shell at its prompt reads single keys, not lines.
@@ -33,6 +33,10 @@ export async function suspendKeyOf(leaderPid: number, device: string): Promise<S
   if (isSignal) return 'stops';
   return hasStopSignal(status, 'SigCgt') ? 'is_read' : 'is_its_own';
 }
+
+/** The output of `stty -a` for a terminal. */
+export const settingsOf = (device: string): Promise<string> =>
+  outputOf('stty', [system.hasProc ? '-F' : '-f', device, '-a']);
 
 function hasStopSignal(status: string, mask: 'SigIgn' | 'SigCgt'): boolean {
   const bits = BigInt(`0x${new RegExp(`^${mask}:\\s*(\\w+)`, 'm').exec(status)?.[1] ?? '0'}`);

@@ -87,6 +87,8 @@ const IDENTITY_CHARS_MAX = 1024;
 export const ZONE_NAME = /^[\w+-]{1,64}(?:\/[\w+-]{1,64}){0,3}$/;
 export const ZONE_RULE = /^[A-Za-z<][\w<>+,./:-]{2,127}$/;
 export const TERMINAL_TYPE = /^\w[\w.+-]{0,127}$/;
+const STTY_WORD = /^(?:-?[a-z][a-z0-9]{1,11}|\^[?-_-]|[!-~])$/;
+const STTY_WORDS_MAX = 64;
 
 const amount = z.int().nonnegative();
 const identityText = z
@@ -111,6 +113,8 @@ const contextSchema = z
     zone: z.object({ name: z.string().regex(ZONE_NAME).nullable(), rule: z.string().regex(ZONE_RULE) }),
     /** The value of TERM, if the node may replace it by a type that it knows. */
     terminal_type: z.string().regex(TERMINAL_TYPE),
+    /** Arguments of stty(1) that make a new terminal like the submitter's. */
+    stty: z.array(z.string().regex(STTY_WORD)).max(STTY_WORDS_MAX),
     /** Git's `user.name` and `user.email`. */
     identity: identitySchema,
     /** Ports of localhost that are to lead back to the origin. If `required`, a node that can't open one refuses. */
@@ -189,6 +193,10 @@ export const jobSpecSchema = z.object({
    * the home directory.
    */
   shell: z.boolean().optional(),
+  /** A person typed the command at a terminal, so it waits for its origin as long as a shell does. */
+  typed: z.boolean().optional(),
+  /** `shell --no-record`: the output is passed on to the origin, and written to no disk. */
+  unrecorded: z.boolean().optional(),
 });
 export type JobSpec = z.infer<typeof jobSpecSchema>;
 
@@ -221,6 +229,9 @@ export const attemptSpecSchema = z.object({
   path_first: z.array(path).max(PATH_FIRST_MAX).optional(),
   /** The variables whose names `env` does not allow. */
   odd_env: variablesSchema(ANY_ENV_NAME).optional(),
+  /** How long the command outlives the loss of its link, in place of the executor's own `jobs.reconnect_s`. */
+  reconnect_ms: z.number().positive().optional(),
+  ...jobSpecSchema.pick({ shell: true, unrecorded: true }).shape,
   /** Variables whose locale `--env` gave. The executor keeps these even if it lacks the locale. */
   named_locales: z.array(z.string().regex(ENV_NAME)).max(ENV_NAMES_MAX).optional(),
 });

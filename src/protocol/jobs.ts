@@ -135,6 +135,8 @@ export const attemptResultSchema = runResultSchema.extend({
   /** What the attempt changed in its tree; null if no project was sent. */
   changes: changePackSchema.nullable(),
   ...mapFields(MEASURED_FIELDS, () => z.number().nonnegative().optional()),
+  /** Present if the executor ended the command because its origin had been away for this long. */
+  origin_away_ms: z.number().nonnegative().optional(),
   /** A notice about changes to dependencies that the executor installed itself. Those changes are not synced back. */
   changed_dependencies: z.string().max(REASON_CHARS_MAX).optional(),
 });

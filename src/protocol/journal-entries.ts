@@ -112,6 +112,8 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
     parent: jobIdSchema.nullable(),
     lender: z.strictObject(attemptShape).nullable(),
     slotless: z.literal(true).optional(),
+    reconnect_ms: z.number().positive().optional(),
+    unrecorded: z.boolean().optional(),
     at_ms,
   }),
   z.strictObject({ e: z.literal('detached'), ...attemptShape }),

@@ -29,7 +29,8 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
     window_bytes: z.int().positive(),
     /** Limit of each output stream. What exceeds it is dropped, and the attempt is `truncated`. Null: none. */
     output_bytes_max: z.int().nonnegative().nullable(),
-    log_bytes_max: z.int().positive(),
+    /** 0: no output is written to the disk. Runners of earlier releases refuse that. */
+    log_bytes_max: z.int().nonnegative(),
     /** Whether the attempt gets a control group, if the runner can make one. */
     contain: z.boolean(),
     user: z.object({ uid: userId, gid: userId, groups: z.array(userId).max(1024) }).nullable(),

@@ -9,8 +9,8 @@ const MODES_MAX = 32;
 const TEXT_CHARS_MAX = 1000;
 
 export const steeringSchema = z.discriminatedUnion('act', [
-  /** Changes nothing. */
-  z.object({ act: z.literal('look') }),
+  /** Changes nothing. With `asks_reading` the answer has `is_reading`. */
+  z.object({ act: z.literal('look'), asks_reading: z.boolean().optional() }),
   /** Types bytes, given in base64. Each `typist` numbers its pieces, so that a repeated piece is typed only once. */
   z.object({
     act: z.literal('type'),
@@ -36,6 +36,8 @@ export const steeredSchema = z.object({
   /** The modes that are set at its terminal (src/util/terminal-modes.ts); null if it has no terminal. */
   modes: z.array(z.string().max(NAME_CHARS_MAX)).max(MODES_MAX).nullable(),
   stopped: z.boolean(),
+  /** False only if the command certainly wants no keys now. Earlier releases leave it out. */
+  is_reading: z.boolean().optional(),
   /** Why the asker may only watch, as a message for the user. The executor's daemon adds it. */
   barred: z.string().max(TEXT_CHARS_MAX).optional(),
 });

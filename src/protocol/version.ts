@@ -93,7 +93,12 @@ export const LATER_FIELDS: LaterFields = {
     'ws.failed': ['differs'],
     'ws.gone': ['for_good'],
   },
-  4: { 'job.start': ['spec.odd_env'] },
+  4: {
+    'job.reserve': ['context.stty'],
+    'job.start': ['spec.odd_env', 'spec.context.stty', 'spec.reconnect_ms', 'spec.shell', 'spec.unrecorded'],
+    'job.ended': ['origin_away_ms'],
+    'query.ask': ['question.steering.asks_reading'],
+  },
 };
 
 /** The message without fields that a node of that version does not know. */

@@ -248,6 +248,7 @@ const sections = {
   queue: { jobs_max: whole(1, 4096, 4096, 'jobs') },
   jobs: {
     reconnect_s: decimal(1, 86_400, DEFAULT_PATIENCE.reconnectMs / MS_PER_SECOND, 'seconds'),
+    terminal_reconnect_s: decimal(1, 604_800, 43_200, 'seconds'),
     output_max_bytes: whole(MIB, 1024 * GIB, 512 * MIB, 'bytes of output kept of one job'),
     keep_max_bytes: whole(MIB, 1024 * GIB, 4 * GIB, 'bytes of output kept of all jobs that have ended'),
     keep_days: whole(1, 3650, 7, 'days'),

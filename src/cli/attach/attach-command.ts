@@ -9,6 +9,7 @@ import { pause, within } from '../../platform/pause.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { gapText } from '../../client/logs.ts';
 import type { JobRecord, Steered, Steering, TerminalSize } from '../../client/types.ts';
+import { SHELL_COMMAND } from '../../jobs/rules/run-object.ts';
 import { type CliContext, withApi } from '../connect.ts';
 import { waitCommand } from '../jobs-command.ts';
 import { stateText } from '../jobs-view.ts';
@@ -40,7 +41,10 @@ export function addAttachCommand(program: Command, { context, act }: Wiring): vo
   example(
     program
       .command('attach')
-      .argument('[job]', 'its id, or the beginning of it; default: your last job that runs')
+      .argument(
+        '[job]',
+        'its id, or the beginning of it; default: the shell that you left, else your last job that runs',
+      )
       .description(`join a running job from any node: its output, and its terminal if it has one; ${LEAVE_KEYS} leaves`)
       .option('--from-start', 'show its output from the beginning, not from now on'),
     'meshwork run --background --tty -- python3 && meshwork attach',
@@ -82,7 +86,7 @@ async function attachCommand(
   });
 }
 
-/** Finds the newest unfinished job, if possible one that is not queued. Jobs of this node come before all others. */
+/** Finds the newest shell that was left, else the newest unfinished job, if possible not a queued one. Jobs of this node come before all others. */
 async function lastJob(api: ApiClient): Promise<JobRecord> {
   const [{ jobs, notices }, { local_node: self }] = await Promise.all([
     api.call('jobs', { all: false }),
@@ -91,8 +95,11 @@ async function lastJob(api: ApiClient): Promise<JobRecord> {
   const open = jobs.filter(({ state }) => state !== 'finished').toSorted((a, b) => b.submitted_ms - a.submitted_ms);
   const own = open.filter(({ origin_id: origin }) => origin === self);
   const among = own.length > 0 ? own : open;
+  // A shell of another node may have its terminal there still, as on a laptop that sleeps.
+  const isLeftShell = (one: JobRecord): boolean =>
+    one.command === SHELL_COMMAND && (one.background || own.length === 0);
   // A job whose files are still being sent counts as running, since the user has probably just submitted it.
-  const last = among.find(({ queue_position: position }) => position === null) ?? among[0];
+  const last = among.find(isLeftShell) ?? among.find(({ queue_position: position }) => position === null) ?? among[0];
   if (last !== undefined) return last;
   const remedy = `\`${ownCommand('jobs')}\` lists those that have ended`;
   throw new MeshError('job_unknown', ['no job runs, so there is none to attach to', remedy, ...notices].join('; '));

@@ -4,6 +4,7 @@
 import { MeshError } from '../../util/errors.ts';
 import type { JobId } from '../../util/ids.ts';
 import { fitLimits } from '../../util/ulimits.ts';
+import { quoted } from '../../util/shell-text.ts';
 import { namesOf } from '../../util/text.ts';
 import { exportedFunctions, type Functions, variableOfFunction } from '../../protocol/inherited-variables.ts';
 import { namedFunctions } from '../rules/environment/shell-functions.ts';
@@ -138,6 +139,12 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
       }
       return {};
     },
+  },
+  stty: {
+    isNeededHere: true,
+    take: ({ spec }) => spec.context?.stty,
+    // Without stty the command runs nevertheless, and with pipes there is nothing to set.
+    apply: (words) => ({ lines: [`command -p stty ${words.map(quoted).join(' ')} 2>/dev/null`] }),
   },
   identity: {
     take: ({ spec, env, reader }) => identityOf(env, spec.cwd, reader),

@@ -1,5 +1,5 @@
 // What `ExecutorService` needs from the rest of the daemon, and what it offers to job queries.
-import type { JobId, MeshId, NodeId } from '../../util/ids.ts';
+import type { AttemptKey, JobId, MeshId, NodeId } from '../../util/ids.ts';
 import type { ExecutorInput } from '../rules/executor/executor-state.ts';
 import type { Executor } from '../rules/executor/executor.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
@@ -34,5 +34,7 @@ export interface ExecutorJobs {
   droppedAt(prefix: string, only: MeshId | null): number | null;
   /** Ends the job's processes, whoever its origin is. @returns false if no attempt of it runs here */
   cancel(job: JobId): boolean;
+  /** The origin of an attempt that is not recorded; null for an attempt whose output every member may read. */
+  soleReaderOf?(key: AttemptKey): NodeId | null;
   readonly items?: Pick<GroupItems, 'outputOf'>;
 }

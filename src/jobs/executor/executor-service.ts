@@ -10,6 +10,7 @@ import { whyNoInput } from '../../commands/rules/exec-policy.ts';
 import { pause } from '../../platform/pause.ts';
 import { blockedPaths, blockedText } from '../../platform/user-files.ts';
 import type { Runner } from '../../processes/runner-interface.ts';
+import { SHELL_COMMAND } from '../rules/run-object.ts';
 import { SHOWN_COMMAND_CHARS_MAX, type JobRecord } from '../../protocol/job-record.ts';
 import { err, ok, type Result } from '../../util/result.ts';
 import type { AttemptSpec, Command } from '../../protocol/job-spec.ts';
@@ -30,7 +31,7 @@ import { takeOverWorkspaces } from './take-over-trees.ts';
 import { groupsLeft } from '../../processes/control-groups.ts';
 import { type RunEffect, runRequestOf, environmentOf } from './run-request.ts';
 import { attachOrigin } from './attach-origin.ts';
-import { recordsOfAttempts } from './job-end.ts';
+import { recordsOfAttempts, shownCommand } from './job-end.ts';
 
 /** How often attempts that are too old are dropped, besides at each attempt's end. */
 const RETENTION_MS = 600_000;
@@ -43,6 +44,7 @@ const runnerSilentNotice = (): string =>
 interface Deadline extends AttemptKey {
   readonly kind: 'timeout' | 'cancelled';
   readonly atMs: number;
+  readonly awayMs?: number | undefined;
 }
 
 /** Runs jobs on this node: carries out the effects of the `Executor` state machine, and writes the journal. */
@@ -117,6 +119,11 @@ export class ExecutorService implements ExecutorJobs {
     const isListed = ({ job, end }: AttemptFacts): boolean =>
       end === null || (end.atMs >= endedSinceMs && (end.result.items === undefined || job === prefix));
     return recordsOfAttempts(found.filter(isListed), this.#options);
+  }
+
+  soleReaderOf(key: AttemptKey): NodeId | null {
+    const facts = this.#options.attempts.records.get(key);
+    return facts?.unrecorded === true ? facts.from : null;
   }
 
   droppedAt(prefix: string, only: MeshId | null = null): number | null {
@@ -263,7 +270,7 @@ export class ExecutorService implements ExecutorJobs {
         this.#record({ e: 'acked', ...attemptKey(effect) });
         return;
       case 'kill':
-        this.#deadlines.set(attemptName(effect), { ...attemptKey(effect), kind: 'cancelled', atMs: nowMs() });
+        this.#deadlines.set(attemptName(effect), { ...effect, kind: 'cancelled', atMs: nowMs() });
         this.#options.runner()?.cancel(effect.job, effect.attempt, effect.signal);
         return;
       default:
@@ -333,7 +340,8 @@ export class ExecutorService implements ExecutorJobs {
     }
     const { durable, nesting } = spec;
     const command = textOf(spec.command);
-    const shown = { command: command.slice(0, SHOWN_COMMAND_CHARS_MAX), cwd, instance: runner.instance };
+    const listed = spec.shell === true ? SHELL_COMMAND : shownCommand(spec.command);
+    const shown = { command: listed.slice(0, SHOWN_COMMAND_CHARS_MAX), cwd, instance: runner.instance };
     const entry = {
       job,
       attempt,
@@ -342,6 +350,8 @@ export class ExecutorService implements ExecutorJobs {
       durable,
       nesting,
       grant,
+      reconnectMs: spec.reconnect_ms,
+      unrecorded: spec.unrecorded,
       ...shown,
       startedAtMs: Date.now(),
     };
@@ -410,7 +420,12 @@ export class ExecutorService implements ExecutorJobs {
     const peakBytes = this.memory.ended(by);
     this.#contexts.ended(by.job);
     this.#options.launcher.ended(by, result.outcome);
-    const measured = peakBytes === null ? result : { ...result, memory_peak_bytes: peakBytes };
+    const awayMs = this.#deadlines.get(attemptName(by))?.awayMs;
+    const measured = {
+      ...result,
+      ...(peakBytes === null ? {} : { memory_peak_bytes: peakBytes }),
+      ...(awayMs === undefined ? {} : { origin_away_ms: awayMs }),
+    };
     if (workspaces?.isInUse(by) === true) void this.#endOnceCollected(by, measured, workspaces);
     else this.#recordEnd(by, measured);
   }

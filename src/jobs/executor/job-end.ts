@@ -5,6 +5,8 @@ import type { AttemptFacts } from '../rules/executor/attempt-records.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
 import type { JobReason } from '../../protocol/result-fields.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
+import { quoteWord } from '../../commands/rules/package-runner.ts';
+import type { Command } from '../../protocol/job-spec.ts';
 import type { Outcome } from '../../protocol/jobs.ts';
 import { NO_RECORD } from '../rules/run-object.ts';
 import type { ThisNode } from '../../mesh/this-node.ts';
@@ -18,6 +20,9 @@ export interface JobEnd {
   readonly signal: string | null;
   readonly error?: { readonly code: string; readonly message: string };
 }
+
+export const shownCommand = (command: Command): string =>
+  command.kind === 'line' ? command.line : command.argv.map(quoteWord).join(' ');
 
 export function endOfOutcome(outcome: Outcome, place: Pick<AttemptPlace, 'name'>): JobEnd {
   switch (outcome.kind) {

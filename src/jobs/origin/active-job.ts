@@ -125,6 +125,8 @@ export interface ActiveJob {
   stopSignal: StopSignal | null;
   /** For a group whose last item is still running: that item's index in the group. */
   lastItem?: number;
+  /** How long its executor was asked to wait for this node; absent if `jobs.reconnect_s` holds. */
+  longWaitMs?: number | undefined;
   notices: readonly string[];
   /** The latest notices of `tellRunning`. They are shown while the job is unfinished, and are not in its result. */
   news: readonly string[];

@@ -175,9 +175,11 @@ export async function prepareJob(
 }
 
 function newerNeeded(
-  { durable, terminal, group }: JobSpec,
+  { durable, terminal, group, unrecorded }: JobSpec,
   servers?: ServerAccess,
 ): Pick<PlacementRequest, 'needsNewer'> {
+  if (unrecorded === true && servers !== undefined)
+    return { needsNewer: { isOlder: servers.isBeforeProtocol4, lack: 'records every shell' } };
   const ofTerminal = durable && terminal !== null ? 'keeps no terminal for `attach`' : null;
   const lack = group === undefined ? ofTerminal : 'takes no groups of commands';
   return lack === null || servers === undefined ? {} : { needsNewer: { isOlder: servers.isOlder, lack } };

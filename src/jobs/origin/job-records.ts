@@ -5,7 +5,6 @@ import { unreachable } from '../../util/assert.ts';
 import { escapeControls } from '../../util/escape.ts';
 import type { JobId, MeshId, NodeId } from '../../util/ids.ts';
 import { isAtOrBelow } from '../../util/paths.ts';
-import { quoteWord } from '../../commands/rules/package-runner.ts';
 import { staysBecause } from '../rules/scheduling/eligible-nodes.ts';
 import type { AttemptPlace, JobResult, JobView } from '../rules/scheduling/origin-job.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
@@ -24,9 +23,9 @@ import {
 import { PATH_CHARS_MAX, type JobSpec } from '../../protocol/job-spec.ts';
 import { ATTEMPTS_MAX, type Ended, type Outcome } from '../../protocol/jobs.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
-import { executorDown, isAdviceOn } from '../rules/node-away-text.ts';
-import { NO_RECORD } from '../rules/run-object.ts';
-import { CANCELLED_CODE, endOfOutcome, type JobEnd } from '../executor/job-end.ts';
+import { executorDown, isAdviceOn, originAway, waitsLong } from '../rules/node-away-text.ts';
+import { NO_RECORD, SHELL_COMMAND } from '../rules/run-object.ts';
+import { CANCELLED_CODE, endOfOutcome, type JobEnd, shownCommand } from '../executor/job-end.ts';
 import type { OutputBytes } from './origin-streams.ts';
 import { isAboutWayBack } from '../../commands/environment/job-context.ts';
 import { MEASURED_FIELDS, pickFields } from '../../protocol/result-fields.ts';
@@ -140,8 +139,8 @@ export function lateRecordOf(
   ended: Ended,
   at: { readonly finishedMs: number; readonly cancelAsked: boolean },
 ): JobRecord {
-  const end =
-    ended.outcome.kind === 'cancelled' && !at.cancelAsked ? endedByNode(place) : endOfOutcome(ended.outcome, place);
+  const isByNode = ended.outcome.kind === 'cancelled' && !at.cancelAsked;
+  const end = isByNode ? lost(executorDown(place.name)) : endOfOutcome(ended.outcome, place);
   return {
     ...record,
     finished_ms: at.finishedMs,
@@ -195,9 +194,6 @@ export function outcomeText(outcome: Outcome): string {
   }
 }
 
-const shownCommand = (command: JobSpec['command']): string =>
-  command.kind === 'line' ? command.line : command.argv.map(quoteWord).join(' ');
-
 function recordOfSubmission(facts: JobFacts): JobRecord {
   const { job, origin, mesh, spec, projectOf } = facts;
   const { command, cwd } = spec;
@@ -207,7 +203,7 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
     job,
     origin_id: origin.id,
     origin: origin.name,
-    command: spec.shell === true ? 'shell' : bounded(text, SHOWN_COMMAND_CHARS_MAX),
+    command: spec.shell === true ? SHELL_COMMAND : bounded(text, SHOWN_COMMAND_CHARS_MAX),
     background: spec.durable,
     submitted_ms: facts.submittedMs,
     ...NO_RECORD,
@@ -281,12 +277,18 @@ function boundedNotices(notices: readonly string[]): string[] {
 }
 
 /** A command that was cancelled without a request of this node counts as lost. */
-function endOf(result: JobResult, { cancelAsked, lostBecause }: RecordContext): JobEnd {
+function endOf(result: JobResult, { cancelAsked, lostBecause, origin, spec }: RecordContext): JobEnd {
   switch (result.kind) {
     case 'ended':
       if (result.ended.outcome.kind === 'cancelled') {
+        const { name } = result.place;
+        const { origin_away_ms: awayMs } = result.ended;
         if (lostBecause !== null) return lost(lostBecause);
-        if (!cancelAsked) return endedByNode(result.place);
+        // Exit code 130 would wrongly say that the user ended it.
+        if (!cancelAsked)
+          return lost(
+            awayMs === undefined ? executorDown(name) : originAway(name, origin.name, awayMs, waitsLong(spec)),
+          );
       }
       return endOfOutcome(result.ended.outcome, result.place);
     case 'refused':
@@ -310,9 +312,6 @@ function endOf(result: JobResult, { cancelAsked, lostBecause }: RecordContext): 
       return unreachable(result);
   }
 }
-
-/** The executor ended the command by itself. Exit code 130 would wrongly say that the user did. */
-const endedByNode = ({ name }: AttemptPlace): JobEnd => lost(executorDown(name));
 
 const lost = (message: string): JobEnd => ({
   reason: 'lost',

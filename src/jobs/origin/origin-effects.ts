@@ -5,6 +5,8 @@ import type { AttemptPlace, OriginEffect } from '../rules/scheduling/origin-job.
 import { executionOf, type JobContext } from '../../protocol/job-spec.ts';
 import type { JobMessage, JobMessageOf } from '../../protocol/jobs.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/stream-mux.ts';
+import { isBeforeProtocol4 } from '../../protocol/version.ts';
+import { noticesAtStart, longWaitMsAt, olderLimitNotice, outlastsClient } from './long-waits.ts';
 import { awayText, backText } from '../rules/node-away-text.ts';
 import { otherFolderNotices } from './job-records.ts';
 import {
@@ -106,6 +108,10 @@ export class OriginEffects {
           return this.#ends.ack(from, job, attempt);
         if (active === undefined || active.streams === null) return post({ kind: 'message', from, message });
         const sent = sentOf(active);
+        // Such a node does not say why it has ended a command.
+        const mayBeLimit = sent?.by === 'attach' && message.outcome.kind === 'cancelled' && active.end === null;
+        if (mayBeLimit && isBeforeProtocol4(this.#options.jobLinks.executor(from)))
+          active.notices = [...active.notices, olderLimitNotice(this.#options.nameIfKnown(from), this.#options.name)];
         active.streams.whenOutputsClosed(() => {
           // If the link was lost, the output is read over the next one, and the executor repeats the end.
           if (this.#isCurrent(active, sent)) post({ kind: 'message', from, message });
@@ -133,7 +139,7 @@ export class OriginEffects {
     const onEnded = (bytes: number): void => {
       if (this.#options.jobs.get(job) === active) this.#options.store.note({ e: 'stdin_ended', job, bytes });
     };
-    return new OriginStreams(client, { onEnded }, passedOnEarlier);
+    return new OriginStreams({ ...client, isOutlasted: outlastsClient(active.spec) }, { onEnded }, passedOnEarlier);
   }
 
   letReaderGo(active: ActiveJob): void {
@@ -168,6 +174,9 @@ export class OriginEffects {
     if (executor === null) return notWritten('the link is down');
     const { group } = active.spec;
     if (group !== undefined && !knowsContext(executor)) return notWritten('its release takes no groups of commands');
+    const { shell, unrecorded } = active.spec;
+    if (unrecorded === true && isBeforeProtocol4(executor)) return notWritten('its release records every shell');
+    active.longWaitMs = longWaitMsAt(executor, active.spec, this.#options.config);
     // The earlier notices are about files that were sent to another node; this attempt runs without them.
     if (projects?.returns.nodeOf({ job, attempt }) !== place.node) {
       active.stage.syncNotices = otherFolderNotices(active.spec, place);
@@ -189,13 +198,15 @@ export class OriginEffects {
     active.stage.sent = sent;
     // The user must be told of a tunnel to a local server before the command starts. No notice means no tunnel.
     const wayBack = place.differs?.find(isAboutWayBack);
-    const notice = wayBack && `${place.name} ${wayBack}`;
-    if (notice) active.client?.onEvent({ kind: 'state', state: 'syncing', node: place.name, detail: notice, notice });
+    const ofShell = noticesAtStart(active, place, this.#options);
+    for (const notice of wayBack === undefined ? ofShell : [...ofShell, `${place.name} ${wayBack}`])
+      active.client?.onEvent({ kind: 'state', state: 'syncing', node: place.name, detail: notice, notice });
     this.#watchPorts(active, attempt, place, wayBack !== undefined);
     const send = (): void => {
       const streams = active.streams?.open(executor.mux) ?? null;
       const stdin = (streams?.stdin ?? null) !== null;
-      const spec = { ...executionOf(active.spec), ...variables, stdin, nesting: active.entry.nesting };
+      const asked = { shell, unrecorded, reconnect_ms: active.longWaitMs };
+      const spec = { ...executionOf(active.spec), ...variables, ...asked, stdin, nesting: active.entry.nesting };
       const isSent = executor.send({
         t: 'job.start',
         job,
@@ -228,6 +239,7 @@ export class OriginEffects {
     const streams = active?.streams?.open(executor.mux) ?? null;
     if (active?.stage.at === 'scheduled') {
       active.stage.sent = { node: place.node, attempt, mux: executor.mux, by: 'attach' };
+      active.longWaitMs = longWaitMsAt(executor, active.spec, this.#options.config);
       this.#watchPorts(active, attempt, place);
     }
     executor.send({

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { MeshError } from '../../util/errors.ts';
+import { MeshError, messageOf } from '../../util/errors.ts';
 import { groupIdOf, isListed, itemIndexOf } from '../../protocol/groups.ts';
 import { isJobId, makeJobId, type JobId, type MeshId, type NodeId } from '../../util/ids.ts';
 import { droppedAt } from '../rules/executor/attempt-records.ts';
@@ -31,6 +31,7 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 import { OriginEnds } from './origin-ends.ts';
 import { recordOfActive, lateAnswer, answerUnfinished, tellRunning } from './client-answers.ts';
+import { outlastsClient } from './long-waits.ts';
 import { JobIntake } from './job-intake.ts';
 
 const WAITS_MAX = 4096;
@@ -105,6 +106,10 @@ export class OriginService implements OriginJobs {
 
   endsWithClient(job: JobId): boolean {
     return this.#jobs.get(job)?.spec.durable === false;
+  }
+
+  longWaitMs(job: JobId): number | undefined {
+    return this.#jobs.get(job)?.longWaitMs;
   }
 
   /** The jobs whose changes are being brought back. */
@@ -206,6 +211,17 @@ export class OriginService implements OriginJobs {
     this.#effects.detach(active);
     answerUnfinished(this.#options, active);
     return true;
+  }
+
+  /** Ends a foreground job whose client is gone. A shell that has been sent goes to the background instead. */
+  clientGone(job: JobId): void {
+    const { spec, end } = this.#jobs.get(job) ?? {};
+    const isSent = this.#options.origin.view(job, nowMs())?.isSent === true;
+    if (spec === undefined || end !== null || !isSent || !outlastsClient(spec)) return void this.cancel(job);
+    this.detach(job).catch((error: unknown) => {
+      this.#options.log.warn('a shell cannot be kept, and is ended', { job, error: messageOf(error) });
+      this.cancel(job);
+    });
   }
 
   /** Keeps the new size of the submitter's terminal, and passes it on. @returns false if no attempt could be told */

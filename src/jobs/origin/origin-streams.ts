@@ -13,6 +13,8 @@ export interface ClientStreams {
   readonly stdout: number;
   readonly stderr: number;
   readonly windowBytes: number;
+  /** The job outlasts its client, so a lost connection must close neither its input nor its output. */
+  readonly isOutlasted?: boolean;
 }
 
 export interface AttemptStreams {
@@ -72,6 +74,7 @@ export class OriginStreams {
           },
           // The client stopped reading this stream, so the executor may stop, too. The job goes on.
           onAbort: () => {
+            if (client.isOutlasted === true && client.mux.isDead) return;
             output.isUnread = true;
             output.source?.abort();
             this.#sourceClosed(output);
@@ -90,7 +93,7 @@ export class OriginStreams {
       open(client.stdout, received.stdout, before.stdout),
       open(client.stderr, received.stderr, before.stderr),
     ];
-    const stdin = client.stdin === null ? stdinBytes : { mux: client.mux, id: client.stdin };
+    const stdin = client.stdin === null ? stdinBytes : { ...client, id: client.stdin };
     this.#stdin = stdin === null ? null : new StdinBuffer(stdin, events);
   }
 

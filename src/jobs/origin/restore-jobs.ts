@@ -17,12 +17,13 @@ import {
   type OriginParts,
   factsOfJob,
 } from './active-job.ts';
+import { outlastsClient } from './long-waits.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { OriginEnds } from './origin-ends.ts';
 
 type OriginRestoreOptions = OriginParts & { readonly ends: Pick<OriginEnds, 'finish'> };
 
-/** Takes over the jobs of an earlier daemon. It ends foreground jobs whose clients don't come back in time. */
+/** Takes over the jobs of an earlier daemon. It ends foreground jobs, except shells, whose clients don't come back in time. */
 export class OriginRestore {
   readonly #options: OriginRestoreOptions;
   readonly #waiting = new Map<JobId, OpenEntry>();
@@ -139,6 +140,11 @@ export class OriginRestore {
 
   #endWithoutClients(): void {
     for (const entry of this.#waiting.values()) {
+      if (outlastsClient(entry.spec) && entry.place !== null) {
+        this.#options.store.note({ e: 'detached', job: entry.job });
+        this.resume(keptFrom({ ...entry, spec: { ...entry.spec, durable: true } }, null));
+        continue;
+      }
       const what = entry.place === null ? 'nothing was run' : 'it ran in part and was ended';
       this.#endJob(entry, `its client did not come back after the daemon of this node had started again: ${what}`);
     }

@@ -38,7 +38,10 @@ export class StdinBuffer {
   #flowing = false;
 
   /** @param from the client's stream; or the size of the whole input, if an earlier daemon had passed it on */
-  constructor(from: { readonly mux: StreamMux; readonly id: number } | number, events: StdinEvents) {
+  constructor(
+    from: { readonly mux: StreamMux; readonly id: number; readonly isOutlasted?: boolean } | number,
+    events: StdinEvents,
+  ) {
     this.#events = events;
     if (typeof from === 'number') {
       this.#source = null;
@@ -53,6 +56,7 @@ export class StdinBuffer {
         if (this.#flowing) this.#sink?.end();
       },
       onAbort: () => {
+        if (from.isOutlasted === true && from.mux.isDead) return;
         this.#aborted = true;
         if (this.#flowing) this.#sink?.abort();
       },

@@ -67,7 +67,9 @@ export class JobOutput {
         if (!isAway || !(isWorthWaiting || wasLinked || this.#isLinkAwaited(record))) throw errorOf(answer);
       }
       silentSinceMs = read === null ? (silentSinceMs ?? performance.now()) : null;
-      if (silentSinceMs !== null && performance.now() - silentSinceMs > UNREACHABLE_MS_MAX) {
+      // A shell is waited for as long as its origin waits for it.
+      const isAwaited = (record.away?.in_ms ?? 0) > 0;
+      if (silentSinceMs !== null && !isAwaited && performance.now() - silentSinceMs > UNREACHABLE_MS_MAX) {
         throw outOfReach(record, position);
       }
       await pause(RECHECK_MS, signal);

@@ -1,5 +1,5 @@
 import { unreachable } from '../../util/assert.ts';
-import type { AttemptKey, JobId, MeshId } from '../../util/ids.ts';
+import type { AttemptKey, JobId, MeshId, NodeId } from '../../util/ids.ts';
 import type { Runner } from '../../processes/runner-interface.ts';
 import {
   type JobAnswer,
@@ -78,9 +78,16 @@ export class OwnJobs {
   async read(
     question: Omit<ReadQuestion, 'kind' | 'stream_id' | 'window_bytes'>,
     sink: OutputSink,
+    reader: NodeId = this.#options.self(),
   ): Promise<JobAnswer> {
     const { job, attempt, stream, offset, follow } = question;
     if (!this.#mayTell(job)) return this.#readFailure({ ok: false, kind: 'unknown', end: 0, message: '' }, question);
+    const soleReader = this.#options.executorJobs.soleReaderOf?.({ job, attempt }) ?? null;
+    // `attach` follows the output from its present end.
+    if (soleReader !== null && (reader !== soleReader || !follow || offset === 0)) {
+      const text = `job ${job} was opened with --no-record: no output is kept, and only its origin can attach to it`;
+      return errorAnswer('not_permitted', text);
+    }
     // The output of an item is a part of that of its group.
     const { from, ...part } = this.#options.executorJobs.items?.outputOf(job, stream) ?? {
       job,

@@ -148,7 +148,7 @@ export class PeerAnswers {
     const drop = (): void => sink.abort();
     dropped.addEventListener('abort', drop);
     try {
-      const answer = await this.#options.own.read(question, sink);
+      const answer = await this.#options.own.read(question, sink, from);
       if (answer.kind === 'error') sink.abort();
       else sink.end();
       return answer;

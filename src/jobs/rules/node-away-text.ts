@@ -1,7 +1,8 @@
 // The messages about jobs whose node is out of reach or was shut down, and about results that arrive late.
 import { shortened } from '../../util/text.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
-import { MS_PER_SECOND } from '../../util/units.ts';
+import { formatDuration, MS_PER_SECOND } from '../../util/units.ts';
+import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { Away, JobRecord } from '../../protocol/job-record.ts';
 
 export const DAEMON_DOWN = 'the daemon of this node went down: what had been started of the command was ended';
@@ -9,13 +10,28 @@ export const DAEMON_DOWN = 'the daemon of this node went down: what had been sta
 export const executorDown = (node: string): string =>
   `${node} ended the command before it was done, as it went down: it ran in part`;
 
+/** Whether `jobs.terminal_reconnect_s` holds for a job. One that may run again elsewhere is not waited for so long. */
+export const waitsLong = ({ shell, typed, retries = 0 }: Partial<JobSpec>): boolean =>
+  (shell === true || typed === true) && retries === 0;
+
+/** Names the setting that limits the wait for a lost link, and the way around it. */
+export const limitAdvice = (isLong: boolean): string =>
+  `jobs.${isLong ? 'terminal_' : ''}reconnect_s sets how long a command waits; one that is run with --background has no such limit`;
+
+const SECONDS_SHOWN_MS_MAX = 120 * MS_PER_SECOND;
+const waitText = (ms: number): string =>
+  ms > SECONDS_SHOWN_MS_MAX ? formatDuration(ms) : `${Math.round(ms / MS_PER_SECOND)} s`;
+
+export const originAway = (node: string, origin: string, awayMs: number, isLong: boolean): string =>
+  `${origin} was away for more than ${waitText(awayMs)}, so ${node} ended the command: it ran in part. ${limitAdvice(isLong)}`;
+
 /** Whether a job is `lost` because a node was shut down. Records tell that only by their errors. */
 export const endedByDown = ({ error, executed_on: node }: Pick<JobRecord, 'error' | 'executed_on'>): boolean =>
   error !== null && [DAEMON_DOWN, executorDown(node ?? '')].includes(error.message);
 
 /** Says that a job's node is out of reach, what follows if it stays so, and when. */
 export function awayText({ node, fate, in_ms: inMs }: Away): string {
-  const time = `${Math.round(inMs / MS_PER_SECOND)} s`;
+  const time = waitText(inMs);
   const follows: Readonly<Record<Away['fate'], string>> = {
     ends: `if it stays so, its foreground commands end in ${time}`,
     given_up: `if it stays so, the command is given up in ${time}`,

@@ -60,3 +60,6 @@ export function runObjectOf(record: Omit<JobRecord, Submitted> & { readonly job:
 
 const howToFollow = (job: string): string =>
   `follow it with \`${ownCommand(`logs -f ${job}`)}\` or the tool job_output, wait for it with \`${ownCommand(`wait ${job}`)}\`; do not start it again`;
+
+/** What a record shows as the command of `meshwork shell`. */
+export const SHELL_COMMAND = 'shell';

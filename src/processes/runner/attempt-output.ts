@@ -34,11 +34,13 @@ export class AttemptOutput {
   readonly #holders = new Map<LogStream, Holder>();
   readonly #handlers: OutputHandlers;
   readonly #aheadBytesMax: number;
+  readonly #isRecorded: boolean;
   #durable: boolean;
   #isDropped = false;
 
   constructor(folder: string, order: OutputOrder, handlers: OutputHandlers, log: Logger) {
     this.#durable = order.durable;
+    this.#isRecorded = order.log_bytes_max > 0;
     this.#aheadBytesMax = order.terminal === null ? AHEAD_BYTES_MAX : FAR_AHEAD_BYTES_MAX;
     this.#handlers = handlers;
     this.log = new OutputLog(folder, order.log_bytes_max, (end) => this.#mayDrop(end), log);
@@ -55,7 +57,7 @@ export class AttemptOutput {
 
   /** The disk refused output, and no reader will get it from memory. */
   get isLost(): boolean {
-    return this.#durable && this.log.isInMemory;
+    return this.#durable && this.#isRecorded && this.log.isInMemory;
   }
 
   append(stream: OutputStream, chunk: Uint8Array): void {
@@ -150,7 +152,7 @@ export class AttemptOutput {
     for (const [stream, { offset }] of this.#holders) {
       if (offsetIn(end, stream) > offset - KEPT_BEHIND_BYTES) return false;
     }
-    if (this.#durable) this.#isDropped = true;
+    if (this.#durable && this.#isRecorded) this.#isDropped = true;
     return true;
   }
 }

@@ -188,8 +188,10 @@ export class Attempt {
   /** Never rejects. Before the command has a process, only `look` has any effect. */
   async steer(steering: Steering): Promise<Steered> {
     await this.#command?.steering.steer(steering, this.output.isDurable ? null : this.#size);
+    const isAsked = steering.act === 'look' && steering.asks_reading === true;
+    const reading = isAsked ? { is_reading: (await this.#command?.steering.isReading()) ?? false } : {};
     const state = this.#command?.steering.state ?? { modes: this.#size === null ? null : [], stopped: false };
-    return { ...state, offset: offsetIn(this.output.log.ends, 'merged') };
+    return { ...state, ...reading, offset: offsetIn(this.output.log.ends, 'merged') };
   }
 
   park(): void {

@@ -47,7 +47,7 @@ const isCommand = tagged<RunnerRun['command'], 'kind'>('kind', {
 const isSize = objectWith({ columns: wholeFrom(1), rows: wholeFrom(1) });
 const isUser = objectWith({ uid: wholeFrom(0), gid: wholeFrom(0), groups: listOf(wholeFrom(0), 0) });
 const isSteering = tagged<Steering, 'act'>('act', {
-  look: {},
+  look: { asks_reading: orAbsent(isFlag) },
   type: { typist: isText, count: wholeFrom(1), keys: isText },
   resize: { size: isSize, redraw: isFlag },
   leave: {},
@@ -74,7 +74,7 @@ const isOrder = tagged<ToRunner, 't'>('t', {
     stderr_stream: orNull(wholeFrom(1)),
     window_bytes: wholeFrom(1),
     output_bytes_max: orNull(wholeFrom(0)),
-    log_bytes_max: wholeFrom(1),
+    log_bytes_max: wholeFrom(0),
     contain: isFlag,
     user: orNull(isUser),
     items: orAbsent(objectWith({ commands: listOf(isCommand, 1), halts: isFlag })),

@@ -74,12 +74,13 @@ export class OutputLog {
   #checkEveryBytes = CHECK_EVERY_BYTES_MAX;
   #fd: number | null = null;
   #isEnded = false;
-  #isInMemory = false;
+  #isInMemory: boolean;
 
-  /** @param bytesMax limit of the size on disk; what `mayDrop` wants kept may exceed it */
+  /** @param bytesMax limit of the size on disk; what `mayDrop` wants kept may exceed it. 0: all stays in memory */
   constructor(folder: string, bytesMax: number, mayDrop: MayDrop, log: Logger) {
     this.folder = folder;
     this.#bytesMax = bytesMax;
+    this.#isInMemory = bytesMax === 0;
     const usual = Math.min(SEGMENT_BYTES_USUAL, Math.floor(bytesMax / SEGMENTS_MIN));
     this.#segmentBytes = Math.max(SEGMENT_BYTES_MIN, usual, Math.floor(bytesMax / SEGMENTS_MAX));
     this.#mayDrop = mayDrop;

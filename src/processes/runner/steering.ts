@@ -1,11 +1,13 @@
 import type { Spawned } from '../spawn.ts';
 import { suspendKeyOf } from '../suspend-key.ts';
+import { isTerminalRead } from '../terminal-readers.ts';
 import type { ProcessTree } from '../process-tree.ts';
 import { unreachable } from '../../util/assert.ts';
 import { messageOf } from '../../util/errors.ts';
 import type { Logger } from '../../util/log.ts';
 import { RecentMap } from '../../util/recent-map.ts';
 import { TerminalModes } from '../../util/terminal-modes.ts';
+import { isIdInUse } from '../../platform/signals.ts';
 import { pause } from '../../platform/pause.ts';
 import type { TerminalSize } from '../../protocol/job-spec.ts';
 import type { Steered, Steering } from '../../protocol/steering.ts';
@@ -83,6 +85,19 @@ export class CommandSteering {
         return this.#setStopped(steering.act === 'stop');
       default:
         unreachable(steering);
+    }
+  }
+
+  /** Whether the command may want keys now. Never rejects. */
+  async isReading(): Promise<boolean> {
+    const { pid, device } = this.#command;
+    try {
+      const pids = (await this.#processTree.scan()).map((row) => row.pid);
+      return device === undefined || (await isTerminalRead(device, pids));
+    } catch (error) {
+      this.#log.debug('cannot tell whether a command reads its terminal', { pid, error: messageOf(error) });
+      // The terminal of a command that has just ended is gone.
+      return isIdInUse(pid);
     }
   }
 

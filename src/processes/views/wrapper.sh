@@ -58,7 +58,7 @@ esac
 case $mw_name in @needAccounts@)
   "$mw_program" "$@" && exit
   mw_code=$?
-  echo "meshwork: $mw_name failed. On this node it can't work in a command that sees the project at its own path, since that takes a user namespace with one account. Run the command with --need tool:$mw_name (in MCP: requires), and it runs without that view" >&2
+  echo "meshwork: $mw_name failed. On this node it can't work in a command that sees the project at its own path, since that takes a user namespace with one account. Give run or shell the option --need tool:$mw_name (in MCP: requires), and it runs without that view" >&2
   exit $mw_code
 esac
 exec "$mw_program" "$@"

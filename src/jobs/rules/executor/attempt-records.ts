@@ -14,6 +14,7 @@ export interface AttemptFacts extends GivenAttempt {
   readonly cwd: string;
   readonly command: string;
   readonly instance: string;
+  readonly unrecorded?: boolean | undefined;
   /** This node's wall clock. */
   readonly startedAtMs: number;
   readonly end: { readonly result: AttemptResult; readonly atMs: number; readonly acked: boolean } | null;
@@ -207,8 +208,8 @@ export function droppedAt(
   return null;
 }
 
-function givenAttemptOf({ job, attempt, from, durable, nesting, grant }: AttemptFacts): GivenAttempt {
-  return { job, attempt, from, durable, nesting, grant };
+function givenAttemptOf({ job, attempt, from, durable, nesting, grant, reconnectMs }: AttemptFacts): GivenAttempt {
+  return { job, attempt, from, durable, nesting, grant, reconnectMs };
 }
 
 type EntryOf<E extends AttemptEntry['e']> = Extract<AttemptEntry, { e: E }>;
@@ -216,15 +217,16 @@ type EntryOf<E extends AttemptEntry['e']> = Extract<AttemptEntry, { e: E }>;
 function factsOf(entry: EntryOf<'started'>): AttemptFacts {
   const { job, attempt, mesh, from, durable, cwd, command, instance, nesting, cpus, parent, lender, slotless } = entry;
   const grant = { cpus, memoryBytes: entry.memory_bytes, parent, lender, slotless };
-  const shown = { cwd, command, instance, startedAtMs: entry.at_ms };
-  return { job, attempt, mesh, from, durable, nesting, grant, ...shown, end: null };
+  const shown = { cwd, command, instance, startedAtMs: entry.at_ms, unrecorded: entry.unrecorded };
+  return { job, attempt, mesh, from, durable, nesting, grant, reconnectMs: entry.reconnect_ms, ...shown, end: null };
 }
 
 export function startedEntry(facts: Omit<AttemptFacts, 'end'>): EntryOf<'started'> {
   const { job, attempt, mesh, from, durable, cwd, command, instance, nesting } = facts;
   const { cpus, memoryBytes, parent, lender, slotless } = facts.grant;
   const rest = { cpus, memory_bytes: memoryBytes, parent, lender, slotless, at_ms: facts.startedAtMs };
-  return { e: 'started', job, attempt, mesh, from, durable, cwd, command, instance, nesting, ...rest };
+  const asked = { reconnect_ms: facts.reconnectMs, unrecorded: facts.unrecorded };
+  return { e: 'started', job, attempt, mesh, from, durable, cwd, command, instance, nesting, ...rest, ...asked };
 }
 
 export const endedEntry = (key: AttemptKey, result: AttemptResult, atMs: number): EntryOf<'ended'> => ({

@@ -165,5 +165,6 @@ export class AttemptTable {
 export function dueMs(attempt: AttemptOf<'leased'> | AttemptOf<'running'>, reconnectMs: number): number {
   if (attempt.kind === 'leased') return attempt.expiresAtMs;
   const { link, durable, killed } = attempt;
-  return link.kind !== 'down' || durable || killed ? Number.POSITIVE_INFINITY : link.sinceMs + reconnectMs;
+  if (link.kind !== 'down' || durable || killed) return Number.POSITIVE_INFINITY;
+  return link.sinceMs + (attempt.reconnectMs ?? reconnectMs);
 }

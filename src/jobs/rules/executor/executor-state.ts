@@ -8,6 +8,7 @@ import type { TerminalSize } from '../../../protocol/job-spec.ts';
 /** How an attempt ended. `changes` is absent or null if it had no workspace. */
 export type AttemptResult = RunResult & {
   readonly changed_dependencies?: string | undefined;
+  readonly origin_away_ms?: number | undefined;
   readonly changes?: ChangePack | null;
   readonly memory_peak_bytes?: number | undefined;
 };
@@ -29,6 +30,8 @@ export interface Grant {
 export interface GivenAttempt extends AttemptKey {
   readonly from: NodeId;
   readonly durable: boolean;
+  /** How long it waits for its origin, if that node has asked for another time than the executor's own. */
+  readonly reconnectMs?: number | undefined;
   readonly nesting: number;
   readonly grant: Grant;
 }
@@ -112,5 +115,5 @@ export type ExecutorEffect =
   | (LeaseKey & { readonly kind: 'lease_ended' })
   /** The origin has the outcome on its disk. */
   | { readonly kind: 'acked'; readonly job: JobId; readonly attempt: number }
-  /** End the whole process tree, then answer `ended`. */
-  | { readonly kind: 'kill'; readonly job: JobId; readonly attempt: number; readonly signal: StopSignal };
+  /** End the whole process tree, then answer `ended`. `awayMs` is set if the reason is that its origin stays away. */
+  | (AttemptKey & { readonly kind: 'kill'; readonly signal: StopSignal; readonly awayMs?: number | undefined });

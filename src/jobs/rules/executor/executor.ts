@@ -280,9 +280,9 @@ export class Executor {
       this.#end(leased, nowMs);
       return this.#answers.notStarted(from, start, obstacle);
     }
-    const { durable, nesting } = start.spec;
+    const { durable, nesting, reconnect_ms: reconnectMs } = start.spec;
     const { cwd, grant } = leased;
-    const fresh = { isStarted: false, link: { kind: 'up' }, killed: false } as const;
+    const fresh = { isStarted: false, link: { kind: 'up' }, killed: false, reconnectMs } as const;
     this.#attempts.put({ ...attemptKey(start), kind: 'running', from, durable, nesting, grant, ...fresh });
     this.#answers.push({ kind: 'run', from, start, cwd, grant, isShipped: leased.reserve.workspace });
   }
@@ -357,13 +357,14 @@ export class Executor {
   #onLinkDown(peer: NodeId, heardAtMs: number, nowMs: number): void {
     // The origin counts from the start of the silence and has shown its user that deadline, so count the same way.
     const wasSilent = nowMs - heardAtMs >= MEMBER_SILENCE_MS;
-    const sinceMs = wasSilent ? silenceEndsAtMs(heardAtMs, this.#reconnectMs) - this.#reconnectMs : nowMs;
     this.#waiters.drop(peer);
     for (const attempt of this.#attempts.from(peer)) {
       if (attempt.kind !== 'running' && attempt.kind !== 'ended') {
         this.#end(attempt, nowMs);
         continue;
       }
+      const waitMs = attempt.reconnectMs ?? this.#reconnectMs;
+      const sinceMs = wasSilent ? silenceEndsAtMs(heardAtMs, waitMs) - waitMs : nowMs;
       const link = attempt.link.kind === 'down' ? attempt.link : ({ kind: 'down', sinceMs } as const);
       this.#attempts.put({ ...attempt, link });
       if (attempt.kind === 'running') this.#onDue({ ...attempt, link }, nowMs);
@@ -382,11 +383,12 @@ export class Executor {
   #onDue(attempt: AttemptOf<'leased'> | AttemptOf<'running'>, nowMs: number): void {
     if (dueMs(attempt, this.#reconnectMs) > nowMs) return;
     if (attempt.kind === 'leased' && !attempt.isRenewed) this.#admission.wasted(attempt.from, nowMs);
-    this.#end(attempt, nowMs);
+    const awayMs = attempt.kind === 'running' ? (attempt.reconnectMs ?? this.#reconnectMs) : undefined;
+    this.#end(attempt, nowMs, 'SIGTERM', awayMs);
   }
 
   /** Frees the lease of an attempt, or kills its command if it runs. Its slot is free once that has ended. */
-  #end(attempt: Attempt, nowMs: number, signal: StopSignal = 'SIGTERM'): void {
+  #end(attempt: Attempt, nowMs: number, signal: StopSignal = 'SIGTERM', awayMs?: number): void {
     switch (attempt.kind) {
       case 'checking':
         return this.#attempts.forgetUnused(attempt);
@@ -397,7 +399,7 @@ export class Executor {
       case 'running':
         if (attempt.killed) return;
         this.#attempts.put({ ...attempt, killed: true });
-        this.#answers.push({ kind: 'kill', ...attemptKey(attempt), signal });
+        this.#answers.push({ kind: 'kill', ...attemptKey(attempt), signal, awayMs });
         return;
       case 'ended':
         return;

@@ -1,5 +1,6 @@
 import { unreachable } from '../../../util/assert.ts';
 import type { JobId, NodeId } from '../../../util/ids.ts';
+import { limitAdvice } from '../node-away-text.ts';
 import { avoiding, type OriginJob, termsOf, withRefusal } from './job-table.ts';
 import { UnresolvedAttempts } from './unresolved-attempts.ts';
 import type {
@@ -209,7 +210,7 @@ export class AttemptWatch {
 
   /** When the wait for a node ends. The wait begins at `silentMs` if the link fell silent, else at `closedMs`. */
   #endsAtMs(job: OriginJob, startedAtMs: number, silentMs: number | null, closedMs: number): number {
-    const { reconnectMs } = this.#shared.timings;
+    const reconnectMs = this.#shared.options.longWaitMs?.(job.submission.job) ?? this.#shared.timings.reconnectMs;
     const overdueAtMs = this.#overdueAtMs(job, startedAtMs);
     if (silentMs === null) return Math.min(closedMs + reconnectMs, overdueAtMs);
     return silenceEndsAtMs(silentMs, Math.min(reconnectMs, overdueAtMs - silentMs));
@@ -343,7 +344,10 @@ export class AttemptWatch {
     if (job?.state.kind !== 'detached' || job.state.asked) return;
     const { state, attempt } = job;
     if (state.cancelDeadlineMs !== null) this.#sendCancel({ job: id, attempt }, state.place.node);
-    this.#shared.table.put({ ...job, state: { ...state, asked: true, deadlineMs: nowMs + ATTACH_TIMEOUT_MS } });
+    // The lid may close again before the answer comes.
+    const longMs = state.cancelDeadlineMs === null ? this.#shared.options.longWaitMs?.(id) : undefined;
+    const deadlineMs = nowMs + Math.max(ATTACH_TIMEOUT_MS, longMs ?? 0);
+    this.#shared.table.put({ ...job, state: { ...state, asked: true, deadlineMs } });
     this.#shared.emit({ kind: 'attach', job: id, attempt, place: state.place, loose: false });
   }
 
@@ -394,8 +398,9 @@ export class AttemptWatch {
     }
     if (nowMs < state.endsAtMs) return null;
     if (nowMs >= overdueAtMs) return `${at.name} is unreachable, and the command's time is over: it ${what}`;
-    const then =
-      this.#shared.options.endsWithClient?.(job) === true ? 'if it still runs, that node ends it' : 'it may run still';
+    const { endsWithClient, longWaitMs } = this.#shared.options;
+    const advice = limitAdvice(longWaitMs?.(job) !== undefined);
+    const then = endsWithClient?.(job) === true ? `if it still runs, that node ends it. ${advice}` : 'it may run still';
     return `${at.name} has stayed unreachable: the command ${what}; ${then}`;
   }
 

@@ -36,6 +36,8 @@ export interface OriginOptions {
   readonly rerunObstacle?: (job: JobId) => string | null;
   /** True for a foreground job: after its client got an unknown outcome, a command that still runs is unwanted. */
   readonly endsWithClient?: (job: JobId) => boolean;
+  /** How long a job's executor waits for this node, if that is not `timings.reconnectMs`. This node waits as long. */
+  readonly longWaitMs?: (job: JobId) => number | undefined;
   /** When the last byte came over the node's link; null if there is no link. If absent, no node is probed. */
   readonly heardAtMs?: (node: NodeId) => number | null;
   /** Jobs that the origin's state machine has finished, and whose changes are still on their way home. */

@@ -44,7 +44,7 @@ const streams = {
   stderr_stream: [0, 'x'],
   window_bytes: [0],
   output_bytes_max: [-1],
-  log_bytes_max: [0, null],
+  log_bytes_max: [-1, null],
   contain: [null, 'auto'],
   merge: [null, 0],
   terminal: [{ columns: 0, rows: 1 }, 1],

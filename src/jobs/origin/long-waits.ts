@@ -1,0 +1,36 @@
+// Shells and typed commands outlast a sleeping origin, and shells also a closed terminal.
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { MS_PER_SECOND } from '../../util/units.ts';
+import type { JobSpec } from '../../protocol/job-spec.ts';
+import { isBeforeProtocol4 } from '../../protocol/version.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import { limitAdvice, waitsLong } from '../rules/node-away-text.ts';
+import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
+import type { ActiveJob, OriginParts } from './active-job.ts';
+
+/** Whether the job goes to the background when its client is gone, instead of being ended. */
+export const outlastsClient = ({ shell, terminal }: JobSpec): boolean => shell === true && terminal !== null;
+
+/** How long the executor at this link is asked to wait for its origin; undefined if its own `jobs.reconnect_s` holds. */
+export function longWaitMsAt(
+  link: { readonly protocol?: number },
+  spec: JobSpec,
+  { jobs }: Config,
+): number | undefined {
+  return waitsLong(spec) && !isBeforeProtocol4(link) ? jobs.terminal_reconnect_s * MS_PER_SECOND : undefined;
+}
+
+export const olderLimitNotice = (node: string, origin: string): string =>
+  `${node} has an earlier release, which also ends a shell or command if ${origin} is away for a minute: update it. There, ${limitAdvice(false)}`;
+
+/** What a user who opens a shell should know: the shells that were left earlier, and a node that will not wait. */
+export function noticesAtStart(active: ActiveJob, place: AttemptPlace, { jobs, origin, name }: OriginParts): string[] {
+  if (!outlastsClient(active.spec)) return [];
+  const notices = [...jobs.values()]
+    .filter(({ spec, end }) => outlastsClient(spec) && spec.durable && end === null)
+    .map(({ job }) => {
+      const node = origin.nodeNameOf(job) ?? 'its node';
+      return `an earlier shell of yours still runs on ${node}: \`${ownCommand(`attach ${job}`)}\` comes back to it`;
+    });
+  return active.longWaitMs === undefined ? [...notices, olderLimitNotice(place.name, name)] : notices;
+}
