@@ -87,7 +87,7 @@ export class WaitLine {
   readonly #print: (line: string) => void;
   readonly #reach = new ReachLine((line) => {
     this.#bar?.clear();
-    printDimError(line);
+    showNotice(line, printDimError);
   });
   #text = '';
   #preparingSinceMs: number | null = null;

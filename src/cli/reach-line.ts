@@ -27,7 +27,10 @@ export class ReachLine {
   readonly #print: (line: string) => void;
   readonly #quietMs: number;
 
-  constructor(print: (line: string) => void = printDimError, isTerminal: boolean = process.stderr.isTTY) {
+  constructor(
+    print = (line: string): void => showNotice(line, printDimError),
+    isTerminal: boolean = process.stderr.isTTY,
+  ) {
     this.#print = print;
     this.#quietMs = isTerminal ? 0 : PLAIN_QUIET_MS;
   }

@@ -1,6 +1,6 @@
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { bytesOfText, textOfBytes } from '../util/byte-text.ts';
-import { MeshError, messageOf } from '../util/errors.ts';
+import { hasCode, MeshError, messageOf } from '../util/errors.ts';
 import { escapeControls } from '../util/escape.ts';
 import type { JobId } from '../util/ids.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
@@ -27,6 +27,10 @@ export interface ProjectRequestsOptions extends ThisNode {
   readonly originJobs: Pick<OriginService, 'find' | 'noteApplied'>;
 }
 
+type Taking = Omit<TakeRequest, 'scan' | 'paths'>;
+
+const namesNothing = (error: unknown): boolean => hasCode(error, 'nothing_to_apply') || hasCode(error, 'bad_argument');
+
 /** Carries out `apply`, `undo`, `diff`, `workspaces` and `secrets` for clients. */
 export class ProjectRequests {
   readonly #options: ProjectRequestsOptions;
@@ -48,15 +52,19 @@ export class ProjectRequests {
   async apply({ job: name, paths, cwd }: ApiParams<'apply'>, signal: AbortSignal): Promise<ApiResults['apply']> {
     const { returns } = this.#options.projects;
     if (cwd !== undefined) await this.#options.projects.followRenamed(cwd);
-    const job = await this.#jobOf(name, 'finished');
+    const job = await this.#jobOf(name);
     const giveUp = (): void => returns.giveUp(job);
-    signal.addEventListener('abort', giveUp);
     const askedMs = Date.now();
-    const late = await returns.catchUp(job).finally(() => signal.removeEventListener('abort', giveUp));
+    // A round for a job that still runs would bring its half-written files.
+    const isRunning = this.#isUnfinished(job);
+    if (!isRunning) signal.addEventListener('abort', giveUp);
+    const late = isRunning
+      ? null
+      : await returns.catchUp(job).finally(() => signal.removeEventListener('abort', giveUp));
     const came = { ...(late?.changes ?? NO_CHANGES), left_there: [] };
     const followsRound = came.returned.length + came.deleted.length > 0;
     const unwarnedSinceMs = paths === undefined ? askedMs : undefined;
-    const taken = await this.#take({ job, direction: 'apply', unwarnedSinceMs, followsRound }, paths);
+    const taken = await this.#take({ job, direction: 'apply', unwarnedSinceMs, followsRound }, paths, cwd);
     const { error = null } = this.#options.originJobs.find(job)[0] ?? {};
     // In a stored record, only this wording distinguishes lost changes from lost output.
     if (late === null && taken === null && error?.code === 'incomplete' && error.message.startsWith('what it changed'))
@@ -67,24 +75,25 @@ export class ProjectRequests {
     const reported =
       late?.notices.filter((notice) => paths !== undefined || late.advice?.includes(notice) !== true) ?? [];
     const isNews = followsRound || came.held_back.length > 0;
-    const idle = isNews ? [] : [`no change of job ${job} waits: all that was to come home is here already`];
+    const rest = isRunning ? 'it has not finished' : 'all that was to come home is here already';
+    const idle = isNews ? [] : [`no change of job ${job} waits: ${rest}`];
     return { job, changes, notices: [...reported, ...(taken?.notices ?? idle)] };
   }
 
   /** Takes back what a job did to its project's sources and to git, and keeps what was changed since. */
   async undo({ job: name, cwd, paths }: ApiParams<'undo'>): Promise<ApiResults['undo']> {
     await this.#options.projects.followRenamed(cwd);
-    const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)), 'finished');
+    const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)));
     const taken = await this.#take({ job, direction: 'undo' }, paths);
     if (taken === null) throw new MeshError('nothing_to_apply', `${this.#whyNotShelved(job)}; nothing was changed`);
     return { job, ...taken };
   }
 
   async diff({ job: name, cwd, offset = 0 }: ApiParams<'diff'>): Promise<ApiResults['diff']> {
-    const { files, projects, originJobs } = this.#options;
+    const { files, projects } = this.#options;
     await projects.followRenamed(cwd);
-    const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)), 'any');
-    const isFinished = originJobs.find(job)[0]?.state === 'finished';
+    const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)));
+    const isFinished = this.#options.originJobs.find(job)[0]?.state === 'finished';
     // `diff` must not change the project, so it runs a round only if that round would hold the job's changes back.
     const pendingNotice = projects.returns.pendingNotice(job);
     const late =
@@ -97,11 +106,33 @@ export class ProjectRequests {
     return typeof late === 'string' ? { ...report, notices: [late, ...report.notices] } : report;
   }
 
-  /** Returns null if the shelf has nothing of the job. @param named the absolute paths that the user gave */
-  async #take(request: Omit<TakeRequest, 'scan' | 'paths'>, named?: readonly string[]): Promise<Taken | null> {
-    const { files, projects } = this.#options;
-    const [shelved] = await files.findShelved(request.job);
+  #isUnfinished(job: JobId): boolean {
+    return this.#options.originJobs.find(job).some(({ state }) => state !== 'finished');
+  }
+
+  /**
+   * Returns null if the shelf has nothing of the job. @param named the absolute paths that the user gave
+   * @param cwd where they were typed. If they name nothing from there, they count from the project's root, as in advice
+   */
+  async #take(request: Taking, named?: readonly string[], cwd?: string): Promise<Taken | null> {
+    const [shelved] = await this.#options.files.findShelved(request.job);
     if (shelved === undefined) return null;
+    try {
+      return await this.#takeAt(shelved, request, named);
+    } catch (error) {
+      if (named === undefined || cwd === undefined || !namesNothing(error)) throw error;
+      const from = await userFiles.realpath(cwd);
+      const fromRoot = named.map((path) => join(shelved.project.root, relative(from, path)));
+      // `apply JOB .` in a folder without changes must not mean the whole project.
+      if (fromRoot.includes(shelved.project.root)) throw error;
+      return this.#takeAt(shelved, request, fromRoot).catch((second: unknown) => {
+        throw namesNothing(second) ? error : second;
+      });
+    }
+  }
+
+  async #takeAt(shelved: ShelvedJob, request: Taking, named?: readonly string[]): Promise<Taken> {
+    const { files, projects } = this.#options;
     const paths = named === undefined ? null : await Promise.all(named.map((path) => pathInProject(shelved, path)));
     const scan = projects.service.scanRequest(shelved.project, await settingsOf(shelved.project));
     const taken = await files.take({ ...request, scan, paths, shelf: projects.shelfTerms });
@@ -112,7 +143,7 @@ export class ProjectRequests {
 
   #whyNotShelved(job: JobId): string {
     const [record] = this.#options.originJobs.find(job);
-    if (record !== undefined && record.state !== 'finished') return `job ${job} has brought no change here so far`;
+    if (this.#isUnfinished(job)) return `job ${job} has brought no change here so far`;
     return record !== undefined && record.executed_on_id === record.origin_id
       ? `job ${job} ran here, and meshwork keeps only what commands on other nodes change`
       : `no change that job ${job} made to sources is kept here`;
@@ -243,8 +274,8 @@ export class ProjectRequests {
     };
   }
 
-  /** @throws MeshError unless the name means one job that was submitted here, and that has finished if it must */
-  async #jobOf(name: string, state: 'finished' | 'any'): Promise<JobId> {
+  /** @throws MeshError unless the name means one job that was submitted here */
+  async #jobOf(name: string): Promise<JobId> {
     const prefix = name.toUpperCase();
     const records = this.#options.originJobs.find(prefix);
     // The shelf may outlast a job's record.
@@ -256,9 +287,6 @@ export class ProjectRequests {
     }
     if (more.length > 0)
       throw new MeshError('job_ambiguous', `${more.length + 1} jobs begin with ${name}; give more of it`);
-    if (state === 'finished' && records.some((record) => record.state !== 'finished')) {
-      throw new MeshError('nothing_to_apply', `job ${job} has not finished; nothing was changed`);
-    }
     // Rounds know only the id of a group, not those of its items.
     return records[0]?.group ?? (job as JobId);
   }

@@ -10,3 +10,9 @@ export const filled = (script: string, values: Readonly<Record<string, string | 
     .replaceAll(/^ *#( .*)?\n/gm, '')
     .trimEnd()
     .replaceAll(/@(\w+)@/g, (mark, name: string) => String(values[name] ?? mark));
+
+/** A relative path as an argument that people can paste: quoted only if need be, and never taken for an option. */
+export function pathWord(path: string): string {
+  const word = path.startsWith('-') ? `./${path}` : path;
+  return /^[\w@%+:,./-]+$/.test(word) ? word : quoted(word);
+}

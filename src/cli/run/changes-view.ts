@@ -18,6 +18,7 @@ export interface ChangesSeen {
   readonly returnedName: string | null;
   readonly deleted: number;
   readonly conflicts: number;
+  readonly conflictName: string | null;
   readonly heldBack: number;
   /** Files and folders that stayed on other nodes. One that several jobs name is listed once. */
   readonly left: readonly (LeftThere & { readonly node: string | null })[];
@@ -29,6 +30,7 @@ export const NOTHING_SEEN: ChangesSeen = {
   returnedName: null,
   deleted: 0,
   conflicts: 0,
+  conflictName: null,
   heldBack: 0,
   left: [],
   leftCount: 0,
@@ -51,19 +53,22 @@ export function addChanges(
     returnedName: seen.returnedName ?? changes.returned[0] ?? null,
     deleted: seen.deleted + counts.deleted,
     conflicts: seen.conflicts + counts.conflicts,
+    conflictName: seen.conflictName ?? changes.conflicts[0] ?? null,
     heldBack: seen.heldBack + counts.heldBack,
     left: [...seen.left, ...news.slice(0, LEFT_SHOWN_MAX).map((left) => ({ ...left, node }))].slice(0, LEFT_SHOWN_MAX),
     leftCount: seen.leftCount + news.length + counts.leftThere - changes.left_there.length,
   };
 }
 
-/** Says how many files came back, were deleted, kept aside or held back; null if none were. */
-export function returnedLine({ returned, returnedName, deleted, conflicts, heldBack }: ChangesSeen): string | null {
-  const what = returned === 1 && returnedName !== null ? escapeControls(returnedName) : files(returned);
+/** Says how many files came back, were deleted, were in conflict or were held back; null if none were. */
+export function returnedLine(seen: ChangesSeen): string | null {
+  const { returned, deleted, conflicts, heldBack } = seen;
+  const named = (count: number, name: string | null): string =>
+    count === 1 && name !== null ? escapeControls(name) : files(count);
   const came = [
-    ...(returned > 0 ? [`${what} came back`] : []),
+    ...(returned > 0 ? [`${named(returned, seen.returnedName)} came back`] : []),
     ...(deleted > 0 ? [`${returned > 0 ? deleted : files(deleted)} deleted`] : []),
-    ...(conflicts > 0 ? [`${conflicts} kept aside, since ${conflicts === 1 ? 'it' : 'they'} changed here too`] : []),
+    ...(conflicts > 0 ? [`${named(conflicts, seen.conflictName)} changed here too (one version was kept aside)`] : []),
     ...(heldBack > 0 ? [`${heldBack} held back`] : []),
   ];
   return came.length === 0 ? null : came.join(', ');

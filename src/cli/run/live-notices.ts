@@ -9,26 +9,26 @@ const LINE_FEED = 0x0a;
 // A process has one terminal, so this state is the module's.
 let modes = new TerminalModes();
 let isLineBegun = false;
-let waiting: readonly string[] = [];
+let waiting: readonly (() => void)[] = [];
 let shown: readonly string[] = [];
 
 /** Whether `showNotice` has taken this notice, so that the job's result need not repeat it. */
 export const wasShown = (notice: string): boolean => shown.includes(notice);
 
 /** Prints a notice on stderr: at once, or when the job's program gives the screen back, or when this process ends. */
-export function showNotice(notice: string): void {
+export function showNotice(notice: string, print = printError): void {
   if (waiting.length === 0) process.once('exit', printWaitingNotices);
   shown = [...shown, notice].slice(-NOTICES_MAX);
-  waiting = [...waiting, notice].slice(-NOTICES_MAX);
+  waiting = [...waiting, () => print(notice)].slice(-NOTICES_MAX);
   if (!modes.isFullScreen) printWaitingNotices();
 }
 
 export function printWaitingNotices(): void {
   process.off('exit', printWaitingNotices);
-  for (const notice of waiting) {
+  for (const print of waiting) {
     if (isLineBegun) process.stderr.write('\r\n');
     isLineBegun = false;
-    printError(notice);
+    print();
   }
   waiting = [];
 }

@@ -27,6 +27,7 @@ import {
   withDelta,
   withoutUncommitted,
 } from '../rules/git-state.ts';
+import { foldersAbove } from '../rules/round/path-states.ts';
 import { classifySecret } from '../../commands/rules/secret-files.ts';
 import type { GitMarks } from '../../protocol/sync/git-calls.ts';
 import { below, foldedPath, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
@@ -119,6 +120,13 @@ export class Exchange {
   isSplit(sourcesChangedThere: boolean): boolean {
     const states = this.#states();
     return states !== null && this.#context.mode !== 'overwrite' && areSplit(states, sourcesChangedThere);
+  }
+
+  /** Those of the paths that are in the index at either endpoint or were in it, or that lie in a submodule. */
+  tracked(paths: readonly string[]): string[] {
+    const states = Object.values<GitState>({ ...this.#states() });
+    const isInIndex = (path: string): boolean => states.some((state) => state.has(INDEX + path));
+    return paths.filter((path) => isInIndex(path) || foldersAbove(path).some(isInIndex));
   }
 
   /** Whether the node has commits, stashes or a checkout that have not come home. */

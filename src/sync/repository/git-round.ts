@@ -82,6 +82,11 @@ export class GitRound {
     return this.#exchanges.find(({ folder }) => folder === '')?.isSplit(sourcesChangedThere) ?? false;
   }
 
+  /** Those of the paths that the root's repository tracks; none if git has moved at neither endpoint. */
+  tracked(paths: readonly string[]): string[] {
+    return this.#exchanges.find(({ folder }) => folder === '')?.tracked(paths) ?? [];
+  }
+
   /**
    * Tells whether a rebase or the like here keeps commits of the node from coming home, so that their files must wait,
    * too. In an outward round it also keeps a job's tree from being taken off its branch, on which the job may commit.

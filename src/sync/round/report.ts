@@ -1,12 +1,14 @@
 import { textOfBytes } from '../../util/byte-text.ts';
 import { namesOf } from '../../util/text.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
+import { pathWord } from '../../util/shell-text.ts';
 import { type At, isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
 import { cappedChanges, type Changes, type LeftThere } from '../../protocol/sync/changes.ts';
 import { folderOf } from '../../protocol/sync/tree-path.ts';
 
 const NOTICES_MAX = 16;
+const ADVISED_PATHS_MAX = 8;
 /** If more paths change in a folder of dependencies, only the folder is listed, so that they crowd out no source. */
 const PATHS_PER_INSTALL_MAX = 20;
 
@@ -77,6 +79,12 @@ export function namesOfPaths(paths: readonly string[], shownMax = 8): string {
 }
 
 export const quoted = (words: string): string => `\`${ownCommand(words)}\``;
+
+/** The command that takes the versions which lost conflicts at these paths, or at the first few of them. */
+export function applyLosers(job: string, paths: readonly string[]): string {
+  const words = paths.slice(0, ADVISED_PATHS_MAX).map((path) => pathWord(textOfBytes(path)));
+  return quoted(`apply ${job} ${words.join(' ')}`);
+}
 
 export const wordFor = ({ length }: readonly unknown[], one: string, several: string): string =>
   length === 1 ? one : several;

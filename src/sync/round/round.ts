@@ -32,6 +32,7 @@ import { RoundError, TreeClient } from './tree-client.ts';
 const PASSES_MAX = 3;
 /** After folders were renamed, a pass scans again, and may find renames within them. It does so this often at most. */
 const RENAMINGS_MAX = 3;
+const SPLIT_NAMES_MAX = 3;
 
 type Result = {
   -readonly [K in Exclude<keyof RoundOutcome, 'fault' | 'changes' | 'notices' | 'advice'>]: RoundOutcome[K];
@@ -112,8 +113,11 @@ class Round {
     const ofTree = request.kind === 'full' ? (ofState ?? ofJobs) : null;
     const git = await this.#openGit(scans, states.isStateless && !scans.there.isUnsettled, ofTree ?? 'rebase');
     const verdict = ofTree ?? (git.waitsForRebase ? waitForRebase(request, jobs) : null);
-    const isSplit = git.isSplit(changedThere(states).some((path) => states.topOf(path) === null));
-    if (isSplit && request.kind === 'outward') throw new RoundError('rests', 'the two sides are on different branches');
+    const edited = changedThere(states).filter((path) => states.topOf(path) === null);
+    // A checkout leaves untracked files alone, so those of a running job don't keep its tree on the old branch.
+    const ofBranch = this.result.running.length > 0 ? git.tracked(edited) : edited;
+    const isSplit = git.isSplit(ofBranch.length > 0);
+    if (isSplit && request.kind === 'outward') throw new RoundError('rests', splitText(ofBranch));
     const situation = { scans, states, jobs, verdict, isSplit, git };
     if (renamingsLeft > 0 && (await renameFolders(parts, situation, this.#shelfWriter)))
       return this.pass(renamingsLeft - 1);
@@ -338,6 +342,11 @@ class Round {
       isRefreshed ? store.git.refresh(scans.here.repositories) : null,
     ]);
   }
+}
+
+function splitText(tracked: readonly string[]): string {
+  const what = tracked.length === 0 ? 'git has moved' : `${namesOfPaths(tracked, SPLIT_NAMES_MAX)} changed`;
+  return `the two sides are on different branches, and ${what} there. Go back to that branch, or start the command anew`;
 }
 
 /**

@@ -15,7 +15,7 @@ import { at, TreeFolders } from '../files/tree-folders.ts';
 import { type GitChange, namesOfGitChange } from '../repository/git-shelf.ts';
 import type { Shelf, ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import type { RoundParts } from './compare.ts';
-import { namesOfPaths, quoted, wordFor } from './report.ts';
+import { applyLosers, namesOfPaths, quoted, wordFor } from './report.ts';
 import { closing } from '../../platform/closing.ts';
 
 /** At most this many losing versions of a round are also copied to `conflicts/JOB`, where people can open them. */
@@ -79,8 +79,10 @@ export class ShelfWriter {
   /** The jobs to which a set belongs. Manual edits go to the starting job, and late changes to the tree's last jobs. */
   #jobsOf(why: ShelfSet['why']): readonly string[] {
     const { request, pair } = this.#parts;
-    const ended = request.jobs.toSorted((a, b) => Number(a.stage === 'running') - Number(b.stage === 'running'));
-    const lists = [ended.map(({ job }) => job), pair.facts.lastJobs, request.starting];
+    const ended = request.jobs.filter(({ stage }) => stage !== 'running');
+    // Advice and `undo` take the first job. Of those that run, the newest has the fewest changes of others under its id.
+    const running = request.jobs.filter(({ stage }) => stage === 'running').toReversed();
+    const lists = [[...ended, ...running].map(({ job }) => job), pair.facts.lastJobs, request.starting];
     return (why === 'no job' ? lists.toReversed() : lists).find(({ length }) => length > 0) ?? [];
   }
 
@@ -108,7 +110,7 @@ export class ShelfWriter {
     const texts: Record<WaitReason, string> = {
       'cut off': `what it changed on ${node} (${named}) is held, since ${whyCut}: ${apply} applies it here`,
       'no job': `the project's tree on ${node} was changed while no command ran in it for this folder (${named}); it is like here again, and ${apply} brings those changes here`,
-      restored: `this machine and ${node} count their rounds differently, as after one of them was restored from a backup, so nothing was merged or changed here; what differed there (${named}) is held, and ${apply} puts it in the place of what is here once the job with that id has ended`,
+      restored: `this machine and ${node} count their rounds differently, as after one of them was restored from a backup, so nothing was merged or changed here; what differed there (${named}) is held, and ${apply} puts it in the place of what is here`,
       'in doubt': `an earlier round with ${node} was cut off, and it is not known whether ${named} changed there or only here; the version here stayed, the other is held, and ${apply} takes that instead`,
       'another branch': `what it changed on ${node} and did not commit (${named}) is held, since you are on another branch now: go back to that branch, and ${apply} applies it`,
       rebase: `what it changed on ${node} (${named}) is held, since a rebase or the like is under way here: when that has ended, ${apply} applies it`,
@@ -140,7 +142,7 @@ export class ShelfWriter {
     const sides = new Set(lost.map(({ path }) => this.losses.get(path)));
     const stayed =
       sides.size > 1 ? 'one version' : `the version ${sides.has('here') ? `of ${request.nodeName}` : 'that was here'}`;
-    report.notify(`${what}: ${stayed} stayed, ${other}, and ${quoted(`apply ${job} PATH`)} takes that instead`);
+    report.notify(`${what}: ${stayed} stayed, ${other}, and ${applyLosers(job, names)} takes that instead`);
   }
 
   #writeCopies(folder: string, files: readonly ShelfFile[]): void {

@@ -31,7 +31,7 @@ import { bringHere } from './place-here.ts';
 import { settleHere } from './intentions.ts';
 import type { ProjectStore } from './project-store.ts';
 import { moveRest } from './renaming.ts';
-import { namesOfPaths, quoted, Report } from './report.ts';
+import { applyLosers, namesOfPaths, quoted, Report } from './report.ts';
 import { shownPaths } from './shelf-writer.ts';
 import { spareByShelf } from './shelf-copies.ts';
 import { hashUnread, keepHere, mergeFile } from './agreed-texts.ts';
@@ -51,8 +51,11 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
   await settleHere(store);
   const sets = store.shelf.of(job);
   let isAnyDue = false;
+  // A file may lose several conflicts while a shell runs. The last loser is meant; earlier versions stay on the shelf.
+  const conflicts = isUndo ? [] : sets.filter(([, { why }]) => why === 'conflict');
+  const lastLoss = new Map(conflicts.flatMap(([id, set]) => dueFiles(taking, set).map((file) => [unitName(file), id])));
   for (const [id, set] of isUndo ? sets.toReversed() : sets) {
-    const files = dueFiles(taking, set);
+    const files = dueFiles(taking, set).filter((file) => Number(id) >= Number(lastLoss.get(unitName(file)) ?? id));
     if (files.length === 0 && (paths !== null || set.git.every(({ isApplied }) => isApplied !== isUndo))) continue;
     isAnyDue = true;
     if (needsWarning(set.why) && set.atMs >= unwarnedSinceMs) {
@@ -78,6 +81,8 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
   return ok({ changes: report.changes, notices: [...report.notices] });
 }
 
+const unitName = ({ path, unit }: ShelfFile): string => unit?.name ?? path;
+
 /** The files of a set to apply or undo. Losers of conflicts count only if they are named, and a unit counts whole. */
 function dueFiles({ paths, isUndo }: Taking, { why, files }: ShelfSet): ShelfFile[] {
   const due = files.filter(({ isApplied }) => isApplied === isUndo);
@@ -97,10 +102,10 @@ function reportRest({ store, report, job, direction, paths, isUndo, followsRound
   const lost = sets
     .flatMap(({ why, files }) => (why === 'conflict' && !isUndo && paths === null ? files : []))
     .filter(({ isApplied, after }) => !isApplied && isFileOrLink(after));
-  const losers = [...new Set(lost.map(({ path, unit }) => unit?.name ?? path))];
+  const losers = [...new Set(lost.map(unitName))];
   report.notifyOf(
     losers,
-    (names) => `${names} lost a conflict, and comes only if you name it: ${quoted(`apply ${job} PATH`)}`,
+    (names) => `${names} lost a conflict, and comes only if you name it: ${applyLosers(job, losers)}`,
   );
   if (isAnyDue || isAnyGone) return;
   if (paths !== null) {

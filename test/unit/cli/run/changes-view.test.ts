@@ -39,7 +39,7 @@ describe('what became of the files, on a terminal', () => {
       'b',
     );
     expect(changesLines(seen, '')).toEqual([
-      '2 files came back, 1 deleted, 1 kept aside, since it changed here too, 1 held back',
+      '2 files came back, 1 deleted, d changed here too (one version was kept aside), 1 held back',
       "build/ (12 files, 3.4 MiB) stayed on b: to bring it back, run the command with --out 'build/**'",
     ]);
     expect(changesLines(seen, 'sub/dir')[1]).toContain("--out '../../build/**'");
