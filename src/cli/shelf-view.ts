@@ -1,7 +1,8 @@
 // Formats the output of `apply`, `undo` and `diff`.
 import { escapeControls } from '../util/escape.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
+import { ownCommand, withShortIds } from '../util/meshwork-command.ts';
 import type { ApplyReport, Changes, DiffFile } from '../client/types.ts';
+import { quote } from './argument-bytes.ts';
 import { leftText } from './run/changes-view.ts';
 import type { Colour, Paint } from './text-table.ts';
 
@@ -39,20 +40,22 @@ function fileLines(changes: Changes, placed: string, removed: string): string[] 
 /** If no file changed, a notice says why, or that only branches moved. `nothing` stands in for it. */
 function withNotices(lines: readonly string[], notices: readonly string[], nothing: string): string {
   const all = [...lines, ...notices.map((notice) => `! ${escapeControls(notice)}`)];
-  return all.length === 0 ? nothing : all.join('\n');
+  return all.length === 0 ? nothing : withShortIds(all.join('\n'));
 }
 
 /** Comments above changes that are not in the project. `git apply` and patch(1) pass over such lines. */
-const COMMENTS: Readonly<Record<DiffFile['state'], (job: string) => readonly string[]>> = {
+const COMMENTS: Readonly<Record<DiffFile['state'], (job: string, path: string) => readonly string[]>> = {
   applied: () => [],
   held: (job) => [`# held back: \`${ownCommand(`apply ${job}`)}\` brings this change`],
-  conflict: (job) => [`# lost a conflict: \`${ownCommand(`apply ${job} PATH`)}\` brings this version`],
+  conflict: (job, path) => [
+    `# lost a conflict: \`${ownCommand(`apply ${job} ${escapeControls(quote(path))}`)}\` at the top of the project brings this version`,
+  ],
   undone: (job) => [`# undone: \`${ownCommand(`apply ${job}`)}\` makes this change again`],
 };
 
 /** A file's patch without its last line end. @param paint null unless for a terminal: programs need every byte */
-export function diffView(job: string, { state, patch }: DiffFile, paint: Paint | null): string {
-  const lines = [...COMMENTS[state](job), ...patch.replace(/\n$/, '').split('\n')];
+export function diffView(job: string, { path, state, patch }: DiffFile, paint: Paint | null): string {
+  const lines = [...COMMENTS[state](job, path).map(withShortIds), ...patch.replace(/\n$/, '').split('\n')];
   if (paint === null) return lines.join('\n');
   let isHeader = true;
   const shown = lines.map((line) => {

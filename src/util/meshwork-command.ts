@@ -1,4 +1,6 @@
 // Builds the `meshwork …` commands that messages suggest, with `--home` if this node needs it.
+import { JOB_ID_CHARS } from './ids.ts';
+
 let ownHome: string | null = null;
 
 /** Sets the MESHWORK_HOME that suggested commands must name. `folder` is quoted; null: the usual one. */
@@ -12,3 +14,7 @@ export const namedOwnHome = (): string | null => ownHome;
 /** A command to suggest to people at this node: `words` follow `meshwork`, then `--home` if it needs that. */
 export const ownCommand = (words: string): string =>
   `meshwork ${ownHome === null ? words : words.replace(/ -- |$/, (end) => ` --home ${ownHome}${end}`)}`;
+
+/** Shortens the job's id in each suggested command of a text for people. Records and JSON keep whole ids. */
+export const withShortIds = (text: string): string =>
+  text.replaceAll(/(?<=`meshwork [a-z -]+ )[0-9A-Z]{26}\b/g, (id) => id.slice(0, JOB_ID_CHARS));
