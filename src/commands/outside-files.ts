@@ -25,7 +25,7 @@ export interface Place {
 }
 
 /** Why a command is tied to this machine. `there` warns what happens if another node runs it anyway, or is null. */
-export interface Tie {
+export interface ReasonToStay {
   readonly reason: StaysHere;
   readonly there: ((node: string) => string) | null;
 }
@@ -94,12 +94,12 @@ async function nearest(path: string, links = 0): Promise<{ readonly real: string
 }
 
 const theirOwn = (node: string): string => `on ${node} it changes the files of ${node}, not those of this machine`;
-const tie = (text: string, there: Tie['there']): Tie => ({
+const tie = (text: string, there: ReasonToStay['there']): ReasonToStay => ({
   reason: { code: 'files', text: escapeControls(text) },
   there,
 });
 
-export const changing = (text: string): Tie => tie(text, theirOwn);
+export const changing = (text: string): ReasonToStay => tie(text, theirOwn);
 
 const VERBS = [
   ['remove', 'removes'],
@@ -111,7 +111,7 @@ const VERBS = [
 export async function whatItChanges(
   place: Place,
   { files, doubt }: Pick<LineNeeds, 'files' | 'doubt'>,
-): Promise<Tie | null> {
+): Promise<ReasonToStay | null> {
   const texts: string[] = [];
   for (const [access, verb] of VERBS) {
     const found = await filesOutside(
@@ -144,17 +144,21 @@ export async function whatItChanges(
  * Like `whatItChanges`, for commands whose files are not sent. Only changes of owner count, and paths that begin with
  * `/` or `~` and are no temporary files.
  */
-export function whatItSurelyChanges({ roots, cwd }: Place, files: readonly NamedFile[]): Promise<Tie | null> {
+export function whatItSurelyChanges({ roots, cwd }: Place, files: readonly NamedFile[]): Promise<ReasonToStay | null> {
   const known = files.filter(({ path, access }) => access === 'owner' || /^[~/]/.test(path));
   return whatItChanges({ cwd, roots: [...roots, '/tmp', '/private/tmp', tmpdir()] }, { files: known, doubt: null });
 }
 
 /** The tie of a command that needs something which other nodes lack. */
-export const lacking = (reason: StaysHere | null): Tie | null =>
+export const lacking = (reason: StaysHere | null): ReasonToStay | null =>
   reason && { reason, there: (node) => `on ${node} that is something else, or missing` };
 
 /** The warnings for a user who has named a node for a command that would otherwise have stayed here. */
-export function noticesThere(tied: Tie | null, { installer }: Pick<LineNeeds, 'installer'>, node: string): string[] {
+export function noticesThere(
+  tied: ReasonToStay | null,
+  { installer }: Pick<LineNeeds, 'installer'>,
+  node: string,
+): string[] {
   const reported = tied?.there ? [`${tied.reason.text}: ${tied.there(node)}`] : [];
   if (installer === null || tied?.there === theirOwn) return reported;
   return [...reported, `what ${escapeControls(installer)} installs outside the project stays there: ${theirOwn(node)}`];

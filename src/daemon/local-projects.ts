@@ -13,7 +13,7 @@ import { AllJobEnds } from '../compat/executors/old-ends.ts';
 import { OldStarts } from '../compat/executors/old-starts.ts';
 import { ShippedJobs } from '../compat/executors/shipped-jobs.ts';
 import { OldOrigins } from '../compat/origins/old-origins.ts';
-import type { ProjectCarrier } from '../jobs/origin/active-job.ts';
+import type { ProjectSync } from '../jobs/origin/active-job.ts';
 import { ProjectRegistry } from '../sync/origin/project-registry.ts';
 import { JobStarts } from '../sync/origin/job-starts.ts';
 import { TemporaryProjects } from '../sync/origin/temporary-projects.ts';
@@ -46,7 +46,7 @@ export interface LocalProjectsOptions extends ThisNode {
 }
 
 /** Connects the sync parts of this node: for its own projects as an origin, and for others' as an executor. */
-export class LocalProjects implements ProjectCarrier {
+export class LocalProjects implements ProjectSync {
   readonly service: ProjectService;
   readonly secrets: SecretDecisions;
   readonly sessions: TreeSessions;

@@ -132,7 +132,9 @@ describe('a command on a node that can make no namespaces', () => {
     const { nodes } = JSON.parse((await run(['status', '--json'])).stdout.toString()) as {
       nodes: { name: string; other_paths?: true }[];
     };
-    const others = nodes.filter(({ other_paths: isOther }) => isOther === true).map(({ name }) => name);
+    const others = nodes
+      .filter(({ other_paths: isOtherDirectory }) => isOtherDirectory === true)
+      .map(({ name }) => name);
     expect(others.toSorted()).toEqual(['apart', 'beside']);
   });
 

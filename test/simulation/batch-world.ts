@@ -9,7 +9,7 @@ import type { ApiConnection } from '../../src/client/connection.ts';
 import { groupRefusals } from '../../src/jobs/executor/group-items.ts';
 import type { JobLink } from '../../src/jobs/executor/executor-streams.ts';
 import { JobStore } from '../../src/jobs/origin/job-store.ts';
-import type { ProjectCarrier } from '../../src/jobs/origin/active-job.ts';
+import type { ProjectSync } from '../../src/jobs/origin/active-job.ts';
 import { OriginService } from '../../src/jobs/origin/origin-service.ts';
 import type { Returned } from '../../src/sync/origin/job-ends.ts';
 import { MachineLoop } from '../../src/platform/machine-loop.ts';
@@ -259,7 +259,7 @@ export class BatchWorld {
   }
 
   /** Rounds that take their time and bring nothing. */
-  #rounds(): ProjectCarrier {
+  #rounds(): ProjectSync {
     const nothing = (): void => undefined;
     const round = (): Promise<Returned> =>
       new Promise((resolve) =>

@@ -187,7 +187,7 @@ export class SimulatedExecutor {
       kind: 'restored',
       attempts,
       given,
-      isWhole: this.#journal.knowsAllOf(this.#runner.instance) && isWhole,
+      isWhole: this.#journal.updateCompleteness(this.#runner.instance) && isWhole,
     });
     for (const attempt of strangers) {
       if (attempt.kind === 'running') this.#runner.cancel(attempt);

@@ -6,14 +6,14 @@ import { Origin } from '../../src/jobs/rules/scheduling/origin.ts';
 import type {
   AttemptPlace,
   JobResult,
-  LooseAttempt,
+  UnresolvedAttempt,
   OriginEffect,
   OriginInput,
   Submission,
 } from '../../src/jobs/rules/scheduling/origin-job.ts';
 import { JobStore } from '../../src/jobs/origin/job-store.ts';
 import { recordOf } from '../../src/jobs/origin/job-records.ts';
-import { looseOf, NOT_PLACED, openEntryOf, placeEntryOf, termsOf } from '../../src/jobs/origin/active-job.ts';
+import { unresolvedOf, NOT_PLACED, openEntryOf, placeEntryOf, termsOf } from '../../src/jobs/origin/active-job.ts';
 import { restoredOf } from '../../src/jobs/origin/restore-jobs.ts';
 import type { JobSpec } from '../../src/protocol/job-spec.ts';
 import type { JobMessage } from '../../src/protocol/jobs.ts';
@@ -134,7 +134,7 @@ export class SimulatedOrigin {
       const { job, attempt } = message;
       const { open, finished } = this.#book;
       // It did not hear that its end is known.
-      if (!open.has(job) && !this.#book.isLoose(job, attempt) && finished.has(job)) {
+      if (!open.has(job) && !this.#book.isUnresolved(job, attempt) && finished.has(job)) {
         return this.#around.send(from, { t: 'job.ack', job, attempt });
       }
     }
@@ -164,16 +164,16 @@ export class SimulatedOrigin {
         return;
       }
       case 'rerun': {
-        const { loose, text, over } = effect;
-        const { job, attempt } = loose;
+        const { unresolved, text, over } = effect;
+        const { job, attempt } = unresolved;
         this.#book.note({ e: 'rerun', job, attempt, over, text, stdout_before: 0, stderr_before: 0 });
-        if (over) this.#acknowledge(loose);
+        if (over) this.#acknowledge(unresolved);
         return;
       }
       case 'late':
         return this.#late(effect);
       case 'given_up':
-        this.#book.note({ e: 'settled', job: effect.loose.job, attempt: effect.loose.attempt });
+        this.#book.note({ e: 'settled', job: effect.unresolved.job, attempt: effect.unresolved.attempt });
         return;
       case 'finish':
         return this.#finish(effect.job, effect.result);
@@ -198,8 +198,8 @@ export class SimulatedOrigin {
     else write();
   }
 
-  #attach({ job, attempt, place, loose }: Extract<OriginEffect, { kind: 'attach' }>): void {
-    const open = loose ? undefined : this.#book.open.get(job);
+  #attach({ job, attempt, place, unresolved }: Extract<OriginEffect, { kind: 'attach' }>): void {
+    const open = unresolved ? undefined : this.#book.open.get(job);
     if (open?.spec.durable === true) this.#around.send(place.node, { t: 'job.detach', job, attempt });
     const isRead = open?.spec.durable === false;
     const streams = isRead ? { stdin: null, stdout: 1, stderr: 2 } : null;
@@ -208,8 +208,8 @@ export class SimulatedOrigin {
     this.#around.send(place.node, { t: 'job.attach', job, attempt, instance, streams, ...offsets });
   }
 
-  #late({ loose, ended }: Extract<OriginEffect, { kind: 'late' }>): void {
-    const { job, attempt } = loose;
+  #late({ unresolved, ended }: Extract<OriginEffect, { kind: 'late' }>): void {
+    const { job, attempt } = unresolved;
     const record = this.#book.finished.get(job);
     const isNews = ended.outcome.kind !== 'unknown';
     if (isNews && record !== undefined && record.attempts === attempt && record.reason === 'unknown') {
@@ -217,7 +217,7 @@ export class SimulatedOrigin {
       this.#around.onOutcome(job, { kind: 'ended', attempt, outcome: ended.outcome, late: true });
     }
     this.#book.note({ e: 'settled', job, attempt });
-    this.#acknowledge(loose);
+    this.#acknowledge(unresolved);
   }
 
   #finish(job: JobId, result: JobResult): void {
@@ -247,12 +247,13 @@ export class SimulatedOrigin {
     if (result.kind === 'ended') this.#acknowledge({ job, attempt: result.attempts, place: result.place });
   }
 
-  #acknowledge({ job, attempt, place }: Pick<LooseAttempt, 'job' | 'attempt' | 'place'>): void {
+  #acknowledge({ job, attempt, place }: Pick<UnresolvedAttempt, 'job' | 'attempt' | 'place'>): void {
     this.#synced(() => this.#around.send(place.node, { t: 'job.ack', job, attempt }));
   }
 
   #restore(): void {
-    for (const loose of this.#book.loose) this.step({ kind: 'restore_loose', loose: looseOf(loose) });
+    for (const unresolved of this.#book.unresolved)
+      this.step({ kind: 'restore_loose', unresolved: unresolvedOf(unresolved) });
     const left = [...this.#book.open];
     for (const [job, open] of left) {
       const { spec } = open;

@@ -17,7 +17,7 @@ import type { StaysHere } from '../rules/placement-request.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs.ts';
 import { placesOf, readSettings, settingsIn } from './user-settings.ts';
-import { filesOutside, type Place, type Tie } from '../outside-files.ts';
+import { filesOutside, type Place, type ReasonToStay } from '../outside-files.ts';
 import type { ToolCall } from './tool-calls.ts';
 import { STORES, type Surroundings } from './tool-stores.ts';
 
@@ -49,7 +49,7 @@ const LOCKING =
   /^chpst (?:.* )?-[lL]|^parallel (?:.* )?--(?:semaphore|id)|^\S+ (?:-\S+ )*-[cer] [^]*\b(?:(?:flock|lockf|FileLock)\(|LOCK_EX)/;
 
 /** A file lock works on one machine only, so on another node it would not exclude those who hold it here. */
-export function whatLocks({ calls }: Caller): Tie | null {
+export function whatLocks({ calls }: Caller): ReasonToStay | null {
   const call = calls.find(({ program, words }) => LOCKERS.test(program) || LOCKING.test([program, ...words].join(' ')));
   if (call === undefined) return null;
   const text = `${escapeControls(call.name)} takes a lock, which holds only on one machine`;

@@ -10,7 +10,7 @@ import { withoutComments } from '../rules/tools/tool-settings.ts';
 import { withParents } from '../../platform/with-parents.ts';
 import { type SmallFileReader, realPlace } from '../../platform/small-file-reader.ts';
 import { placesOf } from './user-settings.ts';
-import { changing, type Place, type Tie, whatItChanges } from '../outside-files.ts';
+import { changing, type Place, type ReasonToStay, whatItChanges } from '../outside-files.ts';
 import type { ToolCall } from './tool-calls.ts';
 
 type Variables = Readonly<Record<string, string>>;
@@ -44,7 +44,7 @@ const isIn = (roots: readonly string[], path: string): boolean => roots.some((ro
 export async function whatToolsChange(
   place: Place,
   { calls, reader, env }: Omit<Asked, 'roots'> & { readonly calls: readonly ToolCall[] },
-): Promise<Tie | null> {
+): Promise<ReasonToStay | null> {
   const texts = await outputsOutside(calls, place.cwd, { reader, env, roots: place.roots });
   if (texts.length > 0) return changing(texts.slice(0, TEXTS_MAX).join('; '));
   const files = calls.flatMap(({ folder, changes = [] }) => {

@@ -55,7 +55,7 @@ export class Mirrors {
       ...terms,
       ...jobs,
       kind: 'full',
-      isTick: false,
+      isPeriodic: false,
       isThorough: true,
       conflicts,
       scan: { ...scan, secrets: decisionsOf(scan.project, secrets) },

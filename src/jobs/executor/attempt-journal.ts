@@ -44,7 +44,7 @@ export class AttemptJournal {
   }
 
   /** Whether the journal has all attempts of this runner (null: no runner). Records it if damage has lost some. */
-  knowsAllOf(instance: string | null): boolean {
+  updateCompleteness(instance: string | null): boolean {
     if (this.notice !== null && instance !== null) {
       this.#lacking = { e: 'lacking', instance };
       this.#journal.append(this.#lacking);
@@ -55,7 +55,7 @@ export class AttemptJournal {
 
   /** Rewrites the journal, with a marker for each dropped attempt. @param mesh for old attempts that name none */
   compact(mesh: MeshId): void {
-    this.records.adopt(mesh);
+    this.records.assignMissingMesh(mesh);
     this.#journal.rewrite();
   }
 

@@ -54,8 +54,8 @@ export class ExecutorService implements ExecutorJobs {
   readonly #options: ExecutorServiceOptions;
   /** By attempt, since a dishonest origin may have two attempts of one job run here at once. */
   readonly #running = new Map<string, JobId>();
-  readonly #links: ExecutorStreams;
-  readonly #pulse: RunnerHeartbeat;
+  readonly #streams: ExecutorStreams;
+  readonly #heartbeat: RunnerHeartbeat;
   readonly #contexts: CallerContexts;
   /** Attempts that are given to the runner once it answers, with the effects that must wait until then. */
   readonly #held = new Map<string, ExecutorEffect[]>();
@@ -74,13 +74,13 @@ export class ExecutorService implements ExecutorJobs {
     this.memory = new MemoryWatch(options.log);
     this.items = new GroupItems(options.attempts.records);
     this.#contexts = new CallerContexts(options);
-    this.#links = new ExecutorStreams(options.log);
+    this.#streams = new ExecutorStreams(options.log);
     this.#refusals = new AuditedRefusals(options.audit, nowMs);
     const { post } = options.loop.add<ExecutorInput, ExecutorEffect>(options.executor, { kind: 'timer' }, (effect) =>
       this.#carryOut(effect),
     );
     this.post = post;
-    this.#pulse = new RunnerHeartbeat(options.runner, (answers) => {
+    this.#heartbeat = new RunnerHeartbeat(options.runner, (answers) => {
       this.post({ kind: 'runner_answers', answers });
       if (!answers) this.#endOverdue();
     });
@@ -109,7 +109,7 @@ export class ExecutorService implements ExecutorJobs {
 
   get notice(): string | null {
     const [blocked] = blockedPaths();
-    if (!this.#pulse.answers) return runnerSilentNotice();
+    if (!this.#heartbeat.answers) return runnerSilentNotice();
     return this.#options.attempts.notice ?? (blocked === undefined ? null : `this node ${blockedText(blocked)}`);
   }
 
@@ -160,7 +160,7 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   linkDown(peer: NodeId, heardAtMs?: number): void {
-    this.#links.sweep();
+    this.#streams.sweep();
     this.post({ kind: 'link_down', peer, heardAtMs });
   }
 
@@ -196,9 +196,9 @@ export class ExecutorService implements ExecutorJobs {
       kind: 'restored',
       attempts: restored.attempts,
       given: restored.given,
-      isWhole: attempts.knowsAllOf(runner?.instance ?? null) && restored.isWhole,
+      isWhole: attempts.updateCompleteness(runner?.instance ?? null) && restored.isWhole,
     });
-    if (runner !== null) this.#takeUp(runner);
+    if (runner !== null) this.#takeOverAttempts(runner);
     this.#dropExpired();
   }
 
@@ -207,7 +207,7 @@ export class ExecutorService implements ExecutorJobs {
   }
 
   /** Takes over the attempts that the runner still has. Those that are not in the journal are ended. */
-  #takeUp(runner: Runner): void {
+  #takeOverAttempts(runner: Runner): void {
     for (const attempt of runner.kept) {
       const key = attemptKey(attempt);
       const known = this.#options.attempts.records.get(attempt);
@@ -235,7 +235,7 @@ export class ExecutorService implements ExecutorJobs {
   async close(): Promise<void> {
     clearInterval(this.#retention);
     clearInterval(this.#compaction);
-    this.#pulse.stop();
+    this.#heartbeat.stop();
     await this.#options.attempts.close();
   }
 
@@ -256,11 +256,11 @@ export class ExecutorService implements ExecutorJobs {
       case 'run':
         return this.#askToRun(effect);
       case 'attach':
-        return attachOrigin({ ...this.#options, streams: this.#links, post: this.post }, effect);
+        return attachOrigin({ ...this.#options, streams: this.#streams, post: this.post }, effect);
       case 'detach':
         this.#record({ e: 'detached', ...attemptKey(effect) });
         this.#options.runner()?.detach(attemptKey(effect));
-        return this.#links.close(effect);
+        return this.#streams.close(effect);
       case 'resize':
         this.#options.runner()?.resize(attemptKey(effect), effect.size);
         return;
@@ -280,13 +280,13 @@ export class ExecutorService implements ExecutorJobs {
 
   #send(to: NodeId, message: JobMessage): void {
     const link = this.#options.jobLinks.origin(to);
-    if (message.t === 'job.ended') this.#links.sendEnded(link, message);
+    if (message.t === 'job.ended') this.#streams.sendEnded(link, message);
     else link?.send(message);
   }
 
   /** Checks a request for a slot, maybe this node's own, and posts the verdict. Logs refusals, except of dry runs. */
   async #check(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<void> {
-    if (!reserve.dry_run) this.#pulse.askAhead();
+    if (!reserve.dry_run) this.#heartbeat.askAhead();
     const verdict = await this.#contexts.verdictOn(from, reserve);
     if (!verdict.ok && !reserve.dry_run)
       this.#auditRefusal(from, reserve, verdict.reasons.map(({ text }) => text).join('; '));
@@ -305,7 +305,7 @@ export class ExecutorService implements ExecutorJobs {
     const later: ExecutorEffect[] = [];
     this.#held.set(attemptName(start), later);
     const run = (applied: Result<Required<Applied>, string>, code: 'other' | 'denied' = 'other'): void =>
-      this.#pulse.whenAnswered((answers) => {
+      this.#heartbeat.whenAnswered((answers) => {
         this.#held.delete(attemptName(start));
         const obstacle = !applied.ok ? applied.error : answers ? this.#run(effect, link, applied.value) : RUNNER_SILENT;
         if (obstacle !== null) {
@@ -364,7 +364,7 @@ export class ExecutorService implements ExecutorJobs {
     this.#running.set(attemptName(by), job);
     const request = runRequestOf(this.#options, effect, applied);
     if (spec.group !== undefined) this.items.started(by, spec.group.commands, { cwd, user: login.user });
-    this.#links.run(link, runner, this.#options.launcher.order(request), start, {
+    this.#streams.run(link, runner, this.#options.launcher.order(request), start, {
       onStarted: (pid) => {
         if (pid !== null && this.#startsChildren) this.memory.started(by, pid);
         if (request.timeout_ms !== null && this.#startsChildren)
@@ -396,9 +396,9 @@ export class ExecutorService implements ExecutorJobs {
     log.warn('the runner does not answer: a command is ended without it', { ...key, kind });
     await killTrees([key], groupsLeft(home.path, log), log, config.exec.stop_grace_s * MS_PER_SECOND);
     const by = this.#options.attempts.records.get(key)?.from;
-    if (this.#pulse.answers || by === undefined || !this.#running.has(attemptName(key))) return;
+    if (this.#heartbeat.answers || by === undefined || !this.#running.has(attemptName(key))) return;
     this.#endedAlone.add(attemptName(key));
-    this.#links.close(key);
+    this.#streams.close(key);
     this.#ended({ ...key, by }, { ...emptyResult({ kind, code: null, signal: null }), lost: true });
   }
 

@@ -97,7 +97,7 @@ function attachAttempt(
   return pipes;
 }
 
-interface Joint {
+interface StreamPair {
   readonly abort: () => void;
   readonly runnerStream: number;
   readonly isOutput: boolean;
@@ -109,7 +109,7 @@ class JoinedStreams implements AttemptStreams {
   readonly #origin: StreamMux;
   readonly #runner: Runner;
   readonly #name: AttemptKey;
-  readonly #open = new Set<Joint>();
+  readonly #open = new Set<StreamPair>();
   readonly #onOutputClosed: () => void;
 
   constructor(origin: StreamMux, runner: Runner, name: AttemptKey, onOutputClosed: () => void) {
@@ -143,13 +143,13 @@ class JoinedStreams implements AttemptStreams {
   }
 
   giveUp(runnerStream: number): void {
-    for (const joint of this.#open) if (joint.runnerStream === runnerStream) this.#abort(joint);
+    for (const pair of this.#open) if (pair.runnerStream === runnerStream) this.#abort(pair);
   }
 
   close(): void {
     if (this.#open.size === 0) return;
     this.#runner.park(this.#name);
-    for (const joint of this.#open) this.#abort(joint);
+    for (const pair of this.#open) this.#abort(pair);
   }
 
   /** Connects a stream of the runner with one of the origin. If the link is lost, the runner keeps the output. */
@@ -159,7 +159,7 @@ class JoinedStreams implements AttemptStreams {
     to: Parameters<typeof joinStreams>[1],
   ): ReturnType<typeof joinStreams> {
     let closed = false;
-    const joint: Joint = {
+    const pair: StreamPair = {
       isOutput,
       runnerStream: isOutput ? from.id : to.id,
       abort: () => {
@@ -172,25 +172,25 @@ class JoinedStreams implements AttemptStreams {
       to,
       () => {
         closed = true;
-        this.#closed(joint);
+        this.#closed(pair);
       },
       // A lost link does not mean that the reader or writer at its other end has gone.
       () => {
         if (this.#origin.isDead) this.#runner.park(this.#name);
       },
     );
-    if (!closed) this.#open.add(joint);
+    if (!closed) this.#open.add(pair);
     return ends;
   }
 
-  #abort(joint: Joint): void {
-    joint.abort();
-    this.#closed(joint);
+  #abort(pair: StreamPair): void {
+    pair.abort();
+    this.#closed(pair);
   }
 
-  #closed(joint: Joint): void {
-    this.#open.delete(joint);
-    if (!joint.isOutput) return;
+  #closed(pair: StreamPair): void {
+    this.#open.delete(pair);
+    if (!pair.isOutput) return;
     this.outputsOpen -= 1;
     this.#onOutputClosed();
   }

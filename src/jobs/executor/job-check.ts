@@ -81,7 +81,7 @@ export async function checkJob(
     });
   }
   if (reasons.length > 0 || !directory.ok) return { ok: false, reasons };
-  return { ok: true, cwd: directory.cwd, isOther: directory.isOther === true, ...found };
+  return { ok: true, cwd: directory.cwd, isOtherDirectory: directory.isOtherDirectory === true, ...found };
 }
 
 /**

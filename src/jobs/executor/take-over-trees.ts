@@ -1,7 +1,7 @@
 import { emptyResult } from '../../protocol/jobs.ts';
 import type { AttemptTrees } from '../../sync/executor/tree-sessions.ts';
 import { attemptKey, attemptName } from '../../util/ids.ts';
-import type { AttemptFacts, RunnerHas } from '../rules/executor/attempt-records.ts';
+import type { AttemptFacts, KeptAttempt } from '../rules/executor/attempt-records.ts';
 
 /**
  * Takes over the trees of an earlier daemon's attempts, and collects the changes of those that no longer run.
@@ -9,9 +9,9 @@ import type { AttemptFacts, RunnerHas } from '../rules/executor/attempt-records.
  */
 export async function takeOverWorkspaces(
   running: readonly AttemptFacts[],
-  kept: readonly RunnerHas[],
+  kept: readonly KeptAttempt[],
   workspaces: AttemptTrees,
-): Promise<readonly RunnerHas[]> {
+): Promise<readonly KeptAttempt[]> {
   const inTrees = running.filter(({ cwd }) => workspaces.isWithin(cwd));
   await workspaces.restore(inTrees);
   const all = new Map(kept.map((one) => [attemptName(one), one]));

@@ -1,6 +1,6 @@
 // The origin's in-memory state of an unfinished job, and the options of the classes that share this state.
 import type { JobId, NodeId } from '../../util/ids.ts';
-import type { AttemptPlace, JobTerms, LooseAttempt, OriginInput } from '../rules/scheduling/origin-job.ts';
+import type { AttemptPlace, JobTerms, UnresolvedAttempt, OriginInput } from '../rules/scheduling/origin-job.ts';
 import type { Origin } from '../rules/scheduling/origin.ts';
 import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-socket.ts';
@@ -9,7 +9,7 @@ import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/job-
 import type { StopSignal } from '../../protocol/jobs.ts';
 import type { OpenEntry, PlaceEntry } from '../../protocol/journal-entries.ts';
 import type { StreamMux } from '../../protocol/stream-mux.ts';
-import type { LooseEntry } from './job-store-state.ts';
+import type { UnresolvedEntry } from './job-store-state.ts';
 import type { EnvironmentPassing, PassedEnvironment } from './sent-environment.ts';
 import type { JobStore } from './job-store.ts';
 import type { StepTimes } from './job-trace.ts';
@@ -23,7 +23,7 @@ import type { HistoryStore } from './history-store.ts';
 import type { ThisNode } from '../../mesh/this-node.ts';
 
 /** Sends projects' files to executors, and brings changes back. */
-export interface ProjectCarrier {
+export interface ProjectSync {
   readonly sync: Pick<JobStarts, 'begin' | 'abort'>;
   readonly returns: Pick<JobEnds, 'nodeOf' | 'notStarted' | 'bringBack' | 'bringBackPart' | 'hold' | 'lost' | 'giveUp'>;
   /** Called when the job has finished and its journal says so. @param ranOn the node that ran it; null if none did */
@@ -37,7 +37,7 @@ export interface OriginServiceOptions extends ThisNode {
   readonly history?: Pick<HistoryStore, 'projectOf' | 'onFinished'>;
   /** Finds out what placement needs to know, see `prepareJob`. Throws a MeshError if the job can't be placed. */
   readonly prepare: (job: JobId, spec: JobSpec, environment: ClientEnvironment | null) => Promise<PreparedJob>;
-  readonly projects?: ProjectCarrier;
+  readonly projects?: ProjectSync;
   /** If missing, other nodes get only the variables that a job's spec names. */
   readonly environments?: Pick<EnvironmentPassing, 'to'>;
   readonly ports?: { readonly origin: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'leadsTo'> };
@@ -135,7 +135,7 @@ export interface ActiveJob {
   readonly steps: StepTimes | null;
 }
 
-export const keptFrom = (
+export const activeJobOf = (
   entry: OpenEntry,
   client: JobClient | null,
   environment: ClientEnvironment | null = entry.environment ?? null,
@@ -188,7 +188,7 @@ export const placeOf = ({ sync_ms: syncMs, ...entry }: PlaceEntry): AttemptPlace
 });
 
 /** An attempt with an unknown end, from its journal entry. If it is `unwanted`, it is ended once its node is back. */
-export const looseOf = ({ job, attempt, place, unwanted }: LooseEntry): LooseAttempt => ({
+export const unresolvedOf = ({ job, attempt, place, unwanted }: UnresolvedEntry): UnresolvedAttempt => ({
   job,
   attempt,
   place: placeOf(place),

@@ -27,7 +27,7 @@ export function timeHereOf(record: JobRecord, cwd: string, { finished }: JobStor
 }
 
 /** Notices about a project's results that came late and were never reported. Marks these results as reported. */
-export function takeLateNews(project: string | undefined, store: JobStore): string[] {
+export function takeLateResultNotices(project: string | undefined, store: JobStore): string[] {
   const untold: JobRecord[] = [];
   for (const one of store.finished.values()) if (one.untold === true && one.project === project) untold.push(one);
   return untold.slice(0, LATE_REPORTED_MAX).map((record) => {

@@ -34,7 +34,13 @@ import { toolsAsCalled } from '../../commands/tools/caller-tools.ts';
 import { readPins, readScripts } from '../../commands/package-scripts.ts';
 import { whatGitHolds } from '../../commands/environment/git-variables.ts';
 import type { HistoryStore } from './history-store.ts';
-import { lacking, noticesThere, type Tie, whatItChanges, whatItSurelyChanges } from '../../commands/outside-files.ts';
+import {
+  lacking,
+  noticesThere,
+  type ReasonToStay,
+  whatItChanges,
+  whatItSurelyChanges,
+} from '../../commands/outside-files.ts';
 import { NOT_SERVED, type ServerAccess, withServers } from '../../commands/local-servers.ts';
 import { callsOf, directoryFrom } from '../../commands/tools/tool-calls.ts';
 import { programsChosen, whatToolsChange } from '../../commands/tools/tool-writes.ts';
@@ -122,10 +128,10 @@ export async function prepareJob(
     (target.kind === 'any' || target.kind === 'bash') && (classified.class !== 'bound' || mustLeave !== undefined);
   const invocations = mayLeave || isNamed ? classified.invocations : [];
   const caller = await callerOf(spec, invocations, { env: variables, reader, machine: context.probe.facts() });
-  const found: { tie: Tie | null; roots?: readonly string[] } = { tie: null };
+  const found: { reasonToStay: ReasonToStay | null; roots?: readonly string[] } = { reasonToStay: null };
   const outside = async (roots: readonly string[]): Promise<StaysHere | null> => {
-    Object.assign(found, { roots, tie: await tieInProject(roots, classified, caller, environment) });
-    return found.tie?.reason ?? null;
+    Object.assign(found, { roots, reasonToStay: await whyStayInProject(roots, classified, caller, environment) });
+    return found.reasonToStay?.reason ?? null;
   };
   const all = caller.calls.map(({ invocation }) => invocation);
   const view = viewNeedsOf(requiredTools(requires), classified.invocations, all);
@@ -136,14 +142,14 @@ export async function prepareJob(
   const { workspace, served, ports } =
     mayLeave || isNamed ? await withServers(leaving, context.servers) : { ...NOT_SERVED, workspace: terms };
   const isLeaving = context.projects?.mayLeave(spec, classification) ?? mayLeave;
-  if (workspace === null && isLeaving) found.tie = await tieUnsent(classified, caller);
+  if (workspace === null && isLeaving) found.reasonToStay = await whyStayUnsent(classified, caller);
   await checkAlike(spec, { ...found, classified, caller }, workspace === null && isLeaving, context, environment);
-  if (workspace !== null) found.tie ??= lacking(served);
+  if (workspace !== null) found.reasonToStay ??= lacking(served);
   // With `--no-sync` the command may still go to a node with the same checkout, so its variables are checked here.
   const isGuarded = workspace === null && mayLeave && !isNamed;
   const staysHere =
     (workspace === null && (mayLeave || isNamed) ? await whatGitHolds(caller, null, environment) : null) ??
-    (isGuarded ? found.tie?.reason : null) ??
+    (isGuarded ? found.reasonToStay?.reason : null) ??
     (isGuarded && (spec.sync === null || mustLeave !== undefined) ? served : null);
   const asked = { ...context, root: sent?.root ?? null, mustLeave, isOfCaller: environment !== null };
   const called = await toolTerms(spec, classified, mayLeave || isNamed ? caller : null, asked);
@@ -167,10 +173,10 @@ export async function prepareJob(
   // Evidence that two directories hold the same checkout costs milliseconds, so it is gathered only if it can matter.
   const cwd = await directoryOf(spec, workspace !== null, context.directories, isGuarded);
   const node = target.kind === 'node' ? target.node : 'another node';
-  const missed = { ...classification, ...(found.tie === null ? {} : { class: 'bound' as const }) };
+  const missed = { ...classification, ...(found.reasonToStay === null ? {} : { class: 'bound' as const }) };
   const here = isNamed && isLeaving ? null : (context.projects?.missedHere(spec, missed) ?? null);
-  const notices = isNamed && isLeaving ? noticesThere(found.tie, classified, node) : [here ?? []].flat();
-  const carried = await carriedBy(spec, caller, asked.root, { ...context, ports }, mayLeave || isNamed);
+  const notices = isNamed && isLeaving ? noticesThere(found.reasonToStay, classified, node) : [here ?? []].flat();
+  const carried = await sentContextOf(spec, caller, asked.root, { ...context, ports }, mayLeave || isNamed);
   return withGroup({ job, command, cwd, placement, ...carried, ...(notices.length > 0 && { notices }) }, spec, view);
 }
 
@@ -192,7 +198,7 @@ const notAlike = (): MeshError =>
 interface GroupFindings {
   readonly classified: Classification;
   readonly caller: Caller & { readonly cwd: string };
-  readonly tie: Tie | null;
+  readonly reasonToStay: ReasonToStay | null;
   /** The folders that are synced; absent if no project was examined. */
   readonly roots?: readonly string[];
 }
@@ -204,14 +210,15 @@ interface GroupFindings {
  */
 async function checkAlike(
   spec: JobSpec,
-  { classified: whole, caller: { calls, ...around }, tie, roots }: GroupFindings,
+  { classified: whole, caller: { calls, ...around }, reasonToStay, roots }: GroupFindings,
   isUnsent: boolean,
   { lists }: PreparationContext,
   environment: ClientEnvironment | null,
 ): Promise<void> {
   if (spec.group === undefined) return;
   const programs = new Set(calls.map(({ name }) => name));
-  const kindOf = (one: Tie | null): string => (one === null ? '' : `${one.there === null} ${one.reason.bindsNamed}`);
+  const kindOf = (one: ReasonToStay | null): string =>
+    one === null ? '' : `${one.there === null} ${one.reason.bindsNamed}`;
   const isAlike = async (command: JobSpec['command']): Promise<boolean> => {
     const own = await classifyInProject({ ...spec, command }, lists, environment, around.reader);
     if (own.class !== whole.class || !own.tools.every((tool) => whole.tools.includes(tool))) return false;
@@ -219,8 +226,10 @@ async function checkAlike(
     if (calls.length === 0) return true;
     const caller = { ...around, calls: await callsOf(own.invocations, around.cwd, around.reader, around.env) };
     if (!caller.calls.every(({ name }) => programs.has(name))) return false;
-    if (isUnsent) return kindOf(await tieUnsent(own, caller)) === kindOf(tie);
-    return roots === undefined || kindOf(await tieInProject(roots, own, caller, environment)) === kindOf(tie);
+    if (isUnsent) return kindOf(await whyStayUnsent(own, caller)) === kindOf(reasonToStay);
+    return (
+      roots === undefined || kindOf(await whyStayInProject(roots, own, caller, environment)) === kindOf(reasonToStay)
+    );
   };
   if ((await Promise.all(spec.group.commands.map(isAlike))).includes(false)) throw notAlike();
 }
@@ -245,7 +254,7 @@ async function directoryOf(
 }
 
 /** The parts of the submitter's context that are sent with the request for a slot. */
-async function carriedBy(
+async function sentContextOf(
   spec: JobSpec,
   caller: Caller,
   root: string | null,
@@ -264,12 +273,12 @@ async function carriedBy(
 }
 
 /** The first reason why a command must stay on this machine even though these folders are synced. */
-async function tieInProject(
+async function whyStayInProject(
   roots: readonly string[],
   classified: Classification,
   caller: Caller & { readonly cwd: string },
   environment: ClientEnvironment | null,
-): Promise<Tie | null> {
+): Promise<ReasonToStay | null> {
   const place = { roots, cwd: caller.cwd };
   const read = classified.files.filter((file) => !isChange(file));
   return (
@@ -282,7 +291,10 @@ async function tieInProject(
 }
 
 /** The first reason why a command whose files are not synced must stay on this machine. */
-async function tieUnsent({ files }: Classification, caller: Caller & { readonly cwd: string }): Promise<Tie | null> {
+async function whyStayUnsent(
+  { files }: Classification,
+  caller: Caller & { readonly cwd: string },
+): Promise<ReasonToStay | null> {
   const place = { roots: [caller.cwd], cwd: caller.cwd };
   return (await whatItSurelyChanges(place, files)) ?? (await whatToolsChange(place, caller)) ?? whatLocks(caller);
 }

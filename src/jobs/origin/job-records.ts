@@ -55,7 +55,7 @@ export interface RecordContext extends JobFacts {
   readonly staysHere: StaysHere | null;
   readonly onFailure: readonly string[];
   /** Filters the project's recurring notices down to those not shown recently. Without it, all are shown. */
-  readonly due?: (standing: readonly string[]) => readonly string[];
+  readonly due?: (recurring: readonly string[]) => readonly string[];
 }
 
 export function recordOf(result: JobResult, context: RecordContext): JobRecord {
@@ -323,9 +323,9 @@ const lost = (message: string): JobEnd => ({
 /** Warns that a named node ran the job in a folder of its own. That is expected in the home and with `--no-sync`. */
 export function otherFolderNotices(
   { cwd, sync, shell }: Pick<JobSpec, 'cwd' | 'sync' | 'shell'>,
-  { name, cwd: there, isOther }: Pick<AttemptPlace, 'name' | 'cwd' | 'isOther'>,
+  { name, cwd: there, isOtherDirectory }: Pick<AttemptPlace, 'name' | 'cwd' | 'isOtherDirectory'>,
 ): readonly string[] {
-  if (isOther !== true || shell === true || sync === null || isAtOrBelow(cwd, homedir())) return [];
+  if (isOtherDirectory !== true || shell === true || sync === null || isAtOrBelow(cwd, homedir())) return [];
   const text = `this folder is in no project: ${name} used its own ${there}, and what changed there stays there`;
   return [`${text}. \`git init\` or \`--sync .\` sends yours`];
 }
@@ -340,9 +340,9 @@ const INSTALL_REMEDY =
 function withoutRepeated(notices: readonly string[], place: AttemptPlace, { staysHere, due }: RecordContext): string[] {
   const known = (place.differs ?? []).filter((text) => !isAboutWayBack(text)).map((text) => `${place.name} ${text}`);
   if (staysHere?.code === 'sync') known.push(staysNotice(staysHere));
-  const standing = notices.filter((one) => known.includes(one) || one.startsWith(DIFFERENCES_START));
-  const reported = due?.(standing) ?? standing;
-  return notices.filter((one) => !standing.includes(one) || reported.includes(one));
+  const recurring = notices.filter((one) => known.includes(one) || one.startsWith(DIFFERENCES_START));
+  const reported = due?.(recurring) ?? recurring;
+  return notices.filter((one) => !recurring.includes(one) || reported.includes(one));
 }
 
 function noticesOf(result: JobResult, context: RecordContext): string[] {

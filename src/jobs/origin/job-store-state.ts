@@ -8,7 +8,7 @@ export const DROPPED_KEPT_MAX = 10_000;
 const NESTED_KNOWN_MAX = 4096;
 
 /** A "loose" attempt: the origin has stopped waiting for it, but it may still be running. */
-export interface LooseEntry {
+export interface UnresolvedEntry {
   readonly job: JobId;
   readonly attempt: number;
   readonly place: PlaceEntry;
@@ -23,14 +23,14 @@ export class JobStoreState {
   readonly dropped = new RecentMap<JobId, DroppedEntry>(DROPPED_KEPT_MAX);
   /** The parent job of each nested job, including finished ones. */
   readonly parents = new RecentMap<JobId, JobId>(NESTED_KNOWN_MAX);
-  readonly #loose = new Map<string, LooseEntry>();
+  readonly #unresolved = new Map<string, UnresolvedEntry>();
 
-  get loose(): readonly LooseEntry[] {
-    return [...this.#loose.values()];
+  get unresolved(): readonly UnresolvedEntry[] {
+    return [...this.#unresolved.values()];
   }
 
-  isLoose(job: JobId, attempt: number): boolean {
-    return this.#loose.has(attemptName({ job, attempt }));
+  isUnresolved(job: JobId, attempt: number): boolean {
+    return this.#unresolved.has(attemptName({ job, attempt }));
   }
 
   /** Entries that change an open job, such as `started`, have no effect on a job that is not open. */
@@ -49,10 +49,10 @@ export class JobStoreState {
         if (this.finished.has(entry.record.job)) this.finished.set(entry.record.job, entry.record);
         return;
       case 'loose':
-        this.#loose.set(attemptName(entry), entry);
+        this.#unresolved.set(attemptName(entry), entry);
         return;
       case 'settled':
-        this.#loose.delete(attemptName(entry));
+        this.#unresolved.delete(attemptName(entry));
         return;
       case 'dropped':
         this.finished.delete(entry.job);
@@ -69,7 +69,7 @@ export class JobStoreState {
         const next = withChange(open, entry);
         if (entry.e === 'rerun' && !entry.over && open.place !== null) {
           const { job, attempt, place } = open;
-          this.#loose.set(attemptName({ job, attempt }), { job, attempt, place, unwanted: true });
+          this.#unresolved.set(attemptName({ job, attempt }), { job, attempt, place, unwanted: true });
         }
         this.open.set(entry.job, next);
         return;
@@ -80,7 +80,7 @@ export class JobStoreState {
   }
 
   /** Assigns this mesh to the jobs that name none, because the first release wrote them. */
-  adopt(mesh: MeshId): void {
+  assignMissingMesh(mesh: MeshId): void {
     for (const [job, entry] of this.open) this.open.set(job, { ...entry, mesh: entry.mesh ?? mesh });
     for (const [job, record] of this.finished) this.finished.set(job, { ...record, mesh: record.mesh ?? mesh });
     const dropped = [...this.dropped];
@@ -95,7 +95,7 @@ export class JobStoreState {
         return { e: 'finished', record, ...(parent === undefined ? {} : { parent }) } as const;
       }),
       ...this.open.values(),
-      ...this.loose.map(
+      ...this.unresolved.map(
         ({ job, attempt, place, unwanted }) => ({ e: 'loose', job, attempt, place, unwanted }) as const,
       ),
     ];

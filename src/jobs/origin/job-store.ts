@@ -11,13 +11,13 @@ import {
   type OpenEntry,
   type OriginEntry,
 } from '../../protocol/journal-entries.ts';
-import { JobStoreState, type LooseEntry } from './job-store-state.ts';
+import { JobStoreState, type UnresolvedEntry } from './job-store-state.ts';
 import {
-  type JobValues,
-  type PartedEntry,
-  partValues,
+  type JobVariables,
+  type SplitEntry,
+  splitOffVariables,
   VariableFiles,
-  type ValueStore,
+  type VariableStore,
   withValues,
 } from './variable-files.ts';
 import { openOrWhy, StateJournal } from '../../platform/storage/state-journal.ts';
@@ -39,7 +39,7 @@ export class JobStore {
   readonly #state = new JobStoreState();
   readonly #journal: StateJournal<OriginEntry>;
   readonly #uncertain: ReadonlySet<JobId>;
-  readonly #values: ValueStore;
+  readonly #values: VariableStore;
   readonly #valueless = new Set<JobId>();
 
   /** Never throws: if the journal cannot be opened, the node still runs foreground jobs, and `status` says so. */
@@ -47,7 +47,7 @@ export class JobStore {
     return new JobStore(openOrWhy(path), new VariableFiles(join(dirname(path), 'values')), options);
   }
 
-  constructor(opened: OpenedJournal | string, values: ValueStore, options: JobStoreOptions) {
+  constructor(opened: OpenedJournal | string, values: VariableStore, options: JobStoreOptions) {
     this.#options = options;
     this.#values = values;
     this.#journal = new StateJournal(opened, {
@@ -58,7 +58,9 @@ export class JobStore {
       entries: () =>
         this.#state
           .entries()
-          .map((entry) => (entry.e === 'open' && entry.values_apart === true ? this.#partValues(entry).line : entry)),
+          .map((entry) =>
+            entry.e === 'open' && entry.values_apart === true ? this.#splitOffVariables(entry).line : entry,
+          ),
       rewriteBytesMin: REWRITE_BYTES_MIN,
     });
     for (const [job, entry] of this.#state.open) if (entry.values_apart === true) this.#loadValues(job, entry);
@@ -90,8 +92,8 @@ export class JobStore {
    * Attempts that were given up but may still end. The current attempt of an unfinished job is left out: it can be
    * listed only if a power cut lost the journal entry about the job's end.
    */
-  get loose(): readonly LooseEntry[] {
-    return this.#state.loose.filter(({ job, attempt }) => this.#state.open.get(job)?.attempt !== attempt);
+  get unresolved(): readonly UnresolvedEntry[] {
+    return this.#state.unresolved.filter(({ job, attempt }) => this.#state.open.get(job)?.attempt !== attempt);
   }
 
   get finished(): ReadonlyMap<JobId, JobRecord> {
@@ -108,9 +110,9 @@ export class JobStore {
 
   /** Drops finished jobs that are too many or too old, and rewrites the journal. @param mesh for jobs that name none */
   compact(mesh: MeshId): void {
-    this.#state.adopt(mesh);
+    this.#state.assignMissingMesh(mesh);
     for (const entry of this.#state.open.values()) {
-      const { noted, values } = this.#partValues(entry);
+      const { noted, values } = this.#splitOffVariables(entry);
       if (entry.values_apart !== true && values !== null && this.#saveValues(values)) this.#state.apply(noted);
     }
     for (const job of this.#values.jobs()) if (!this.#state.open.has(job)) this.#removeValues(job);
@@ -119,19 +121,19 @@ export class JobStore {
     this.#journal.rewrite();
   }
 
-  isLoose(job: JobId, attempt: number): boolean {
-    return this.#state.isLoose(job, attempt);
+  isUnresolved(job: JobId, attempt: number): boolean {
+    return this.#state.isUnresolved(job, attempt);
   }
 
   /** Whether the job's environment variables are lost, so that it must not be started. */
-  lacksValues(job: JobId): boolean {
+  lacksVariables(job: JobId): boolean {
     return this.#valueless.has(job);
   }
 
   /** Applies an entry and writes it to the disk. @returns false if the disk refused it, see `StateJournal.append` */
   note(entry: OriginEntry): boolean {
     const ended = entry.e === 'finished' ? this.#state.open.get(entry.record.job) : undefined;
-    const { noted, line, values } = this.#partValues(entry);
+    const { noted, line, values } = this.#splitOffVariables(entry);
     const isSaved = values === null || this.#saveValues(values);
     this.#state.apply(isSaved ? noted : entry);
     const written = this.#journal.append(isSaved ? line : entry);
@@ -142,7 +144,7 @@ export class JobStore {
 
   /** As `note`, but resolves when all that the next daemon needs is on the disk. @throws MeshError `io` if it is not */
   async noteDurably(entry: OriginEntry): Promise<void> {
-    const { noted, line, values } = this.#partValues(entry);
+    const { noted, line, values } = this.#splitOffVariables(entry);
     this.#state.apply(noted);
     // The entry is appended before the variables are saved, because later entries must find their job.
     this.#journal.append(line);
@@ -158,12 +160,12 @@ export class JobStore {
     this.#removeValues(job);
   }
 
-  #partValues(entry: OriginEntry): PartedEntry {
-    return partValues(entry, 'job' in entry ? this.#state.open.get(entry.job) : undefined);
+  #splitOffVariables(entry: OriginEntry): SplitEntry {
+    return splitOffVariables(entry, 'job' in entry ? this.#state.open.get(entry.job) : undefined);
   }
 
   /** Saves variables, which may be secrets, apart from the journal. @returns false if the disk refuses them */
-  #saveValues(values: JobValues): boolean {
+  #saveValues(values: JobVariables): boolean {
     try {
       this.#values.save(values);
       return true;

@@ -77,12 +77,12 @@ export class OriginEffects {
         return this.#rerun(effect);
       case 'late':
         this.#ends.onLateEnd(effect);
-        return this.#onLooseSettled(effect.loose.job);
+        return this.#onUnresolvedSettled(effect.unresolved.job);
       case 'given_up':
-        this.#options.store.note({ e: 'settled', job: effect.loose.job, attempt: effect.loose.attempt });
-        return this.#onLooseSettled(effect.loose.job);
+        this.#options.store.note({ e: 'settled', job: effect.unresolved.job, attempt: effect.unresolved.attempt });
+        return this.#onUnresolvedSettled(effect.unresolved.job);
       case 'lost_again':
-        return this.#onLooseSettled(effect.loose.job);
+        return this.#onUnresolvedSettled(effect.unresolved.job);
       case 'state':
         return this.#tellClient(effect);
       case 'probe':
@@ -104,7 +104,7 @@ export class OriginEffects {
       case 'job.ended': {
         const { job, attempt } = message;
         // The executor missed the acknowledgement and repeats the end.
-        if (!jobs.has(job) && !store.isLoose(job, attempt) && store.finished.has(job))
+        if (!jobs.has(job) && !store.isUnresolved(job, attempt) && store.finished.has(job))
           return this.#ends.ack(from, job, attempt);
         if (active === undefined || active.streams === null) return post({ kind: 'message', from, message });
         const sent = sentOf(active);
@@ -154,7 +154,7 @@ export class OriginEffects {
   }
 
   /** Called when an attempt that had been given up has ended after all, or its node is lost again. */
-  #onLooseSettled(job: JobId): void {
+  #onUnresolvedSettled(job: JobId): void {
     // Where another attempt of the job runs, its end is waited for.
     if (!this.#options.jobs.has(job)) this.#options.answerWaits(job);
   }
@@ -227,12 +227,12 @@ export class OriginEffects {
     );
   }
 
-  /** Asks the executor to go on with an attempt over new streams. One that was given up (`loose`) gets none. */
-  #attach({ job, attempt, place, loose }: EffectOf<'attach'>): void {
+  /** Asks the executor to go on with an attempt over new streams. One that was given up (`unresolved`) gets none. */
+  #attach({ job, attempt, place, unresolved }: EffectOf<'attach'>): void {
     const executor = this.#options.jobLinks.executor(place.node);
     // The link is down again, which the scheduler learns by `link_down`.
     if (executor === null) return;
-    const active = loose ? undefined : this.#options.jobs.get(job);
+    const active = unresolved ? undefined : this.#options.jobs.get(job);
     // The job may have gone to the background since it was sent. Telling the executor twice does no harm.
     if (active?.spec.durable === true) executor.send({ t: 'job.detach', job, attempt });
     const received = active?.streams?.received ?? { stdout: 0, stderr: 0 };
@@ -277,8 +277,8 @@ export class OriginEffects {
   }
 
   /** Another attempt follows this one. Notes why, and how much output this one left. */
-  #rerun({ loose, over, text }: EffectOf<'rerun'>): void {
-    const { job, attempt, place } = loose;
+  #rerun({ unresolved, over, text }: EffectOf<'rerun'>): void {
+    const { job, attempt, place } = unresolved;
     const { jobs, store } = this.#options;
     const active = jobs.get(job);
     const streams = active?.streams ?? null;

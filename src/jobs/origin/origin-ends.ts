@@ -9,7 +9,7 @@ import type { JobRecord } from '../../protocol/job-record.ts';
 import type { ItemEnd } from '../../protocol/jobs.ts';
 import { endedByDown } from '../rules/node-away-text.ts';
 import { runObjectOf } from '../rules/run-object.ts';
-import { takeLateNews, timeHereOf } from './earlier-results.ts';
+import { takeLateResultNotices, timeHereOf } from './earlier-results.ts';
 import {
   begunEvent,
   begunItems,
@@ -34,7 +34,7 @@ export class OriginEnds {
   readonly #options: OriginParts;
   /** The last acknowledgements of each executor. Those lost with a link are repeated over the next one. */
   readonly #acked = new RecentMap<NodeId, readonly AttemptKey[]>(ACKED_NODES_MAX);
-  readonly #standing = new RepeatedNotices();
+  readonly #recurring = new RepeatedNotices();
 
   constructor(options: OriginParts) {
     this.#options = options;
@@ -149,7 +149,7 @@ export class OriginEnds {
       notices: noticesOf(active),
       staysHere: stage.at === 'scheduled' ? stage.staysHere : null,
       onFailure: stage.at === 'scheduled' ? (stage.passed?.onFailure ?? []) : [],
-      due: (standing) => this.#standing.dueFor(job, spec.command, where, standing, nowMs()),
+      due: (recurring) => this.#recurring.dueFor(job, spec.command, where, recurring, nowMs()),
       cancelAsked: end !== null,
       lostBecause: end?.lostBecause ?? null,
       received: streams?.received ?? null,
@@ -162,7 +162,7 @@ export class OriginEnds {
   #closeJob(active: ActiveJob, ended: JobRecord, result: JobResult): void {
     const { jobs, store, projects } = this.#options;
     const { job, spec, end, streams, client } = active;
-    const news = client === null || result.kind !== 'ended' ? [] : takeLateNews(ended.project, store);
+    const news = client === null || result.kind !== 'ended' ? [] : takeLateResultNotices(ended.project, store);
     // Without a client, as after a restart, only the journal can tell that the input was empty.
     const hadInput = streams?.hasStdin === true ? streams.hasInput : spec.stdin && active.entry.stdin_bytes !== 0;
     const wasFed = hadInput && spec.terminal === null;
@@ -194,8 +194,8 @@ export class OriginEnds {
   }
 
   /** An attempt ended after it had been given up. Its outcome counts only if the job's own is unknown. */
-  onLateEnd({ loose, ended }: Extract<OriginEffect, { kind: 'late' }>): void {
-    const { job, attempt, place } = loose;
+  onLateEnd({ unresolved, ended }: Extract<OriginEffect, { kind: 'late' }>): void {
+    const { job, attempt, place } = unresolved;
     const { jobs, store } = this.#options;
     const active = jobs.get(job);
     const record = store.finished.get(job);
@@ -204,7 +204,7 @@ export class OriginEnds {
     const isNews = ended.outcome.kind !== 'unknown' || held !== null;
     if (isNews && active !== undefined) active.notices = [...active.notices, notice];
     else if (isNews && record !== undefined) {
-      const at = { finishedMs: Date.now(), cancelAsked: loose.unwanted };
+      const at = { finishedMs: Date.now(), cancelAsked: unresolved.unwanted };
       // The late outcome does not replace the result of a later attempt, nor a cancellation between two attempts.
       const isSuperseded = record.attempts > attempt || record.reason !== 'unknown';
       const reported = isSuperseded

@@ -16,7 +16,7 @@ import { resumedRecordOf, withoutApplyAdvice } from './job-records.ts';
 import { StepTimes } from './job-trace.ts';
 import {
   markToEnd,
-  keptFrom,
+  activeJobOf,
   NOT_PLACED,
   openEntryOf,
   type ActiveJob,
@@ -123,7 +123,7 @@ export class OriginService implements OriginJobs {
   /** Says that a job can't be run again if its variables or part of its stdin are gone; null if it can. */
   rerunObstacle(job: JobId): string | null {
     const streams = this.#jobs.get(job)?.streams ?? null;
-    if (this.#options.store.lacksValues(job)) return 'the variables that it was submitted with are lost';
+    if (this.#options.store.lacksVariables(job)) return 'the variables that it was submitted with are lost';
     return streams === null || streams.canRestart ? null : 'part of its stdin is used up';
   }
 
@@ -283,8 +283,8 @@ export class OriginService implements OriginJobs {
   #endResumed(job: JobId): boolean {
     const { origin, store } = this.#options;
     if (!origin.resumedJobs.includes(job)) return false;
-    const loose = store.loose.find((one) => one.job === job && !one.unwanted);
-    if (loose !== undefined) store.note({ e: 'loose', ...loose, unwanted: true });
+    const unresolved = store.unresolved.find((one) => one.job === job && !one.unwanted);
+    if (unresolved !== undefined) store.note({ e: 'loose', ...unresolved, unwanted: true });
     this.post({ kind: 'cancel', job });
     return true;
   }
@@ -436,7 +436,7 @@ export class OriginService implements OriginJobs {
     const result = new Promise<RunObject>((settle) => {
       resolve = settle;
     });
-    const active = keptFrom(entry, { onEvent, resolve }, environment, steps);
+    const active = activeJobOf(entry, { onEvent, resolve }, environment, steps);
     this.#jobs.set(entry.job, active);
     return { active, result };
   }

@@ -7,8 +7,8 @@ import { liveRecordOf } from './job-records.ts';
 import {
   markToEnd,
   JOURNAL_DAMAGED,
-  keptFrom,
-  looseOf,
+  activeJobOf,
+  unresolvedOf,
   NOT_PLACED,
   placeOf,
   termsOf,
@@ -39,13 +39,13 @@ export class OriginRestore {
 
   begin(): void {
     const { store, log, post } = this.#options;
-    for (const loose of store.loose) post({ kind: 'restore_loose', loose: looseOf(loose) });
+    for (const unresolved of store.unresolved) post({ kind: 'restore_loose', unresolved: unresolvedOf(unresolved) });
     const open = [...store.open.values()];
     for (const entry of open) {
       // Decided now, because the next daemon would find a journal without damage.
       if (entry.place === null && store.isUncertain(entry.job)) this.#endJob(entry, JOURNAL_DAMAGED);
-      else if (entry.place === null && store.lacksValues(entry.job)) this.#endJob(entry, VALUES_LOST);
-      else if (entry.spec.durable) this.resume(keptFrom(entry, null));
+      else if (entry.place === null && store.lacksVariables(entry.job)) this.#endJob(entry, VALUES_LOST);
+      else if (entry.spec.durable) this.resume(activeJobOf(entry, null));
       else this.#waiting.set(entry.job, entry);
     }
     if (open.length > 0) {
@@ -142,7 +142,7 @@ export class OriginRestore {
     for (const entry of this.#waiting.values()) {
       if (outlastsClient(entry.spec) && entry.place !== null) {
         this.#options.store.note({ e: 'detached', job: entry.job });
-        this.resume(keptFrom({ ...entry, spec: { ...entry.spec, durable: true } }, null));
+        this.resume(activeJobOf({ ...entry, spec: { ...entry.spec, durable: true } }, null));
         continue;
       }
       const what = entry.place === null ? 'nothing was run' : 'it ran in part and was ended';
@@ -153,7 +153,7 @@ export class OriginRestore {
 
   /** Ends a job of the earlier daemon. @param lostBecause why this node ends it; null if its client cancelled it */
   #endJob(entry: OpenEntry, lostBecause: string | null): void {
-    const active = keptFrom(entry, null);
+    const active = activeJobOf(entry, null);
     markToEnd(active, lostBecause);
     this.resume(active);
   }

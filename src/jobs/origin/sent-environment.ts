@@ -54,7 +54,7 @@ export function oddNamesLost(link: { readonly protocol?: number }, odd: AttemptS
 /** Decides which variables go to another node: no secrets without consent, and none that are only valid here. */
 export class EnvironmentPassing {
   readonly #options: EnvironmentPassingOptions;
-  readonly #standing = new RepeatedNotices();
+  readonly #recurring = new RepeatedNotices();
   #topNames: ReadonlySet<string> = new Set();
   #topNamesMs = Number.NEGATIVE_INFINITY;
   /** A cache for batches, whose jobs share one environment. Filtering it takes half a millisecond. */
@@ -84,7 +84,7 @@ export class EnvironmentPassing {
     const { notices, onFailure } = noticesOf(passed);
     const named = (spec.named_env ?? []).filter(isLocaleVariable);
     return {
-      notices: this.#standing.dueFor(job, spec.command, root, notices, nowMs()),
+      notices: this.#recurring.dueFor(job, spec.command, root, notices, nowMs()),
       onFailure: [...notices, ...onFailure],
       everywhere: variablesThere({ ...passed, inProject: {} }, null).env,
       at: (cwd) => ({

@@ -19,32 +19,32 @@ const valuesSchema = z.strictObject({
   environment: clientEnvironmentSchema.optional(),
 });
 /** Values that may be secrets. A job needs them to start, and nobody needs them after its end. */
-export type JobValues = Readonly<z.infer<typeof valuesSchema>>;
+export type JobVariables = Readonly<z.infer<typeof valuesSchema>>;
 
 /** Stores the variables of unfinished jobs outside of the append-only journal, so that they can be deleted. */
-export interface ValueStore {
-  save(values: JobValues): void;
-  saveDurably(values: JobValues): Promise<void>;
+export interface VariableStore {
+  save(values: JobVariables): void;
+  saveDurably(values: JobVariables): Promise<void>;
   /** Null if there are none, or if they can't be read. */
-  load(job: JobId): JobValues | null;
+  load(job: JobId): JobVariables | null;
   remove(job: JobId): void;
   jobs(): readonly JobId[];
 }
 
-export interface PartedEntry {
+export interface SplitEntry {
   /** The complete entry, for the state in memory. */
   readonly noted: OriginEntry;
   /** The entry without the variables, for the journal. */
   readonly line: OriginEntry;
-  readonly values: JobValues | null;
+  readonly values: JobVariables | null;
 }
 
 /** Separates an entry from its variables, which may be secrets. @param open the entry's job, if it is known */
-export function partValues(entry: OriginEntry, open: OpenEntry | undefined): PartedEntry {
+export function splitOffVariables(entry: OriginEntry, open: OpenEntry | undefined): SplitEntry {
   const whole = { noted: entry, line: entry, values: null };
   if (entry.e === 'detached') {
     if (open === undefined || entry.environment === undefined) return whole;
-    const { values } = partValues({ ...open, environment: entry.environment }, undefined);
+    const { values } = splitOffVariables({ ...open, environment: entry.environment }, undefined);
     const apart = { e: 'detached', job: entry.job, values_apart: true } as const;
     return { noted: { ...entry, values_apart: true }, line: apart, values };
   }
@@ -61,24 +61,24 @@ export function partValues(entry: OriginEntry, open: OpenEntry | undefined): Par
   };
 }
 
-export function withValues(entry: OpenEntry, { env, environment }: JobValues): OpenEntry {
+export function withValues(entry: OpenEntry, { env, environment }: JobVariables): OpenEntry {
   const whole = { ...entry, spec: { ...entry.spec, env: { ...entry.spec.env, ...env } } };
   return environment === undefined ? whole : { ...whole, environment };
 }
 
 /** Stores each job's variables in a file in `MESHWORK_HOME/jobs/values`, readable only by its owner. */
-export class VariableFiles implements ValueStore {
+export class VariableFiles implements VariableStore {
   readonly #folder: string;
 
   constructor(folder: string) {
     this.#folder = folder;
   }
 
-  save(values: JobValues): void {
+  save(values: JobVariables): void {
     writeJsonFile(this.#pathOf(values.job), values, { makesFolder: true });
   }
 
-  async saveDurably(values: JobValues): Promise<void> {
+  async saveDurably(values: JobVariables): Promise<void> {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     await replaceFileMeanwhile(this.#pathOf(values.job), JSON.stringify(values));
     const folder = await openFile(this.#folder);
@@ -89,7 +89,7 @@ export class VariableFiles implements ValueStore {
     }
   }
 
-  load(job: JobId): JobValues | null {
+  load(job: JobId): JobVariables | null {
     const read = readJsonFile(this.#pathOf(job), valuesSchema);
     return read.ok ? read.value : null;
   }

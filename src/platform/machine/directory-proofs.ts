@@ -68,7 +68,7 @@ class MachineDirectories implements LocalDirectories {
     if (cwd === null)
       return refuse('cwd_missing', `"${evidence.home_relative ?? ''}" leads out of the home on that node`);
     const found = await findDirectory(cwd);
-    if (typeof found !== 'string') return { ok: true, cwd, isOther: !this.#isSameDirectory(evidence, found) };
+    if (typeof found !== 'string') return { ok: true, cwd, isOtherDirectory: !this.#isSameDirectory(evidence, found) };
     const from = cwd === evidence.path ? '' : ` (for "${evidence.path}" at the origin)`;
     return refuse('cwd_missing', `the directory "${cwd}"${from} ${found} on that node. ${GO_ALONG}`);
   }

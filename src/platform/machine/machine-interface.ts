@@ -44,8 +44,8 @@ export interface Directories {
     evidence: CwdEvidence,
     explicit: boolean,
   ): Promise<
-    /** `isOther`: the user named this node, and nothing proves that its directory has the same files. */
-    | { readonly ok: true; readonly cwd: string; readonly isOther?: boolean }
+    /** `isOtherDirectory`: the user named this node, and nothing proves that its directory has the same files. */
+    | { readonly ok: true; readonly cwd: string; readonly isOtherDirectory?: boolean }
     | { readonly ok: false; readonly code: 'files' | 'cwd_missing'; readonly message: string }
   >;
 }

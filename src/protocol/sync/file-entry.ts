@@ -47,7 +47,7 @@ export type Entry = FileEntry | LinkEntry | FolderEntry;
 export type Entries = ReadonlyMap<string, Entry>;
 
 /** Why a scan leaves out a path that exists ("out"). A round never takes such a path for deleted. */
-export const OUT_REASONS = [
+export const EXCLUSION_REASONS = [
   /** `.meshworkignore`, `[ship] exclude`, or the defaults of a project without git. */
   'ignore_file',
   /** `--exclude`. */
@@ -64,7 +64,7 @@ export const OUT_REASONS = [
   /** A FIFO, socket or device, or a name that can't travel. */
   'special',
 ] as const;
-export type OutReason = (typeof OUT_REASONS)[number];
+export type ExclusionReason = (typeof EXCLUSION_REASONS)[number];
 
 /** A path below a project's root that leads nowhere else, and not into `.git`. */
 export const filePathSchema = z.string().refine((path) => wrongWithFilePath(path) === null, {

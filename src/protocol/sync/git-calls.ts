@@ -21,10 +21,10 @@ export type ObjectFormat = z.infer<typeof format>;
 /** The name of an object has this many bytes, and twice as many digits. */
 export const OBJECT_BYTES = { sha1: 20, sha256: 32 };
 
-export const gitMarksSchema = z
+export const gitFingerprintsSchema = z
   .record(repository, z.object({ mark, busy: z.enum(['locked', 'rebase']).nullable() }))
   .refine((marks) => Object.keys(marks).length <= REPOSITORIES_MAX, `has more than ${REPOSITORIES_MAX} repositories`);
-export type GitMarks = z.infer<typeof gitMarksSchema>;
+export type GitFingerprints = z.infer<typeof gitFingerprintsSchema>;
 
 /** Changes to a GitState (sync/rules/git-state.ts): keys with their new values. Null removes a key. */
 export const gitDeltaSchema = z.array(z.tuple([z.string(), z.string().nullable()]).readonly()).readonly();

@@ -4,8 +4,8 @@
 import { z } from 'zod';
 import { MIB } from '../../util/units.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../limits.ts';
-import { contentHashSchema, entrySchema, filePathSchema, OUT_REASONS } from './file-entry.ts';
-import { gitMarksSchema } from './git-calls.ts';
+import { contentHashSchema, entrySchema, filePathSchema, EXCLUSION_REASONS } from './file-entry.ts';
+import { gitFingerprintsSchema } from './git-calls.ts';
 import { jobIdSchema } from '../jobs.ts';
 import { CHUNKS_PER_FILE_MAX, MANIFEST_ENTRIES_MAX, TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { treeRulesSchema } from './tree-rules.ts';
@@ -150,10 +150,10 @@ export const TREE_ANSWERS = {
     isWhole: z.boolean(),
     entries: many(z.tuple([filePathSchema, entrySchema.nullable()])),
     /** Null: as in the list that the origin has. */
-    out: many(z.tuple([anyPath, z.enum(OUT_REASONS)])).nullable(),
+    out: many(z.tuple([anyPath, z.enum(EXCLUSION_REASONS)])).nullable(),
     repositories,
     foldsNames: z.boolean(),
-    marks: gitMarksSchema,
+    marks: gitFingerprintsSchema,
     /** False if git's state changed during the scan. */
     isSteady: z.boolean(),
     nowMs: count,

@@ -38,7 +38,7 @@ import { at, Remover, TreeFolders, type TreeOwner } from '../files/tree-folders.
 import { TimeSlice } from '../files/time-slice.ts';
 import { timeUsOf } from '../scan/scanners.ts';
 import { ReplacedFiles } from './replaced-files.ts';
-import { type Memory, Placer } from './placer.ts';
+import { type ScanCache, Placer } from './placer.ts';
 import { Receipts } from './receipts.ts';
 import { InPlaceWriter } from './in-place-writer.ts';
 import { closing, closingAsync } from '../../platform/closing.ts';
@@ -81,7 +81,7 @@ export interface FolderEndpointOptions {
   readonly root: string;
   /** A folder in MESHWORK_HOME for this endpoint alone. */
   readonly own: string;
-  readonly memory: Memory;
+  readonly memory: ScanCache;
   readonly owner: TreeOwner;
   /** Whether nothing else touches the folder. For the user's own folder that is never certain. */
   readonly isQuiet: () => boolean;
@@ -97,8 +97,8 @@ export interface OpenFile {
 export class FolderEndpoint implements Endpoint {
   readonly receipts: Receipts;
   readonly #options: FolderEndpointOptions;
-  readonly #displaced: ReplacedFiles;
-  readonly #rewriter: InPlaceWriter;
+  readonly #replacedFiles: ReplacedFiles;
+  readonly #inPlaceWriter: InPlaceWriter;
   readonly #staging: string;
   #hasStaging = false;
   #stagedCount = 0;
@@ -106,12 +106,12 @@ export class FolderEndpoint implements Endpoint {
 
   constructor(options: FolderEndpointOptions) {
     this.#options = options;
-    this.#displaced = new ReplacedFiles(bytesOfText(options.root), join(options.own, 'displaced'));
+    this.#replacedFiles = new ReplacedFiles(bytesOfText(options.root), join(options.own, 'displaced'));
     this.#staging = join(options.own, 'staged');
-    this.#rewriter = new InPlaceWriter(join(options.own, 'rewrites'));
+    this.#inPlaceWriter = new InPlaceWriter(join(options.own, 'rewrites'));
     this.receipts = new Receipts(join(options.own, 'receipts'));
     this.receipts.complete();
-    if (this.#rewriter.isSettled) this.#clearStaging();
+    if (this.#inPlaceWriter.isSettled) this.#clearStaging();
     else this.#hasStaging = true;
   }
 
@@ -309,8 +309,8 @@ export class FolderEndpoint implements Endpoint {
       async (folders) => {
         const own = {
           staged: this.staged,
-          displaced: this.#displaced,
-          rewriter: this.#rewriter,
+          replacedFiles: this.#replacedFiles,
+          inPlaceWriter: this.#inPlaceWriter,
           receipts: this.receipts,
         };
         const placer = new Placer({ ...this.#options, ...own, folders, isQuiet, latestUs });
@@ -344,11 +344,11 @@ export class FolderEndpoint implements Endpoint {
    */
   async finish(isWhole = false): Promise<void> {
     this.receipts.complete();
-    if (!this.#rewriter.isSettled) await this.#withFolders((folders) => this.#rewriter.settle(folders));
+    if (!this.#inPlaceWriter.isSettled) await this.#withFolders((folders) => this.#inPlaceWriter.settle(folders));
     if (this.#newestPlacedMs > 0) await waitForDiskClock(this.#newestPlacedMs, this.staged('clock'));
     this.#newestPlacedMs = 0;
     if (this.#hasStaging) this.#clearStaging(isWhole);
-    if (!this.#displaced.isEmpty) await this.#withFolders((folders) => this.#displaced.settle(folders));
+    if (!this.#replacedFiles.isEmpty) await this.#withFolders((folders) => this.#replacedFiles.settle(folders));
   }
 
   /** Checks a staged file against the placing's hash, and removes the file if they differ. */

@@ -9,7 +9,7 @@ import type { Endpoint } from './folder-endpoint.ts';
  */
 
 /** The reasons why a content may be destroyed without loss. */
-export type Spare =
+export type Expendable =
   /** Both sides had it, and one of them has changed or deleted it since. */
   | 'agreed'
   /** The merged text that replaces it contains its changes. */
@@ -21,15 +21,15 @@ export type Spare =
   | 'unwanted';
 
 /** Gives null if this may be the only copy. @param seen is absent for a path that is removed unread, with all below it */
-export type WhySpare = (path: string, seen?: Entry) => Spare | null;
+export type WhyExpendable = (path: string, seen?: Entry) => Expendable | null;
 
 /** The result of a refused placing, in place of a system error code. */
 const ONLY_COPY = 'it would destroy an only copy';
 
 /** Folders may always go, since a placing removes only empty ones. Without `seen`, all at and below the path goes. */
-function mayGo({ path, seen, entry }: Placing, whySpare: WhySpare): boolean {
+function mayGo({ path, seen, entry }: Placing, whyExpendable: WhyExpendable): boolean {
   return (
-    seen?.kind === 'folder' || (seen !== undefined && hasSameContent(seen, entry)) || whySpare(path, seen) !== null
+    seen?.kind === 'folder' || (seen !== undefined && hasSameContent(seen, entry)) || whyExpendable(path, seen) !== null
   );
 }
 
@@ -46,9 +46,9 @@ interface PlaceCall {
 export function placeOn(
   endpoint: Endpoint,
   { placings, body, areClocksApart, id, intend }: PlaceCall,
-  whySpare: WhySpare,
+  whyExpendable: WhyExpendable,
 ): Promise<readonly Placed[]> {
-  const refused = new Set(placings.filter((one) => one.seen !== undefined && !mayGo(one, whySpare)));
+  const refused = new Set(placings.filter((one) => one.seen !== undefined && !mayGo(one, whyExpendable)));
   const allowed = placings.filter((one) => !refused.has(one));
   intend?.(allowed);
   if (refused.size === 0) return endpoint.place(placings, body, areClocksApart, id);
@@ -63,6 +63,6 @@ export function placeOn(
     .then((results) => placings.map((one) => (refused.has(one) ? ONLY_COPY : (results[at++] ?? false))));
 }
 
-export function clearOn(endpoint: Endpoint, paths: readonly string[], whySpare: WhySpare): Promise<void> {
-  return endpoint.clear(paths.filter((path) => mayGo({ path }, whySpare)));
+export function clearOn(endpoint: Endpoint, paths: readonly string[], whyExpendable: WhyExpendable): Promise<void> {
+  return endpoint.clear(paths.filter((path) => mayGo({ path }, whyExpendable)));
 }

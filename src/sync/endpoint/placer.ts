@@ -45,15 +45,15 @@ const RACED: readonly string[] = ['EEXIST', 'ENOENT', 'ENOTDIR', 'EISDIR', 'ELOO
 /** After these errors a file is replaced, not written in place: it runs, is read-only, or its backup finds no room. */
 const NOT_IN_PLACE: readonly string[] = ['ETXTBSY', 'EACCES', 'EPERM', 'ENOSPC', 'EDQUOT'];
 
-export type Memory = Pick<Scanner<never, never>, 'known' | 'note' | 'noteFolder'>;
+export type ScanCache = Pick<Scanner<never, never>, 'known' | 'note' | 'noteFolder'>;
 
 export interface PlacerOptions {
   readonly side: 'here' | 'there';
   readonly folders: TreeFolders;
-  readonly memory: Memory;
-  readonly displaced: ReplacedFiles;
+  readonly memory: ScanCache;
+  readonly replacedFiles: ReplacedFiles;
   readonly receipts: Receipts;
-  readonly rewriter: InPlaceWriter;
+  readonly inPlaceWriter: InPlaceWriter;
   readonly owner: TreeOwner;
   /** The path of a staged file of that name, or of a new one. */
   readonly staged: (name?: string) => string;
@@ -64,7 +64,7 @@ export interface PlacerOptions {
 }
 
 /** A path of the project that is about to change. `where` names it through its open folder, so through no link. */
-interface Spot {
+interface TargetPath {
   readonly path: string;
   readonly where: Buffer;
   readonly stat: Stats | undefined;
@@ -99,7 +99,7 @@ export class Placer {
   #place(placing: Placing, bytes: Uint8Array | null, unlocks: boolean): Placed {
     const { folders, isQuiet } = this.#options;
     const { path, seen, entry } = placing;
-    const twin = entry?.kind === 'file' && placing.content === undefined ? this.#secondNameOfTwin(path, entry) : null;
+    const twin = entry?.kind === 'file' && placing.content === undefined ? this.#stageHardLink(path, entry) : null;
     const prefix = folders.enter(folderOf(path));
     if (prefix === null) return entry === undefined;
     if (unlocks) folders.unlock();
@@ -123,7 +123,7 @@ export class Placer {
     return entry?.kind !== 'folder' || this.#setMode(spot, entry);
   }
 
-  #setMode({ path, stat, seen }: Spot, { mode }: FolderEntry): Placed {
+  #setMode({ path, stat, seen }: TargetPath, { mode }: FolderEntry): Placed {
     const { folders, side, memory } = this.#options;
     if (mode === undefined) return true;
     const now = stat?.isDirectory() === true ? stat.mode & FOLDER_MODE_BITS : null;
@@ -135,7 +135,7 @@ export class Placer {
     return folders.setMode(path, mode | inherited);
   }
 
-  #isAsSeen({ path, where, stat, seen }: Spot, wanted: Entry | undefined): boolean {
+  #isAsSeen({ path, where, stat, seen }: TargetPath, wanted: Entry | undefined): boolean {
     if (stat === undefined || seen === undefined) return stat === seen;
     if (seen.kind === 'folder') return stat.isDirectory();
     if (seen.kind === 'link') return stat.isSymbolicLink() && readlinkSync(where, 'latin1') === seen.target;
@@ -148,11 +148,11 @@ export class Placer {
   }
 
   /** Removes what lies at the spot. @returns a function to call once its replacement is in place */
-  #makeRoom({ path, where, stat, seen }: Spot, isReplaced: boolean): () => void {
-    const { displaced, isQuiet } = this.#options;
+  #makeRoom({ path, where, stat, seen }: TargetPath, isReplaced: boolean): () => void {
+    const { replacedFiles, isQuiet } = this.#options;
     if (stat?.isDirectory() === true) rmdirSync(where);
     else if (stat !== undefined && isQuiet) unlinkSync(where);
-    else if (stat !== undefined) return displaced.move(path, where, stat, hashOfEntry(seen), isReplaced);
+    else if (stat !== undefined) return replacedFiles.move(path, where, stat, hashOfEntry(seen), isReplaced);
     return () => undefined;
   }
 
@@ -162,7 +162,13 @@ export class Placer {
     if (owner !== null) lchownSync(where, owner.uid, owner.gid);
   }
 
-  #placeFile(spot: Spot, entry: FileEntry, placing: Placing, bytes: Uint8Array | null, twin: string | null): Placed {
+  #placeFile(
+    spot: TargetPath,
+    entry: FileEntry,
+    placing: Placing,
+    bytes: Uint8Array | null,
+    twin: string | null,
+  ): Placed {
     const { staged, isQuiet } = this.#options;
     const { content } = placing;
     if (placing.appends === true) return this.#rewrite(spot, entry, placing, bytes);
@@ -210,12 +216,12 @@ export class Placer {
   }
 
   /** Moves a finished file to the spot. @returns its `stat` from before anybody could write to it; null after a race */
-  #moveIn(ready: string, spot: Spot, entry: FileEntry, made: Stats): Stats | null {
+  #moveIn(ready: string, spot: TargetPath, entry: FileEntry, made: Stats): Stats | null {
     const swapIn = (): void => this.#swapInWitnessed(ready, spot, entry);
     // Check for another disk first, so that the path is not left empty while the new file is copied.
     const isSameDisk = spot.stat === undefined || spot.stat.dev === made.dev;
     if (isSameDisk && ifThere(swapIn, [OTHER_DISK]) !== null) return made;
-    const near = this.#options.displaced.temporaryBeside(spot.path, spot.where);
+    const near = this.#options.replacedFiles.temporaryBeside(spot.path, spot.where);
     copyWithHoles(ready, near, constants.COPYFILE_EXCL);
     rmSync(ready);
     const copied = this.#finish(openSync(near, constants.O_RDONLY | constants.O_NOFOLLOW), spot, entry, null);
@@ -227,7 +233,7 @@ export class Placer {
   }
 
   /** Swaps the file in, with a receipt. A temporary file in the project can't be the witness, since people may move it. */
-  #swapInWitnessed(ready: string | Buffer, spot: Spot, entry: FileEntry): void {
+  #swapInWitnessed(ready: string | Buffer, spot: TargetPath, entry: FileEntry): void {
     const { receipts } = this.#options;
     if (!isTemporary(String(ready))) return receipts.witnessed(String(ready), () => this.#swapIn(ready, spot, entry));
     receipts.mark('doubt');
@@ -239,11 +245,11 @@ export class Placer {
    * find no file, but an editor's save by rename is never lost. Elsewhere the new file is renamed over the old one, so
    * that a running build always finds a file.
    */
-  #swapIn(ready: string | Buffer, spot: Spot, entry: FileEntry): void {
-    const { side, displaced, isQuiet } = this.#options;
+  #swapIn(ready: string | Buffer, spot: TargetPath, entry: FileEntry): void {
+    const { side, replacedFiles, isQuiet } = this.#options;
     const { path, where, stat, seen } = spot;
     if (stat?.isFile() === true && (side === 'there' || entry.top !== undefined)) {
-      if (!isQuiet) displaced.link(path, where, stat, hashOfEntry(seen));
+      if (!isQuiet) replacedFiles.link(path, where, stat, hashOfEntry(seen));
       return renameSync(ready, where);
     }
     const replaced = this.#makeRoom(spot, true);
@@ -253,8 +259,8 @@ export class Placer {
   }
 
   /** Writes into the file that is there: its whole content, or what it has gained at its end. */
-  #rewrite(spot: Spot, entry: FileEntry, { content, appends }: Placing, bytes: Uint8Array | null): Placed {
-    const { rewriter, staged, receipts } = this.#options;
+  #rewrite(spot: TargetPath, entry: FileEntry, { content, appends }: Placing, bytes: Uint8Array | null): Placed {
+    const { inPlaceWriter, staged, receipts } = this.#options;
     const fresh = staged(typeof content === 'string' ? content : undefined);
     if (bytes !== null) writeFileWithHoles(fresh, bytes);
     const offset = appends === true ? (spot.stat?.size ?? 0) : 0;
@@ -266,7 +272,7 @@ export class Placer {
       // verified.
       if (appends !== true && runAtOnce(hashing(fd)).hash === entry.hash) this.#note(spot.path, entry, stat);
     };
-    return rewriter.write(
+    return inPlaceWriter.write(
       spot,
       { fresh, offset, kept: staged() },
       (now) => this.#isOwn(now, spot),
@@ -275,7 +281,7 @@ export class Placer {
     );
   }
 
-  #setAttributes(spot: Spot, entry: FileEntry): Placed {
+  #setAttributes(spot: TargetPath, entry: FileEntry): Placed {
     const open = withReadable(spot.where, spot.stat?.mode ?? 0, () => openRegular(spot.where));
     if (open === null) return false;
     return closing(
@@ -285,7 +291,7 @@ export class Placer {
   }
 
   /** Whether the open file is the expected one. A job of another account could hard-link a file that it may not change. */
-  #isOwn(now: Stats, { stat }: Spot): boolean {
+  #isOwn(now: Stats, { stat }: TargetPath): boolean {
     const { owner } = this.#options;
     const isUnchanged = now.ino === stat?.ino && now.size === stat.size && now.mtimeMs === stat.mtimeMs;
     return isUnchanged && (owner === null || now.uid === owner.uid);
@@ -297,7 +303,7 @@ export class Placer {
     return own === uid || own === 0;
   }
 
-  #isLinkedTo({ stat }: Spot, twin: string | undefined): boolean {
+  #isLinkedTo({ stat }: TargetPath, twin: string | undefined): boolean {
     return twin !== undefined && stat !== undefined && this.#inodeAt(twin) === stat.ino;
   }
 
@@ -306,8 +312,8 @@ export class Placer {
   }
 
   /** Makes a staged hard link to the entry's twin. Null if there is no twin, or the path is linked to it already. */
-  #secondNameOfTwin(path: string, entry: FileEntry): string | null {
-    const { folders, memory, staged, owner, displaced } = this.#options;
+  #stageHardLink(path: string, entry: FileEntry): string | null {
+    const { folders, memory, staged, owner, replacedFiles } = this.#options;
     const where = entry.twin === undefined ? null : folders.find(entry.twin);
     const stat = where === null ? undefined : lstatSync(where, { throwIfNoEntry: false });
     if (entry.twin === undefined || where === null || stat?.isFile() !== true) return null;
@@ -321,14 +327,14 @@ export class Placer {
       ifThere(() => linkSync(folders.find(entry.twin ?? '') ?? '', to), [...NO_LINKS, OTHER_DISK, 'EACCES']) !== null;
     if (isLinked(name)) return name;
     // Staged files may lie on another disk. The root stays open while other folders are entered.
-    const near = displaced.temporaryBeside('', at(root, ''));
+    const near = replacedFiles.temporaryBeside('', at(root, ''));
     if (isLinked(near)) return near.toString();
     copyWithHoles(folders.find(entry.twin) ?? '', name);
     return name;
   }
 
   /** Writes the content, gives the file its owner, bits and time, and closes it. */
-  #finish(fd: number, { where, stat }: Spot, entry: FileEntry, bytes: Uint8Array | null): Stats {
+  #finish(fd: number, { where, stat }: TargetPath, entry: FileEntry, bytes: Uint8Array | null): Stats {
     return closing(fd, () => {
       if (bytes !== null) writeWithHoles(fd, bytes);
       const { side, owner: ofTree } = this.#options;

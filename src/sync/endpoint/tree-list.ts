@@ -1,4 +1,4 @@
-import type { Entries, Entry, OutReason } from '../../protocol/sync/file-entry.ts';
+import type { Entries, Entry, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
 import { isAlike } from '../scan/snapshot-map.ts';
 
@@ -10,14 +10,14 @@ export type Difference = readonly [path: string, entry: Entry | null][];
  */
 export class TreeList {
   readonly version: string;
-  readonly out: ReadonlyMap<string, OutReason>;
+  readonly excluded: ReadonlyMap<string, ExclusionReason>;
   readonly #seen: Entries;
   readonly #placed = new Map<string, Entry | null>();
 
-  constructor(version: string, seen: Entries, out: ReadonlyMap<string, OutReason>) {
+  constructor(version: string, seen: Entries, excluded: ReadonlyMap<string, ExclusionReason>) {
     this.version = version;
     this.#seen = seen;
-    this.out = out;
+    this.excluded = excluded;
   }
 
   notePlaced(placings: readonly Placing[], results: readonly Placed[]): void {

@@ -1,6 +1,6 @@
 import { fchownSync, lchownSync, lstatSync, openSync } from 'node:fs';
 import { ifThere } from '../../platform/if-there.ts';
-import { at, entriesIn, FOLDER_FLAGS, prefixOf, type TreeOwner } from './tree-folders.ts';
+import { at, entriesIn, FOLDER_FLAGS, pathThroughFolder, type TreeOwner } from './tree-folders.ts';
 import { closing } from '../../platform/closing.ts';
 
 /**
@@ -18,7 +18,7 @@ export function handOver(where: Buffer, to: NonNullable<TreeOwner>, namesSeen = 
     return;
   }
   closing(openSync(where, FOLDER_FLAGS), (fd) => {
-    const prefix = prefixOf(fd, where);
+    const prefix = pathThroughFolder(fd, where);
     for (const { name } of entriesIn(prefix)) handOver(at(prefix, name.toString('latin1')), to, namesSeen);
     fchownSync(fd, to.uid, to.gid);
   });

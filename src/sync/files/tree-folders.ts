@@ -208,7 +208,7 @@ export class TreeFolders {
       this.#isAlone &&
       where.length < STAT_PATH_BYTES_MAX &&
       (this.#stack.at(-1)?.prefix.startsWith(this.#root) ?? true);
-    const prefix = isPlain ? `${where.toString('latin1')}/` : prefixOf(fd, where);
+    const prefix = isPlain ? `${where.toString('latin1')}/` : pathThroughFolder(fd, where);
     this.#stack.push({ path, fd, prefix, where, relocks: relock === null ? [] : [relock] });
   }
 
@@ -224,7 +224,7 @@ export function ownerFor(there: { readonly uid: number; readonly gid: number }):
   return process.geteuid?.() === 0 ? { uid: there.uid, gid: there.gid } : null;
 }
 
-export function prefixOf(fd: number, where: Buffer): string {
+export function pathThroughFolder(fd: number, where: Buffer): string {
   return HAS_PROC ? `/proc/self/fd/${fd}/` : `${where.toString('latin1')}/`;
 }
 

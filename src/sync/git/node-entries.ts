@@ -33,7 +33,12 @@ export function noteNodeEntries(places: GitPlaces, paths: readonly string[]): vo
  * content goes along with the repository anyway.
  * @param reading is called with each file on which the answer depends
  */
-export function consentedIn(index: GitIndex, top: string, places: GitPlaces, reading: (file: string) => string) {
+export function trustedTrackedPaths(
+  index: GitIndex,
+  top: string,
+  places: GitPlaces,
+  reading: (file: string) => string,
+) {
   reading(nodeEntriesFile(places));
   const [all, noted] = [pathsInIndex(index), new Set([...notedIn(places)].map(foldedPath))];
   const doubted = noted.size === 0 ? [] : all.filter((path) => noted.has(foldedPath(path.replace(/\/$/, ''))));

@@ -28,11 +28,11 @@ import { consentedPaths, withheldFrom } from './consented-paths.ts';
 import { type Comparison, withWithheld } from './installs.ts';
 import { missingBuilds } from './missing-builds.ts';
 import { rootsOf } from './project-parts.ts';
-import { preparationMark, unpreparedNotice } from './preparation-plan.ts';
+import { installFingerprint, unpreparedNotice } from './preparation-plan.ts';
 import type { RoundQueue, Wish } from './round-queue.ts';
 import { buildsNamedBy, dependenciesTo, type JobProject, type ProjectService } from './project-service.ts';
 import { RepeatedNotices } from './repeated-notices.ts';
-import { uncarriedNotices } from './unsent-paths.ts';
+import { unsyncedNotices } from './unsent-paths.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 import type { ThisNode } from '../../mesh/this-node.ts';
 
@@ -115,7 +115,7 @@ export class JobStarts {
   readonly #starts = new Map<JobId, Start>();
   /** The rounds under way that follow a preparation, by their trees. */
   readonly #restoring = new Map<string, Promise<RoundOutcome>>();
-  readonly #standing = new RepeatedNotices();
+  readonly #recurring = new RepeatedNotices();
 
   constructor(options: JobStartsOptions) {
     this.#options = options;
@@ -412,15 +412,15 @@ export class JobStarts {
     const { project, survey, containers } = start.project;
     this.#starts.delete(key.job);
     log.info('project sent', { job: key.job, node, ms: Math.round(nowMs() - start.startedAtMs) });
-    const standing = this.#standing.dueFor(key.job, spec.command, project.key, survey.standing, nowMs());
-    const uncarried = uncarriedNotices(start.project);
-    notify(key.job, [...survey.notices, ...standing, ...uncarried, ...start.notices, ...notices], start.sent);
+    const recurring = this.#recurring.dueFor(key.job, spec.command, project.key, survey.recurring, nowMs());
+    const unsynced = unsyncedNotices(start.project);
+    notify(key.job, [...survey.notices, ...recurring, ...unsynced, ...start.notices, ...notices], start.sent);
     start.comparison?.note(null);
     post({ kind: 'synced', ...key, cwd });
     // Written last: it only speeds up the next job, and the command should not wait for the disk.
     const git = survey.sharedGit ?? null;
     registry.sentTo(project, node, git?.isLinked === true ? git.folder : undefined);
-    if (start.prepare.length > 0) registry.notePrepared(project, preparationMark(node, start.prepare));
+    if (start.prepare.length > 0) registry.notePrepared(project, installFingerprint(node, start.prepare));
     if (containers !== null) registry.noteContainers(project, node, containers);
     if (link.protocol > 1) void this.#failOnError(start, () => this.#reportRemoved(start));
   }

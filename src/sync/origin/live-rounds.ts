@@ -61,7 +61,7 @@ export class LiveRounds {
       const isRunning = (stage === 'running' || stage === 'lost') && isOpen(job.job);
       if (isRunning && returns && !terms.isSecondCopy) busy.set(treeIdOf(terms), terms);
     }
-    const wanted = new Map([...rounds.unclosed, ...busy]);
+    const wanted = new Map([...rounds.needingClosingRound, ...busy]);
     for (const name of this.#trees.keys()) if (!wanted.has(name)) this.#trees.delete(name);
     for (const [name, terms] of wanted) {
       const ticked = this.#trees.get(name) ?? { dueAtMs: nowMs() + TICK_MS - POLL_MS, durationsMs: [] };
@@ -71,7 +71,7 @@ export class LiveRounds {
         ? nowMs() - rounds.servedAtMs(terms) < TICK_MS - POLL_MS
         : rounds.jobsIn(terms).some(({ job, stage }) => stage === 'done' && isOpen(job));
       if (isNeedless || ticked.dueAtMs > nowMs()) continue;
-      if (!busy.has(name)) rounds.unclosed.delete(name);
+      if (!busy.has(name)) rounds.needingClosingRound.delete(name);
       void this.#tick(terms, ticked, busy.has(name) ? 'tick' : 'closing');
     }
     if (wanted.size === 0 && jobs.all.every(({ stage }) => stage !== 'running' && stage !== 'home')) this.#sleep();

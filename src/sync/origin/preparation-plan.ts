@@ -36,7 +36,7 @@ const LIGHT_PROGRAMS: ReadonlyMap<string, RegExp> = new Map([
 const RIVALS = RECIPES.filter(({ isForAllBelow }) => isForAllBelow);
 
 /** Plans what an executor must run first to have the same dependencies, except what the command itself installs. */
-export async function planPreparation(
+export async function planDependencyInstall(
   root: string,
   scan: Pick<ProjectFacts, 'dependencies' | 'lockfiles'>,
   settings: Pick<ProjectSettings, 'prepare'>,
@@ -60,7 +60,7 @@ export async function planPreparation(
  * Whether a command waits for these steps. A light one does not, unless it runs a script or program of the project, or
  * names what the steps make: without them it would not do what it does here.
  */
-export function needsPreparation(
+export function needsDependencyInstall(
   command: Command,
   { class: jobClass, invocations }: Pick<Classification, 'class' | 'invocations'>,
   steps: readonly PrepareStep[],
@@ -76,11 +76,11 @@ export function needsPreparation(
 }
 
 /** A hash of a node and the commands of a preparation. If the commands change, they are announced again. */
-export const preparationMark = (node: NodeId, steps: readonly PrepareStep[]): string =>
+export const installFingerprint = (node: NodeId, steps: readonly PrepareStep[]): string =>
   hashOf(Buffer.from(JSON.stringify([node, steps.map(({ folder, run }) => [folder, run])]))).slice(0, LIST_HASH_CHARS);
 
 /** Says beforehand what a node is going to run: the project may have come from others, and these commands with it. */
-export function preparationNotice(nodeName: string, steps: readonly PrepareStep[], isOwnCommand: boolean): string {
+export function installNotice(nodeName: string, steps: readonly PrepareStep[], isOwnCommand: boolean): string {
   const labels = steps.map((step) => labelOf(step, STEP_CHARS_MAX));
   const why = isOwnCommand ? 'as [prepare] in .meshwork.toml says' : 'with the install scripts of the packages';
   return `${nodeName} will first run ${namesOf(labels, labels.length, STEPS_NAMED_MAX)}, ${why}`;

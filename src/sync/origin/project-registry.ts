@@ -37,7 +37,7 @@ const factsSchema = z.strictObject({
     .nullable(),
   /** The node on which container commands of the project have left their images. */
   images_at: nodeIdSchema.optional(),
-  /** One `preparationMark` for each node and set of commands that has prepared the project, the latest last. */
+  /** One `installFingerprint` for each node and set of commands that has prepared the project, the latest last. */
   prepared: z.array(z.string().max(64)).max(NODES_MAX).optional(),
 });
 type ProductsAt = NonNullable<z.infer<typeof factsSchema>['products_at']>;
@@ -103,15 +103,15 @@ export class ProjectRegistry {
     if (known === null || (makesImages && known !== node)) this.#save({ ...this.#factsOf(project), images_at: node });
   }
 
-  hasPrepared({ key }: Named, mark: string): boolean {
-    return this.#projects.get(key)?.prepared?.includes(mark) === true;
+  hasPrepared({ key }: Named, fingerprint: string): boolean {
+    return this.#projects.get(key)?.prepared?.includes(fingerprint) === true;
   }
 
-  /** @param mark see `preparationMark` */
-  notePrepared(project: Named, mark: string): void {
-    if (this.hasPrepared(project, mark)) return;
+  /** @param fingerprint see `installFingerprint` */
+  notePrepared(project: Named, fingerprint: string): void {
+    if (this.hasPrepared(project, fingerprint)) return;
     const facts = this.#factsOf(project);
-    this.#save({ ...facts, prepared: [...(facts.prepared ?? []), mark].slice(-NODES_MAX) });
+    this.#save({ ...facts, prepared: [...(facts.prepared ?? []), fingerprint].slice(-NODES_MAX) });
   }
 
   productsAt({ key }: Named): ProductsAt | null {

@@ -35,14 +35,19 @@ import type { JobSpec, SyncSpec } from '../../protocol/job-spec.ts';
 import type { PrepareStep, ViewNeeds } from '../../protocol/sync/tree-session.ts';
 import { PROJECTS_MAX, type ProjectRegistry } from './project-registry.ts';
 import { Installs } from './installs.ts';
-import { needsPreparation, planPreparation, preparationMark, preparationNotice } from './preparation-plan.ts';
+import {
+  needsDependencyInstall,
+  planDependencyInstall,
+  installFingerprint,
+  installNotice,
+} from './preparation-plan.ts';
 import type { Wish } from './round-queue.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import type { ExplainReport } from '../../protocol/control-socket.ts';
 import { sendCommand } from './consented-paths.ts';
 import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './project-parts.ts';
 import { leadsUp, type ProjectSettings } from './project-settings.ts';
-import { uncarriedNotices, whyUncarried } from './unsent-paths.ts';
+import { unsyncedNotices, whyUnsynced } from './unsent-paths.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { ThisNode } from '../../mesh/this-node.ts';
 
@@ -140,10 +145,10 @@ export class ProjectService {
     if (!found.ok) throw new MeshError('no_project', found.error.message);
     const project = found.value;
     if (project === null) return null;
-    const tied = await outside(rootsOf(project));
+    const reasonToStay = await outside(rootsOf(project));
     const isNamed = isChosen({ target: spec.target, mustLeave: classified.mustLeave });
-    if (tied !== null && !isNamed) {
-      return { ...SENT_ANYWHERE, staysHere: tied, productsAt: this.#options.registry.productsAt(project) };
+    if (reasonToStay !== null && !isNamed) {
+      return { ...SENT_ANYWHERE, staysHere: reasonToStay, productsAt: this.#options.registry.productsAt(project) };
     }
     const folder = await folderBelow(project, spec.cwd);
     const settings = await settingsOf(project);
@@ -159,7 +164,7 @@ export class ProjectService {
       budget: this.#budgetOf(sync, spec.target.kind === 'node'),
       isLive: isLive(spec, classified),
       awaits: (steps: readonly PrepareStep[]) =>
-        spec.shell !== true && needsPreparation(spec.command, classified, steps),
+        spec.shell !== true && needsDependencyInstall(spec.command, classified, steps),
       mustGo: isNamed || classified.mustLeave !== undefined || sync.clean,
       containers: classified.containers,
       view: classified.view,
@@ -172,7 +177,7 @@ export class ProjectService {
     const needsLarge = isNamed && scanned.value.survey.cold.alike.missed.length > 0;
     this.#jobs.set(job, needsLarge ? { ...scanned.value, budget: this.#budgetOf(sync, true) } : scanned.value);
     const terms = this.#termsOf(scanned.value, spec, classified.purpose, await this.installs.differences(asked));
-    return tied === null ? terms : { ...terms, staysHere: tied };
+    return reasonToStay === null ? terms : { ...terms, staysHere: reasonToStay };
   }
 
   /** The job's project, scanned again if the last scan is too old. Null if `terms` found none to send. */
@@ -195,8 +200,8 @@ export class ProjectService {
 
   /** The notice that a node will run these steps; none if it has prepared the project by the same commands before. */
   announcement({ project, settings }: JobProject, node: NodeId, name: string, steps: readonly PrepareStep[]): string[] {
-    if (steps.length === 0 || this.#options.registry.hasPrepared(project, preparationMark(node, steps))) return [];
-    return [preparationNotice(name, steps, settings.prepare.run !== null)];
+    if (steps.length === 0 || this.#options.registry.hasPrepared(project, installFingerprint(node, steps))) return [];
+    return [installNotice(name, steps, settings.prepare.run !== null)];
   }
 
   /** Adds to a report of `explain` what the node that it has chosen would run first, and what would not travel. */
@@ -206,7 +211,7 @@ export class ProjectService {
     const { prepare } = dependenciesTo(this.#options.receiverOf(node), scanned);
     const steps = prepare.ok && scanned.awaits(prepare.value) ? prepare.value : [];
     const announced = this.announcement(scanned, node, report.would_run_on ?? node, steps);
-    return { ...report, notices: [...report.notices, ...uncarriedNotices(scanned), ...announced] };
+    return { ...report, notices: [...report.notices, ...unsyncedNotices(scanned), ...announced] };
   }
 
   noteVersions(job: JobId, versions: Readonly<Record<string, string>> = {}): void {
@@ -300,7 +305,7 @@ export class ProjectService {
     const request = { scan, budget, warm, isBusy: this.jobsOf(project) > 0 };
     const scanned = await this.#scans.scan(request, afterMs);
     if (!scanned.ok) return scanned;
-    const plan = await planPreparation(project.root, scanned.value.survey, settings, of.typed, folder);
+    const plan = await planDependencyInstall(project.root, scanned.value.survey, settings, of.typed, folder);
     if (!plan.ok && !dependenciesTo(BEST_RECEIVER, { ...of, ...scanned.value, plan }).prepare.ok) return plan;
     const at = { root: project.root, cwd: spec.cwd, folder: textOfBytes(folder) };
     const outputs = [...settings.outputs, ...sync.outputs.map((glob) => globBelow(at, glob))];
@@ -345,7 +350,7 @@ export class ProjectService {
       return lacked.reduce((sum, [top, bytes]) => sum + (staying.has(top) ? 0 : bytes), 0);
     };
     return {
-      staysHere: whyHere(survey, project) ?? whyUncarried(scanned) ?? large,
+      staysHere: whyHere(survey, project) ?? whyUnsynced(scanned) ?? large,
       needsOwnPath: whyAtOwnPath(survey, scanned.typed, rootsOf(project)),
       refused: null,
       refusedBy: (node) => {

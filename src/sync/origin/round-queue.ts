@@ -82,7 +82,7 @@ interface Serving extends Pick<Wish, 'why' | 'item'> {
 /** The queues of rounds, one for each project. No other code moves a project's files between nodes. */
 export class RoundQueue {
   /** Trees that still need a `closing` round, since their last one may have missed changes of a batch. */
-  readonly unclosed = new Map<string, TreeTerms>();
+  readonly needingClosingRound = new Map<string, TreeTerms>();
   readonly #options: RoundQueueOptions;
   readonly #waiting = new Set<Waiting>();
   /** The keys of the projects that have a round now. */
@@ -91,7 +91,7 @@ export class RoundQueue {
   /** For each tree, the notices of rounds that had no job to report to. The next job that starts there gets them. */
   readonly #unreported = new RecentMap<string, readonly string[]>(SERVING_MAX);
   /** For each tree whose rounds rest, the notice that said so. */
-  readonly #resting = new RecentMap<string, string>(SERVING_MAX);
+  readonly #paused = new RecentMap<string, string>(SERVING_MAX);
   readonly #channels = new WeakMap<TreeLink['mux'], TreeChannel>();
 
   constructor(options: RoundQueueOptions) {
@@ -222,7 +222,7 @@ export class RoundQueue {
     const served = wishes.findLast(({ why }) => why === 'start') ?? wishes.findLast(({ why }) => why === 'beside');
     if (outcome.fault !== null || request.kind === 'overwrite') this.#serving.delete(name);
     else if (served !== undefined) this.#serving.set(name, { why: served.why, item: served.item, beganMs, outcome });
-    else if (last !== undefined && !request.isTick && outcome.sent.files === 0)
+    else if (last !== undefined && !request.isPeriodic && outcome.sent.files === 0)
       this.#serving.set(name, { ...last, beganMs });
   }
 
@@ -239,9 +239,9 @@ export class RoundQueue {
     const has = (wanted: Wish['why']): boolean => wishes.some(({ why }) => why === wanted);
     const all = [...jobs, ...wishes].map((one) => one.terms);
     const ended = jobs.filter(({ stage }) => stage === 'done' || stage === 'cut');
-    const isTick = wishes.every(({ why }) => why === 'tick');
+    const isPeriodic = wishes.every(({ why }) => why === 'tick');
     const isOverwritten = tree !== SHARED_TREE && (has('start') || has('discard'));
-    const isOutward = isTick && ended.length === 0 && !jobs.some(({ isLive }) => isLive);
+    const isOutward = isPeriodic && ended.length === 0 && !jobs.some(({ isLive }) => isLive);
     const { waiting, running } = this.#underWay(scan.project);
     const isBatch = waiting + running > 0 && ended.every(({ sinceMs }) => Date.now() - sinceMs < SHORT_JOB_MS);
     const budgets = all.flatMap(({ budget }) => budget ?? []).sort((one, other) => other.bytesMax - one.bytesMax);
@@ -251,12 +251,12 @@ export class RoundQueue {
       isFar: !link.isHere,
       protocol: link.protocol,
       kind: isOverwritten ? 'overwrite' : isOutward ? 'outward' : 'full',
-      isTick,
+      isPeriodic,
       isThorough:
         has('closing') || has('prepared') || isOverwritten || (ended.length > 0 && !(isBatch && tree === SHARED_TREE)),
       isRetry: has('end') && ended.length === 0,
       jobs: isOverwritten ? [] : jobs.map(roundJobOf),
-      followsPreparation: has('prepared'),
+      followsInstall: has('prepared'),
       starting: wishes.flatMap(({ starting }) => starting?.job ?? []),
       batch: (ended[0] ?? jobs[0] ?? wishes.find(({ why }) => why === 'closing'))?.terms.batch,
       budget: budgets[0] ?? null,
@@ -271,11 +271,11 @@ export class RoundQueue {
 
   /** Tells running jobs the round's notices, and when rounds begin or cease to rest. A server never reaches its result. */
   #tellRunning(request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
-    const [tree, why] = [treeIdOf(request), whyResting(request, outcome)];
-    const resting = why === null ? null : `no files go to or from ${request.nodeName} for now: ${why}`;
-    const lines = resting === null || resting === this.#resting.get(tree) ? [] : [resting];
-    if (resting !== null) this.#resting.set(tree, resting);
-    else if (outcome.fault === null && this.#resting.delete(tree))
+    const [tree, why] = [treeIdOf(request), whyPaused(request, outcome)];
+    const paused = why === null ? null : `no files go to or from ${request.nodeName} for now: ${why}`;
+    const lines = paused === null || paused === this.#paused.get(tree) ? [] : [paused];
+    if (paused !== null) this.#paused.set(tree, paused);
+    else if (outcome.fault === null && this.#paused.delete(tree))
       lines.push(`files go to and from ${request.nodeName} again`);
     // Most notices stay true from round to round, but a second conflict in one file is a second event.
     const isEvent = outcome.changes.conflicts.length > 0;
@@ -290,7 +290,7 @@ export class RoundQueue {
   #note(terms: TreeTerms, request: RoundRequest, jobs: readonly TreeJob[], outcome: RoundOutcome): void {
     const { jobs: store, registry, projects } = this.#options;
     const { changes, fault } = outcome;
-    const why = whyResting(request, outcome);
+    const why = whyPaused(request, outcome);
     const rested = why === null ? [] : [`for a while no files went to or from ${terms.nodeName}: ${why}`];
     const notices = [...outcome.notices, ...rested.filter((one) => jobs.some((job) => !job.notices.includes(one)))];
     const isFull = request.kind !== 'outward' && fault === null;
@@ -308,8 +308,8 @@ export class RoundQueue {
     }
     if (!isFull) return;
     const name = treeIdOf(terms);
-    if (request.isThorough) this.unclosed.delete(name);
-    else if (jobs.length > 0) this.unclosed.set(name, terms);
+    if (request.isThorough) this.needingClosingRound.delete(name);
+    else if (jobs.length > 0) this.needingClosingRound.set(name, terms);
     const completed = outcome.hasPending ? [] : store.inTree(terms).filter(({ stage }) => stage === 'owed');
     for (const job of completed) store.update(job, { stage: 'home' });
     if (request.kind !== 'full' || request.budget === null || terms.tree !== SHARED_TREE) return;
@@ -321,8 +321,8 @@ export class RoundQueue {
   }
 }
 
-const whyResting = ({ isTick }: RoundRequest, { fault }: RoundOutcome): string | null =>
-  isTick && (fault?.code === 'rests' || fault?.code === 'no_project') ? fault.message : null;
+const whyPaused = ({ isPeriodic }: RoundRequest, { fault }: RoundOutcome): string | null =>
+  isPeriodic && (fault?.code === 'rests' || fault?.code === 'no_project') ? fault.message : null;
 
 function roundJobOf({ stage, ...all }: TreeJob): RoundJob {
   const { job, isLive, whyCut, sinceMs, named, removed, cleared, outputs, isPreparing } = all;

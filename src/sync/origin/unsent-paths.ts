@@ -18,7 +18,7 @@ interface Asked {
 }
 
 /** Why automatic routing keeps the command here; null if rounds carry all that it names. */
-export function whyUncarried({ project, survey, folder, files }: Asked): StaysHere | null {
+export function whyUnsynced({ project, survey, folder, files }: Asked): StaysHere | null {
   const from = join(project.root, textOfBytes(folder));
   const placeOf = ({ path }: NamedFile): string =>
     resolve(
@@ -40,8 +40,8 @@ export function whyUncarried({ project, survey, folder, files }: Asked): StaysHe
   return { code: 'files', text: `the command changes the mode of \`${changed.word ?? changed.path}\`, and ${rule}` };
 }
 
-export function uncarriedNotices(asked: Asked): string[] {
-  const why = whyUncarried(asked);
+export function unsyncedNotices(asked: Asked): string[] {
+  const why = whyUnsynced(asked);
   return why === null ? [] : [why.text];
 }
 

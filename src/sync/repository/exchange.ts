@@ -29,7 +29,7 @@ import {
 } from '../rules/git-state.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
 import { classifySecret } from '../../commands/rules/secret-files.ts';
-import type { GitMarks } from '../../protocol/sync/git-calls.ts';
+import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import { below, foldedPath, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { listNames, lstatOrNull } from '../files/byte-files.ts';
 import { noteNodeEntries } from '../git/node-entries.ts';
@@ -65,7 +65,7 @@ export interface CommittedFile {
   readonly content: Uint8Array;
 }
 
-type Mark = GitMarks[string] | undefined;
+type Fingerprint = GitFingerprints[string] | undefined;
 
 /** Syncs one git repository in a round. Call `open`, then `before` and `after` placing files; stop at the first failure. */
 export class Exchange {
@@ -76,34 +76,42 @@ export class Exchange {
   readonly #name: string;
   readonly #context: ExchangeContext;
   readonly #node: NodeRepository;
-  readonly #marks: { readonly here: Mark; readonly there: Mark };
+  readonly #fingerprints: { readonly here: Fingerprint; readonly there: Fingerprint };
   readonly #isDamaged: boolean;
   #agreed: GitState = NO_STATE;
   #here: Snapshot | null = null;
   #there: NodeSnapshot | null = null;
   #hasObjects = false;
   #isHeld = false;
-  #isSplit = false;
+  #isOnOtherBranch = false;
   #wasDeletedThere = false;
   /** The delta that removes the new stashes, which were brought before the files. */
   #withoutNewStashes: GitDelta = [];
 
-  constructor(context: ExchangeContext, folder: string, node: NodeRepository, marks: { here: Mark; there: Mark }) {
+  constructor(
+    context: ExchangeContext,
+    folder: string,
+    node: NodeRepository,
+    fingerprints: { here: Fingerprint; there: Fingerprint },
+  ) {
     this.#context = context;
     this.folder = folder;
     this.#name = shownGit(folder);
     this.#node = node;
-    this.#isDamaged = marks.here !== undefined && marks.there?.mark.startsWith(DAMAGED) === true;
+    this.#isDamaged = fingerprints.here !== undefined && fingerprints.there?.mark.startsWith(DAMAGED) === true;
     // Without the prefix, this is the mark that the repository has once it is repaired.
-    const there = marks.there && { ...marks.there, mark: marks.there.mark.slice(this.#isDamaged ? DAMAGED.length : 0) };
-    this.#marks = { here: marks.here, there };
+    const there = fingerprints.there && {
+      ...fingerprints.there,
+      mark: fingerprints.there.mark.slice(this.#isDamaged ? DAMAGED.length : 0),
+    };
+    this.#fingerprints = { here: fingerprints.here, there };
     this.isSettled =
       context.mode === 'overwrite' || there === undefined || there.mark === context.agreed.all.get(folder)?.there;
   }
 
   async open(): Promise<void> {
     const { agreed, repositories, mode } = this.#context;
-    const { here, there } = this.#marks;
+    const { here, there } = this.#fingerprints;
     if (here !== undefined) this.#here = await repositories.get(this.folder).read();
     if (there === undefined) {
       this.#wasDeletedThere = agreed.all.has(this.folder) && mode !== 'overwrite';
@@ -117,7 +125,7 @@ export class Exchange {
     } else if (there.busy === null && (here !== undefined || agreed.all.has(this.folder))) await this.#readThere();
   }
 
-  isSplit(sourcesChangedThere: boolean): boolean {
+  isOnOtherBranch(sourcesChangedThere: boolean): boolean {
     const states = this.#states();
     return states !== null && this.#context.mode !== 'overwrite' && areSplit(states, sourcesChangedThere);
   }
@@ -166,24 +174,24 @@ export class Exchange {
     return this.#there.state;
   }
 
-  async before(isHeld: boolean, isSplit: boolean): Promise<void> {
+  async before(isHeld: boolean, isOnOtherBranch: boolean): Promise<void> {
     this.#isHeld = isHeld;
-    this.#isSplit = isSplit && !isHeld;
+    this.#isOnOtherBranch = isOnOtherBranch && !isHeld;
     if (this.#there === null) return;
     if (this.#here === null || this.#here.format !== this.#there.format) return this.#removeThere();
     if (this.isSettled || this.#context.mode !== 'full') return;
     await this.#fetch();
     if (isHeld) await this.#hold(this.#here, this.#there);
     // The files of these commits are about to leave the tree, so the commits must be in their branch first.
-    else if (this.#isSplit && this.#canComeHome) await this.#bringHome(this.#here, this.#there);
-    else if (this.#marks.here?.busy === null) await this.#bringNewStashes(this.#here, this.#there);
+    else if (this.#isOnOtherBranch && this.#canComeHome) await this.#bringHome(this.#here, this.#there);
+    else if (this.#fingerprints.here?.busy === null) await this.#bringNewStashes(this.#here, this.#there);
   }
 
   async after(): Promise<void> {
     const { mode } = this.#context;
     if (this.#here === null) await this.#makeHere();
     else if (this.#wasDeletedThere && this.#followDeletion()) return;
-    else if (this.#there === null && (this.#marks.there === undefined || mode === 'overwrite'))
+    else if (this.#there === null && (this.#fingerprints.there === undefined || mode === 'overwrite'))
       await this.#makeThere(this.#here);
     if (this.#here === null || this.#there === null) return;
     if (!this.isSettled) {
@@ -195,7 +203,7 @@ export class Exchange {
 
   /** If git has moved there since the files were scanned, its state does not fit the files that come. */
   get #canComeHome(): boolean {
-    return (this.#marks.here?.busy ?? null) === null && this.#there?.mark === this.#marks.there?.mark;
+    return (this.#fingerprints.here?.busy ?? null) === null && this.#there?.mark === this.#fingerprints.there?.mark;
   }
 
   get #repository(): Repository {
@@ -227,7 +235,7 @@ export class Exchange {
     const { agreed, mode, nodeName, notifyOnce } = this.#context;
     const old = agreed.all.get(this.folder);
     const known = old === undefined ? null : { ...old, mark: old.there ?? '', state: agreed.stateOf(this.folder) };
-    if (known !== null && known.mark !== '' && known.mark === this.#marks.there?.mark) {
+    if (known !== null && known.mark !== '' && known.mark === this.#fingerprints.there?.mark) {
       [this.#there, this.#agreed] = [known, known.state];
       return false;
     }
@@ -269,9 +277,13 @@ export class Exchange {
     notify(`${this.#name} on ${nodeName} has what git must not take, and that stays there`, others);
   }
 
-  #agree({ mark, identity, format, state }: NodeSnapshot, markHere: string | null): void {
+  #agree({ mark, identity, format, state }: NodeSnapshot, fingerprintHere: string | null): void {
     this.#agreed = state;
-    this.#context.agreed.set(this.folder, { here: markHere || null, there: mark || null, identity, format }, state);
+    this.#context.agreed.set(
+      this.folder,
+      { here: fingerprintHere || null, there: mark || null, identity, format },
+      state,
+    );
   }
 
   /** A repository that was deleted here is deleted there, too, unless it has changed there: then it comes home anew. */
@@ -313,14 +325,17 @@ export class Exchange {
 
   async #makeHere(): Promise<void> {
     const { repositories, mode, nodeName, notifyOnce, withheld } = this.#context;
-    if (this.isSettled || mode !== 'full' || this.#marks.there?.busy !== null) return;
+    if (this.isSettled || mode !== 'full' || this.#fingerprints.there?.busy !== null) return;
     // The shelf can't hold objects without a repository, so this one waits there for a round that brings its files.
     if (this.#isHeld) notifyOnce(`the new repository ${this.#name} stays on ${nodeName} for now`);
     // The ignore rules and the decisions of the project around a repository don't hold for commands in it.
     const exposes = [...withheld().keys()].some((path) => path.startsWith(`${this.folder}/`));
     if (exposes) notifyOnce(`the new repository ${this.#name} stays on ${nodeName}: files in its folder are withheld`);
     const hasPlace =
-      !this.#isHeld && !exposes && repositories.topOf(this.folder) !== null && !repositories.hasDotGit(this.folder);
+      !this.#isHeld &&
+      !exposes &&
+      repositories.pathOfFolder(this.folder) !== null &&
+      !repositories.hasDotGit(this.folder);
     const isLinked = hasPlace && (await this.#readThere());
     const remedy = 'run "git worktree add" to have one here, too';
     if (isLinked) notifyOnce(`the new work tree ${shownPath(this.folder)} can't be used here: ${remedy}`);
@@ -426,7 +441,7 @@ export class Exchange {
     // The files were placed for the branch that was checked out then.
     if (here.state.get('HEAD') !== read.state.get('HEAD')) return;
     const states = { agreed: this.#agreed, here: here.state, there: this.#withoutRefused(here.state, there.state) };
-    const { delta, notices } = await reconcile(repository, states, nodeName, this.#isSplit);
+    const { delta, notices } = await reconcile(repository, states, nodeName, this.#isOnOtherBranch);
     const start = withDelta(here.state, this.#withoutNewStashes);
     const planned = changeOf(this.folder, start, withDelta(here.state, delta));
     if (isWorthKeeping(planned)) await pinChange(repository, planned);
@@ -435,7 +450,7 @@ export class Exchange {
     const done = changeOf(this.folder, start, moved.state);
     if (isWorthKeeping(done)) shelve(done, null);
     this.hasMovedHere ||= isWorthKeeping(done);
-    if (this.#isSplit && deltaOf(states.agreed, there.state).length > 0) {
+    if (this.#isOnOtherBranch && deltaOf(states.agreed, there.state).length > 0) {
       const clean = withoutUncommitted(states, await entriesOf(repository, commitOf(there.state)));
       await this.#shelve(withDelta(there.state, clean), there.state, 'another branch');
       const branch = branchOf(there.state);
@@ -449,7 +464,7 @@ export class Exchange {
 
   async #send(here: Snapshot, there: NodeSnapshot): Promise<void> {
     const overwrites = this.#context.mode === 'overwrite';
-    const endsRebase = overwrites && this.#marks.there?.busy === 'rebase';
+    const endsRebase = overwrites && this.#fingerprints.there?.busy === 'rebase';
     const isAlike = !endsRebase && deltaOf(there.state, here.state).length === 0;
     const moved = isAlike ? there : await this.#node.move(this.#repository, there, here.state, overwrites);
     if (moved !== null) this.#agree(moved, here.mark);

@@ -1,5 +1,5 @@
 import { RecentMap } from '../../util/recent-map.ts';
-import type { GitMarks } from '../../protocol/sync/git-calls.ts';
+import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import { wrongWithFilePath } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { describeFailure } from './failure.ts';
@@ -16,7 +16,7 @@ export class GitEndpoint {
   /** When each notice was last shown or failure last met, so that rounds don't repeat it every second. */
   readonly lastMs = new RecentMap<string, number>(REMEMBERED_MAX);
   /** The repositories from which the shelf's ref of earlier releases has been removed. */
-  readonly tidied = new WeakSet<Repository>();
+  readonly withoutOldShelfRef = new WeakSet<Repository>();
   readonly #server: GitServer;
 
   constructor(options: GitEndpointOptions) {
@@ -25,7 +25,7 @@ export class GitEndpoint {
   }
 
   /** Fingerprints the state of each repository, without starting git. Folders without a repository are left out. */
-  marks(folders: readonly string[]): GitMarks {
+  fingerprints(folders: readonly string[]): GitFingerprints {
     return Object.fromEntries(
       folders.flatMap((folder) => {
         const scan = this.repositories.find(folder)?.scan();

@@ -26,7 +26,7 @@ const NO_HARD_LINKS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', 'EX
 type Owner = { readonly uid: number; readonly gid: number };
 
 /** A value parsed from a file, with a fingerprint that changes whenever the value does. */
-export interface Seen<T> {
+export interface Parsed<T> {
   readonly value: T;
   readonly digest: string;
 }
@@ -58,7 +58,7 @@ export function readPiece(fd: number, at: number, bytes: number): Uint8Array {
 }
 
 /** Caches values computed from files or folders, for as long as their stats show that they are unchanged. */
-export class Remembered<T> {
+export class StatCache<T> {
   readonly #known = new Map<string, { readonly stats: string; readonly made: T }>();
 
   /** Returns null if the path is missing. A value cached for another `question` is computed anew. */

@@ -1,6 +1,6 @@
 import { type GitState, withDelta } from '../rules/git-state.ts';
-import { type At, foldersAbove } from '../rules/round/path-states.ts';
-import type { GitMarks } from '../../protocol/sync/git-calls.ts';
+import { type MaybeEntry, foldersAbove } from '../rules/round/path-states.ts';
+import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import { below } from '../../protocol/sync/tree-path.ts';
 import type { StoredMap } from '../files/stored-map.ts';
 import { GIT_IS_MISSING } from '../git/run-git.ts';
@@ -11,7 +11,7 @@ import { beforeOf, type GitChange, shownGit } from './git-shelf.ts';
 import type { GitEndpoint } from './git-endpoint.ts';
 import { type GitCall, GitLink, LinkLost } from './git-link.ts';
 import { NodeRepository } from './node-repository.ts';
-import { asInOwnCommits } from './own-commits.ts';
+import { matchingUserCommits } from './own-commits.ts';
 import { removeShelfRef } from './packs.ts';
 
 export type { GitAgreed } from './agreed-states.ts';
@@ -27,7 +27,7 @@ export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mod
   /** All packs that the node sends in this round may have this size together. */
   readonly bytesMax: number;
   /** Both sides must have been asked about the same folders. */
-  readonly marks: { readonly here: GitMarks; readonly there: GitMarks };
+  readonly fingerprints: { readonly here: GitFingerprints; readonly there: GitFingerprints };
   /** It is empty if there is no agreed state. Its keys are not the repositories: `agreedRepositories` lists those. */
   readonly agreed: StoredMap<GitAgreed>;
 }
@@ -46,10 +46,13 @@ export class GitRound {
 
   /** Makes no call and starts no process if all marks are as agreed. */
   static async open(options: GitRoundOptions): Promise<GitRound> {
-    const { repositories, tidied } = options.here;
-    for (const repository of Object.keys(options.marks.here).flatMap((folder) => repositories.find(folder) ?? [])) {
+    const { repositories, withoutOldShelfRef } = options.here;
+    for (const repository of Object.keys(options.fingerprints.here).flatMap(
+      (folder) => repositories.find(folder) ?? [],
+    )) {
       // If git is at work and this fails, the next round tries again.
-      if (!tidied.has(repository)) await removeShelfRef(repository).then(() => tidied.add(repository), describeFailure);
+      if (!withoutOldShelfRef.has(repository))
+        await removeShelfRef(repository).then(() => withoutOldShelfRef.add(repository), describeFailure);
     }
     const round = new GitRound(options);
     await round.#each((exchange) => exchange.open());
@@ -62,12 +65,12 @@ export class GitRound {
     const agreed = new AgreedStates(options.agreed);
     const context = { ...options, repositories, agreed, notifyOnce: (notice: string) => this.#notifyOnce(notice) };
     const link = new GitLink(options.there, options.nodeName, options.bytesMax);
-    const marksHere = new Map(Object.entries(options.marks.here));
-    const marksThere = new Map(Object.entries(options.marks.there));
-    const folders = new Set([...marksHere.keys(), ...marksThere.keys(), ...agreed.all.keys()]);
+    const fingerprintsHere = new Map(Object.entries(options.fingerprints.here));
+    const fingerprintsThere = new Map(Object.entries(options.fingerprints.there));
+    const folders = new Set([...fingerprintsHere.keys(), ...fingerprintsThere.keys(), ...agreed.all.keys()]);
     // A submodule comes before the repository around it.
     for (const folder of [...folders].toSorted().toReversed()) {
-      const [here, there, old] = [marksHere.get(folder), marksThere.get(folder), agreed.all.get(folder)];
+      const [here, there, old] = [fingerprintsHere.get(folder), fingerprintsThere.get(folder), agreed.all.get(folder)];
       const endsRebase = options.mode === 'overwrite' && there?.busy === 'rebase';
       if (old !== undefined && here?.mark === old.here && there?.mark === old.there && !endsRebase) continue;
       const exchange = new Exchange(context, folder, new NodeRepository(link, folder, repositories), { here, there });
@@ -78,8 +81,8 @@ export class GitRound {
   }
 
   /** Whether the root's repository is on different branches here and there, so that the node's edits must wait. */
-  isSplit(sourcesChangedThere: boolean): boolean {
-    return this.#exchanges.find(({ folder }) => folder === '')?.isSplit(sourcesChangedThere) ?? false;
+  isOnOtherBranch(sourcesChangedThere: boolean): boolean {
+    return this.#exchanges.find(({ folder }) => folder === '')?.isOnOtherBranch(sourcesChangedThere) ?? false;
   }
 
   /** Those of the paths that the root's repository tracks; none if git has moved at neither endpoint. */
@@ -92,9 +95,9 @@ export class GitRound {
    * too. In an outward round it also keeps a job's tree from being taken off its branch, on which the job may commit.
    */
   get waitsForRebase(): boolean {
-    const { marks, mode } = this.#options;
+    const { fingerprints, mode } = this.#options;
     const waits = ({ folder, hasCommits, hasLeftBranch }: Exchange): boolean =>
-      marks.here[folder]?.busy === 'rebase' && (hasCommits || (mode === 'outward' && hasLeftBranch));
+      fingerprints.here[folder]?.busy === 'rebase' && (hasCommits || (mode === 'outward' && hasLeftBranch));
     return [...this.#running.keys()].some(waits);
   }
 
@@ -116,13 +119,16 @@ export class GitRound {
    * Finds the changes there that equal a commit which was here before the jobs, and the folders above them. Starts no
    * process if there are no changes. @param cameHome is what earlier rounds of these jobs did to git here, oldest first
    */
-  async asInOwnCommits(changes: ReadonlyMap<string, At>, cameHome: readonly GitChange[]): Promise<Set<string>> {
-    const { here, marks, mode, nodeName } = this.#options;
+  async matchingUserCommits(
+    changes: ReadonlyMap<string, MaybeEntry>,
+    cameHome: readonly GitChange[],
+  ): Promise<Set<string>> {
+    const { here, fingerprints, mode, nodeName } = this.#options;
     const found = new Set<string>();
     if (changes.size === 0 || mode !== 'full') return found;
     const fetched = new Map<string, GitState | null>(this.#exchanges.map(({ folder }) => [folder, null]));
     await this.#each(async (exchange) => void fetched.set(exchange.folder, await exchange.fetched()));
-    for (const folder of Object.keys(marks.here)) {
+    for (const folder of Object.keys(fingerprints.here)) {
       const start = folder === '' ? '' : `${folder}/`;
       const inside = [...changes].filter(([path, entry]) => path.startsWith(start) && entry?.kind !== 'folder');
       if (inside.length === 0 || fetched.get(folder) === null) continue;
@@ -133,7 +139,7 @@ export class GitRound {
         // A repository without an exchange is alike on both sides.
         const states = { own: withDelta(state, back), there: fetched.get(folder) ?? state };
         const named = new Map(inside.map(([path, entry]) => [path.slice(start.length), entry]));
-        for (const path of await asInOwnCommits(repository, states, named)) found.add(below(folder, path));
+        for (const path of await matchingUserCommits(repository, states, named)) found.add(below(folder, path));
       } catch (error) {
         const why = describeFailure(error);
         this.#notifyOnce(`the changes on ${nodeName} can't be compared with ${shownGit(folder)}: ${why}`);
@@ -147,8 +153,8 @@ export class GitRound {
    * Runs before files are placed: brings objects and new stashes, and deletes there the repositories deleted here. With
    * `isHeld`, git's changes there go on the shelf, and are reverted in the tree.
    */
-  before({ isHeld, isSplit }: { readonly isHeld: boolean; readonly isSplit: boolean }): Promise<void> {
-    return this.#each((exchange) => exchange.before(isHeld, isSplit && exchange.folder === ''));
+  before({ isHeld, isOnOtherBranch }: { readonly isHeld: boolean; readonly isOnOtherBranch: boolean }): Promise<void> {
+    return this.#each((exchange) => exchange.before(isHeld, isOnOtherBranch && exchange.folder === ''));
   }
 
   /** After files are placed, this makes missing repositories and moves git on both sides. */
@@ -159,8 +165,10 @@ export class GitRound {
   }
 
   /** Says why git's changes there did not come home, if `after` says so. */
-  get whyUnsettled(): string {
-    const busy = this.#exchanges.map(({ folder, isSettled }) => !isSettled && this.#options.marks.here[folder]?.busy);
+  get whyChangesStayedThere(): string {
+    const busy = this.#exchanges.map(
+      ({ folder, isSettled }) => !isSettled && this.#options.fingerprints.here[folder]?.busy,
+    );
     if (busy.includes('locked')) return 'git is at work here (index.lock)';
     return busy.includes('rebase') ? 'a rebase, a bisect or the like is under way here' : 'git was at work or failed';
   }

@@ -1,6 +1,6 @@
 import { MIB } from '../../util/units.ts';
 import { branchOf, commitOf, type GitState, INDEX, objectsOf, stagesOf, tipsOf } from '../rules/git-state.ts';
-import type { At } from '../rules/round/path-states.ts';
+import type { MaybeEntry } from '../rules/round/path-states.ts';
 import { hashOf } from '../files/file-content.ts';
 import { entriesOf } from './reconcile-refs.ts';
 import type { Repository } from './repository.ts';
@@ -17,10 +17,10 @@ const COMPARED_BYTES_MAX = 16 * MIB;
  * @param states.own is the state here without what the jobs have brought home
  * @param changes are named by their paths in this repository
  */
-export async function asInOwnCommits(
+export async function matchingUserCommits(
   repository: Repository,
   { own, there }: { readonly own: GitState; readonly there: GitState },
-  changes: ReadonlyMap<string, At>,
+  changes: ReadonlyMap<string, MaybeEntry>,
 ): Promise<string[]> {
   const bases = await basesOf(repository, own, there);
   const leftTheIndex = (path: string): boolean => own.has(INDEX + path) && !there.has(INDEX + path);
@@ -53,7 +53,7 @@ export async function asInOwnCommits(
 
 const hashOfText = (bytes: string): string => hashOf(Buffer.from(bytes, 'latin1'));
 
-const modeOf = (entry: NonNullable<At>): string =>
+const modeOf = (entry: NonNullable<MaybeEntry>): string =>
   entry.kind === 'file' ? (entry.mode & 0o100 ? '100755' : '100644') : '120000';
 
 /** Finds what is checked out or being merged there if `own` reaches it, else the commits of `own` below it. */

@@ -27,20 +27,23 @@ export async function reconcile(
   repository: Repository,
   states: GitStates,
   nodeName: string,
-  isSplit: boolean,
+  isOnOtherBranch: boolean,
 ): Promise<{ delta: GitDelta; notices: string[] }> {
   const notices: string[] = [];
-  const joiner = new Joiner(repository, notices);
+  const replayer = new CommitReplayer(repository, notices);
   const delta = await reconcileGit({
     ...states,
     nodeName,
-    isSplit,
-    taken: new Set([...(await repository.branchesOfOthers()), ...(isSplit ? [branchOf(states.here) ?? ''] : [])]),
-    replay: (agreed, here, there) => joiner.replay(agreed, here, there),
+    isOnOtherBranch,
+    taken: new Set([
+      ...(await repository.branchesOfOthers()),
+      ...(isOnOtherBranch ? [branchOf(states.here) ?? ''] : []),
+    ]),
+    replay: (agreed, here, there) => replayer.replay(agreed, here, there),
     merge: (agreed, here, there) => mergeEntries(repository, [agreed, here, there]),
     notify: (notice) => notices.push(notice),
   });
-  return { delta: await joiner.withTagsMoved(delta), notices };
+  return { delta: await replayer.withTagsMoved(delta), notices };
 }
 
 /** Lists the files of a commit, as the keys and values of an index. */
@@ -85,7 +88,7 @@ async function mergeTexts(repository: Repository, texts: readonly Buffer[]): Pro
 }
 
 /** Puts a node's commits on top of those made here, as one folder would have made them. */
-class Joiner {
+class CommitReplayer {
   readonly #repository: Repository;
   readonly #notices: string[];
   readonly #newIds = new Map<string, string>();

@@ -33,7 +33,7 @@ export class Repositories {
   }
 
   /** Returns null unless it is a real folder of the project. */
-  topOf(folder: string): string | null {
+  pathOfFolder(folder: string): string | null {
     const root = isRepositoryFolder(folder) ? this.root : null;
     if (root === null || folder === '') return root;
     const top = `${root}/${folder}`;
@@ -42,7 +42,7 @@ export class Repositories {
 
   /** In a tree, a `.git` that leads out of the tree counts as none. */
   find(folder: string): Repository | null {
-    const top = this.topOf(folder);
+    const top = this.pathOfFolder(folder);
     const places = top === null ? null : gitPlacesOf(top);
     const known = this.#known.get(folder);
     if (known?.top === top && known.places.own === places?.own && known.places.shared === places.shared) return known;
@@ -69,13 +69,13 @@ export class Repositories {
   }
 
   hasDotGit(folder: string): boolean {
-    const top = this.topOf(folder);
+    const top = this.pathOfFolder(folder);
     return top !== null && lstatOrNull(`${top}/.git`) !== null;
   }
 
   /** Returns null if the folder is missing. */
   async make(folder: string, format: ObjectFormat): Promise<Repository | null> {
-    const top = this.topOf(folder);
+    const top = this.pathOfFolder(folder);
     if (top === null) return null;
     if (!isUtf8(top)) throw new GitFailure('the name of its folder is not UTF-8');
     if (this.hasDotGit(folder)) throw new GitFailure('a .git that is no usable repository is in the way');
@@ -88,7 +88,7 @@ export class Repositories {
   }
 
   remove(folder: string): void {
-    const top = this.topOf(folder);
+    const top = this.pathOfFolder(folder);
     if (top !== null) rmSync(pathOf(`${top}/.git`), { recursive: true, force: true });
     this.#known.delete(folder);
   }

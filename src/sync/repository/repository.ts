@@ -15,7 +15,7 @@ import { createGit, foreignOwner, type Git, type GitResult, type GitStreams } fr
 import { addIndex, type GitIndex, readGitIndex } from '../git/index-file.ts';
 import type { GitPlaces } from '../git/git-folders.ts';
 import { GitFailure } from './failure.ts';
-import { GitFiles, type Seen } from './git-files.ts';
+import { GitFiles, type Parsed } from './git-files.ts';
 import { readReftables } from './reftables.ts';
 import { SettingsFiles } from './settings-files.ts';
 import { isRefThatTravels, type Scan, StateReader } from './state-reader.ts';
@@ -61,7 +61,7 @@ export class Repository {
   readonly settingsFiles: SettingsFiles;
   readonly #git: Git;
   readonly #reader: StateReader;
-  #listed: Seen<readonly GitSetting[]> | null = null;
+  #listed: Parsed<readonly GitSetting[]> | null = null;
   #last: Snapshot | null = null;
 
   constructor(top: string, places: GitPlaces, env: Readonly<Record<string, string>>, isHere: boolean) {

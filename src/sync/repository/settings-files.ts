@@ -6,7 +6,7 @@ import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { listFolder, pathOf, resolveLinks } from '../files/byte-files.ts';
 import type { GitPlaces } from '../git/git-folders.ts';
-import { digestOf, type GitFiles, Remembered, type Seen } from './git-files.ts';
+import { digestOf, type GitFiles, StatCache, type Parsed } from './git-files.ts';
 
 const SYSTEM_FILES = ['/etc/gitconfig', '/opt/homebrew/etc/gitconfig', '/usr/local/etc/gitconfig'];
 const FILES_MAX = 100;
@@ -19,7 +19,7 @@ const USUAL_HOOKS = `applypatch-msg pre-applypatch post-applypatch pre-commit pr
   post-index-change`.split(/\s+/);
 
 /** All settings in the files, whether or not the condition of an `includeIf` holds. `files` includes missing ones. */
-export type SettingsSeen = Seen<readonly GitSetting[]> & { readonly files: readonly string[] };
+export type ParsedSettings = Parsed<readonly GitSetting[]> & { readonly files: readonly string[] };
 
 /** Reads the files with a repository's settings without starting git. Paths are absolute, one character per byte. */
 export class SettingsFiles {
@@ -28,7 +28,7 @@ export class SettingsFiles {
   readonly #files: GitFiles;
   readonly #home: string;
   readonly #userFolder: string;
-  readonly #parsed = new Remembered<Seen<GitSetting[]>>();
+  readonly #parsed = new StatCache<Parsed<GitSetting[]>>();
 
   constructor(top: string, places: GitPlaces, files: GitFiles, env: Readonly<Record<string, string>>) {
     this.#top = top;
@@ -39,7 +39,7 @@ export class SettingsFiles {
   }
 
   /** Reads the repository's own files, without those that they include. */
-  own(): SettingsSeen {
+  own(): ParsedSettings {
     return this.#read(this.#ownFiles(), false);
   }
 
@@ -47,12 +47,12 @@ export class SettingsFiles {
     return this.own().value.findLast(({ key }) => key === wanted)?.value;
   }
 
-  all(): SettingsSeen {
+  all(): ParsedSettings {
     const ofUser = [`${this.#userFolder}/config`, `${this.#home}/.gitconfig`];
     return this.#read([...SYSTEM_FILES, ...ofUser, ...this.#ownFiles()], true);
   }
 
-  of(file: string): Seen<GitSetting[]> | null {
+  of(file: string): Parsed<GitSetting[]> | null {
     return this.#parsed.of(file, () => {
       const text = this.#files.read(file, GIT_CONFIG_BYTES_MAX * FILES_MAX)?.toString('latin1') ?? '';
       return { value: parseGitConfig(text), digest: digestOf(text) };
@@ -88,7 +88,7 @@ export class SettingsFiles {
     return [`${this.#places.shared}/config`, `${this.#places.own}/config.worktree`];
   }
 
-  #read(first: readonly string[], followsIncludes: boolean): SettingsSeen {
+  #read(first: readonly string[], followsIncludes: boolean): ParsedSettings {
     const files = new Set(first);
     const settings: GitSetting[] = [];
     let digests = '';

@@ -10,13 +10,13 @@ import {
   SHARED_FILES,
   SYMBOLIC,
 } from '../rules/git-state.ts';
-import { type GitMarks, OBJECT_BYTES, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
+import { type GitFingerprints, OBJECT_BYTES, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import { STASH_LOG } from '../../protocol/sync/tree-path.ts';
 import { listFolder, listNames, lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, type GitIndex, parseGitIndex } from '../git/index-file.ts';
 import { type GitPlaces, TABLES_LIST } from '../git/git-folders.ts';
-import { digestOf, type GitFiles, Remembered, type Seen } from './git-files.ts';
-import type { SettingsFiles, SettingsSeen } from './settings-files.ts';
+import { digestOf, type GitFiles, StatCache, type Parsed } from './git-files.ts';
+import type { SettingsFiles, ParsedSettings } from './settings-files.ts';
 
 export const UNDER_WAY = ['rebase-merge', 'rebase-apply', 'sequencer', 'BISECT_START'];
 /** The prefix of the mark of a repository there whose HEAD names a missing commit. */
@@ -39,11 +39,11 @@ interface RefFolder {
 /** A repository's files at one moment. The `mark` is a fingerprint of their contents, not of their times. */
 export interface Scan {
   readonly mark: string;
-  readonly busy: GitMarks[string]['busy'];
+  readonly busy: GitFingerprints[string]['busy'];
   readonly format: ObjectFormat;
-  readonly settings: SettingsSeen;
+  readonly settings: ParsedSettings;
   /** It is null if there is no index, and its value is null if git has to convert it first. */
-  readonly index: Seen<GitIndex | null> | null;
+  readonly index: Parsed<GitIndex | null> | null;
   /** Gives the state without index and settings, and without what is in reftables. */
   rest(): Map<string, string>;
   locks(): string[];
@@ -55,10 +55,10 @@ export class StateReader {
   readonly #files: GitFiles;
   readonly #settings: SettingsFiles;
   readonly #isHere: boolean;
-  readonly #texts = new Remembered<Seen<string> | null>();
-  readonly #indexes = new Remembered<Seen<GitIndex | null>>();
-  readonly #refFolders = new Remembered<Seen<RefFolder>>();
-  readonly #isPacked = new Remembered<boolean>();
+  readonly #texts = new StatCache<Parsed<string> | null>();
+  readonly #indexes = new StatCache<Parsed<GitIndex | null>>();
+  readonly #refFolders = new StatCache<Parsed<RefFolder>>();
+  readonly #isPacked = new StatCache<boolean>();
 
   constructor(places: GitPlaces, files: GitFiles, settings: SettingsFiles, isHere: boolean) {
     this.#places = places;
@@ -72,7 +72,7 @@ export class StateReader {
     const names = new Set(listNames(own));
     const settings = this.#isHere ? this.#settings.all() : this.#settings.own();
     const format = this.#settings.ownValue('extensions.objectformat') === 'sha256' ? 'sha256' : 'sha1';
-    const texts = new Map<string, Seen<string> | null>();
+    const texts = new Map<string, Parsed<string> | null>();
     for (const name of OWN_FILES)
       if (names.has(name.split('/')[0] ?? '')) texts.set(FILE + name, this.text(`${own}/${name}`));
     for (const name of SHARED_FILES) texts.set(FILE + name, this.text(`${shared}/${name}`));
@@ -109,7 +109,7 @@ export class StateReader {
     };
   }
 
-  text(file: string, bytesMax?: number): Seen<string> | null {
+  text(file: string, bytesMax?: number): Parsed<string> | null {
     return this.#texts.of(file, () => {
       const bytes = this.#files.read(file, bytesMax);
       return bytes === null ? null : { value: bytes.toString('latin1'), digest: digestOf(bytes) };
@@ -129,7 +129,7 @@ export class StateReader {
   }
 
   /** The digest leaves out inodes and times, which `git status` rewrites. */
-  #index(format: ObjectFormat): Seen<GitIndex | null> {
+  #index(format: ObjectFormat): Parsed<GitIndex | null> {
     const source = this.#files.read(`${this.#places.own}/index`, GIT_INDEX_BYTES_MAX) ?? Buffer.alloc(0);
     const read = parseGitIndex(source, format);
     if (!read.ok) return { value: null, digest: digestOf(source) };
@@ -137,14 +137,14 @@ export class StateReader {
   }
 
   /** Git renames refs into place, which changes their folder. Only branches are also written by hand. */
-  #refsBelow(folder: string): Seen<RefFolder>[] {
-    const read = (): Seen<RefFolder> => this.#refFolder(folder);
+  #refsBelow(folder: string): Parsed<RefFolder>[] {
+    const read = (): Parsed<RefFolder> => this.#refFolder(folder);
     const isOfBranches = /^refs\/heads(?:\/|$)/.test(folder);
     const found = isOfBranches ? read() : this.#refFolders.of(`${this.#places.shared}/${folder}`, read);
     return found === null ? [] : [found, ...found.value.folders.flatMap((inner) => this.#refsBelow(inner))];
   }
 
-  #refFolder(folder: string): Seen<RefFolder> {
+  #refFolder(folder: string): Parsed<RefFolder> {
     const found: RefFolder = { refs: [], folders: [], locks: [] };
     const entries = listFolder(`${this.#places.shared}/${folder}`) ?? [];
     for (const { name, kind } of entries.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {

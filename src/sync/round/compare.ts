@@ -7,7 +7,7 @@ import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
 import { pause } from '../../platform/pause.ts';
 import type { RoundRequest } from '../thread/origin-interface.ts';
 import type { Entries, Entry } from '../../protocol/sync/file-entry.ts';
-import type { GitMarks } from '../../protocol/sync/git-calls.ts';
+import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { CLOCKS_APART_MS } from '../../platform/disk-clock.ts';
 import { hashOf } from '../files/file-content.ts';
@@ -15,7 +15,7 @@ import type { ScanHere } from '../scan/scan-types.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { BATCH_BYTES } from './pipeline.ts';
-import { withoutStaying } from './kept-dependencies.ts';
+import { withoutUnsyncedDependencies } from './kept-dependencies.ts';
 import { settle, settleHere } from './intentions.ts';
 import type { Pair, ProjectStore } from './project-store.ts';
 import type { Report } from './report.ts';
@@ -44,7 +44,7 @@ export interface RoundParts {
 export interface Scans {
   readonly here: ScanHere;
   readonly there: ScanThere;
-  readonly marksHere: GitMarks;
+  readonly fingerprintsHere: GitFingerprints;
   readonly scannedMs: number;
   /** The project's folder was replaced by another one since earlier jobs ran. */
   readonly isNewFolder: boolean;
@@ -55,14 +55,14 @@ export interface Scans {
 /** Scans both endpoints at a moment when git is busy on neither. @throws RoundError if no such moment comes */
 export async function scanBoth(parts: RoundParts): Promise<Scans> {
   const { request, store, pair } = parts;
-  const { scan, nodeName, isTick, isThorough, jobs, prepared, installed, kind } = request;
-  const depth = isTick ? 'hinted' : 'watched';
+  const { scan, nodeName, isPeriodic, isThorough, jobs, prepared, installed, kind } = request;
+  const depth = isPeriodic ? 'hinted' : 'watched';
   const outputs = [...new Set(jobs.flatMap((job) => (job.stage === 'running' ? [] : job.outputs)))];
   let isNewFolder = false;
-  for (const untilMs = Date.now() + (isTick ? 0 : GIT_WAIT_MS_MAX); ; await pause(GIT_POLL_MS)) {
+  for (const untilMs = Date.now() + (isPeriodic ? 0 : GIT_WAIT_MS_MAX); ; await pause(GIT_POLL_MS)) {
     await store.endpoint.finish();
     const scannedMs = Date.now();
-    const before = store.git.marks(store.repositories ?? []);
+    const before = store.git.fingerprints(store.repositories ?? []);
     const scanned = await store.scanner.scan(scan, depth);
     if (!scanned.ok) throw new RoundError(scanned.error.code, scanned.error.message);
     const here = scanned.value;
@@ -92,27 +92,27 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
     const allowed = Object.entries(seen.marks).filter(([folder]) => repositories.includes(folder) || travels(folder));
     const there = { ...seen, marks: Object.fromEntries(allowed) };
     const isApart = there.nowMs < askedMs - CLOCKS_APART_MS || there.nowMs > Date.now() + CLOCKS_APART_MS;
-    const marksHere = store.git.marks(here.repositories);
+    const fingerprintsHere = store.git.fingerprints(here.repositories);
     const scans = {
-      here: asCompared(request, withoutStaying(parts, here, there)),
+      here: asCompared(request, withoutUnsyncedDependencies(parts, here, there)),
       there: asCompared(request, there),
-      marksHere,
+      fingerprintsHere,
       scannedMs,
       isNewFolder,
       skewMs: isApart ? there.nowMs - askedMs : 0,
     };
-    const busy = (marks: GitMarks, how: string): boolean => Object.values(marks).some((one) => one.busy === how);
+    const busy = (marks: GitFingerprints, how: string): boolean => Object.values(marks).some((one) => one.busy === how);
     const rests = kind !== 'overwrite' && busy(there.marks, 'rebase') ? rebaseText(nodeName) : null;
     if (rests !== pair.facts.rests) pair.update({ rests });
     if (rests !== null) throw new RoundError('rests', rests);
     const isBusyThere = !there.isSteady || (kind !== 'overwrite' && busy(there.marks, 'locked'));
     const hasMoved = Object.entries(before).some(
-      ([name, { mark }]) => name in marksHere && mark !== marksHere[name]?.mark,
+      ([name, { mark }]) => name in fingerprintsHere && mark !== fingerprintsHere[name]?.mark,
     );
-    if (!isBusyThere && !hasMoved && !busy(marksHere, 'locked')) return scans;
+    if (!isBusyThere && !hasMoved && !busy(fingerprintsHere, 'locked')) return scans;
     if (Date.now() < untilMs) continue;
     // Files are exchanged even if git stays locked here, since a git hook may be waiting for this very round.
-    if (!isBusyThere && !isTick) return scans;
+    if (!isBusyThere && !isPeriodic) return scans;
     throw new RoundError('locked', `git is at work ${isBusyThere ? `on ${nodeName}` : 'here'} (index.lock)`);
   }
 }
@@ -156,7 +156,7 @@ function asCompared<Scan extends { readonly entries: Entries }>({ isMirror }: Ro
 /** Whether a repository that is new there may be made here. The rules here decide, whatever the node says. */
 function mayTravel({ git }: ProjectStore, here: ScanHere, folder: string): boolean {
   if (!here.treeRules.git || git.repositories.hasDotGit(folder)) return false;
-  return folder === '' || (!here.leavesOut(folder, true) && here.topOf(folder, true) === null);
+  return folder === '' || (!here.leavesOut(folder, true) && here.ignoredRootOf(folder, true) === null);
 }
 
 const rebaseText = (node: string): string =>
@@ -164,7 +164,7 @@ const rebaseText = (node: string): string =>
 
 export interface Compared extends Scope {
   /** There was no agreed state with this tree, so nothing merges. */
-  readonly isStateless: boolean;
+  readonly lacksAgreedState: boolean;
   /** Files that could not be read as the scan saw them. */
   readonly unsteady: Set<string>;
   /** Files that begin with their agreed content, and have more. */
@@ -177,8 +177,8 @@ export interface Compared extends Scope {
 /** Finds the paths that the round exchanges, and hashes those whose content decides. */
 export async function compare(parts: RoundParts, scans: Scans): Promise<Compared> {
   const { request, store, pair, tree } = parts;
-  const isStateless = request.kind === 'overwrite' || pair.facts.identities?.there !== scans.there.identity;
-  if (isStateless) beginAnew(parts, scans);
+  const lacksAgreedState = request.kind === 'overwrite' || pair.facts.identities?.there !== scans.there.identity;
+  if (lacksAgreedState) beginAnew(parts, scans);
   const [isRestored, doubted] = [pair.facts.isRestored === true, new Set(pair.doubted.all.keys())];
   const isInDoubt = (path: string): boolean => request.kind !== 'overwrite' && (isRestored || doubted.has(path));
   for (const path of doubted) {
@@ -188,14 +188,14 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
   }
   const isUnlimited = request.budget?.bytesMax === Number.MAX_SAFE_INTEGER;
   const budget = scans.skewMs === 0 || isUnlimited || request.budget === null ? request.budget : NO_BUDGET;
-  const mine = { ...boundOf(scans.here), entries: withPrivateSecrets(scans.here) };
+  const mine = { ...endpointOf(scans.here), entries: withPrivateSecrets(scans.here) };
   const rules = { isSamePlace: request.isSamePlace, budget };
   const inputs = [
     mine.entries,
-    mine.out,
+    mine.excluded,
     scans.here.treeRules,
     scans.there.entries,
-    scans.there.out,
+    scans.there.excluded,
     pair.agreed.revision,
     JSON.stringify([rules, request.installed, request.prepared]),
   ];
@@ -204,9 +204,9 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
   const scope = isAsBefore ? last.scope : scopeOf(pair.agreed.all, mine, scans.there, rules);
   if (scope.changed.size === 0) scopes.set(pair, { inputs, scope });
   else scopes.delete(pair);
-  if (isStateless) {
-    for (const [path, { top }] of scope.bound.size === 0 ? [] : scope.there)
-      if (scope.bound.has(top ?? '')) pair.agreed.set(path, null);
+  if (lacksAgreedState) {
+    for (const [path, { top }] of scope.unportable.size === 0 ? [] : scope.there)
+      if (scope.unportable.has(top ?? '')) pair.agreed.set(path, null);
   }
   const [here, there] = await Promise.all([
     hashOn(store.endpoint, scope, scope.here, toHashHere(scope)),
@@ -216,7 +216,7 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
   const changed = new Set<string>();
   for (const path of scope.changed) {
     // Without an agreed state, an unchanged file there was taken as agreed. Store the hash that it has now.
-    if (isStateless && scope.there.get(path) === scope.agreed.get(path))
+    if (lacksAgreedState && scope.there.get(path) === scope.agreed.get(path))
       pair.agreed.set(path, there.entries.get(path) ?? null);
     const old = scope.agreed.get(path);
     const isChangedThere = !isSame(there.entries.get(path), old);
@@ -226,40 +226,49 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
     if (isChangedThere && here.unsteady.has(path)) unsteady.add(path);
     if (isChangedThere || !isSame(here.entries.get(path), old)) changed.add(path);
   }
-  for (const path of changedByPreparation(parts, scans, { ...scope, there: there.entries, changed })) {
+  for (const path of changedByInstall(parts, scans, { ...scope, there: there.entries, changed })) {
     // Once the version there counts as the agreed one, the one here is sent like any edit.
-    if (request.followsPreparation) pair.agreed.set(path, there.entries.get(path) ?? null);
+    if (request.followsInstall) pair.agreed.set(path, there.entries.get(path) ?? null);
     else changed.delete(path);
     for (const marked of [unsteady, here.grew, there.grew]) marked.delete(path);
   }
   const grown = { grewHere: here.grew, grewThere: there.grew };
-  return { ...scope, here: here.entries, there: there.entries, changed, isStateless, unsteady, isInDoubt, ...grown };
+  return {
+    ...scope,
+    here: here.entries,
+    there: there.entries,
+    changed,
+    lacksAgreedState,
+    unsteady,
+    isInDoubt,
+    ...grown,
+  };
 }
 
 /**
  * Finds the sources that a preparation (an install) may have changed or deleted there. Such changes never come home. If
  * commands may have changed the tree, too, only paths in the folders that the preparation makes are counted.
  */
-function changedByPreparation({ request, pair }: RoundParts, scans: Scans, scope: Scope): string[] {
+function changedByInstall({ request, pair }: RoundParts, scans: Scans, scope: Scope): string[] {
   const preparing = request.jobs.filter(({ isPreparing }) => isPreparing).map(({ job }) => job);
   if (preparing.length === 0) return [];
   const all = [...request.jobs.map(({ job }) => job), ...scans.there.running];
   const isAlone = all.every((job) => preparing.includes(job));
   const [made, pending] = [new Set(request.prepared), new Set(pair.pending.all.keys())];
-  const { agreed, there, changed, topOf } = scope;
+  const { agreed, there, changed, ignoredRootOf } = scope;
   const sinceUs = (Math.min(...request.jobs.map(({ sinceMs }) => sinceMs)) + scans.skewMs) * 1000;
   const isOfEarlierJob = (path: string): boolean =>
     pair.facts.mayHoldMore && (fileOf(there.get(path))?.timeUs ?? sinceUs) < sinceUs;
   return [...changed]
-    .filter((path) => agreed.has(path) && topOf(path) === null && !isSame(there.get(path), agreed.get(path)))
+    .filter((path) => agreed.has(path) && ignoredRootOf(path) === null && !isSame(there.get(path), agreed.get(path)))
     .filter((path) => ((isAlone && !isOfEarlierJob(path)) || isWithin(path, made)) && !isWithin(path, pending));
 }
 
-const boundOf = (snapshot: ScanHere) => ({
-  out: snapshot.out,
+const endpointOf = (snapshot: ScanHere) => ({
+  excluded: snapshot.excluded,
   repositories: snapshot.repositories,
   foldsNames: snapshot.foldsNames,
-  topOf: snapshot.topOf.bind(snapshot),
+  ignoredRootOf: snapshot.ignoredRootOf.bind(snapshot),
   leavesOut: snapshot.leavesOut.bind(snapshot),
   isInstalled: snapshot.isInstalled.bind(snapshot),
 });
@@ -334,7 +343,7 @@ async function hashOn(endpoint: Endpoint, scope: Scope, seen: Entries, paths: re
   for (const [at, { path, entry, old }] of files.entries()) {
     const found = hashed[at] ?? null;
     // Appending to a file of a package would also change it in the store that it is linked to.
-    const mayGrow = hasGrown(entry, old) && !isNamedAsInstalled(scope.topOf(path) ?? '');
+    const mayGrow = hasGrown(entry, old) && !isNamedAsInstalled(scope.ignoredRootOf(path) ?? '');
     if (found !== null && mayGrow && found.prefixHash === old?.hash) grew.add(path);
     const isGrowing = grew.has(path) || (isLog(path) && old === undefined);
     if (found !== null && (found.isSteady || isGrowing)) known.set(path, { ...entry, hash: found.hash });

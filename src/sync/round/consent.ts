@@ -1,10 +1,10 @@
 import { bytesOfText, unifiedText } from '../../util/byte-text.ts';
 import { KIB } from '../../util/units.ts';
-import { isDependencyFolder, tellingLocks } from '../rules/dependency-recipes.ts';
+import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-recipes.ts';
 import { fileOf, filesOf, foldersAbove, pathsWhere, type States } from '../rules/round/path-states.ts';
-import { changedThere, type WaitRules } from '../rules/round/held-changes.ts';
+import { changedThere, type HoldRules } from '../rules/round/held-changes.ts';
 import { classifyToolConfig, readsLikeSettings } from '../rules/tool-config-files.ts';
-import type { OutReason } from '../../protocol/sync/file-entry.ts';
+import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { below, folderOf, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';
 import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import { lstatOrNull, readIgnoreFile } from '../files/byte-files.ts';
@@ -22,10 +22,10 @@ const RULE_FILES: ReadonlySet<string> = new Set(['.gitignore', IGNORE_FILE, '.me
 const nameInAnyCase = (path: string): string => nameOf(path).toLowerCase();
 
 /** The paths here that the tree never got: those that the scan leaves out, except caches, and unsent ignored files. */
-export function withheldIn(here: ScanHere, agreed: States['agreed']): Map<string, OutReason | 'unsent'> {
-  const withheld = new Map<string, OutReason | 'unsent'>();
+export function withheldIn(here: ScanHere, agreed: States['agreed']): Map<string, ExclusionReason | 'unsent'> {
+  const withheld = new Map<string, ExclusionReason | 'unsent'>();
   for (const [path, { top }] of here.entries) if (top !== undefined && !agreed.has(path)) withheld.set(top, 'unsent');
-  for (const [path, why] of here.out) if (why !== 'cache') withheld.set(path, why);
+  for (const [path, why] of here.excluded) if (why !== 'cache') withheld.set(path, why);
   return withheld;
 }
 
@@ -33,16 +33,17 @@ export async function checkContents(
   { store, request }: RoundParts,
   { states, jobs, scans: { here: scan } }: { states: Compared; jobs: readonly RoundJob[]; scans: Scans },
   fetcher: Fetcher,
-): Promise<Pick<WaitRules, 'loosened' | 'readLikeSettings'>> {
+): Promise<Pick<HoldRules, 'loosened' | 'readLikeSettings'>> {
   if (request.kind !== 'full') return {};
-  const { here, there, agreed, topOf } = states;
+  const { here, there, agreed, ignoredRootOf } = states;
   const [root, theirs] = [bytesOfText(store.project.root), changedThere(states)];
   const isUpTo = (bytes: number, path: string): boolean => (fileOf(there.get(path))?.size ?? Infinity) <= bytes;
   const ruleFiles = theirs.filter(
-    (path) => RULE_FILES.has(nameInAnyCase(path)) && !scan.isInstalled(topOf(path) ?? ''),
+    (path) => RULE_FILES.has(nameInAnyCase(path)) && !scan.isInstalled(ignoredRootOf(path) ?? ''),
   );
   const unclear = theirs.filter(
-    (path) => classifyToolConfig(path) === 'content' && topOf(path) === null && isUpTo(SETTINGS_BYTES_MAX, path),
+    (path) =>
+      classifyToolConfig(path) === 'content' && ignoredRootOf(path) === null && isUpTo(SETTINGS_BYTES_MAX, path),
   );
   const wanted = filesOf(there, [...unclear, ...ruleFiles.filter((path) => isUpTo(RULES_CHARS_MAX, path))]);
   // A file that could not be fetched counts as dangerous.
@@ -65,7 +66,7 @@ export async function checkContents(
     const changeAt = ignoreChange(folder, before, after);
     // A folder of dependencies that becomes ignored goes whole, whatever the names in it.
     const opens = (above: string, change = changeAt(above, true)): boolean =>
-      change < 0 || (change > 0 && (isDependencyFolder(above) || tellingLocks(above).length > 0));
+      change < 0 || (change > 0 && (isDependencyFolder(above) || identifyingLockfiles(above).length > 0));
     const isExposed = (one: string): boolean =>
       changeAt(one, lstatOrNull(`${root}/${one}`)?.isDirectory() === true) < 0 ||
       foldersAbove(one).some((above) => above.length > folder.length && opens(above));
@@ -74,9 +75,11 @@ export async function checkContents(
     return name === IGNORE_FILE && folderStays && !onlyIgnoresMore(before, after) ? 'may expose' : null;
   };
   // Some folders count as dependencies only beside a lockfile, so a new lockfile could expose what they hold.
-  const locks = pathsWhere(scan.out, (why) => why === 'secret' || why === 'ignore_file')
+  const locks = pathsWhere(scan.excluded, (why) => why === 'secret' || why === 'ignore_file')
     .flatMap(foldersAbove)
-    .flatMap((above) => (topOf(above) === null ? [] : tellingLocks(above).map((name) => below(folderOf(above), name))))
+    .flatMap((above) =>
+      ignoredRootOf(above) === null ? [] : identifyingLockfiles(above).map((name) => below(folderOf(above), name)),
+    )
     .filter((lock) => states.changed.has(lock) && !here.has(lock) && !agreed.has(lock));
   return {
     loosened: new Map([

@@ -2,9 +2,9 @@ import { bytesOfText } from '../../util/byte-text.ts';
 import { mergeKindOf } from '../rules/round/merge-kinds.ts';
 import { notOutward, postponedPaths, stuckWhileOpen } from '../rules/round/postponed.ts';
 import { type Loser, reconcile, type Reconciled } from '../rules/round/reconcile.ts';
-import { newestStaying } from '../rules/round/carried-products.ts';
+import { newestUnsyncedProduct } from '../rules/round/carried-products.ts';
 import {
-  type At,
+  type MaybeEntry,
   fileOf,
   filesOf,
   hasSameContent,
@@ -15,18 +15,18 @@ import {
   roleOf,
   type SideName,
   timeOf,
-  type Units,
-  unitsOf,
-  withUnits,
+  type AtomicUnits,
+  atomicUnitsOf,
+  withWholeUnits,
 } from '../rules/round/path-states.ts';
 import { AHEAD_US_MAX, raiseSources, type TimeRules } from '../rules/round/file-times.ts';
 import {
   changedThere,
   needsWarning,
   targetsOfProtectedLinks,
-  type Waiting,
-  waitingChanges,
-  type WaitRules,
+  type HeldChanges,
+  heldChanges,
+  type HoldRules,
 } from '../rules/round/held-changes.ts';
 import type { RoundJob } from '../thread/origin-interface.ts';
 import type { FileEntry } from '../../protocol/sync/file-entry.ts';
@@ -37,43 +37,46 @@ import type { GitRound } from '../repository/git-round.ts';
 import type { Compared, Scans, RoundParts } from './compare.ts';
 import { checkContents } from './consent.ts';
 import { Fetcher, type Wanted } from './fetcher.ts';
-import type { MadeThere, ProjectStore } from './project-store.ts';
-import { comesWithTwin } from './place-there.ts';
+import type { Provenance, ProjectStore } from './project-store.ts';
+import { comesAsHardLink } from './place-there.ts';
 import { mergeFile } from './agreed-texts.ts';
 
 /** The second step of a round: it makes the plan by the pure rules, and fetches and merges what they need. */
 
-export interface Situation extends Pick<WaitRules, 'verdict' | 'isSplit'> {
+export interface Situation extends Pick<HoldRules, 'verdict' | 'isOnOtherBranch'> {
   readonly scans: Scans;
   readonly states: Compared;
   readonly jobs: readonly RoundJob[];
   readonly git: GitRound;
 }
 
-export interface Decided extends Waiting {
-  /** What each path is to hold on both endpoints after the round. The paths in `left` are not in it. */
-  readonly plan: Map<string, At>;
+export interface Decided extends HeldChanges {
+  /** What each path is to hold on both endpoints after the round. The paths in `postponed` are not in it. */
+  readonly plan: Map<string, MaybeEntry>;
   /** The paths that are postponed to a later round, for example because a file is `open` for writing. */
-  readonly left: Set<string>;
+  readonly postponed: Set<string>;
   readonly open: Readonly<Record<SideName, readonly string[]>>;
   readonly losers: readonly Loser[];
   /** The paths at which the plan has the changes of both sides. */
   readonly merged: Pick<ReadonlySet<string>, 'has'>;
-  readonly units: Units;
+  readonly units: AtomicUnits;
   readonly renewed: readonly string[];
   readonly fetcher: Fetcher;
 }
 
 export async function decide(parts: RoundParts, situation: Situation): Promise<Decided> {
   const { states, scans } = situation;
-  const units: Units = states.there.size === 0 ? new Map() : unitsOf(states);
+  const units: AtomicUnits = states.there.size === 0 ? new Map() : atomicUnitsOf(states);
   const fetcher = new Fetcher(parts, states.here);
-  const waiting = await waitingOf(parts, situation, units, fetcher);
+  const waiting = await heldChangesOf(parts, situation, units, fetcher);
   const reconciled = await reconcileAndMerge(parts, states, units, waiting, fetcher);
   const { plan, merged } = reconciled;
   const open = await openFiles(parts, situation, units, plan);
   const limitUs = (Date.now() + Math.max(0, scans.skewMs)) * 1000 + AHEAD_US_MAX;
-  const staying = { here: newestStaying(states, 'here', limitUs), there: newestStaying(states, 'there', limitUs) };
+  const staying = {
+    here: newestUnsyncedProduct(states, 'here', limitUs),
+    there: newestUnsyncedProduct(states, 'there', limitUs),
+  };
   const isBuilding = staying.there > parts.pair.facts.fullSinceMs * 1000;
   const hasGrown = (path: string): boolean =>
     states.grewThere.has(path) || (!states.agreed.has(path) && states.there.get(path)?.kind === 'file');
@@ -81,48 +84,56 @@ export async function decide(parts: RoundParts, situation: Situation): Promise<D
     ...(parts.request.kind === 'outward' ? notOutward(states, reconciled, isBuilding, hasGrown) : []),
     ...stuckWhileOpen(states, reconciled, units, open, hasGrown),
   ];
-  const postponed = (): Set<string> => postponedPaths(states, reconciled, units, [...stuck, ...states.unsteady]);
+  const findPostponed = (): Set<string> => postponedPaths(states, reconciled, units, [...stuck, ...states.unsteady]);
   const losers = shelvedLosers(reconciled, units);
   const shelved = [...waiting.waits.keys(), ...losers.flatMap(({ path, side }) => (side === 'there' ? [path] : []))];
-  const wanted = wantedOf(parts, states, plan, shelved, postponed(), new Set(open.there));
+  const wanted = wantedOf(parts, states, plan, shelved, findPostponed(), new Set(open.there));
   for (const path of await fetcher.fetch(wanted)) states.unsteady.add(path);
-  const left = postponed();
-  for (const path of left) plan.delete(path);
-  const waits = new Map([...waiting.waits].filter(([path]) => !left.has(path)));
-  const leftProducts = [...left].filter((path) => roleOf(states, path) === 'product');
-  staying.there = Math.max(staying.there, largestOf(leftProducts.map((path) => timeOf(states.there.get(path)))));
+  const postponed = findPostponed();
+  for (const path of postponed) plan.delete(path);
+  const waits = new Map([...waiting.waits].filter(([path]) => !postponed.has(path)));
+  const postponedProducts = [...postponed].filter((path) => roleOf(states, path) === 'product');
+  staying.there = Math.max(staying.there, largestOf(postponedProducts.map((path) => timeOf(states.there.get(path)))));
   const renewed = raise(parts, situation, plan, { staying, limitUs, withdrawn: new Set(waits.keys()) });
-  return { ...waiting, waits, plan, left, open, losers, merged, units, renewed, fetcher };
+  return { ...waiting, waits, plan, postponed, open, losers, merged, units, renewed, fetcher };
 }
 
-async function waitingOf(parts: RoundParts, situation: Situation, units: Units, fetcher: Fetcher): Promise<Waiting> {
+async function heldChangesOf(
+  parts: RoundParts,
+  situation: Situation,
+  units: AtomicUnits,
+  fetcher: Fetcher,
+): Promise<HeldChanges> {
   const { states, jobs, git } = situation;
   if (changedThere(states).length === 0) return { waits: new Map(), deleted: [] };
   const rules = {
-    ...(await waitRulesOf(parts, situation)),
+    ...(await holdRulesOf(parts, situation)),
     ...(await checkContents(parts, situation, fetcher)),
     units,
     lostByLfs: await lostByLfs(parts, states, fetcher),
   };
-  const waiting = waitingChanges(states, rules);
+  const waiting = heldChanges(states, rules);
   const held = [...waiting.waits].filter(([, why]) => needsWarning(why) || why === 'lfs');
   if (held.length === 0) return waiting;
   // A commit that an earlier job brought home does not count as the user's, or it could approve a dangerous file.
   const runsThings = held.some(([, why]) => why === 'runs things' || why === 'sends more');
   const sets = parts.store.shelf.all.filter(([, { atMs }]) => runsThings || atMs > startOf(jobs));
   const cameHome = sets.flatMap(([, set]) => set.git.flatMap(({ change, isApplied }) => (isApplied ? [change] : [])));
-  const committed = await git.asInOwnCommits(new Map(held.map(([path]) => [path, states.there.get(path)])), cameHome);
-  return waitingChanges(states, { ...rules, committed });
+  const committed = await git.matchingUserCommits(
+    new Map(held.map(([path]) => [path, states.there.get(path)])),
+    cameHome,
+  );
+  return heldChanges(states, { ...rules, committed });
 }
 
 /** Finds the sources in git-lfs here that are pointers there, or gone without having moved. */
 async function lostByLfs({ store }: RoundParts, states: Compared, fetcher: Fetcher): Promise<Set<string>> {
   const { here, there } = states;
-  const isLikePointer = (entry: At): boolean => entry?.kind === 'file' && mayBeLfsPointer(entry.size);
+  const isLikePointer = (entry: MaybeEntry): boolean => entry?.kind === 'file' && mayBeLfsPointer(entry.size);
   const theirs = changedThere(states);
   const isInLfs = lfsMatcher(bytesOfText(store.project.root));
   const suspects = theirs
-    .filter((path) => fileOf(here.get(path)) !== undefined && states.topOf(path) === null)
+    .filter((path) => fileOf(here.get(path)) !== undefined && states.ignoredRootOf(path) === null)
     .filter((path) => (!there.has(path) || isLikePointer(there.get(path))) && isInLfs(path));
   if (suspects.length === 0) return new Set();
   await fetcher.fetch(filesOf(there, suspects));
@@ -132,10 +143,10 @@ async function lostByLfs({ store }: RoundParts, states: Compared, fetcher: Fetch
   return new Set(suspects.filter(isLost));
 }
 
-export async function waitRulesOf(
+export async function holdRulesOf(
   { store, pair }: RoundParts,
-  { states, jobs, verdict, isSplit, scans: { here } }: Situation,
-): Promise<WaitRules> {
+  { states, jobs, verdict, isOnOtherBranch, scans: { here } }: Situation,
+): Promise<HoldRules> {
   const { fullSinceMs, mayHoldMore, deletions } = pair.facts;
   const [root, sinceMs] = [bytesOfText(store.project.root), startOf(jobs)];
   // The system reports no write through `mmap`, so a round that relied on reports may have missed an older file.
@@ -143,11 +154,11 @@ export async function waitRulesOf(
     (fileOf(states.there.get(path))?.timeUs ?? Infinity) <= fullSinceMs * 1000;
   // Hooks count even if their repository does not travel, and protected links even if the scan leaves them out.
   const repositories = ['', ...here.repositories, ...here.treeRules.repositories.map(({ folder }) => folder)];
-  const unlisted = await store.endpoint.entriesAt([...here.out.keys()].filter((path) => isProtected(path)));
+  const unlisted = await store.endpoint.entriesAt([...here.excluded.keys()].filter((path) => isProtected(path)));
   const entries = unlisted.size === 0 ? here.entries : new Map([...here.entries, ...unlisted]);
   return {
     verdict,
-    isSplit,
+    isOnOtherBranch,
     isInDoubt: states.isInDoubt,
     root,
     units: new Map(),
@@ -164,7 +175,7 @@ export async function waitRulesOf(
 export const startOf = (jobs: readonly RoundJob[]): number => Math.min(...jobs.map(({ sinceMs }) => sinceMs));
 
 /** How the file that is here now came from a node; undefined if it was made or edited on this machine. */
-export function madeOf({ made }: ProjectStore, { here }: Compared, path: string): MadeThere | undefined {
+export function provenanceOf({ made }: ProjectStore, { here }: Compared, path: string): Provenance | undefined {
   const known = made.get(path);
   return known?.hash === fileOf(here.get(path))?.hash ? known : undefined;
 }
@@ -172,7 +183,7 @@ export function madeOf({ made }: ProjectStore, { here }: Compared, path: string)
 /** Picks who wins a conflict. A local edit never loses. Of two nodes the later wins; a second copy beats the first. */
 function winnerOf({ request, store }: RoundParts, states: Compared): (path: string) => SideName | null {
   return (path) => {
-    const made = madeOf(store, states, path);
+    const made = provenanceOf(store, states, path);
     if (made === undefined || made.isSecondCopy === true) return 'here';
     return request.isSecondCopy ? 'there' : null;
   };
@@ -182,18 +193,18 @@ function winnerOf({ request, store }: RoundParts, states: Compared): (path: stri
 async function reconcileAndMerge(
   parts: RoundParts,
   states: Compared,
-  units: Units,
-  { waits }: Waiting,
+  units: AtomicUnits,
+  { waits }: HeldChanges,
   fetcher: Fetcher,
 ) {
   const { request, store } = parts;
   const rules = { units, waits, winnerAt: winnerOf(parts, states), merged: new Map<string, FileEntry>() };
   const unmerged = { ...reconcile(states, rules), merged: rules.merged };
-  if (request.kind === 'outward' || request.isSecondCopy || states.isStateless) return unmerged;
+  if (request.kind === 'outward' || request.isSecondCopy || states.lacksAgreedState) return unmerged;
   const mayMerge = (path: string): boolean =>
     !units.has(path) &&
     !states.unsteady.has(path) &&
-    !madeOf(store, states, path)?.isSecondCopy &&
+    !provenanceOf(store, states, path)?.isSecondCopy &&
     mergeKindOf(states, path) !== null;
   const files = filesOf(states.there, unmerged.losers.map(({ path }) => path).filter(mayMerge));
   await fetcher.fetch(files);
@@ -213,19 +224,19 @@ async function reconcileAndMerge(
 async function openFiles(
   { request, store, tree, pair }: RoundParts,
   { states, scans, jobs }: Situation,
-  units: Units,
-  plan: ReadonlyMap<string, At>,
+  units: AtomicUnits,
+  plan: ReadonlyMap<string, MaybeEntry>,
 ): Promise<Decided['open']> {
   const isOutward = request.kind === 'outward';
-  const isAskedHere = (entry: At, path: string): boolean =>
+  const isAskedHere = (entry: MaybeEntry, path: string): boolean =>
     !hasSameContent(entry, states.here.get(path)) && (!isOutward || isLog(path));
-  const isAskedThere = (_: At, path: string): boolean => {
+  const isAskedThere = (_: MaybeEntry, path: string): boolean => {
     const entry = states.there.get(path);
     if ((entry === undefined && !units.has(path)) || hasSameContent(states.here.get(path), entry)) return false;
     return !isOutward || isSame(entry, states.agreed.get(path));
   };
   const toAsk = (side: SideName, isAsked: typeof isAskedHere): string[] =>
-    [...withUnits(pathsWhere(plan, isAsked), units)].filter((path) => states[side].get(path)?.kind === 'file');
+    [...withWholeUnits(pathsWhere(plan, isAsked), units)].filter((path) => states[side].get(path)?.kind === 'file');
   const isRunning = jobs.some(({ stage }) => stage === 'running') || scans.there.running.length > 0;
   const mayRun = isRunning || request.isThorough || pair.pending.all.size > 0;
   const [here, there] = await Promise.all([
@@ -236,7 +247,7 @@ async function openFiles(
 }
 
 /** Of a build folder that lost, only what differs from the winner is kept. */
-function shelvedLosers({ plan, losers }: Reconciled, units: Units): Loser[] {
+function shelvedLosers({ plan, losers }: Reconciled, units: AtomicUnits): Loser[] {
   return losers.filter(
     ({ path, entry }) =>
       units.get(path)?.kind !== 'build' || (plan.has(path) && !hasSameContent(entry, plan.get(path))),
@@ -246,10 +257,10 @@ function shelvedLosers({ plan, losers }: Reconciled, units: Units): Loser[] {
 /** Lists the files to fetch before anything is placed: those that come home, and those that go on the shelf. */
 function wantedOf(
   { store }: RoundParts,
-  { agreed, here, there, grewThere, topOf }: Compared,
-  plan: ReadonlyMap<string, At>,
+  { agreed, here, there, grewThere, ignoredRootOf }: Compared,
+  plan: ReadonlyMap<string, MaybeEntry>,
   shelved: readonly string[],
-  left: ReadonlySet<string>,
+  postponed: ReadonlySet<string>,
   openThere: ReadonlySet<string>,
 ): Wanted[] {
   const wanted = new Map<string, Wanted>(filesOf(there, shelved).map((file) => [file.path, file]));
@@ -259,10 +270,12 @@ function wantedOf(
   for (const path of pathsWhere(plan, (planned, one) => planned?.kind === 'file' && there.has(one))) {
     const [planned, entry, mine] = [plan.get(path), fileOf(there.get(path)), fileOf(here.get(path))];
     if (entry === undefined || wanted.has(path) || !hasSameContent(planned, entry)) continue;
-    if (hasSameContent(entry, mine) || comesWithTwin(entry, plan, here)) continue;
+    if (hasSameContent(entry, mine) || comesAsHardLink(entry, plan, here)) continue;
     // A source is appended to in place only if its earlier content is kept, for `undo`.
     const isStream =
-      topOf(path) === null ? (isLog(path) || openThere.has(path)) && store.contents.has(mine?.hash ?? '') : isLog(path);
+      ignoredRootOf(path) === null
+        ? (isLog(path) || openThere.has(path)) && store.contents.has(mine?.hash ?? '')
+        : isLog(path);
     const appends =
       isStream &&
       mine !== undefined &&
@@ -271,13 +284,13 @@ function wantedOf(
       !hasOtherName(path);
     wanted.set(path, appends ? { path, entry, offset: mine.size } : { path, entry });
   }
-  return [...wanted.values()].filter(({ path }) => !left.has(path));
+  return [...wanted.values()].filter(({ path }) => !postponed.has(path));
 }
 
 function raise(
   parts: RoundParts,
   { states, jobs }: Situation,
-  plan: Map<string, At>,
+  plan: Map<string, MaybeEntry>,
   rules: Pick<TimeRules, 'staying' | 'limitUs' | 'withdrawn'>,
 ): readonly string[] {
   const { pair, request } = parts;
@@ -287,7 +300,7 @@ function raise(
   return raiseSources(states, plan, {
     ...rules,
     isWritten: (path, side) => mayBeSince(timeOf(states[side].get(path)) / 1000, pair.facts.sinceMs[side]),
-    isPersons: (path) => winnerAt(path) === 'here',
+    isLocalEdit: (path) => winnerAt(path) === 'here',
     renewed: [...pair.renewed.all.keys()],
     arrived: arrived.map(([path]) => path),
   });

@@ -1,7 +1,7 @@
 import { textOfBytes } from '../../util/byte-text.ts';
 import { KIB } from '../../util/units.ts';
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
-import { type At, fileOf, isFileOrLink, isNewFolderMode, isEquivalent } from '../rules/round/path-states.ts';
+import { type MaybeEntry, fileOf, isFileOrLink, isNewFolderMode, isEquivalent } from '../rules/round/path-states.ts';
 import type { DiffFile, DiffReport } from '../../protocol/control-socket.ts';
 import { unifiedDiff, type Version } from '../files/unified-diff.ts';
 import { describeGitChange } from '../repository/git-shelf.ts';
@@ -17,7 +17,7 @@ const GIT_LINES_MAX = 100;
 /** Builds the output of `meshwork diff` from a job's sets on the shelf, starting with the file at `offset`. */
 export async function diffOf(store: ProjectStore, job: string, offset: number): Promise<DiffReport> {
   const sets = store.shelf.of(job).map(([, set]) => set);
-  const versionOf = (entry: At): Version | null => {
+  const versionOf = (entry: MaybeEntry): Version | null => {
     if (entry?.kind === 'file')
       return { kind: 'file', mode: entry.mode, content: store.contents.read(entry.hash ?? '') };
     return entry?.kind === 'link' ? { kind: 'link', target: entry.target } : null;

@@ -13,18 +13,23 @@ import type { RoundParts } from './compare.ts';
 import type { Decided, Situation } from './decide.ts';
 import { shelve } from './shelve-changes.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
-import { spareByShelf } from './shelf-copies.ts';
+import { expendableByShelf } from './shelf-copies.ts';
 import { hashUnread } from './agreed-texts.ts';
 
 /** A tool writes its record after its products, or at most this long before them. */
 const RECORD_EARLIER_US_MAX = 60_000_000;
 
 /** Deletes the records of build tools that the plan would outdate. It runs before placing, so a crash leaves none stale. */
-export async function dropRecords(parts: RoundParts, situation: Situation, decided: Decided, shelfWriter: ShelfWriter) {
+export async function dropToolRecords(
+  parts: RoundParts,
+  situation: Situation,
+  decided: Decided,
+  shelfWriter: ShelfWriter,
+) {
   const { store, tree, report } = parts;
   const { states, scans } = situation;
   const outdatedOn = (side: SideName) => {
-    const dependencies = pathsWhere(scans[side].out, (why) => why === 'dependency');
+    const dependencies = pathsWhere(scans[side].excluded, (why) => why === 'dependency');
     return outdatedRecords(states, decided.plan, side, dependencies);
   };
   const [mine, theirs] = [outdatedOn('here'), outdatedOn('there')];
@@ -39,15 +44,15 @@ export async function dropRecords(parts: RoundParts, situation: Situation, decid
   const files = pathsWhere(here, (entry) => timeOf(entry) > builtUs - RECORD_EARLIER_US_MAX);
   await hashUnread(store.endpoint, here, files);
   const plan = new Map(files.map((path) => [path, undefined]));
-  const ofFolders = { ...states, here, agreed: new Map(), topOf: (path: string) => path };
-  const only = { ...decided, plan, waits: new Map(), losers: [], units: new Map(), left: new Set<string>() };
+  const ofFolders = { ...states, here, agreed: new Map(), ignoredRootOf: (path: string) => path };
+  const only = { ...decided, plan, waits: new Map(), losers: [], units: new Map(), postponed: new Set<string>() };
   await shelve(parts, { ...situation, states: ofFolders }, only, shelfWriter);
   await bringHere(store, report, {
     plan,
     here,
     contentOf: () => ({}),
     areClocksApart: false,
-    whySpare: spareByShelf(store),
+    whyExpendable: expendableByShelf(store),
   });
 }
 

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { hasLinesOf, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
-import { type At, fileOf, isEquivalent, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
+import { type MaybeEntry, fileOf, isEquivalent, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
 import type { Entries } from '../../protocol/sync/file-entry.ts';
 import { type Placed, type Placing, RECEIPT } from '../../protocol/sync/tree-calls.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
@@ -103,7 +103,7 @@ export async function settle(store: ProjectStore, holder: ProjectStore | Pair, f
 async function shownByFile({ contents }: ProjectStore, { endpoint, entries }: Found, intent: Intent): Promise<Outcome> {
   const { path, seen, entry } = intent;
   const now = entries.get(path);
-  const isAs = (one: At): boolean => seemsTheSame(now, one) || (now?.kind !== 'file' && isEquivalent(now, one));
+  const isAs = (one: MaybeEntry): boolean => seemsTheSame(now, one) || (now?.kind !== 'file' && isEquivalent(now, one));
   if (isEquivalent(seen, entry)) return false;
   if (isAs(seen) !== isAs(entry)) return isAs(entry);
   if (now?.kind !== 'file' || entry?.kind !== 'file') return null;

@@ -18,10 +18,13 @@ interface Parts {
   readonly tree: TreeClient;
 }
 
-type Lists = Pick<ScanHere, 'entries' | 'out'>;
+type Lists = Pick<ScanHere, 'entries' | 'excluded'>;
 
 /** Caches the filtered lists, since rounds recognise "nothing changed" by getting the same objects again. */
-const fitted = new WeakMap<Entries, { readonly of: ScanHere['out']; readonly key: string; readonly lists: Lists }>();
+const fitted = new WeakMap<
+  Entries,
+  { readonly of: ScanHere['excluded']; readonly key: string; readonly lists: Lists }
+>();
 
 const travels = ({ installed = [], prepared }: RoundRequest, folder: string): boolean =>
   installed.includes(nameOf(folder)) && !prepared.includes(folder);
@@ -35,30 +38,33 @@ function madeThere({ request, pair }: Parts, here: ScanHere, there: ScanThere): 
   return installedIn(here).filter((top) => there.entries.get(top)?.top === top && !pair.agreed.all.has(top));
 }
 
-/** Returns the scan with those dependencies moved to `out` that do not travel between here and this tree. */
-export function withoutStaying(parts: Parts, here: ScanHere, there: ScanThere): ScanHere {
+/** Returns the scan with those dependencies moved to `excluded` that do not travel between here and this tree. */
+export function withoutUnsyncedDependencies(parts: Parts, here: ScanHere, there: ScanThere): ScanHere {
   const unlike = madeThere(parts, here, there);
   const stays = (top: string | null): boolean =>
     top !== null && here.isInstalled(top) && (!travels(parts.request, top) || unlike.includes(top));
   return {
     ...here,
     ...listsWithout(here, installedIn(here).filter(stays)),
-    leavesOut: (path, isFolder) => here.leavesOut(path, isFolder) || stays(here.topOf(path, isFolder)),
+    leavesOut: (path, isFolder) => here.leavesOut(path, isFolder) || stays(here.ignoredRootOf(path, isFolder)),
   };
 }
 
-function listsWithout({ entries, out }: Lists, folders: readonly string[]): Lists {
-  if (folders.length === 0) return { entries, out };
+function listsWithout({ entries, excluded }: Lists, folders: readonly string[]): Lists {
+  if (folders.length === 0) return { entries, excluded };
   const [key, known] = [folders.join('\0'), fitted.get(entries)];
-  if (known?.of === out && known.key === key) return known.lists;
+  if (known?.of === excluded && known.key === key) return known.lists;
   const tops = new Set(folders);
   const isGone = (path: string): boolean => tops.has(entries.get(path)?.top ?? '');
-  const lists = { entries: new Map<string, Entry>(), out: new Map([...out].filter(([at]) => !isGone(folderOf(at)))) };
+  const lists = {
+    entries: new Map<string, Entry>(),
+    excluded: new Map([...excluded].filter(([at]) => !isGone(folderOf(at)))),
+  };
   entries.forEach((entry, path) => {
     if (!tops.has(entry.top ?? '')) lists.entries.set(path, entry);
-    else if (!isGone(folderOf(path))) lists.out.set(path, 'dependency');
+    else if (!isGone(folderOf(path))) lists.excluded.set(path, 'dependency');
   });
-  fitted.set(entries, { of: out, key, lists });
+  fitted.set(entries, { of: excluded, key, lists });
   return lists;
 }
 
@@ -71,7 +77,7 @@ export async function clearOtherInstalls(parts: Parts, here: ScanHere, there: Sc
   if (request.starting.length === 0 || request.jobs.length + there.running.length > 0) return false;
   const wasSent = (why: string, top: string): boolean =>
     why === 'dependency' && pair.agreed.get(top)?.top === top && isNamedAsInstalled(top);
-  const folders = new Set([...madeThere(parts, here, there), ...pathsWhere(there.out, wasSent)]);
+  const folders = new Set([...madeThere(parts, here, there), ...pathsWhere(there.excluded, wasSent)]);
   if (folders.size === 0) return false;
   for (const path of pathsWhere(pair.agreed.all, (_, one) => isWithin(one, folders))) pair.agreed.set(path, null);
   pair.agreed.flush();
@@ -81,7 +87,7 @@ export async function clearOtherInstalls(parts: Parts, here: ScanHere, there: Sc
 
 /** Sends the records by which uv and pnpm there accept the sent packages as up to date, if they do so here. */
 export function sendUvRecords({ request, tree }: Parts, here: ScanHere): Promise<void> {
-  const caches = pathsWhere(here.out, (why) => why === 'cache');
+  const caches = pathsWhere(here.excluded, (why) => why === 'cache');
   const root = bytesOfText(request.scan.project.root);
   const tops = request.isSamePlace || !tree.speaks(4) ? [] : installedIn(here);
   const states = filesOf(

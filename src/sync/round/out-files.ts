@@ -1,5 +1,5 @@
 import {
-  type At,
+  type MaybeEntry,
   fileOf,
   filesOf,
   FOLDER,
@@ -11,19 +11,19 @@ import {
   timeOf,
 } from '../rules/round/path-states.ts';
 import { OLDEST_US } from '../rules/round/file-times.ts';
-import { waitingChanges } from '../rules/round/held-changes.ts';
+import { heldChanges } from '../rules/round/held-changes.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import type { Placed } from '../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import { OutputGlobs } from '../patterns/output-globs.ts';
 import { bringHere } from './place-here.ts';
 import type { Compared, RoundParts } from './compare.ts';
-import { type Situation, startOf, waitRulesOf } from './decide.ts';
+import { type Situation, startOf, holdRulesOf } from './decide.ts';
 import { Fetcher } from './fetcher.ts';
 import { shelve } from './shelve-changes.ts';
 import { wordFor } from './report.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
-import { spareInRound } from './shelf-copies.ts';
+import { expendableInRound } from './shelf-copies.ts';
 import { hashUnread } from './agreed-texts.ts';
 
 interface Outputs {
@@ -44,32 +44,32 @@ export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelfW
   const all = pathsWhere(scans.there.entries, ({ kind }) => kind !== 'folder');
   const matching = all.filter((path) => globs.matches(path));
   const states = await statesOf(parts, ofRound, matching);
-  const { here, there, changed, bound } = states;
-  const situation = { ...ofRound, states, verdict: null, isSplit: false };
-  const waits = new Map(waitingChanges(states, await waitRulesOf(parts, situation)).waits);
+  const { here, there, changed, unportable } = states;
+  const situation = { ...ofRound, states, verdict: null, isOnOtherBranch: false };
+  const waits = new Map(heldChanges(states, await holdRulesOf(parts, situation)).waits);
   const fetcher = new Fetcher(parts, here);
   const wanted = filesOf(there, changed);
-  const left = new Set([
+  const postponed = new Set([
     ...(await store.endpoint.writing(wanted.map(({ path }) => path))),
     ...(await fetcher.fetch(wanted)),
   ]);
-  const plan = new Map<string, At>();
+  const plan = new Map<string, MaybeEntry>();
   for (const path of changed) {
     const entry = there.get(path);
     // An old time keeps build tools here from taking a file built for another platform or path for up to date.
-    const dated = entry?.kind === 'file' && isWithin(path, bound) ? { ...entry, timeUs: OLDEST_US } : entry;
-    if (left.has(path)) waits.delete(path);
+    const dated = entry?.kind === 'file' && isWithin(path, unportable) ? { ...entry, timeUs: OLDEST_US } : entry;
+    if (postponed.has(path)) waits.delete(path);
     else if (!waits.has(path)) plan.set(path, dated);
   }
-  await shelve(parts, situation, { plan, waits, losers: [], fetcher, units: new Map(), left }, shelfWriter);
+  await shelve(parts, situation, { plan, waits, losers: [], fetcher, units: new Map(), postponed }, shelfWriter);
   const unplaced = await bringHere(store, report, {
     plan,
     here,
     contentOf: (path) => fetcher.contentOf(path),
     areClocksApart: scans.skewMs !== 0,
-    whySpare: spareInRound(parts, { merged: new Set(), waits }),
+    whyExpendable: expendableInRound(parts, { merged: new Set(), waits }),
   });
-  for (const path of left) unplaced.set(path, 'EBUSY');
+  for (const path of postponed) unplaced.set(path, 'EBUSY');
   return { unplaced, unmatched: globs.unmatchedBy(all), globs };
 }
 
@@ -80,7 +80,7 @@ async function statesOf(
   outputs: readonly string[],
 ): Promise<Compared> {
   const { store, tree, report, request } = parts;
-  const spared = new Set([...pathsWhere(scans.here.out, (why) => why === 'secret'), ...states.folded]);
+  const spared = new Set([...pathsWhere(scans.here.excluded, (why) => why === 'secret'), ...states.folded]);
   const isApart = (path: string): boolean =>
     !states.changed.has(path) && !isEquivalent(states.here.get(path), states.there.get(path));
   const paths = outputs.filter((path) => isApart(path) && !isWithin(path, spared));
@@ -97,10 +97,10 @@ async function statesOf(
   const sinceUs = (startOf(jobs) + scans.skewMs) * 1000;
   const isOutdated = (path: string): boolean =>
     (fileOf(there.get(path))?.timeUs ?? Infinity) < Math.min(sinceUs, timeOf(here.get(path)));
-  const outdated = [...changed].filter((path) => isOutdated(path) && !isWithin(path, states.bound));
+  const outdated = [...changed].filter((path) => isOutdated(path) && !isWithin(path, states.unportable));
   for (const path of outdated) changed.delete(path);
   const isNew = `${wordFor(outdated, 'is', 'are')} as new here as on ${request.nodeName}, or newer`;
   report.notifyOf(outdated, (names) => `${names} ${isNew}, and the command wrote nothing to that: it was not replaced`);
-  const topOf = (path: string): string => states.topOf(path) ?? path;
-  return { ...states, agreed: here, here, there, changed, topOf, unsteady: new Set() };
+  const ignoredRootOf = (path: string): string => states.ignoredRootOf(path) ?? path;
+  return { ...states, agreed: here, here, there, changed, ignoredRootOf, unsteady: new Set() };
 }

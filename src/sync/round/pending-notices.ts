@@ -1,7 +1,7 @@
 import { formatDuration } from '../../util/units.ts';
 import { bindsProject } from '../rules/newest-products.ts';
-import { leftThereOf, newestBound } from '../rules/round/carried-products.ts';
-import { isSame, pathsWhere, withUnits } from '../rules/round/path-states.ts';
+import { leftThereOf, newestUnportable } from '../rules/round/carried-products.ts';
+import { isSame, pathsWhere, withWholeUnits } from '../rules/round/path-states.ts';
 import { otherPlaceText, type RoundOutcome, type RoundRequest } from '../thread/origin-interface.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import { PATHS_PER_CALL_MAX } from '../../protocol/sync/tree-calls.ts';
@@ -19,7 +19,7 @@ const BUILDS_NAMED_MAX = 3;
 export async function reportLeft(
   { request, report, pair, tree }: RoundParts,
   { states, scans, jobs }: Situation,
-  { left, open, units }: Decided,
+  { postponed, open, units }: Decided,
   isTaken: (path: string) => boolean,
 ): Promise<void> {
   const node = request.nodeName;
@@ -27,19 +27,19 @@ export async function reportLeft(
   if (ended.length === 0) return;
 
   const sinceMs = startOf(ended) + scans.skewMs;
-  const unlisted = pathsWhere(scans.there.out, (why) => why === 'ignore_file').slice(0, PATHS_PER_CALL_MAX);
+  const unlisted = pathsWhere(scans.there.excluded, (why) => why === 'ignore_file').slice(0, PATHS_PER_CALL_MAX);
   const sums = await tree.written(unlisted, Math.floor(sinceMs));
   const written = sums.flatMap((sum, at) => (sum.files === 0 ? [] : [{ path: unlisted[at] ?? '', ...sum }]));
   report.leftThere = [...leftThereOf(states, sinceMs * 1000, isTaken), ...written];
-  const bound = report.leftThere.map(({ path }) => path).filter((path) => states.bound.has(path));
-  const stay = `${wordFor(bound, 'stays', 'stay')} on ${node}, which ${otherPlaceText(request)}`;
+  const unportable = report.leftThere.map(({ path }) => path).filter((path) => states.unportable.has(path));
+  const stay = `${wordFor(unportable, 'stays', 'stay')} on ${node}, which ${otherPlaceText(request)}`;
   const own =
     'each machine keeps its own build, and --out fetches files from it until the node removes the unused project';
-  report.notifyOf(bound, (names) => `${names} ${stay}: ${own}`, BUILDS_NAMED_MAX);
+  report.notifyOf(unportable, (names) => `${names} ${stay}: ${own}`, BUILDS_NAMED_MAX);
   if (request.budget !== null) reportInstalls({ request, report, pair }, scans);
 
-  const isPending = (path: string): boolean => left.has(path) && pair.pending.get(path) === true;
-  const blocked = [...withUnits(open.here, units)].filter(isPending);
+  const isPending = (path: string): boolean => postponed.has(path) && pair.pending.get(path) === true;
+  const blocked = [...withWholeUnits(open.here, units)].filter(isPending);
   for (const path of blocked) report.held.add(path);
   const once = `once it is closed, ${quoted(`apply ${jobs[0]?.job ?? ''}`)} or the next command there brings the change`;
   report.notifyOf(
@@ -51,8 +51,14 @@ export async function reportLeft(
     unclosed,
     (names) => `a program on ${node} is still writing to ${names}: the next command there brings it`,
   );
-  const unreadable = pathsWhere(scans.there.out, (why, path) => why === 'unreadable' && !scans.here.out.has(path));
-  const countless = pathsWhere(scans.there.out, (why, path) => why === 'too_many' && !scans.here.out.has(path));
+  const unreadable = pathsWhere(
+    scans.there.excluded,
+    (why, path) => why === 'unreadable' && !scans.here.excluded.has(path),
+  );
+  const countless = pathsWhere(
+    scans.there.excluded,
+    (why, path) => why === 'too_many' && !scans.here.excluded.has(path),
+  );
   report.notifyOf(countless, (names) => `${names} has too many files to travel, and stayed on ${node}`);
   report.notifyOf(unreadable, (names) => `${names} can't be read on ${node}, and stayed there`);
   const folded = states.folded.filter((path) => states.there.has(path) && !states.here.has(path));
@@ -73,8 +79,8 @@ function reportInstalls(
   scans: Scans,
 ): void {
   const isExpected = (path: string): boolean =>
-    scans.here.entries.has(path) || scans.here.out.has(path) || request.prepared.includes(path);
-  const all = pathsWhere(scans.there.out, (why, path) => why === 'dependency' && !isExpected(path));
+    scans.here.entries.has(path) || scans.here.excluded.has(path) || request.prepared.includes(path);
+  const all = pathsWhere(scans.there.excluded, (why, path) => why === 'dependency' && !isExpected(path));
   const news = all.filter((path) => !pair.onlyThere.includes(path));
   pair.onlyThere = all;
   const only = `${wordFor(news, 'is', 'are')} installed only on ${request.nodeName}, and might not work here`;
@@ -83,10 +89,10 @@ function reportInstalls(
 
 /** The paths that jobs made there and that `.meshworkignore` keeps from coming home. Routing sends later jobs to them. */
 export function unlistedProducts({ request, report }: RoundParts, scans: Scans): LeftThere[] {
-  const earlier = request.newerThere.filter((path) => report.leftThere.every((left) => left.path !== path));
+  const earlier = request.newerThere.filter((path) => report.leftThere.every((one) => one.path !== path));
   // Their size is no longer known. A count of 2 makes `bindsProject` treat each as a folder.
   const all = [...report.leftThere, ...earlier.map((path) => ({ path, files: 2, bytes: 0 }))];
-  return all.filter(({ path }) => scans.there.out.get(path) === 'ignore_file');
+  return all.filter(({ path }) => scans.there.excluded.get(path) === 'ignore_file');
 }
 
 /** Whether the tree has the only copy of files that commands made, builds aside. Then no limit may remove the tree. */
@@ -96,25 +102,27 @@ export function holdsOnlyCopies({ tree }: RoundRequest, states: Compared, { ther
     !states.agreed.has(path) &&
     bindsProject({ path, files: 1, bytes: 0 });
   const large = leftThereOf(states, Number.POSITIVE_INFINITY, () => false);
-  return tree === SHARED_TREE && large.length + pathsWhere(there.out, isMadeThere).length > 0;
+  return tree === SHARED_TREE && large.length + pathsWhere(there.excluded, isMadeThere).length > 0;
 }
 
 /** Writes the notices about what starting jobs do not get. */
-export function lackedAtStart(
+export function startNoticesOf(
   { nodeName: node, budget }: RoundRequest,
   { states, scans }: Situation,
-  { left, open }: Decided,
+  { postponed, open }: Decided,
 ): Pick<RoundOutcome, 'startNotices' | 'boundHere'> {
   const report = new Report();
   const offBy = formatDuration(Math.abs(scans.skewMs));
   if (scans.skewMs !== 0 && budget !== null && states.overBudget.length > 0)
     report.notify(`ignored files do not travel, since the clock of ${node} is off by ${offBy}: set the clocks`);
-  const older = open.there.filter((path) => left.has(path) && !isSame(states.here.get(path), states.agreed.get(path)));
+  const older = open.there.filter(
+    (path) => postponed.has(path) && !isSame(states.here.get(path), states.agreed.get(path)),
+  );
   report.notifyOf(older, (names) => `${names} on ${node} is older than here, since a program there is writing to it`);
   const folded = states.folded.filter((path) => states.here.has(path) && !states.there.has(path));
   const why = `the disk of ${node} takes each for another name of the project`;
   report.notifyOf(folded, (names) => `${names} did not go along: ${why}`);
-  const [mine, theirs] = [newestBound(states, 'here'), newestBound(states, 'there')];
+  const [mine, theirs] = [newestUnportable(states, 'here'), newestUnportable(states, 'there')];
   const newer = pathsWhere(mine, (timeUs, top) => timeUs > (theirs.get(top) ?? -1));
   return { startNotices: [...report.notices], boundHere: newer.map((top) => shownPath(top)) };
 }
@@ -122,9 +130,9 @@ export function lackedAtStart(
 /** Reports to a job that has ended, or to `apply`, that its commits are still on the node. */
 export function reportPendingGit({ request, report, pair }: RoundParts, { jobs, git }: Situation): void {
   const ended = jobs.find(({ stage }) => stage !== 'running');
-  if (!pair.facts.owesGit || (ended === undefined && (request.isTick || request.starting.length > 0))) return;
+  if (!pair.facts.owesGit || (ended === undefined && (request.isPeriodic || request.starting.length > 0))) return;
   const then = ended === undefined ? 'try again' : `${quoted(`apply ${ended.job}`)} brings it`;
   report.notify(
-    `what changed in git on ${request.nodeName} is not here yet, since ${git.whyUnsettled}: ${then} afterwards`,
+    `what changed in git on ${request.nodeName} is not here yet, since ${git.whyChangesStayedThere}: ${then} afterwards`,
   );
 }

@@ -2,7 +2,15 @@ import { closeSync } from 'node:fs';
 import { systemCodeOf } from '../../util/errors.ts';
 import { isText } from '../rules/round/merge-kinds.ts';
 import { inPlacingOrder } from '../rules/round/reconcile.ts';
-import { type At, fileOf, hasSameContent, isLog, isSame, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
+import {
+  type MaybeEntry,
+  fileOf,
+  hasSameContent,
+  isLog,
+  isSame,
+  seemsTheSame,
+  sizeOf,
+} from '../rules/round/path-states.ts';
 import type { FileEntry } from '../../protocol/sync/file-entry.ts';
 import { BODY_BYTES_MAX, type Placed, type Placing } from '../../protocol/sync/tree-calls.ts';
 import { isSettled } from '../../platform/disk-clock.ts';
@@ -10,7 +18,7 @@ import { hashOf } from '../files/file-content.ts';
 import { readAt } from '../../platform/file-bytes.ts';
 import { timeUsOf } from '../scan/scanners.ts';
 import { isUnchanged, type OpenFile, resumableName } from '../endpoint/folder-endpoint.ts';
-import { placeOn, type WhySpare } from '../endpoint/only-copy.ts';
+import { placeOn, type WhyExpendable } from '../endpoint/only-copy.ts';
 import { BATCH_BYTES, batchesOf, copyLarge, Pipeline } from './pipeline.ts';
 import type { Compared, RoundParts } from './compare.ts';
 import { likeOf } from './fetcher.ts';
@@ -25,7 +33,7 @@ export interface SendOptions {
   readonly areClocksApart: boolean;
   /** No job runs in the tree, so the order of files does not matter. */
   readonly isQuiet: boolean;
-  readonly whySpare: WhySpare;
+  readonly whyExpendable: WhyExpendable;
 }
 
 type Open = (path: string) => OpenFile | null;
@@ -33,22 +41,22 @@ type Open = (path: string) => OpenFile | null;
 /** One path at which the tree changes. */
 interface Step {
   readonly path: string;
-  readonly entry: At;
-  readonly seen: At;
+  readonly entry: MaybeEntry;
+  readonly seen: MaybeEntry;
   /** The tree lacks `size` bytes of the file from this offset on. It is null if the path needs no content. */
   readonly offset: number | null;
   readonly size: number;
   /** The placing of a large file, once its content is staged there. */
   staged: Placing | null;
 }
-type Carried = Step & { readonly entry: FileEntry; readonly offset: number };
-const isCarried = (step: Step): step is Carried => step.offset !== null;
+type StepWithContent = Step & { readonly entry: FileEntry; readonly offset: number };
+const needsContent = (step: Step): step is StepWithContent => step.offset !== null;
 
 /** Whether a hard link needs no content of its own, since the file that it links to will have that content. */
-export function comesWithTwin(
+export function comesAsHardLink(
   entry: FileEntry,
-  plan: ReadonlyMap<string, At>,
-  entries: ReadonlyMap<string, At>,
+  plan: ReadonlyMap<string, MaybeEntry>,
+  entries: ReadonlyMap<string, MaybeEntry>,
 ): boolean {
   if (entry.twin === undefined) return false;
   const twin = (plan.has(entry.twin) ? plan : entries).get(entry.twin);
@@ -64,18 +72,18 @@ export class Sender {
   readonly progress = { files: 0, bytes: 0, filesInAll: 0, bytesInAll: 0 };
   readonly #parts: RoundParts;
   readonly #states: Compared;
-  readonly #plan: ReadonlyMap<string, At>;
+  readonly #plan: ReadonlyMap<string, MaybeEntry>;
   /** Files that other hard links name as their `twin`, each with the entry that it had when it was read. */
   readonly #twins = new Map<string, FileEntry | null>();
 
-  constructor(parts: RoundParts, states: Compared, plan: ReadonlyMap<string, At>) {
+  constructor(parts: RoundParts, states: Compared, plan: ReadonlyMap<string, MaybeEntry>) {
     this.#parts = parts;
     this.#states = states;
     this.#plan = plan;
   }
 
   /** @returns the paths at which the tree has changed */
-  async send({ areClocksApart, isQuiet, whySpare }: SendOptions): Promise<string[]> {
+  async send({ areClocksApart, isQuiet, whyExpendable }: SendOptions): Promise<string[]> {
     const { store, tree, pair } = this.#parts;
     const { there } = this.#states;
     const plan = this.#plan;
@@ -89,13 +97,13 @@ export class Sender {
     pair.agreed.flush();
     tree.progress = this.progress;
     // Large files come first: the tree may have their parts in files that are about to be deleted.
-    for (const step of steps) if (isCarried(step) && step.size > BATCH_BYTES) await this.#stage(step);
+    for (const step of steps) if (needsContent(step) && step.size > BATCH_BYTES) await this.#stage(step);
     const calls = new Pipeline();
     await store.endpoint.withFiles(async (open) => {
       for (const batch of batchesOf(steps, ({ size }) => (size > BATCH_BYTES ? 0 : size))) {
         const { placings, bytes } = this.#pack(batch, open);
         const intended = intendedCall(store, pair, { hasNoReceipt: !tree.speaks(4) });
-        const call = placeOn(tree, { ...intended, placings, body: bytes, areClocksApart }, whySpare);
+        const call = placeOn(tree, { ...intended, placings, body: bytes, areClocksApart }, whyExpendable);
         // If this round ends before the answer, the next one asks for the receipt.
         void Promise.allSettled([call]);
         // Writing these while the node is busy saves time at the end of the round.
@@ -108,10 +116,10 @@ export class Sender {
     return steps.map(({ path }) => path).filter((path) => !this.unplaced.has(path));
   }
 
-  #stepOf(path: string, entry: At, seen: At): Step {
+  #stepOf(path: string, entry: MaybeEntry, seen: MaybeEntry): Step {
     const { agreed, here, there, grewHere } = this.#states;
     if (entry?.kind === 'file' && entry.twin !== undefined) this.#twins.set(entry.twin, null);
-    if (entry?.kind !== 'file' || hasSameContent(entry, seen) || comesWithTwin(entry, this.#plan, there))
+    if (entry?.kind !== 'file' || hasSameContent(entry, seen) || comesAsHardLink(entry, this.#plan, there))
       return { path, entry, seen, offset: null, size: 0, staged: null };
     const isAppended = grewHere.has(path) && isLog(path) && hasSameContent(entry, here.get(path));
     const offset = isAppended && hasSameContent(seen, agreed.get(path)) ? sizeOf(seen) : 0;
@@ -120,7 +128,7 @@ export class Sender {
     return { path, entry, seen, offset, size: entry.size - offset, staged: null };
   }
 
-  async #stage(step: Carried): Promise<void> {
+  async #stage(step: StepWithContent): Promise<void> {
     const { path, entry, seen, offset, size } = step;
     const { store, tree } = this.#parts;
     const { there } = this.#states;
@@ -165,7 +173,8 @@ export class Sender {
       const { path } = step;
       if (this.unplaced.has(path)) continue;
       const placing =
-        step.staged ?? (isCarried(step) ? this.#with(step, open, body.subarray(used), startedMs) : this.#without(step));
+        step.staged ??
+        (needsContent(step) ? this.#with(step, open, body.subarray(used), startedMs) : this.#without(step));
       if (placing === null) this.unplaced.set(path, false);
       if (placing === null) continue;
       if (typeof placing.content === 'number') used += placing.content;
@@ -182,7 +191,12 @@ export class Sender {
     return { path, seen, entry: { ...entry, size: twin.size, timeUs: twin.timeUs, hash: twin.hash } };
   }
 
-  #with({ path, entry, seen, offset, size }: Carried, open: Open, into: Buffer, startedMs: number): Placing | null {
+  #with(
+    { path, entry, seen, offset, size }: StepWithContent,
+    open: Open,
+    into: Buffer,
+    startedMs: number,
+  ): Placing | null {
     const { scanner, contents } = this.#parts.store;
     for (let reads = 1; ; reads++) {
       const file = this.#open(open, path);

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync } 
 import { join } from 'node:path';
 import { RecentMap } from '../../util/recent-map.ts';
 import type { Rename } from '../rules/round/renames.ts';
-import type { At, SideName } from '../rules/round/path-states.ts';
+import type { MaybeEntry, SideName } from '../rules/round/path-states.ts';
 import { ifThere } from '../../platform/if-there.ts';
 import { replaceFile } from '../../platform/replace-file.ts';
 import type { Project, ScanRequest } from '../thread/executor-interface.ts';
@@ -23,7 +23,7 @@ export const PROJECT_FILE = 'project.json';
 export const SHELF_FILE = 'shelf';
 
 /** Notes that a file here came from a node. A file with any other hash was made by a person or a command here. */
-export interface MadeThere {
+export interface Provenance {
   readonly hash: string;
   readonly atMs: number;
   /** It came from the second copy of a job, and beats what the first copy leaves. */
@@ -33,11 +33,11 @@ export interface MadeThere {
 /** A placing, and what is to be stored once it has happened. */
 export interface Intent {
   readonly path: string;
-  readonly seen: At;
-  readonly entry: At;
+  readonly seen: MaybeEntry;
+  readonly entry: MaybeEntry;
   /** The agreed entry after the placing, if that is not `entry`. */
   readonly agreed?: Entry | null | undefined;
-  readonly made?: MadeThere | null | undefined;
+  readonly made?: Provenance | null | undefined;
   /** For `undo` and `apply`: the record that replaces this path's one in the shelf's set. The name is stored. */
   readonly turns?: ShelfFile | undefined;
 }
@@ -61,7 +61,7 @@ export class ProjectStore {
   readonly git: GitEndpoint;
   readonly contents: ContentStore;
   readonly shelf: Shelf;
-  readonly made: StoredMap<MadeThere>;
+  readonly made: StoredMap<Provenance>;
   readonly intentions: StoredMap<Intention>;
   /** The repositories of the last scan; null before the first one. */
   repositories: readonly string[] | null = null;

@@ -1,5 +1,5 @@
 import { bytesOfText } from '../../util/byte-text.ts';
-import { type At, foldersAbove, isFileOrLink, pathsWhere } from '../rules/round/path-states.ts';
+import { type MaybeEntry, foldersAbove, isFileOrLink, pathsWhere } from '../rules/round/path-states.ts';
 import { folderOf, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import type { Scan } from '../scan/scan-types.ts';
@@ -17,22 +17,22 @@ import { RoundError } from './tree-client.ts';
 /** Tools make these caches again from the files beside them. Other caches, such as `.tox`, may hold results. */
 const DERIVED = /(?:^|\/)(?:__pycache__|\.(?:mypy|ruff|pytest)_cache|\.eslintcache|\.DS_Store|\._[^/]*|[^/]*\.pyc)$/;
 
-type Plan = ReadonlyMap<string, At>;
-type Lists = Pick<Scan, 'entries' | 'out'>;
+type Plan = ReadonlyMap<string, MaybeEntry>;
+type Lists = Pick<Scan, 'entries' | 'excluded'>;
 
 /** Sorts what the plan leaves in the folders that it removes. @param goes picks the paths to delete all the same */
-function leftovers({ entries, out }: Lists, plan: Plan, goes: (path: string, why: string) => boolean) {
+function leftovers({ entries, excluded }: Lists, plan: Plan, goes: (path: string, why: string) => boolean) {
   const removed = new Set(
     pathsWhere(plan, (entry, path) => entry?.kind !== 'folder' && entries.get(path)?.kind === 'folder'),
   );
   const [going, staying]: [string[], string[]] = [[], []];
   if (removed.size === 0) return { going, staying };
-  for (const [path, why] of out) {
+  for (const [path, why] of excluded) {
     if (!isWithin(folderOf(path), removed)) continue;
     ((why === 'cache' && DERIVED.test(path)) || goes(path, why) ? going : staying).push(path);
   }
-  const uncarried = pathsWhere(entries, (_, path) => !plan.has(path) && removed.has(folderOf(path)));
-  return { going, staying: [...staying, ...uncarried] };
+  const unsynced = pathsWhere(entries, (_, path) => !plan.has(path) && removed.has(folderOf(path)));
+  return { going, staying: [...staying, ...unsynced] };
 }
 
 /** Clears removed folders here. Caches and dependencies go only if an `rm -r` in the command names their folder. */
@@ -61,7 +61,7 @@ export async function clearRemovedThere({ tree, pair, report, request }: RoundPa
     request.kind === 'overwrite' ? why !== 'special' : why === 'dependency' && prepared.has(path);
   const { going, staying } = leftovers(scans.there, plan, goes);
   await clearOn(tree, going, () => (request.kind === 'overwrite' ? 'unwanted' : 'remakeable'));
-  const isCurrent = (path: string): boolean => request.prepared.includes(path) || scans.there.out.has(path);
+  const isCurrent = (path: string): boolean => request.prepared.includes(path) || scans.there.excluded.has(path);
   pair.update({ prepared: [...prepared].filter(isCurrent) });
   const blocking = staying.filter((path) => foldersAbove(path).some((folder) => isFileOrLink(plan.get(folder))));
   const blocked = blocking.flatMap(foldersAbove).find((folder) => isFileOrLink(plan.get(folder)));

@@ -9,13 +9,13 @@ import {
   renamedFolders,
   renamedPath,
 } from '../rules/round/renames.ts';
-import { type At, fileOf, FOLDER, foldersAbove, type SideName } from '../rules/round/path-states.ts';
-import { waitingChanges } from '../rules/round/held-changes.ts';
+import { type MaybeEntry, fileOf, FOLDER, foldersAbove, type SideName } from '../rules/round/path-states.ts';
+import { heldChanges } from '../rules/round/held-changes.ts';
 import { DecidedSecrets, classifySecret } from '../../commands/rules/secret-files.ts';
 import { isEnvironment } from '../rules/sent-dependencies.ts';
 import { fromDotName } from '../rules/tool-config-files.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
-import type { Entries, OutReason } from '../../protocol/sync/file-entry.ts';
+import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull, readIgnoreFile } from '../files/byte-files.ts';
 import { OWNER_READS } from '../files/folder-modes.ts';
@@ -28,7 +28,7 @@ import { placeOn } from '../endpoint/only-copy.ts';
 import { renameAll } from '../endpoint/renamer.ts';
 import type { Compared, Scans, RoundParts } from './compare.ts';
 import { withheldIn } from './consent.ts';
-import { type Situation, waitRulesOf } from './decide.ts';
+import { type Situation, holdRulesOf } from './decide.ts';
 import { Fetcher } from './fetcher.ts';
 import { shelve } from './shelve-changes.ts';
 import type { ProjectStore } from './project-store.ts';
@@ -51,8 +51,8 @@ const canRenameThere = ({ request, tree }: RoundParts): boolean =>
 export function settleRenames(parts: RoundParts, scans: Scans): void {
   const { renaming } = parts.pair.facts;
   if (renaming === undefined) return;
-  const { entries, out } = scans[renaming.on];
-  const has = (path: string): boolean => entries.has(path) || out.has(path);
+  const { entries, excluded } = scans[renaming.on];
+  const has = (path: string): boolean => entries.has(path) || excluded.has(path);
   // A rename that is unclear is not agreed. The files at both names then count as new, so none is deleted.
   agreeOn(
     parts,
@@ -87,10 +87,15 @@ function agreeOn({ store, pair }: RoundParts, renames: readonly Rename[]): void 
 }
 
 /** Turns planned deletions and copies into renames. @returns the states afterwards, and the paths changed there */
-export async function renameFiles(parts: RoundParts, { states, scans }: Situation, plan: ReadonlyMap<string, At>) {
+export async function renameFiles(
+  parts: RoundParts,
+  { states, scans }: Situation,
+  plan: ReadonlyMap<string, MaybeEntry>,
+) {
   // A secret has other permissions on the two sides.
   const isOpen = ({ from, to }: Rename): boolean => !scans.here.secrets.has(from) && !scans.here.secrets.has(to);
-  const found = (on: SideName): Rename[] => (states.isStateless ? [] : renamedFiles(states, plan, on).filter(isOpen));
+  const found = (on: SideName): Rename[] =>
+    states.lacksAgreedState ? [] : renamedFiles(states, plan, on).filter(isOpen);
   const [inward, outward] = [found('here'), canRenameThere(parts) ? found('there') : []];
   const here = await renameOn(parts, 'here', inward);
   for (const { from, to } of here) {
@@ -112,23 +117,33 @@ export async function renameFolders(
   situation: Situation,
   shelfWriter: ShelfWriter,
 ): Promise<boolean> {
-  const { states, isSplit } = situation;
-  if (states.isStateless || isSplit) return false;
-  const outward = canRenameThere(parts) ? harmless(parts, situation, 'there', renamedFolders(states, 'here')) : [];
+  const { states, isOnOtherBranch } = situation;
+  if (states.lacksAgreedState || isOnOtherBranch) return false;
+  const outward = canRenameThere(parts)
+    ? withoutExposedPaths(parts, situation, 'there', renamedFolders(states, 'here'))
+    : [];
   const sent = await renameOn(parts, 'there', outward);
-  if (sent.length > 0) renewBuilt(parts, states, 'there', sent);
+  if (sent.length > 0) forceRebuild(parts, states, 'there', sent);
   if (sent.length > 0 || parts.request.kind !== 'full') return sent.length > 0;
-  const inward = await unheld(parts, situation, harmless(parts, situation, 'here', renamedFolders(states, 'there')));
+  const inward = await withoutHeldPaths(
+    parts,
+    situation,
+    withoutExposedPaths(parts, situation, 'here', renamedFolders(states, 'there')),
+  );
   const brought = inward.length === 0 ? [] : await bringFolders(parts, situation, inward, shelfWriter);
-  renewBuilt(parts, states, 'here', brought);
+  forceRebuild(parts, states, 'here', brought);
   return brought.length > 0;
 }
 
 const leavesOut = (here: ScanHere, path: string): boolean =>
-  here.out.has(path) || here.leavesOut(path, true) || here.leavesOut(path, false);
+  here.excluded.has(path) || here.leavesOut(path, true) || here.leavesOut(path, false);
 
 /** Whether a path that the user keeps from travelling would still be kept back under its new name. */
-function staysOut(here: ScanHere, { secrets }: ScanRequest, { from, to, value: why }: Moved<OutReason>): boolean {
+function staysExcluded(
+  here: ScanHere,
+  { secrets }: ScanRequest,
+  { from, to, value: why }: Moved<ExclusionReason>,
+): boolean {
   if (why === 'ignore_file' || why === 'option') return leavesOut(here, to);
   if (why !== 'secret') return why !== 'work_tree';
   const [verdict, decided] = [classifySecret(to, false), new DecidedSecrets(secrets)];
@@ -137,7 +152,12 @@ function staysOut(here: ScanHere, { secrets }: ScanRequest, { from, to, value: w
 }
 
 /** Picks the renames that move no path out from under a rule that ignores it or keeps it from travelling. */
-function harmless(parts: RoundParts, { states, scans }: Situation, on: SideName, found: readonly Rename[]): Rename[] {
+function withoutExposedPaths(
+  parts: RoundParts,
+  { states, scans }: Situation,
+  on: SideName,
+  found: readonly Rename[],
+): Rename[] {
   if (found.length === 0) return [];
   const { here, there } = scans;
   const root = bytesOfText(parts.store.project.root);
@@ -147,22 +167,22 @@ function harmless(parts: RoundParts, { states, scans }: Situation, on: SideName,
     for (const folder of foldersAbove(from).filter(({ length }) => length >= by.from.length))
       own.add(folder, readIgnoreFile(`${root}/${folder}/.gitignore`));
     return (
-      here.topOf(to, true) !== null ||
+      here.ignoredRootOf(to, true) !== null ||
       leavesOut(here, to) ||
       own.match(from, true) ||
       lstatOrNull(`${root}/${from}/.gitignore`) !== null
     );
   };
-  const mayMove = (moved: Moved<OutReason>): boolean => {
-    if (moved.value !== 'cache' && moved.value !== 'dependency') return staysOut(here, parts.request.scan, moved);
+  const mayMove = (moved: Moved<ExclusionReason>): boolean => {
+    if (moved.value !== 'cache' && moved.value !== 'dependency') return staysExcluded(here, parts.request.scan, moved);
     if (on === 'here') return staysIgnored(moved);
     // A virtual environment works at one path only, so it had better be made anew.
     return leavesOut(here, moved.to) && !(isEnvironment(moved.from) && there.running.length === 0);
   };
-  const doubted = new Set(movedBy(found, scans[on].out).flatMap((moved) => (mayMove(moved) ? [] : moved.by)));
+  const doubted = new Set(movedBy(found, scans[on].excluded).flatMap((moved) => (mayMove(moved) ? [] : moved.by)));
   for (const { from, to, value, by } of movedBy(found, states[on])) {
     const isFolder = value.kind === 'folder';
-    const isExposed = value.top === from && !here.entries.has(to) && here.topOf(to, isFolder) === null;
+    const isExposed = value.top === from && !here.entries.has(to) && here.ignoredRootOf(to, isFolder) === null;
     const isLocked = isFolder && ((value.mode ?? OWNER_READS) & OWNER_READS) !== OWNER_READS;
     if (on === 'there' ? isExposed : isLocked) doubted.add(by);
   }
@@ -172,22 +192,22 @@ function harmless(parts: RoundParts, { states, scans }: Situation, on: SideName,
   const repositories = [...here.repositories, ...there.repositories].map((folder) => [folder, true] as const);
   for (const { by } of movedBy(found, repositories)) doubted.add(by);
   return found.filter((rename) => {
-    const top = states.topOf(rename.from);
-    const isAlike = states.topOf(rename.to) === (top && renamedPath(top, rename));
+    const top = states.ignoredRootOf(rename.from);
+    const isAlike = states.ignoredRootOf(rename.to) === (top && renamedPath(top, rename));
     const isPlain = top === null || !(states.builds.has(top) || here.isInstalled(top));
-    return isAlike && isPlain && !doubted.has(rename) && !scans[on].out.has(rename.to);
+    return isAlike && isPlain && !doubted.has(rename) && !scans[on].excluded.has(rename.to);
   });
 }
 
 /** Picks the renames in which no path would be held back, counting files that the folder has only here. */
-async function unheld(parts: RoundParts, situation: Situation, found: readonly Rename[]): Promise<Rename[]> {
+async function withoutHeldPaths(parts: RoundParts, situation: Situation, found: readonly Rename[]): Promise<Rename[]> {
   if (found.length === 0) return [];
   const { states, scans } = situation;
-  const unseen = [...scans.here.out.keys()].map((path) => [path, FOLDER] as const);
+  const unseen = [...scans.here.excluded.keys()].map((path) => [path, FOLDER] as const);
   const moved = movedBy(found, [...states.here, ...unseen]);
-  const rules = await waitRulesOf(parts, situation);
+  const rules = await holdRulesOf(parts, situation);
   const heldOf = (there: Compared['there'], changed: ReadonlySet<string>, more: Partial<typeof rules>): string[] => [
-    ...waitingChanges({ ...states, there, changed }, { ...rules, ...more }).waits.keys(),
+    ...heldChanges({ ...states, there, changed }, { ...rules, ...more }).waits.keys(),
   ];
   const arriving = new Map([...states.there, ...moved.map(({ to, value }) => [to, value] as const)]);
   const held = [
@@ -196,7 +216,7 @@ async function unheld(parts: RoundParts, situation: Situation, found: readonly R
   ];
   const touched = new Set(held.flatMap((path) => [path, ...foldersAbove(path)]));
   // The contents of sources that get a name with a dot are checked, so they have to come as copies.
-  const getsDotName = (to: string): boolean => fromDotName(to) !== null && states.topOf(to) === null;
+  const getsDotName = (to: string): boolean => fromDotName(to) !== null && states.ignoredRootOf(to) === null;
   return found.filter(({ from, to }) => !touched.has(from) && !touched.has(to) && !getsDotName(to));
 }
 
@@ -212,19 +232,19 @@ async function bringFolders(
   const moved = movedBy(found, here).filter(({ from }) => agreed.has(from) && changed.has(from));
   const newAbove = (renames: readonly Rename[]): string[] =>
     renames.flatMap(({ to }) => foldersAbove(to)).filter((folder) => !here.has(folder));
-  const plan = new Map<string, At>(newAbove(found).map((folder) => [folder, there.get(folder)]));
-  // Ignored files need no copy on the shelf if the folder has sources: from these, `moveRest` can infer the rename.
+  const plan = new Map<string, MaybeEntry>(newAbove(found).map((folder) => [folder, there.get(folder)]));
+  // Ignored files need no copy on the shelf if the folder has sources: from these, `moveUnrecordedFiles` can infer the rename.
   const withSources = new Set(
     moved.flatMap(({ value, by }) => (value.kind === 'file' && value.top === undefined ? by : [])),
   );
   for (const one of moved)
     if (one.value.top === undefined || !withSources.has(one.by))
       plan.set(one.from, undefined).set(one.to, movedEntry(one));
-  const left = new Set<string>();
+  const postponed = new Set<string>();
   const nothingElse = { waits: new Map(), losers: [], units: new Map(), fetcher: new Fetcher(parts, here) };
-  await shelve(parts, situation, { ...nothingElse, plan, left }, shelfWriter);
+  await shelve(parts, situation, { ...nothingElse, plan, postponed }, shelfWriter);
   const made = new Set(await renameOn(parts, 'here', found));
-  shelfWriter.strike(new Set(moved.flatMap(({ from, to, by }) => (made.has(by) ? [] : [from, to]))));
+  shelfWriter.removeFromRecord(new Set(moved.flatMap(({ from, to, by }) => (made.has(by) ? [] : [from, to]))));
   // Agree on the new parent folders as they are here, so that their modes there arrive as ordinary changes.
   for (const [folder, entry] of await store.endpoint.entriesAt(newAbove([...made]))) pair.agreed.set(folder, entry);
   const done = moved.filter(({ by }) => made.has(by)).sort((one, other) => (one.from < other.from ? -1 : 1));
@@ -234,16 +254,16 @@ async function bringFolders(
 }
 
 /** Has the renamed sources rebuilt if a build that does not travel holds products of an older folder of that name. */
-function renewBuilt({ pair }: RoundParts, states: Compared, on: SideName, made: readonly Rename[]): void {
-  if (states.bound.size === 0 || made.length === 0) return;
-  const built = [...states[on]].filter(([, { kind, top }]) => kind === 'folder' && states.bound.has(top ?? ''));
+function forceRebuild({ pair }: RoundParts, states: Compared, on: SideName, made: readonly Rename[]): void {
+  if (states.unportable.size === 0 || made.length === 0) return;
+  const built = [...states[on]].filter(([, { kind, top }]) => kind === 'folder' && states.unportable.has(top ?? ''));
   const names = new Set(built.map(([path]) => nameOf(path)));
   const stale = made.filter(({ to }) => names.has(nameOf(to)));
   for (const { to, value } of movedBy(stale, states[on])) if (value.top === undefined) pair.renewed.set(to, true);
 }
 
 /** After `undo` or `apply` moved a folder's recorded files, moves its other contents. @param here the scan from before */
-export async function moveRest(
+export async function moveUnrecordedFiles(
   { store, scan, report, isUndo }: { store: ProjectStore; scan: ScanRequest; report: Report; isUndo: boolean },
   here: ScanHere,
   taken: readonly ShelfFile[],
@@ -256,9 +276,9 @@ export async function moveRest(
   const states = { agreed, here: agreed, there: half(!isUndo), changed };
   const renames = renamedFolders(states, 'there', (entry) => fileOf(entry)?.hash ?? '');
   const isRest = ({ from }: Rename): boolean => !changed.has(from) && changed.has(folderOf(from));
-  const unseen = movedBy(renames, here.out).filter(isRest);
+  const unseen = movedBy(renames, here.excluded).filter(isRest);
   const rest = [...movedBy(renames, here.entries).filter(isRest), ...unseen];
-  const exposed = new Set<Rename>(unseen.filter((one) => !staysOut(here, scan, one)));
+  const exposed = new Set<Rename>(unseen.filter((one) => !staysExcluded(here, scan, one)));
   if (rest.length === 0) return;
   // A file that conflicts keeps its folder where it is, and so all else in it.
   const files = movedBy(renames, agreed).filter(({ value }) => value.kind !== 'folder');

@@ -2,7 +2,7 @@ import { textOfBytes } from '../../util/byte-text.ts';
 import { namesOf } from '../../util/text.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { pathWord } from '../../util/shell-text.ts';
-import { type At, isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
+import { type MaybeEntry, isFileOrLink, isNewFolderMode } from '../rules/round/path-states.ts';
 import { isNamedAsInstalled } from '../rules/sent-dependencies.ts';
 import { cappedChanges, type Changes, type LeftThere } from '../../protocol/sync/changes.ts';
 import { folderOf } from '../../protocol/sync/tree-path.ts';
@@ -40,7 +40,7 @@ export class Report {
   }
 
   /** Notes what was placed here. A folder is listed only if its mode has changed, or nothing in it is listed. */
-  placed(path: string, before: At, after: At): void {
+  placed(path: string, before: MaybeEntry, after: MaybeEntry): void {
     const top = (after ?? before)?.top;
     if (top !== undefined) this.#placedByTop.set(top, (this.#placedByTop.get(top) ?? new Set<string>()).add(path));
     for (const list of [this.returned, this.deleted]) list.delete(path);

@@ -1,9 +1,9 @@
 import { textOfBytes } from '../../util/byte-text.ts';
 import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
 import { leftThereOf } from '../rules/round/carried-products.ts';
-import { type At, fileOf, isFileOrLink, isSame, isEquivalent } from '../rules/round/path-states.ts';
+import { type MaybeEntry, fileOf, isFileOrLink, isSame, isEquivalent } from '../rules/round/path-states.ts';
 import { SourceTimes } from '../rules/round/file-times.ts';
-import { changedThere, verdictOn, type WaitReason } from '../rules/round/held-changes.ts';
+import { changedThere, whyAllHeld, type HoldReason } from '../rules/round/held-changes.ts';
 import { fullDiskFault } from '../../platform/file-fault.ts';
 import type { Ask, RoundFault, RoundOutcome, RoundRequest } from '../thread/origin-interface.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
@@ -18,14 +18,14 @@ import { placeHere, removeEmptied, shelve } from './shelve-changes.ts';
 import { clearOtherInstalls, sendUvRecords } from './kept-dependencies.ts';
 import { bringOutputs } from './out-files.ts';
 import { type ProjectStore, replaceKeys } from './project-store.ts';
-import { dropRecords } from './drop-tool-records.ts';
+import { dropToolRecords } from './drop-tool-records.ts';
 import { clearRemovedThere } from './removed-folders.ts';
 import { renameFiles, renameFolders, settleRenames } from './renaming.ts';
 import { namesOfPaths, quoted, Report } from './report.ts';
 import { Sender } from './place-there.ts';
 import { ShelfWriter } from './shelf-writer.ts';
-import { spareInRound } from './shelf-copies.ts';
-import { holdsOnlyCopies, lackedAtStart, reportLeft, reportPendingGit, unlistedProducts } from './pending-notices.ts';
+import { expendableInRound } from './shelf-copies.ts';
+import { holdsOnlyCopies, startNoticesOf, reportLeft, reportPendingGit, unlistedProducts } from './pending-notices.ts';
 import { RoundError, TreeClient } from './tree-client.ts';
 
 /** If files change under a round that somebody waits for, it begins again, this often at most. */
@@ -51,7 +51,7 @@ export async function runRound(store: ProjectStore, request: RoundRequest, ask: 
   try {
     try {
       let pass = 1;
-      while (pass <= PASSES_MAX && (await round.pass()) === 'raced' && !request.isTick) pass += 1;
+      while (pass <= PASSES_MAX && (await round.pass()) === 'raced' && !request.isPeriodic) pass += 1;
       if (pass > PASSES_MAX && round.result.running.length === 0 && pair.pending.all.size > 0)
         round.result.missing ??= `${namesOfPaths([...pair.pending.all.keys()])} kept changing`;
     } finally {
@@ -106,29 +106,30 @@ class Round {
     if (await clearOtherInstalls(parts, scans.here, scans.there)) return 'raced';
     const states = await compare(parts, scans);
     // Jobs that this node does not know may have run, too: those of an earlier release, or of a lost journal.
-    const mayHaveRun = running.length > 0 || (states.isStateless && scans.there.isUnsettled);
-    const ofJobs = jobs.length === 0 && mayHaveRun ? null : verdictOn(jobs);
+    const mayHaveRun = running.length > 0 || (states.lacksAgreedState && scans.there.isUnsettled);
+    const ofJobs = jobs.length === 0 && mayHaveRun ? null : whyAllHeld(jobs);
     const ofState: Situation['verdict'] =
       pair.facts.isRestored === true ? 'restored' : scans.isNewFolder ? 'no job' : null;
     const ofTree = request.kind === 'full' ? (ofState ?? ofJobs) : null;
-    const git = await this.#openGit(scans, states.isStateless && !scans.there.isUnsettled, ofTree ?? 'rebase');
+    const git = await this.#openGit(scans, states.lacksAgreedState && !scans.there.isUnsettled, ofTree ?? 'rebase');
     const verdict = ofTree ?? (git.waitsForRebase ? waitForRebase(request, jobs) : null);
-    const edited = changedThere(states).filter((path) => states.topOf(path) === null);
+    const edited = changedThere(states).filter((path) => states.ignoredRootOf(path) === null);
     // A checkout leaves untracked files alone, so those of a running job don't keep its tree on the old branch.
     const ofBranch = this.result.running.length > 0 ? git.tracked(edited) : edited;
-    const isSplit = git.isSplit(ofBranch.length > 0);
-    if (isSplit && request.kind === 'outward') throw new RoundError('rests', splitText(ofBranch));
-    const situation = { scans, states, jobs, verdict, isSplit, git };
+    const isOnOtherBranch = git.isOnOtherBranch(ofBranch.length > 0);
+    if (isOnOtherBranch && request.kind === 'outward') throw new RoundError('rests', splitText(ofBranch));
+    const situation = { scans, states, jobs, verdict, isOnOtherBranch, git };
     if (renamingsLeft > 0 && (await renameFolders(parts, situation, this.#shelfWriter)))
       return this.pass(renamingsLeft - 1);
     const decided = await decide(parts, situation);
     await this.#hashRaised(situation, decided);
     await shelve(parts, situation, decided, this.#shelfWriter);
-    await dropRecords(parts, situation, decided, this.#shelfWriter);
+    await dropToolRecords(parts, situation, decided, this.#shelfWriter);
     const isHeld = verdict === 'restored' || verdict === 'rebase' || (verdict !== null && !pair.facts.owesGit);
-    await git.before({ isHeld, isSplit });
+    await git.before({ isHeld, isOnOtherBranch });
     // The tree must keep the files of its commits until those commits are in their branch here.
-    if (isSplit && verdict === null && git.hasCommitsThere) throw new RoundError('locked', git.whyUnsettled);
+    if (isOnOtherBranch && verdict === null && git.hasCommitsThere)
+      throw new RoundError('locked', git.whyChangesStayedThere);
     const { unplaced, sent } = await this.#place(situation, decided);
     if (request.starting.length > 0) await sendUvRecords(parts, scans.here);
     const { isSettled, hasMovedHere } = await git.after();
@@ -136,7 +137,7 @@ class Round {
     await removeEmptied(parts, scans.here.repositories, decided.plan);
     this.#remember(situation, decided, sent, isSettled);
     if (request.kind === 'full') await this.#reportJobs(situation, decided, unplaced);
-    if (request.starting.length > 0) Object.assign(this.result, lackedAtStart(request, situation, decided));
+    if (request.starting.length > 0) Object.assign(this.result, startNoticesOf(request, situation, decided));
     await this.#finish(situation, decided, sent);
     if (report.noRoom !== null) return 'done';
     return states.unsteady.size > 0 || [...unplaced.values()].includes(false) ? 'raced' : 'done';
@@ -162,17 +163,17 @@ class Round {
   async #clearIgnored({ there }: Scans): Promise<boolean> {
     const isTopmost = (path: string): boolean => there.entries.get(folderOf(path))?.top === undefined;
     const tops = [...there.entries].flatMap(([path, { top }]) => (top !== undefined && isTopmost(path) ? [path] : []));
-    const paths = [...tops, ...[...there.out].flatMap(([path, why]) => (why === 'special' ? [] : [path]))];
+    const paths = [...tops, ...[...there.excluded].flatMap(([path, why]) => (why === 'special' ? [] : [path]))];
     await clearOn(this.#parts.tree, paths, () => 'unwanted');
     return tops.length > 0;
   }
 
-  #openGit({ marksHere, here, there }: Scans, isOverwritten: boolean, whyHeld: WaitReason): Promise<GitRound> {
+  #openGit({ fingerprintsHere, here, there }: Scans, isOverwritten: boolean, whyHeld: HoldReason): Promise<GitRound> {
     const { request, store, pair, tree, report } = this.#parts;
     return GitRound.open({
       here: store.git,
       there: tree.git,
-      marks: { here: marksHere, there: there.marks },
+      fingerprints: { here: fingerprintsHere, there: there.marks },
       agreed: pair.git,
       nodeName: request.nodeName,
       mode: isOverwritten ? 'overwrite' : request.kind,
@@ -184,7 +185,7 @@ class Round {
   }
 
   /** Hashes new files here whose time the plan raises. Without a hash, placing could not tell that the content stays. */
-  async #hashRaised({ states }: Situation, { plan, left }: Decided): Promise<void> {
+  async #hashRaised({ states }: Situation, { plan, postponed }: Decided): Promise<void> {
     const files = [...plan].flatMap(([path, entry]) => {
       const mine = fileOf(states.here.get(path));
       return entry?.kind === 'file' && entry.hash === null && mine !== undefined && mine !== entry
@@ -200,7 +201,7 @@ class Round {
       const found = hashed[at];
       if (found?.isSteady === true) here.set(path, { ...mine, hash: found.hash });
       plan.set(path, found?.isSteady === true ? { ...entry, hash: found.hash } : mine);
-      left.delete(path);
+      postponed.delete(path);
     }
     Object.assign(states, { here });
   }
@@ -210,10 +211,10 @@ class Round {
     const parts = this.#parts;
     const { request, pair } = parts;
     const { scans } = situation;
-    const { plan, left } = decided;
+    const { plan, postponed } = decided;
     const { states, sent: renamed } = await renameFiles(parts, situation, plan);
     const unplaced = await placeHere(parts, { ...situation, states }, decided, this.result.atMs);
-    this.#shelfWriter.strike(new Set(unplaced.keys()));
+    this.#shelfWriter.removeFromRecord(new Set(unplaced.keys()));
     for (const path of unplaced.keys()) plan.delete(path);
     const isQuiet = scans.there.running.length === 0 && this.result.running.length === 0;
     await clearRemovedThere(parts, situation, plan);
@@ -222,15 +223,15 @@ class Round {
     const all =
       withdrawn.size === 0
         ? plan
-        : new Map<string, At>([...plan, ...[...withdrawn.keys()].map((path) => [path, undefined] as const)]);
+        : new Map<string, MaybeEntry>([...plan, ...[...withdrawn.keys()].map((path) => [path, undefined] as const)]);
     const sender = new Sender(parts, { ...states, there }, all);
-    const whySpare = spareInRound(parts, decided);
-    const sent = await sender.send({ areClocksApart: scans.skewMs !== 0, isQuiet, whySpare }).finally(() => {
+    const whyExpendable = expendableInRound(parts, decided);
+    const sent = await sender.send({ areClocksApart: scans.skewMs !== 0, isQuiet, whyExpendable }).finally(() => {
       const { files, bytes } = this.result.sent;
       this.result.sent = { files: files + sender.progress.files, bytes: bytes + sender.progress.bytes };
     });
     for (const path of withdrawn.keys()) if (sender.unplaced.delete(path)) pair.agreed.set(path, null);
-    for (const path of [...unplaced.keys(), ...sender.unplaced.keys()]) left.add(path);
+    for (const path of [...unplaced.keys(), ...sender.unplaced.keys()]) postponed.add(path);
     if (request.starting.length > 0) refuseWithout(situation, sender, request.nodeName);
     const raced = [...sender.unplaced].filter(
       ([path]) => !sender.unreadable.has(path) && sender.unplaced.get(path) === false,
@@ -245,16 +246,16 @@ class Round {
     isGitSettled: boolean,
   ): void {
     const { request, pair } = this.#parts;
-    const { plan, left, renewed, deleted } = decided;
+    const { plan, postponed, renewed, deleted } = decided;
     const { atMs, running } = this.result;
     const { facts } = pair;
     replaceKeys(
       pair.renewed,
-      renewed.filter((path) => left.has(path)),
+      renewed.filter((path) => postponed.has(path)),
     );
-    const unexchanged = [...left, ...states.folded, ...states.overBudget.flatMap(({ paths }) => paths)];
+    const unexchanged = [...postponed, ...states.folded, ...states.overBudget.flatMap(({ paths }) => paths)];
     replaceKeys(pair.doubted, unexchanged.filter(states.isInDoubt));
-    const sources = running.length === 0 ? [] : sent.filter((path) => states.topOf(path) === null);
+    const sources = running.length === 0 ? [] : sent.filter((path) => states.ignoredRootOf(path) === null);
     const gone = sources.filter((path) => plan.get(path) === undefined && isFileOrLink(states.there.get(path)));
     const arrived = [
       ...sources.filter((path) => plan.get(path)?.kind === 'file'),
@@ -265,7 +266,7 @@ class Round {
     pair.update({
       identities: { here: scans.here.identity, there: scans.there.identity },
       begun: undefined,
-      ...(left.size === 0 ? { sinceMs } : {}),
+      ...(postponed.size === 0 ? { sinceMs } : {}),
     });
     if (request.kind === 'outward') return;
     const oldestMs = Math.min(...jobs.map((job) => (job.stage === 'running' ? job.sinceMs : Number.POSITIVE_INFINITY)));
@@ -274,15 +275,15 @@ class Round {
     const isDue = (path: string): boolean =>
       verdict === null ||
       isWithin(path, wasPending) ||
-      ((verdict === 'cut off' || verdict === 'rebase') && states.topOf(path) !== null);
+      ((verdict === 'cut off' || verdict === 'rebase') && states.ignoredRootOf(path) !== null);
     const isChangedThere = (path: string): boolean => !isEquivalent(states.there.get(path), pair.agreed.get(path));
-    const pending = [...left].filter((path) => isDue(path) && isChangedThere(path));
+    const pending = [...postponed].filter((path) => isDue(path) && isChangedThere(path));
     const large = states.overBudget.flatMap(({ name, paths }) => {
       const theirs = paths.filter((path) => isDue(path) && isChangedThere(path));
       return name === '' || theirs.length === 0 ? theirs : [name];
     });
     replaceKeys(pair.pending, [...pending, ...large, ...states.folded.filter(isDue)]);
-    const count = deleted.filter((path) => !left.has(path)).length;
+    const count = deleted.filter((path) => !postponed.has(path)).length;
     const owesGit = !isGitSettled && (verdict === null || facts.owesGit);
     pair.update({
       fullSinceMs: scans.there.nowMs,
@@ -321,7 +322,7 @@ class Round {
       ...leftThereOf(states, Number.POSITIVE_INFINITY, isTaken),
       ...unlistedProducts(parts, situation.scans),
     ];
-    this.result.overBudget = staying.map((left) => ({ ...left, path: textOfBytes(left.path) }));
+    this.result.overBudget = staying.map((one) => ({ ...one, path: textOfBytes(one.path) }));
   }
 
   /** Has both endpoints tidy up. Git's index is refreshed only where no git command is likely to run into its lock. */
@@ -331,10 +332,12 @@ class Round {
     const isIdle = running.length === 0 && scans.there.running.length === 0;
     const isSettled =
       request.kind !== 'outward' && isIdle && !hasPending && !pair.facts.mayHoldMore && request.starting.length === 0;
-    const hasSources = (paths: Iterable<string>): boolean => [...paths].some((path) => states.topOf(path) === null);
+    const hasSources = (paths: Iterable<string>): boolean =>
+      [...paths].some((path) => states.ignoredRootOf(path) === null);
     const repositories = isIdle && hasSources(sent) ? scans.here.repositories : [];
     const isRefreshed =
-      !request.isTick && hasSources([...plan.keys()].filter((path) => !isSame(plan.get(path), states.here.get(path))));
+      !request.isPeriodic &&
+      hasSources([...plan.keys()].filter((path) => !isSame(plan.get(path), states.here.get(path))));
     const end = { isSettled, repositories, holdsOnlyCopies: isSettled && holdsOnlyCopies(request, states, scans) };
     await Promise.all([
       sent.length > 0 || (isSettled && scans.there.isUnsettled) ? tree.finish(end) : null,
@@ -373,7 +376,7 @@ function withdrawnOf({ store }: RoundParts, { scans, states }: Situation, isQuie
     why === 'outward' && scans.here.isInstalled(agreed.get(path)?.top ?? '');
   const isWithdrawn = ([path, why]: readonly [string, string]): boolean =>
     agreed.has(path) && (why === 'secret' ? isFromHere(path) : isQuiet && (why === 'option' || isLinked(path, why)));
-  const tops = new Set([...scans.here.out].filter(isWithdrawn).map(([path]) => path));
+  const tops = new Set([...scans.here.excluded].filter(isWithdrawn).map(([path]) => path));
   if (tops.size === 0) return new Map();
   return new Map(
     [...agreed].filter(
@@ -388,7 +391,7 @@ function withdrawnOf({ store }: RoundParts, { scans, states }: Situation, isQuie
 function refuseWithout({ states }: Situation, { unreadable, unplaced }: Sender, node: string): void {
   const remedy = 'or leave it out (.meshworkignore, --exclude)';
   for (const [path, code] of unreadable) {
-    if (states.topOf(path) !== null) continue;
+    if (states.ignoredRootOf(path) !== null) continue;
     throw new RoundError(
       'unreadable_file',
       `${shownPath(path)} cannot be read here (${code}); nothing was run. Make it readable, ${remedy}.`,

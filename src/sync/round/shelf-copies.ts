@@ -1,7 +1,7 @@
 import { fileOf, hasSameContent } from '../rules/round/path-states.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
-import type { WhySpare } from '../endpoint/only-copy.ts';
+import type { WhyExpendable } from '../endpoint/only-copy.ts';
 import type { RoundParts } from './compare.ts';
 import type { Decided } from './decide.ts';
 import type { ProjectStore } from './project-store.ts';
@@ -18,7 +18,7 @@ const isKept = ({ contents }: ProjectStore, seen: Entry | undefined): boolean =>
  * Allows replacing a file if a set on the shelf names its content at that path, and the content is stored. @param
  * intended are files that the placing's intention will add to a set
  */
-export function spareByShelf(store: ProjectStore, intended: readonly ShelfFile[] = []): WhySpare {
+export function expendableByShelf(store: ProjectStore, intended: readonly ShelfFile[] = []): WhyExpendable {
   let named: ReadonlySet<string> | undefined;
   return (path, seen) => {
     named ??= new Set(
@@ -32,11 +32,11 @@ export function spareByShelf(store: ProjectStore, intended: readonly ShelfFile[]
 }
 
 /** Also allows replacing agreed and merged files. It serves both endpoints, once the round's sets are on the shelf. */
-export function spareInRound(
+export function expendableInRound(
   { store, pair }: RoundParts,
   { merged, waits }: Pick<Decided, 'merged' | 'waits'>,
-): WhySpare {
-  const byShelf = spareByShelf(store);
+): WhyExpendable {
+  const byShelf = expendableByShelf(store);
   return (path, seen) => {
     if (seen === undefined) return null;
     const isFromNode = seen.kind === 'file' && seen.hash === store.made.get(path)?.hash;

@@ -7,7 +7,7 @@ import {
   isEquivalent,
   type SideName,
 } from '../rules/round/path-states.ts';
-import { needsWarning, type WaitReason } from '../rules/round/held-changes.ts';
+import { needsWarning, type HoldReason } from '../rules/round/held-changes.ts';
 import { folderOf, isProtected, nameOf } from '../../protocol/sync/tree-path.ts';
 import { pathOf } from '../files/byte-files.ts';
 import { copyWithHoles } from '../files/sparse-files.ts';
@@ -35,7 +35,7 @@ export class ShelfWriter {
   }
 
   /** Filters out changes that are on the shelf already, because an earlier round could not revert them in the tree. */
-  unheld(why: WaitReason, files: readonly ShelfFile[]): ShelfFile[] {
+  notYetShelved(why: HoldReason, files: readonly ShelfFile[]): ShelfFile[] {
     const jobs = this.#jobsOf(why).join();
     const sets = this.#parts.store.shelf.all.filter(([, set]) => why === 'no job' || set.jobs.join() === jobs);
     const held = new Map(
@@ -62,7 +62,7 @@ export class ShelfWriter {
     this.#change(why, (set) => ({ ...set, git: [...set.git, { change, isApplied: why === 'came home' }] }));
   }
 
-  strike(paths: ReadonlySet<string>): void {
+  removeFromRecord(paths: ReadonlySet<string>): void {
     if (paths.size === 0 || !this.#sets.has('came home')) return;
     this.#change('came home', (set) => ({ ...set, files: set.files.filter(({ path }) => !paths.has(path)) }));
   }
@@ -95,7 +95,7 @@ export class ShelfWriter {
     this.#sets.set(why, { id: store.shelf.put(set, known?.id), set });
   }
 
-  #reportWaiting(set: ShelfSet, why: WaitReason): void {
+  #reportWaiting(set: ShelfSet, why: HoldReason): void {
     const { report, request } = this.#parts;
     const node = request.nodeName;
     const paths = shownPaths(set.files).sort((one, other) => Number(isProtected(other)) - Number(isProtected(one)));
@@ -107,7 +107,7 @@ export class ShelfWriter {
     const count = wordFor(names, '1 change is', `${names.length} changes are`);
     const applies = `${apply} applies ${wordFor(names, 'it', 'them')}`;
     const whyCut = request.jobs[0]?.whyCut ?? 'how it ended is not known';
-    const texts: Record<WaitReason, string> = {
+    const texts: Record<HoldReason, string> = {
       'cut off': `what it changed on ${node} (${named}) is held, since ${whyCut}: ${apply} applies it here`,
       'no job': `the project's tree on ${node} was changed while no command ran in it for this folder (${named}); it is like here again, and ${apply} brings those changes here`,
       restored: `this machine and ${node} count their rounds differently, as after one of them was restored from a backup, so nothing was merged or changed here; what differed there (${named}) is held, and ${apply} puts it in the place of what is here`,

@@ -1,6 +1,6 @@
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import {
-  type At,
+  type MaybeEntry,
   fileOf,
   filesOf,
   FOLDER,
@@ -13,7 +13,7 @@ import {
   pathsWhere,
   type SideName,
   sizeOf,
-  withUnits,
+  withWholeUnits,
 } from '../rules/round/path-states.ts';
 import { recordOf } from '../rules/tool-caches.ts';
 import type { Placing } from '../../protocol/sync/tree-calls.ts';
@@ -24,11 +24,11 @@ import { NO_BYTES } from '../endpoint/call-frame.ts';
 import { placeOn } from '../endpoint/only-copy.ts';
 import { bringHere } from './place-here.ts';
 import { type RoundParts, SECRET_MODE } from './compare.ts';
-import { type Decided, madeOf, type Situation } from './decide.ts';
+import { type Decided, provenanceOf, type Situation } from './decide.ts';
 import type { Intent } from './project-store.ts';
 import { clearRemovedHere } from './removed-folders.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
-import { spareInRound } from './shelf-copies.ts';
+import { expendableInRound } from './shelf-copies.ts';
 import { keepHere } from './agreed-texts.ts';
 
 /** The steps of a round that change this machine: first the shelf, then the project's folder. */
@@ -39,32 +39,32 @@ const LINK_MODE = 0o120_000;
 export async function shelve(
   parts: RoundParts,
   situation: Situation,
-  decided: Pick<Decided, 'plan' | 'waits' | 'losers' | 'fetcher' | 'units' | 'left'>,
+  decided: Pick<Decided, 'plan' | 'waits' | 'losers' | 'fetcher' | 'units' | 'postponed'>,
   shelfWriter: ShelfWriter,
 ): Promise<void> {
   const { store, request } = parts;
   const { states, jobs, git } = situation;
-  const { plan, waits, losers, fetcher, units, left } = decided;
-  const fileAt = (path: string, before: At, after: At, isApplied = false): ShelfFile => {
-    const [top, unit] = [states.topOf(path) ?? undefined, units.get(path)];
+  const { plan, waits, losers, fetcher, units, postponed } = decided;
+  const fileAt = (path: string, before: MaybeEntry, after: MaybeEntry, isApplied = false): ShelfFile => {
+    const [top, unit] = [states.ignoredRootOf(path) ?? undefined, units.get(path)];
     const marked = { before: before && { ...before, top }, after: after && { ...after, top } };
     return { path, ...marked, isApplied, unit: unit && { name: unit.name, kind: unit.kind } };
   };
   const lostOn = (side: SideName): string[] =>
-    losers.flatMap((one) => (one.side === side && !left.has(one.path) ? [one.path] : []));
+    losers.flatMap((one) => (one.side === side && !postponed.has(one.path) ? [one.path] : []));
   const replaced = pathsWhere(plan, (planned, path) => isRecorded(parts, situation, planned, path));
   const inDatabases = replaced.filter((path) => units.get(path)?.kind === 'database');
-  const recorded = new Set([...replaced, ...withUnits(inDatabases, units)]);
+  const recorded = new Set([...replaced, ...withWholeUnits(inDatabases, units)]);
   for (const file of filesOf(states.there, [...waits.keys(), ...lostOn('there')])) fetcher.keep(file);
   const unkept = await keepHere(store, filesOf(states.here, new Set([...recorded, ...lostOn('here')])));
   for (const path of unkept) states.unsteady.add(path);
-  for (const path of withUnits(unkept, units)) if (plan.delete(path)) left.add(path);
+  for (const path of withWholeUnits(unkept, units)) if (plan.delete(path)) postponed.add(path);
 
   const onOtherBranch = pathsWhere(waits, (why) => why === 'another branch');
   const committed = await committedOf(parts, git, onOtherBranch);
   for (const why of new Set(waits.values())) {
     const files = pathsWhere(waits, (reason) => reason === why).flatMap((path) => {
-      const hasNoBase = states.isStateless || states.isInDoubt(path);
+      const hasNoBase = states.lacksAgreedState || states.isInDoubt(path);
       const before = (committed.has(path) ? committed : hasNoBase ? states.here : states.agreed).get(path);
       const after = states.there.get(path);
       const isCommitted = committed.has(path) && hasSameContent(before, after);
@@ -72,22 +72,22 @@ export async function shelve(
         committed.size > 0 && !isFileOrLink(before) && !isFileOrLink(after) && !isNewFolderMode(before, after);
       return isCommitted || isCommitsFolder ? [] : [fileAt(path, before, after)];
     });
-    shelfWriter.add(why, shelfWriter.unheld(why, files));
+    shelfWriter.add(why, shelfWriter.notYetShelved(why, files));
   }
 
-  const final = (path: string): At => (plan.has(path) ? plan : states.here).get(path);
+  const final = (path: string): MaybeEntry => (plan.has(path) ? plan : states.here).get(path);
   const hasCut = jobs.some(({ stage }) => stage === 'cut');
   const lost = losers
-    .filter(({ path }) => !left.has(path))
+    .filter(({ path }) => !postponed.has(path))
     .map(({ path, entry, side }) => {
-      const isFirstCopy = request.isSecondCopy || (hasCut && madeOf(store, states, path)?.isSecondCopy === true);
+      const isFirstCopy = request.isSecondCopy || (hasCut && provenanceOf(store, states, path)?.isSecondCopy === true);
       shelfWriter.losses.set(path, isFirstCopy ? 'first copy' : side);
       return fileAt(path, final(path), entry);
     });
   shelfWriter.add('conflict', lost);
-  const real = (path: string, entry: At): At => withRealMode(situation, path, entry);
+  const real = (path: string, entry: MaybeEntry): MaybeEntry => withRealMode(situation, path, entry);
   const record = [...recorded]
-    .filter((path) => !left.has(path))
+    .filter((path) => !postponed.has(path))
     .map((path) => fileAt(path, real(path, states.here.get(path)), real(path, final(path)), true));
   shelfWriter.add('came home', record);
 }
@@ -96,10 +96,10 @@ export async function shelve(
  * Whether a change is recorded for `undo`. All changes of sources and of folders' modes are. So is the change of an
  * ignored file that was made here, unless the file is built, a tool's record or a log that grew.
  */
-function isRecorded({ store, pair }: RoundParts, { states }: Situation, planned: At, path: string): boolean {
+function isRecorded({ store, pair }: RoundParts, { states }: Situation, planned: MaybeEntry, path: string): boolean {
   const mine = states.here.get(path);
   if (isEquivalent(planned, mine)) return false;
-  const top = states.topOf(path);
+  const top = states.ignoredRootOf(path);
   if (top === null || isNewFolderMode(mine, planned)) return true;
   if (!isFileOrLink(mine) || (isLog(path) && states.grewThere.has(path))) return false;
   // One binary makes any folder count as a build folder, so small files that vanish from it may be somebody's work.
@@ -110,8 +110,12 @@ function isRecorded({ store, pair }: RoundParts, { states }: Situation, planned:
 }
 
 /** Reads these paths from the node's commits. Those reach their branch, so only changes beyond them are held. */
-async function committedOf({ store }: RoundParts, git: GitRound, paths: readonly string[]): Promise<Map<string, At>> {
-  const entries = new Map<string, At>();
+async function committedOf(
+  { store }: RoundParts,
+  git: GitRound,
+  paths: readonly string[],
+): Promise<Map<string, MaybeEntry>> {
+  const entries = new Map<string, MaybeEntry>();
   for (const [path, file] of paths.length === 0 ? [] : await git.committed(paths)) {
     if (file === null) entries.set(path, undefined);
     else if (file.mode === LINK_MODE)
@@ -127,7 +131,7 @@ async function committedOf({ store }: RoundParts, git: GitRound, paths: readonly
 }
 
 /** A secret has narrower permissions there, and keeps its own here. */
-function withRealMode({ scans: { here } }: Situation, path: string, entry: At): At {
+function withRealMode({ scans: { here } }: Situation, path: string, entry: MaybeEntry): MaybeEntry {
   const real = here.secrets.has(path) ? fileOf(here.entries.get(path)) : undefined;
   return real !== undefined && entry?.kind === 'file' && entry.mode === SECRET_MODE
     ? { ...entry, mode: real.mode }
@@ -142,7 +146,7 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
   await clearRemovedHere(parts, situation, plan);
   // A new file has no hash yet, so only the very same entry tells that it stays as it is.
   const changing = pathsWhere(plan, (entry, path) => entry !== states.here.get(path));
-  const real = (entries: ReadonlyMap<string, At>): ReadonlyMap<string, At> =>
+  const real = (entries: ReadonlyMap<string, MaybeEntry>): ReadonlyMap<string, MaybeEntry> =>
     new Map(changing.map((path) => [path, withRealMode(situation, path, entries.get(path))]));
   const resultOf = ({ path, seen, entry }: Placing): Pick<Intent, 'agreed' | 'made'> => {
     const theirs = states.there.get(path);
@@ -160,7 +164,7 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
     here: real(states.here),
     contentOf: (path) => fetcher.contentOf(path),
     areClocksApart: scans.skewMs !== 0,
-    whySpare: spareInRound(parts, decided),
+    whyExpendable: expendableInRound(parts, decided),
     purpose: { pair: [request.node, request.tree], resultOf },
   });
   return unplaced;
@@ -170,7 +174,7 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
 export async function removeEmptied(
   { store }: RoundParts,
   repositories: readonly string[],
-  plan: ReadonlyMap<string, At>,
+  plan: ReadonlyMap<string, MaybeEntry>,
 ): Promise<void> {
   const folders = repositories.flatMap((folder) => [folder, ...foldersAbove(folder)]);
   const gone = folders.filter((path) => plan.has(path) && plan.get(path) === undefined).sort();

@@ -7,7 +7,12 @@ import { ok, type Result } from '../../util/result.ts';
 import { KIB } from '../../util/units.ts';
 import { isCompiledSource } from '../rules/machine-code.ts';
 import { bindsProject } from '../rules/newest-products.ts';
-import { type Budget, type Group, groupsOf, groupsOverBudget } from '../rules/round/carried-products.ts';
+import {
+  type Budget,
+  type IgnoredFileSet,
+  ignoredFileSetsOf,
+  setsOverBudget,
+} from '../rules/round/carried-products.ts';
 import { isSame, pathsWhere, seemsTheSame, sizeOf } from '../rules/round/path-states.ts';
 import { type Installed, isEnvironment } from '../rules/sent-dependencies.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
@@ -104,8 +109,8 @@ function homeOf(root: string): string {
 }
 
 /** Lists the linked work trees. A parent that holds nothing else, such as `.claude/worktrees`, is named instead. */
-function workTreesIn({ out, entries }: ScanHere): string[] {
-  return pathsWhere(out, (why) => why === 'work_tree').map((path) => {
+function workTreesIn({ excluded, entries }: ScanHere): string[] {
+  return pathsWhere(excluded, (why) => why === 'work_tree').map((path) => {
     const above = entries.get(folderOf(path));
     return textOfBytes(above?.kind === 'folder' && above.isHollow === true ? folderOf(path) : path);
   });
@@ -165,18 +170,26 @@ function interpreterOf(root: string, folder: string, entries: Entries): Installe
   return { path: textOfBytes(path), name: nameOf(ifThere(() => realpathSync(nativePath(path)), UNREADABLE) ?? '') };
 }
 
-function lackOf({ entries, out }: ScanHere, agreed: Entries, changed: readonly string[], budget: Budget | null): Lack {
-  const topOf = (path: string): string | null => entries.get(path)?.top ?? null;
-  const over = groupsOverBudget(groupsOf({ agreed, here: entries, there: agreed, topOf }, changed), budget);
-  let bytes = -over.reduce((sum, group) => sum + group.bytes, 0);
+function lackOf(
+  { entries, excluded }: ScanHere,
+  agreed: Entries,
+  changed: readonly string[],
+  budget: Budget | null,
+): Lack {
+  const ignoredRootOf = (path: string): string | null => entries.get(path)?.top ?? null;
+  const over = setsOverBudget(
+    ignoredFileSetsOf({ agreed, here: entries, there: agreed, ignoredRootOf }, changed),
+    budget,
+  );
+  let bytes = -over.reduce((sum, fileSet) => sum + fileSet.bytes, 0);
   for (const path of changed) bytes += sizeOf(entries.get(path));
-  const countless = [...out].flatMap(([path, why]) => (why === 'too_many' ? [{ path, files: 2, bytes: 0 }] : []));
-  const missed = budget === null ? [] : [...countless, ...over.flatMap((group) => missedOf(group, entries))];
+  const countless = [...excluded].flatMap(([path, why]) => (why === 'too_many' ? [{ path, files: 2, bytes: 0 }] : []));
+  const missed = budget === null ? [] : [...countless, ...over.flatMap((fileSet) => missedOf(fileSet, entries))];
   return { bytes: Math.max(0, bytes), missed };
 }
 
 /** What a command would miss of a group: the folder, or the largest single file. Logs and the like don't count. */
-function missedOf({ name, paths, bytes }: Group, entries: Entries): LeftThere[] {
+function missedOf({ name, paths, bytes }: IgnoredFileSet, entries: Entries): LeftThere[] {
   const files = paths.filter((path) => entries.get(path)?.kind === 'file');
   const all =
     name === ''

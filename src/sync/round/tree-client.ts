@@ -1,7 +1,7 @@
 import { messageOf } from '../../util/errors.ts';
 import type { Rename } from '../rules/round/renames.ts';
 import type { Ask, RoundFault, RoundProgress, RoundRequest } from '../thread/origin-interface.ts';
-import type { Entries, OutReason } from '../../protocol/sync/file-entry.ts';
+import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { type Chunk, MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import {
   answerSchema,
@@ -33,7 +33,7 @@ export class RoundError extends Error {
 
 export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
   readonly entries: Entries;
-  readonly out: ReadonlyMap<string, OutReason>;
+  readonly excluded: ReadonlyMap<string, ExclusionReason>;
 }
 
 /** The endpoint for a tree on another node. Every answer is validated. All methods throw a RoundError on failure. */
@@ -62,9 +62,9 @@ export class TreeClient implements Endpoint {
     const last = value.isWhole || known === null ? new TreeList('', new Map(), new Map()) : known;
     const entries = last.changedBy(value.entries);
     if (entries.size > MANIFEST_ENTRIES_MAX) throw this.#wrong(`more than ${MANIFEST_ENTRIES_MAX} files`);
-    const out = value.out === null ? last.out : new Map(value.out);
-    this.#known.list = new TreeList(value.version, entries, out);
-    return { ...value, entries, out };
+    const excluded = value.out === null ? last.excluded : new Map(value.out);
+    this.#known.list = new TreeList(value.version, entries, excluded);
+    return { ...value, entries, excluded };
   }
 
   async hash(files: readonly ToHash[]): Promise<readonly (Hashed | null)[]> {

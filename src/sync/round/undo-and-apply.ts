@@ -5,7 +5,7 @@ import { isText } from '../rules/round/merge-kinds.ts';
 import { postponedPaths, stuckWhileOpen } from '../rules/round/postponed.ts';
 import { reconcile } from '../rules/round/reconcile.ts';
 import {
-  type At,
+  type MaybeEntry,
   BESIDE_DATABASE,
   fileOf,
   filesOf,
@@ -15,8 +15,8 @@ import {
   isEquivalent,
   pathsWhere,
   type States,
-  type Units,
-  unitsOf,
+  type AtomicUnits,
+  atomicUnitsOf,
 } from '../rules/round/path-states.ts';
 import { AHEAD_US_MAX, newestProduct, OLDEST_US, SourceTimes } from '../rules/round/file-times.ts';
 import { needsWarning } from '../rules/round/held-changes.ts';
@@ -30,15 +30,15 @@ import type { ShelfFile, ShelfSet } from '../shelf/shelf.ts';
 import { bringHere } from './place-here.ts';
 import { settleHere } from './intentions.ts';
 import type { ProjectStore } from './project-store.ts';
-import { moveRest } from './renaming.ts';
+import { moveUnrecordedFiles } from './renaming.ts';
 import { applyLosers, namesOfPaths, quoted, Report } from './report.ts';
 import { shownPaths } from './shelf-writer.ts';
-import { spareByShelf } from './shelf-copies.ts';
+import { expendableByShelf } from './shelf-copies.ts';
 import { hashUnread, keepHere, mergeFile } from './agreed-texts.ts';
 
 /** Carries out `apply` and `undo` as a round: one version in a shelf's set is the agreed state, the other is "there". */
 
-interface Taking extends TakeRequest {
+interface TakeContext extends TakeRequest {
   readonly store: ProjectStore;
   readonly report: Report;
   readonly isUndo: boolean;
@@ -70,7 +70,7 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
     if (set.jobs.length > 1 && set.batch !== job) report.notify(`${ran}, and their changes go together`);
     try {
       await takeSet(taking, id, set, files, scanned.value.entries);
-      await moveRest(taking, scanned.value, files);
+      await moveUnrecordedFiles(taking, scanned.value, files);
     } finally {
       store.scanner.flush();
       await store.endpoint.finish();
@@ -84,7 +84,7 @@ export async function take(store: ProjectStore, request: TakeRequest): Promise<R
 const unitName = ({ path, unit }: ShelfFile): string => unit?.name ?? path;
 
 /** The files of a set to apply or undo. Losers of conflicts count only if they are named, and a unit counts whole. */
-function dueFiles({ paths, isUndo }: Taking, { why, files }: ShelfSet): ShelfFile[] {
+function dueFiles({ paths, isUndo }: TakeContext, { why, files }: ShelfSet): ShelfFile[] {
   const due = files.filter(({ isApplied }) => isApplied === isUndo);
   if (paths === null) return why === 'conflict' && !isUndo ? [] : due;
   const named = new Set(paths);
@@ -94,7 +94,10 @@ function dueFiles({ paths, isUndo }: Taking, { why, files }: ShelfSet): ShelfFil
   return due.filter((file) => (file.unit === undefined ? isNamed(file) : units.has(file.unit.name)));
 }
 
-function reportRest({ store, report, job, direction, paths, isUndo, followsRound }: Taking, isAnyDue: boolean): void {
+function reportRest(
+  { store, report, job, direction, paths, isUndo, followsRound }: TakeContext,
+  isAnyDue: boolean,
+): void {
   const sets = store.shelf.of(job).map(([, set]) => set);
   const isAnyGone = sets.some(({ isGone }) => isGone);
   const limits = 'for their age (jobs.keep_days) or its size (workspaces.shelf_bytes_max)';
@@ -119,7 +122,7 @@ function reportRest({ store, report, job, direction, paths, isUndo, followsRound
 
 /** Applies or undoes these files of a set, and its git changes unless paths were named. Conflicting files stay. */
 async function takeSet(
-  taking: Taking,
+  taking: TakeContext,
   id: string,
   set: ShelfSet,
   files: readonly ShelfFile[],
@@ -149,7 +152,7 @@ async function takeSet(
 }
 
 /** Builds the three states: `here` from the disk, even for paths that scans leave out, the others from the set. */
-async function statesOf({ store, isUndo }: Taking, files: readonly ShelfFile[], listed: Entries): Promise<States> {
+async function statesOf({ store, isUndo }: TakeContext, files: readonly ShelfFile[], listed: Entries): Promise<States> {
   const paths = files.map(({ path }) => path);
   const journals = paths
     .flatMap((path) => BESIDE_DATABASE.map((ending) => path + ending))
@@ -180,15 +183,16 @@ async function statesOf({ store, isUndo }: Taking, files: readonly ShelfFile[], 
   const changed = new Set([...paths, ...journals].filter((path) => !isEquivalent(here.get(path), there.get(path))));
   const builds = new Set(files.flatMap(({ unit }) => (unit?.kind === 'build' ? [unit.name] : [])));
   const tops = new Map(files.map(({ path, before, after }) => [path, before?.top ?? after?.top]));
-  const topOf = (path: string): string | null => (tops.has(path) ? tops.get(path) : here.get(path)?.top) ?? null;
-  return { agreed, here, there, changed, builds, topOf };
+  const ignoredRootOf = (path: string): string | null =>
+    (tops.has(path) ? tops.get(path) : here.get(path)?.top) ?? null;
+  return { agreed, here, there, changed, builds, ignoredRootOf };
 }
 
 /** Places the files, and records in the set with this id which of them are now applied. */
-async function takeFiles(taking: Taking, states: States, files: readonly ShelfFile[], id: string): Promise<void> {
+async function takeFiles(taking: TakeContext, states: States, files: readonly ShelfFile[], id: string): Promise<void> {
   const { store, report, isUndo } = taking;
   const { here } = states;
-  const units = unitsOf(states);
+  const units = atomicUnitsOf(states);
   const byPath = new Map(files.map((file) => [file.path, file]));
   const { reconciled, stuck } = await reconcileAndMerge(taking, states, units, byPath);
   const { plan } = reconciled;
@@ -220,7 +224,7 @@ async function takeFiles(taking: Taking, states: States, files: readonly ShelfFi
     contentOf,
     areClocksApart: false,
     purpose: { set: id, resultOf: ({ path }) => ({ turns: turned.get(path) }) },
-    whySpare: spareByShelf(store, [...turned.values()]),
+    whyExpendable: expendableByShelf(store, [...turned.values()]),
   });
   for (const [path, code] of unplaced) {
     turned.delete(path);
@@ -248,9 +252,9 @@ async function copyKept(
 
 /** Here wins every conflict. A path is `stuck` if it would not get what is wanted, not even by a merge. */
 async function reconcileAndMerge(
-  { store, isUndo }: Taking,
+  { store, isUndo }: TakeContext,
   states: States,
-  units: Units,
+  units: AtomicUnits,
   files: ReadonlyMap<string, ShelfFile>,
 ) {
   const rules = { units, waits: new Set(), winnerAt: () => 'here' as const, merged: new Map<string, FileEntry>() };
@@ -273,7 +277,13 @@ async function reconcileAndMerge(
 }
 
 /** The set's record of a file after `apply` or `undo`, with the versions that really were here before and after. */
-function turn({ isUndo }: Taking, path: string, file: ShelfFile | undefined, was: At, is: At): ShelfFile {
+function turn(
+  { isUndo }: TakeContext,
+  path: string,
+  file: ShelfFile | undefined,
+  was: MaybeEntry,
+  is: MaybeEntry,
+): ShelfFile {
   if (file !== undefined && isEquivalent(was, is)) return { ...file, isApplied: !isUndo };
   const top = file?.before?.top ?? file?.after?.top;
   const [before, after] = (isUndo ? [is, was] : [was, is]).map((entry) => entry && { ...entry, top });
@@ -281,31 +291,36 @@ function turn({ isUndo }: Taking, path: string, file: ShelfFile | undefined, was
 }
 
 /** Sets the plan's times: sources become newer than all products, and a build folder older than all sources. */
-function dated(states: States, plan: ReadonlyMap<string, At>, files: ReadonlyMap<string, ShelfFile>): Map<string, At> {
-  const { here, topOf } = states;
+function dated(
+  states: States,
+  plan: ReadonlyMap<string, MaybeEntry>,
+  files: ReadonlyMap<string, ShelfFile>,
+): Map<string, MaybeEntry> {
+  const { here, ignoredRootOf } = states;
   const nowUs = Date.now() * 1000;
   const newUs = Math.max(nowUs, newestProduct(states, here, nowUs + AHEAD_US_MAX) + 1);
   const result = new Map(plan);
-  const gone = pathsWhere(plan, (entry, path) => entry === undefined && topOf(path) === null);
+  const gone = pathsWhere(plan, (entry, path) => entry === undefined && ignoredRootOf(path) === null);
   const beside = new SourceTimes({ ...states, agreed: here, there: here }, result).beside(gone);
   for (const path of [...pathsWhere(plan, (entry, one) => !isEquivalent(entry, here.get(one))), ...beside]) {
     const entry = fileOf((plan.has(path) ? plan : here).get(path));
     const isBuilt = files.get(path)?.unit?.kind === 'build';
-    if (entry !== undefined && (isBuilt || topOf(path) === null))
+    if (entry !== undefined && (isBuilt || ignoredRootOf(path) === null))
       result.set(path, { ...entry, timeUs: isBuilt ? OLDEST_US : newUs });
   }
   return result;
 }
 
 function reportLeft(
-  { report, job, paths, isUndo }: Taking,
+  { report, job, paths, isUndo }: TakeContext,
   states: States,
   left: readonly string[],
   failed: ReadonlyMap<string, string>,
 ): void {
   const files = left.filter((path) => isFileOrLink(states.here.get(path)) || isFileOrLink(states.there.get(path)));
   // An ignored file that was made again since then does not make `undo` fail.
-  for (const path of files) if (!isUndo || paths !== null || states.topOf(path) === null) report.conflicts.add(path);
+  for (const path of files)
+    if (!isUndo || paths !== null || states.ignoredRootOf(path) === null) report.conflicts.add(path);
   for (const why of new Set(failed.values())) {
     const affected = pathsWhere(failed, (reason) => reason === why);
     report.notifyOf(affected, (names) => `${names} stayed as it is, since ${why}`);

@@ -240,7 +240,7 @@ export function isDependencyFile(path: string): boolean {
   return INPUTS.has(name) || INPUT_PATTERNS.some((pattern) => pattern.test(name));
 }
 
-/** Whether an ignored folder holds dependencies or is a build folder, by its name alone (see also `tellingLocks`). */
+/** Whether an ignored folder holds dependencies or is a build folder, by its name alone (see also `identifyingLockfiles`). */
 export function isDependencyFolder(path: string): boolean {
   // A quick test first, because this is asked for very many paths.
   return FOLDER_NAMES.has(nameOf(path)) && KNOWN_BY_NAME.some((recipe) => madePart(recipe, path) !== undefined);
@@ -253,7 +253,7 @@ export function isBuildFolder(path: string): boolean {
 }
 
 /** The lockfiles beside which an ignored folder of this name counts as dependencies. */
-export function tellingLocks(path: string): readonly string[] {
+export function identifyingLockfiles(path: string): readonly string[] {
   return makersOf(path).flatMap(({ onlyBesideLock, locks }) => (onlyBesideLock ? locks : []));
 }
 

@@ -215,7 +215,7 @@ type Aside = [ref: string, value: string][];
 interface Reconciling extends GitStates {
   readonly nodeName: string;
   /** HEAD, the index and a merge under way stay as they are here. */
-  readonly isSplit: boolean;
+  readonly isOnOtherBranch: boolean;
   /** These branches must not move, since a work tree here has them checked out. */
   readonly taken: ReadonlySet<string>;
   /** Puts the node's commits of a branch on top of those here. Returns null if they don't fit. */
@@ -227,13 +227,13 @@ interface Reconciling extends GitStates {
 
 /** Decides what changes here, so that both sides can have the same state. */
 export async function reconcileGit(given: Reconciling): Promise<GitDelta> {
-  const { agreed, here, there, isSplit } = given;
+  const { agreed, here, there, isOnOtherBranch } = given;
   const decided = new Map<string, string | null>();
   const aside: Aside = [];
   for (const [key, value] of deltaOf(agreed, there)) {
     const mine = here.get(key) ?? null;
     if (mine === value || key === SHALLOW || (agreed.size === 0 && isIndex(key))) continue;
-    if (isSplit && (key === 'HEAD' || isIndex(key) || isOfMerge(key))) continue;
+    if (isOnOtherBranch && (key === 'HEAD' || isIndex(key) || isOfMerge(key))) continue;
     const winner = await decide(given, key, value, aside);
     if (winner !== mine) decided.set(key, winner);
   }

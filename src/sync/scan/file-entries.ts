@@ -6,7 +6,7 @@ import { nativePath } from '../files/byte-files.ts';
 import { mayBeSince } from '../../platform/disk-clock.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
 import { inodeOf, isSameStamp, type Stamp, timeUsOf } from './disk-facts.ts';
-import { HashCache, type Remembered } from './hash-cache.ts';
+import { HashCache, type CachedFile } from './hash-cache.ts';
 import { isAlike, SnapshotMap } from './snapshot-map.ts';
 import { closing } from '../../platform/closing.ts';
 
@@ -17,13 +17,13 @@ const EXECUTABLE = 0o111;
 const head = Buffer.alloc(HEAD_BYTES);
 
 /** What the last scan found at a path. `ctimeMs` is NaN if the stamp is too recent to be trusted. */
-export interface Seen extends Stamp {
+export interface ScannedPath extends Stamp {
   readonly path: string;
   entry: Entry | null;
 }
 
 /** What an entry says besides the facts of the file itself. */
-type Marks = Pick<FileEntry, 'twin' | 'top' | 'isBuilt' | 'isRewritten'>;
+type EntryFlags = Pick<FileEntry, 'twin' | 'top' | 'isBuilt' | 'isRewritten'>;
 
 /** Makes the entries of files from the walker's `stat` results and the cached hashes. */
 export class FileEntries {
@@ -31,12 +31,12 @@ export class FileEntries {
   /** A file has got a second name, which the system does not report for its first one. */
   hasNewLink = false;
   readonly #root: string;
-  readonly #all: ReadonlyMap<string, Seen>;
+  readonly #all: ReadonlyMap<string, ScannedPath>;
   readonly #memory: HashCache;
   /** The inodes of the files that have several names. */
-  readonly #linked = new Map<Seen, string>();
-  readonly #tops = new Map<string, { readonly files: Set<Seen>; built: Seen | undefined }>();
-  readonly #changedTops = new Set<string>();
+  readonly #linked = new Map<ScannedPath, string>();
+  readonly #ignoredRoots = new Map<string, { readonly files: Set<ScannedPath>; built: ScannedPath | undefined }>();
+  readonly #changedRoots = new Set<string>();
   /** The files whose last change was written in place. */
   readonly #rewritten = new Set<string>();
   #noted: string[] = [];
@@ -47,7 +47,7 @@ export class FileEntries {
   #lastTime = { mtimeMs: 0, timeUs: 0 };
 
   /** @param all what the walker has found, by path */
-  constructor(root: string, memory: string, all: ReadonlyMap<string, Seen>) {
+  constructor(root: string, memory: string, all: ReadonlyMap<string, ScannedPath>) {
     this.#root = root;
     this.#all = all;
     this.#memory = new HashCache(memory);
@@ -71,7 +71,7 @@ export class FileEntries {
   }
 
   /** Records a file. @param isInstalled it belongs to dependencies, whose hard links only save room and are ignored */
-  see(seen: Seen, stat: Stats, top: string | undefined, isInstalled: boolean): void {
+  see(seen: ScannedPath, stat: Stats, top: string | undefined, isInstalled: boolean): void {
     const { path } = seen;
     const known = this.#memory.get(path);
     // A new mode or a new link leaves the noted time as it is.
@@ -80,23 +80,23 @@ export class FileEntries {
     const inode = stat.nlink > 1 && !isInstalled ? inodeOf(`${this.#root}/${path}`, stat) : undefined;
     if (inode !== undefined && inode !== this.#linked.get(seen)) this.hasNewLink = true;
     if (seen.entry !== null) this.drop(seen);
-    const isRewritten = this.#trace(path, stat, known);
+    const isRewritten = this.#trackRewrite(path, stat, known);
     this.set(seen, entryOf(stat.size, stat.mode & MODE_MASK, timeUs, hash, { top, isRewritten }));
     if (inode !== undefined) this.#linked.set(seen, inode);
     if (top === undefined || (isInstalled && (stat.mode & EXECUTABLE) === 0 && !LIBRARY.test(path))) return;
-    const group = this.#tops.get(top) ?? { files: new Set(), built: undefined };
-    this.#tops.set(top, group);
+    const group = this.#ignoredRoots.get(top) ?? { files: new Set(), built: undefined };
+    this.#ignoredRoots.set(top, group);
     group.files.add(seen);
-    this.#changedTops.add(top);
+    this.#changedRoots.add(top);
   }
 
-  set(seen: Seen, entry: Entry | null): void {
+  set(seen: ScannedPath, entry: Entry | null): void {
     seen.entry = this.entries.set(seen.path, entry);
   }
 
-  drop(seen: Seen): void {
+  drop(seen: ScannedPath): void {
     const top = seen.entry?.top;
-    if (top !== undefined && this.#tops.get(top)?.files.delete(seen) === true) this.#changedTops.add(top);
+    if (top !== undefined && this.#ignoredRoots.get(top)?.files.delete(seen) === true) this.#changedRoots.add(top);
     this.#linked.delete(seen);
     seen.entry = null;
   }
@@ -107,10 +107,10 @@ export class FileEntries {
     for (const [{ path }, inode] of this.#linked) if (path <= (firsts.get(inode) ?? path)) firsts.set(inode, path);
     for (const [seen, inode] of this.#linked) {
       const first = firsts.get(inode);
-      this.#mark(seen, 'twin', first === seen.path ? undefined : first);
+      this.#setFlag(seen, 'twin', first === seen.path ? undefined : first);
     }
-    for (const top of this.#changedTops) await this.#findBuilt(top, slice);
-    this.#changedTops.clear();
+    for (const top of this.#changedRoots) await this.#findBuilt(top, slice);
+    this.#changedRoots.clear();
     if (this.#noted.length === 0) this.#memory.forgetOthers(this.#all);
     for (const path of this.#rewritten) if (!this.#all.has(path)) this.#rewritten.delete(path);
   }
@@ -121,13 +121,13 @@ export class FileEntries {
     // only on a disk that stores whole seconds is there time to write and to set that old time again.
     const isDoubted = mayBeSince(ctimeMs, this.#scanMs) && (mayBeSince(mtimeMs, this.#scanMs) || ctimeMs % 1000 === 0);
     if (isDoubted) this.#doubted.set(path, hash);
-    this.#trace(path, stat, this.#memory.get(path));
+    this.#trackRewrite(path, stat, this.#memory.get(path));
     this.#memory.set(path, stat, timeUs, isDoubted ? null : hash, this.#remembered(path, stat)?.isCode ?? null);
     this.#noted.push(path);
   }
 
-  /** `Scanner.known`. It also answers in the middle of a scan. @param topOf is asked about a file that no scan has seen */
-  known(path: string, stat: Stats, topOf: (path: string) => string | null): Entry | null {
+  /** `Scanner.known`. It also answers in the middle of a scan. @param ignoredRootOf is asked about a file that no scan has seen */
+  known(path: string, stat: Stats, ignoredRootOf: (path: string) => string | null): Entry | null {
     const seen = this.#all.get(path);
     const entry = seen?.entry ?? null;
     if (stat.isDirectory()) return entry?.kind === 'folder' ? entry : null;
@@ -137,7 +137,7 @@ export class FileEntries {
     const known = this.#remembered(path, stat);
     const hash = known?.hash ?? this.#doubted.get(path);
     if (known === null || hash === undefined) return file?.mode === mode && isSameStamp(seen, stat) ? file : null;
-    const noted = entryOf(stat.size, mode, known.timeUs, hash, file ?? { top: topOf(path) ?? undefined });
+    const noted = entryOf(stat.size, mode, known.timeUs, hash, file ?? { top: ignoredRootOf(path) ?? undefined });
     return isAlike(noted, file) ? file : noted;
   }
 
@@ -149,7 +149,7 @@ export class FileEntries {
    * Finds out whether the file was written in place since it was last read or placed. A new file often gets the number
    * of the inode that it replaces, so its birth counts, too. Machine code is left out: a process that has it loaded would crash.
    */
-  #trace(path: string, stat: Stats, known: Stamp | null): true | undefined {
+  #trackRewrite(path: string, stat: Stats, known: Stamp | null): true | undefined {
     if (known?.ino !== stat.ino || stat.birthtimeMs > known.ctimeMs) this.#rewritten.delete(path);
     else if (known.mtimeMs !== stat.mtimeMs || known.size !== stat.size) {
       if (isBoundContent(headOf(`${this.#root}/${path}`))) this.#rewritten.delete(path);
@@ -158,7 +158,7 @@ export class FileEntries {
     return this.#rewritten.has(path) || undefined;
   }
 
-  #remembered(path: string, stamp: Stamp): Remembered | null {
+  #remembered(path: string, stamp: Stamp): CachedFile | null {
     const known = this.#memory.get(path);
     return isSameStamp(known, stamp) ? known : null;
   }
@@ -170,19 +170,19 @@ export class FileEntries {
     return this.#lastTime.timeUs;
   }
 
-  #mark<Name extends keyof Marks>(seen: Seen | undefined, name: Name, value: Marks[Name]): void {
+  #setFlag<Name extends keyof EntryFlags>(seen: ScannedPath | undefined, name: Name, value: EntryFlags[Name]): void {
     const file = seen?.entry;
     if (seen === undefined || file?.kind !== 'file' || file[name] === value) return;
     this.set(seen, entryOf(file.size, file.mode, file.timeUs, file.hash, { ...file, [name]: value }));
   }
 
   async #findBuilt(top: string, slice: TimeSlice): Promise<void> {
-    const group = this.#tops.get(top);
+    const group = this.#ignoredRoots.get(top);
     if (group === undefined) return;
     const { files, built } = group;
-    if (files.size === 0) this.#tops.delete(top);
+    if (files.size === 0) this.#ignoredRoots.delete(top);
     if (built === undefined || !files.has(built) || !(isBuildState(built.path) || this.#isCode(built))) {
-      if (built?.entry?.top === top) this.#mark(built, 'isBuilt', undefined);
+      if (built?.entry?.top === top) this.#setFlag(built, 'isBuilt', undefined);
       // The checks that need no open file come first.
       group.built = [...files].find((one) => this.#remembered(one.path, one)?.isCode || isBuildState(one.path));
       for (const file of files) {
@@ -192,10 +192,10 @@ export class FileEntries {
         if (this.#isCode(file)) group.built = file;
       }
     }
-    this.#mark(group.built, 'isBuilt', true);
+    this.#setFlag(group.built, 'isBuilt', true);
   }
 
-  #isCode(seen: Seen): boolean {
+  #isCode(seen: ScannedPath): boolean {
     const { path, entry } = seen;
     if (entry?.kind !== 'file' || entry.size === 0) return false;
     const known = this.#remembered(path, seen);
@@ -208,12 +208,12 @@ export class FileEntries {
 }
 
 /** Fields are added one by one, since spreading objects would cost more than the `lstat` of the file. */
-function entryOf(size: number, mode: number, timeUs: number, hash: string | null, marks: Marks): FileEntry {
+function entryOf(size: number, mode: number, timeUs: number, hash: string | null, flags: EntryFlags): FileEntry {
   const entry: { -readonly [Name in keyof FileEntry]: FileEntry[Name] } = { kind: 'file', size, mode, timeUs, hash };
-  if (marks.twin !== undefined) entry.twin = marks.twin;
-  if (marks.top !== undefined) entry.top = marks.top;
-  if (marks.isBuilt !== undefined) entry.isBuilt = marks.isBuilt;
-  if (marks.isRewritten !== undefined) entry.isRewritten = marks.isRewritten;
+  if (flags.twin !== undefined) entry.twin = flags.twin;
+  if (flags.top !== undefined) entry.top = flags.top;
+  if (flags.isBuilt !== undefined) entry.isBuilt = flags.isBuilt;
+  if (flags.isRewritten !== undefined) entry.isRewritten = flags.isRewritten;
   return entry;
 }
 

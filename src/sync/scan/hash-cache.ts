@@ -12,7 +12,7 @@ const ROW_BYTES = NUMBERS_PER_ROW * Float64Array.BYTES_PER_ELEMENT;
 const HEADER_BYTES = 8;
 
 /** What was learned by reading a file. It holds while the stamp is the same. */
-export interface Remembered extends Stamp {
+export interface CachedFile extends Stamp {
   readonly timeUs: number;
   readonly hash: string | null;
   /** Whether the file is machine code; null if nobody has asked yet. */
@@ -52,7 +52,7 @@ export class HashCache {
     this.#isTorn = rest.length > 0;
   }
 
-  get(path: string): Remembered | null {
+  get(path: string): CachedFile | null {
     const row = this.#newest.get(path);
     if (row === undefined) return null;
     const numbers = this.#numbers;

@@ -8,11 +8,11 @@ import {
   PLAIN_EXCLUDES,
   PLAIN_IGNORED,
   RECIPES,
-  tellingLocks,
+  identifyingLockfiles,
 } from '../rules/dependency-recipes.ts';
 import { isOfOneMachine } from '../rules/sent-dependencies.ts';
 import { isCacheName, isSelfChecking } from '../rules/tool-caches.ts';
-import type { OutReason } from '../../protocol/sync/file-entry.ts';
+import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { below, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
@@ -31,7 +31,7 @@ const NO_RULES: OwnRules = { names: [], gitignore: '', meshworkignore: '', repos
 
 /** What the rules say about a path. */
 export interface Verdict {
-  readonly out: OutReason | null;
+  readonly excluded: ExclusionReason | null;
   /** The topmost ignored folder above the path, or the path itself if that alone is ignored. It is null for a source. */
   readonly top: string | null;
   /** This is like `top`, but it is also set for what travels as a source although git ignores it. */
@@ -41,7 +41,7 @@ export interface Verdict {
 }
 
 export interface FolderVerdict extends Verdict {
-  /** Something in the folder may be listed, even if the folder is `out`. */
+  /** Something in the folder may be listed, even if the folder is `excluded`. */
   readonly isEntered: boolean;
   /** These three are passed on to the `Scope` within the folder. */
   readonly mayInclude: boolean;
@@ -58,7 +58,7 @@ export interface OwnRules {
   readonly meshworkignore: string;
   readonly repository: Repository | null;
   /** Why the folder, an ignored one, can't be listed as a whole; else null. */
-  readonly fault: OutReason | null;
+  readonly fault: ExclusionReason | null;
 }
 
 type ClassifierRules = Omit<TreeRules, 'repositories' | 'tracked'>;
@@ -73,7 +73,7 @@ export interface Asked {
   readonly installed?: readonly string[] | undefined;
 }
 
-const SOURCE: Verdict = { out: null, top: null, ignored: null, isDependency: false };
+const SOURCE: Verdict = { excluded: null, top: null, ignored: null, isDependency: false };
 const OPEN: FolderVerdict = {
   ...SOURCE,
   isEntered: true,
@@ -82,7 +82,7 @@ const OPEN: FolderVerdict = {
   isInstalled: false,
   overrules: false,
 };
-const NO_PART: FolderVerdict = { ...OPEN, out: 'ignore_file', isEntered: false };
+const NO_PART: FolderVerdict = { ...OPEN, excluded: 'ignore_file', isEntered: false };
 
 export const patternsOf = (lines: readonly string[]): Patterns | null =>
   lines.length === 0 ? null : new Patterns().add('', lines.join('\n'));
@@ -102,7 +102,7 @@ export class PathClassifier {
     meshworkignore: null,
     unclear: null,
     ignored: null,
-    out: null,
+    excluded: null,
     mayInclude: true,
     isSent: false,
     isInDependency: false,
@@ -140,7 +140,7 @@ export class PathClassifier {
 
   /** This is asked for every tracked file, and mostly there is no rule that could leave one out. */
   leavesOutTracked(scope: Scope, path: string): boolean {
-    return (this.#exclude !== null || scope.meshworkignore !== null) && this.file(scope, path, false).out !== null;
+    return (this.#exclude !== null || scope.meshworkignore !== null) && this.file(scope, path, false).excluded !== null;
   }
 
   /** Whether a repository stays behind. Git's own ignore files don't apply to `.git`. */
@@ -153,62 +153,79 @@ export class PathClassifier {
   file(scope: Scope, path: string, isLink: boolean): Verdict {
     if (scope.isAboveParts) return NO_PART;
     const tracked = isTracked(scope, path, false);
-    const ignored = tracked ? null : ignoredTop(scope, path, false);
-    const excluded = this.#whyExcluded(scope, path, false);
+    const ignored = tracked ? null : ignoredRoot(scope, path, false);
+    const byExclude = this.#whyExcluded(scope, path, false);
     const isIncluded = this.#isIncluded(scope, path, false);
     const isLeft = !isIncluded && leavesOut(scope.meshworkignore, scope, path, false);
     const isLitter = !tracked && FINDER_FILE.test(path);
     // Nearly all files end here, without a new object.
-    const isOrdinary = ignored === null && scope.out === null && !isLink && !isLitter && !this.#prepared.has(path);
-    if ((tracked || isOrdinary) && excluded === null && !isLeft) return SOURCE;
+    const isOrdinary = ignored === null && scope.excluded === null && !isLink && !isLitter && !this.#prepared.has(path);
+    if ((tracked || isOrdinary) && byExclude === null && !isLeft) return SOURCE;
     const isMade = (ignored !== null || isLeft) && isMadeFile(path);
     const isMadeThere = !tracked && !isIncluded && (isMade || (isLink && this.#leadsToDependencies(path)));
-    const isDependency = isMadeThere && scope.ignored === null && scope.out === null;
-    const verdict = (out: OutReason | null, top = ignored): Verdict => ({ out, top, ignored, isDependency });
-    if (excluded !== null) return verdict(excluded);
+    const isDependency = isMadeThere && scope.ignored === null && scope.excluded === null;
+    const verdict = (excluded: ExclusionReason | null, top = ignored): Verdict => ({
+      excluded,
+      top,
+      ignored,
+      isDependency,
+    });
+    if (byExclude !== null) return verdict(byExclude);
     if (!tracked && this.#sent.has(path, false)) return { ...SOURCE, ignored };
     if (isLitter) return verdict('cache');
     if (isIncluded || (scope.isSent && !isLeft)) return verdict(null, null);
-    const out = scope.out ?? this.#whyOut(scope, path, false, isDependency, ignored !== null, isLeft);
-    const isOutput = mayBeOutput(out) && !this.#outputs.isEmpty && this.#outputs.matches(path);
-    return isOutput || isMadeAgain(out) ? verdict(isOutput ? null : out, ignored ?? path) : verdict(out);
+    const excluded =
+      scope.excluded ?? this.#whyExcludedByRules(scope, path, false, isDependency, ignored !== null, isLeft);
+    const isOutput = mayBeOutput(excluded) && !this.#outputs.isEmpty && this.#outputs.matches(path);
+    return isOutput || isMadeAgain(excluded) ? verdict(isOutput ? null : excluded, ignored ?? path) : verdict(excluded);
   }
 
   /** Classifies a folder by its path and, once it has been listed, by what `#shownBy` found in it. */
-  folder(scope: Scope, path: string, shown: 'ignored' | OutReason | null = null): FolderVerdict {
+  folder(scope: Scope, path: string, shown: 'ignored' | ExclusionReason | null = null): FolderVerdict {
     if (scope.isAboveParts) {
       return path === '' || this.rules.parts.some(({ folder }) => `${folder}/`.startsWith(`${path}/`)) ? OPEN : NO_PART;
     }
     const isSubmodule = isTracked(scope, path, true);
-    const byGit = isSubmodule ? null : (ignoredTop(scope, path, true) ?? (shown === 'ignored' ? path : null));
+    const byGit = isSubmodule ? null : (ignoredRoot(scope, path, true) ?? (shown === 'ignored' ? path : null));
     const marked = shown === 'ignored' ? null : shown;
-    const excluded = this.#whyExcluded(scope, path, true);
-    const isIncluded = excluded === null && this.#isIncluded(scope, path, true);
+    const byExclude = this.#whyExcluded(scope, path, true);
+    const isIncluded = byExclude === null && this.#isIncluded(scope, path, true);
     const isNamed = leavesOut(scope.meshworkignore, scope, path, true);
     const isLeft = !isIncluded && (marked !== null || isNamed);
     // Only a folder that git or the project's rules set apart from the sources can hold dependencies, or be decided on.
-    const isApart = byGit !== null || (scope.repository === null && (isLeft || excluded !== null));
-    const isTopmost = scope.ignored === null && scope.out === null;
+    const isApart = byGit !== null || (scope.repository === null && (isLeft || byExclude !== null));
+    const isTopmost = scope.ignored === null && scope.excluded === null;
     const isDependency = isApart && isTopmost && !isIncluded && (isDependencyFolder(path) || this.#hasLockBeside(path));
     const isDecided = isApart && !scope.isInDependency && this.#sent.has(path, true);
     const isSent = (isDecided || (scope.isSent && !isLeft)) && !isDependencyFolder(path);
     const isSource = isIncluded || isSent || (isSubmodule && !isLeft);
     const isMadeThere = isDependency && (isLeft || !isBuildFolder(path));
     const isListed = isDependency && !isSource && !isNamed && !isBuildFolder(path) && this.#lists(path);
-    const whyOut = (): OutReason | null => this.#whyOut(scope, path, true, isMadeThere, byGit !== null, isLeft);
-    const out = excluded ?? (isSource || isListed ? null : (scope.out ?? marked ?? whyOut()));
-    const ignored = byGit ?? (isListed || isMadeAgain(out) ? path : null);
+    const whyExcludedByRules = (): ExclusionReason | null =>
+      this.#whyExcludedByRules(scope, path, true, isMadeThere, byGit !== null, isLeft);
+    const excluded = byExclude ?? (isSource || isListed ? null : (scope.excluded ?? marked ?? whyExcludedByRules()));
+    const ignored = byGit ?? (isListed || isMadeAgain(excluded) ? path : null);
     const isInstalled = isListed || scope.isInstalled;
     const mayInclude =
-      (out === null && !isInstalled) ||
+      (excluded === null && !isInstalled) ||
       (scope.mayInclude && this.#mayIncludeBelow(path, scope.repository !== null && ignored === null));
     const hasExceptions = (): boolean =>
       this.#sent.hasBelow(path) ||
       (!isLeft && tracksBelow(scope, path)) ||
-      (mayBeOutput(out) && this.#outputs.mayMatchBelow(path));
-    const isEntered = excluded === null && (out === null || mayInclude || hasExceptions());
+      (mayBeOutput(excluded) && this.#outputs.mayMatchBelow(path));
+    const isEntered = byExclude === null && (excluded === null || mayInclude || hasExceptions());
     const top = isSource ? null : ignored;
-    return { out, top, ignored, isDependency, isEntered, mayInclude, isSent, isInstalled, overrules: isSent && isLeft };
+    return {
+      excluded,
+      top,
+      ignored,
+      isDependency,
+      isEntered,
+      mayInclude,
+      isSent,
+      isInstalled,
+      overrules: isSent && isLeft,
+    };
   }
 
   /** Classifies a folder again by its contents, and makes the scope within it. @param before that of the last scan */
@@ -225,16 +242,16 @@ export class PathClassifier {
     const ruled = first.isInstalled ? scope : withRules(scope, path, own, part === 'plain', before);
     const shown = part === undefined && first.ignored === null ? this.#shownBy(ruled, path, own) : null;
     const classified = shown === null ? first : this.folder(scope, path, shown);
-    const verdict = own.fault === null ? classified : { ...classified, out: own.fault };
+    const verdict = own.fault === null ? classified : { ...classified, excluded: own.fault };
     const inner: Scope = {
       ...ruled,
       meshworkignore: verdict.overrules ? null : ruled.meshworkignore,
       ignored: own.repository === null ? verdict.ignored : null,
-      out: verdict.out,
+      excluded: verdict.excluded,
       mayInclude: verdict.mayInclude,
       isSent: verdict.isSent,
       isInDependency: scope.isInDependency || (verdict.ignored !== null && isDependencyFolder(path)),
-      isInstalled: verdict.isInstalled && verdict.out === null,
+      isInstalled: verdict.isInstalled && verdict.excluded === null,
     };
     return { verdict, inner: [scope, before].find((one) => isAlike(one, inner)) ?? inner };
   }
@@ -254,7 +271,7 @@ export class PathClassifier {
   }
 
   /** What a folder's own content shows: that git ignores all of it, or that a tool has marked it as its own. */
-  #shownBy(inner: Scope, path: string, { names, gitignore, repository }: OwnRules): 'ignored' | OutReason | null {
+  #shownBy(inner: Scope, path: string, { names, gitignore, repository }: OwnRules): 'ignored' | ExclusionReason | null {
     if (inner.repository === null) {
       const mark = MADE_FOLDER_MARKS.find((name) => names.includes(name));
       return mark === undefined ? null : mark === 'CACHEDIR.TAG' && !isDependencyFolder(path) ? 'cache' : 'dependency';
@@ -262,8 +279,8 @@ export class PathClassifier {
     if (repository !== null || names.length === 0 || (gitignore === '' && !isDependencyFolder(path))) return null;
     for (const name of names) {
       const child = below(path, name);
-      if (isTracked(inner, child, false) || ignoredTop(inner, child, true) === null) return null;
-      if (ignoredTop(inner, child, false) === null && lstatOrNull(`${this.#root}/${child}`)?.isDirectory() !== true)
+      if (isTracked(inner, child, false) || ignoredRoot(inner, child, true) === null) return null;
+      if (ignoredRoot(inner, child, false) === null && lstatOrNull(`${this.#root}/${child}`)?.isDirectory() !== true)
         return null;
     }
     return tracksBelow(inner, path) ? null : 'ignored';
@@ -273,19 +290,19 @@ export class PathClassifier {
     return !this.#prepared.has(dependencies) && this.#installed?.includes(nameOf(dependencies)) !== false;
   }
 
-  #whyExcluded(scope: Scope, path: string, isFolder: boolean): OutReason | null {
+  #whyExcluded(scope: Scope, path: string, isFolder: boolean): ExclusionReason | null {
     if (!leavesOut(this.#exclude, scope, path, isFolder)) return null;
     return this.#typedExclude?.match(path, isFolder) === true ? 'option' : 'ignore_file';
   }
 
-  #whyOut(
+  #whyExcludedByRules(
     scope: Scope,
     path: string,
     isFolder: boolean,
     isDependency: boolean,
     isIgnored: boolean,
     isLeft: boolean,
-  ): OutReason | null {
+  ): ExclusionReason | null {
     if (isDependency || this.#prepared.has(path)) return 'dependency';
     if (nameOf(path) === PNPM_STORE || (scope.isInstalled && isOfOneMachine(path))) return 'cache';
     // Tools keep their caches at the top of dependencies. Further down, such a name is part of a package.
@@ -318,12 +335,14 @@ export class PathClassifier {
   }
 
   #hasLockBeside(folder: string): boolean {
-    return tellingLocks(folder).some((lock) => lstatOrNull(`${this.#root}/${below(folderOf(folder), lock)}`) !== null);
+    return identifyingLockfiles(folder).some(
+      (lock) => lstatOrNull(`${this.#root}/${below(folderOf(folder), lock)}`) !== null,
+    );
   }
 }
 
-const isMadeAgain = (out: OutReason | null): boolean => out === 'dependency' || out === 'cache';
-const mayBeOutput = (out: OutReason | null): boolean => isMadeAgain(out) || out === 'ignore_file';
+const isMadeAgain = (excluded: ExclusionReason | null): boolean => excluded === 'dependency' || excluded === 'cache';
+const mayBeOutput = (excluded: ExclusionReason | null): boolean => isMadeAgain(excluded) || excluded === 'ignore_file';
 
 /** Within dependencies only patterns count that name their folder: `dist/` or `*.md` would break packages. */
 function leavesOut(
@@ -336,12 +355,12 @@ function leavesOut(
   return !isInstalled || ignored === null || !patterns.match(`${ignored}\0${path.slice(ignored.length)}`, isFolder);
 }
 
-const ignoredTop = (scope: Scope, path: string, isFolder: boolean): string | null =>
+const ignoredRoot = (scope: Scope, path: string, isFolder: boolean): string | null =>
   scope.ignored ?? (scope.gitignore?.match(path, isFolder) === true ? path : null);
 
 /** Whether a tracked path must be sent in `TreeRules.tracked`, since the executor would not take it for a source. */
 export const needsIndex = (scope: Scope, path: string, isFolder: boolean): boolean =>
-  ignoredTop(scope, path, isFolder) !== null || FINDER_FILE.test(path) || isDependencyFolder(path);
+  ignoredRoot(scope, path, isFolder) !== null || FINDER_FILE.test(path) || isDependencyFolder(path);
 
 /** Adds a folder's ignore files to the scope around it. */
 function withRules(scope: Scope, folder: string, own: OwnRules, isPlainTop: boolean, before: Scope | null): Scope {

@@ -1,4 +1,4 @@
-import type { OutReason } from '../../protocol/sync/file-entry.ts';
+import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf } from '../../protocol/sync/tree-path.ts';
 import type { Patterns } from '../patterns/ignore-matcher.ts';
 
@@ -38,14 +38,14 @@ export interface Repository {
   /** The paths in git's index, from the project's root. */
   readonly tracked: PathSet;
   /** It has a `.git` of a form that can travel. */
-  readonly isCarried: boolean;
+  readonly syncsGit: boolean;
   readonly notices: readonly string[];
   /** These notices are the same for every job. */
-  readonly standing: readonly string[];
+  readonly recurring: readonly string[];
 }
 
 /** The defaults for a folder without a usable repository. */
-export const NO_GIT = { excludes: '', foldsCase: false, isCarried: false, notices: [], standing: [] } as const;
+export const NO_GIT = { excludes: '', foldsCase: false, syncsGit: false, notices: [], recurring: [] } as const;
 
 /** The rules that hold in one folder. While this is the same object, the folder's names need not be classified again. */
 export interface Scope {
@@ -64,7 +64,7 @@ export interface Scope {
   /** The topmost ignored folder at or above this one. */
   readonly ignored: string | null;
   /** Why all in the folder is out, except what is tracked, included, sent by a decision or an output. */
-  readonly out: OutReason | null;
+  readonly excluded: ExclusionReason | null;
   /** Patterns that include files may match in the folder. */
   readonly mayInclude: boolean;
   /** The user decided to send this ignored folder, or one above it. */

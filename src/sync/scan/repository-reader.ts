@@ -11,7 +11,7 @@ import { mayBeSince } from '../../platform/disk-clock.ts';
 import { createGit, type Git } from '../git/run-git.ts';
 import { filterNotice, filtersInUse } from '../git/filters.ts';
 import { readGitIndex } from '../git/index-file.ts';
-import { consentedIn } from '../git/node-entries.ts';
+import { trustedTrackedPaths } from '../git/node-entries.ts';
 import { type GitPlaces, gitPlacesOf, TABLES_LIST } from '../git/git-folders.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 import { patternsBelow } from '../patterns/patterns-below.ts';
@@ -27,7 +27,7 @@ const TRUE = /^(?:true|yes|on|1)$/i;
 type Environment = Readonly<Record<string, string>>;
 
 /** The stamps of the files that a result was read from. They show whether the result is still valid. */
-class Sources {
+class InputStamps {
   readonly #stamps = new Map<string, Stamp | null>();
   readonly #beganMs = Date.now();
   #untilMs = Infinity;
@@ -70,7 +70,7 @@ interface Settings {
   readonly excludesFile: string;
   /** Why git could not be asked for them; else null. */
   readonly failure: string | null;
-  readonly sources: Sources;
+  readonly inputs: InputStamps;
 }
 
 /** Reads what one repository of the user says about its files. Git is started only when its settings have changed. */
@@ -79,7 +79,7 @@ export class RepositoryReader {
   readonly #absolute: string;
   readonly #env: Environment;
   #settings: Settings | null = null;
-  #sources: Sources | null = null;
+  #inputs: InputStamps | null = null;
   #last: Repository | null = null;
 
   constructor(root: string, folder: string, env: Environment) {
@@ -93,51 +93,51 @@ export class RepositoryReader {
     return this.#settings?.tree.places.shared;
   }
 
-  /** Returns null unless the folder is the top of a work tree, or `isPart` says that git's rules hold in it anyway. */
-  async read(isPart: boolean): Promise<Repository | null> {
-    const tree = workTreeOf(this.#absolute, isPart);
-    if (tree === null) return isPart ? this.#keep({}) : null;
-    if (!isDeepStrictEqual(tree, this.#settings?.tree) || this.#settings?.sources.areSame() !== true) {
-      this.#sources = null;
+  /** Returns null unless the folder is the top of a work tree, or `isProjectFolder` says that git's rules hold in it anyway. */
+  async read(isProjectFolder: boolean): Promise<Repository | null> {
+    const tree = workTreeOf(this.#absolute, isProjectFolder);
+    if (tree === null) return isProjectFolder ? this.#keep({}) : null;
+    if (!isDeepStrictEqual(tree, this.#settings?.tree) || this.#settings?.inputs.areSame() !== true) {
+      this.#inputs = null;
       this.#settings = await settingsOf(tree, this.#env);
     }
-    if (this.#sources?.areSame() === true) return this.#last;
-    const sources = new Sources();
-    const repository = await this.#readAnew(this.#settings, sources);
-    this.#sources = sources;
+    if (this.#inputs?.areSame() === true) return this.#last;
+    const inputs = new InputStamps();
+    const repository = await this.#readAnew(this.#settings, inputs);
+    this.#inputs = inputs;
     return repository;
   }
 
-  async #readAnew(settings: Settings, sources: Sources): Promise<Repository> {
+  async #readAnew(settings: Settings, inputs: InputStamps): Promise<Repository> {
     const name = this.#folder === '' ? 'the repository' : shownPath(this.#folder);
     const without = (why: string): string => `${name}: ${why}; its files were listed without git`;
     const { tree, all, failure } = settings;
-    const rules = rulesAround(settings, sources);
+    const rules = outerIgnoreFiles(settings, inputs);
     const excludes = rules.flatMap(([depth, text]) => patternsBelow(text, tree.names.slice(depth))).join('\n');
     if (hasWorkTreeElsewhere(tree, all)) {
       const why = 'the work tree of its repository is another folder (core.worktree)';
       return this.#keep({ excludes, notices: [`${without(why)}, and .git stays here`] });
     }
-    const tracked = await trackedIn(settings, sources);
+    const tracked = await trackedIn(settings, inputs);
     const paths = tracked.ok ? tracked.value : [];
-    if (paths.length === 0 && isIgnoredAround(tree, rules)) {
+    if (paths.length === 0 && isIgnoredByOuterFiles(tree, rules)) {
       const why = 'its folder is ignored by the repository around it';
       return this.#keep({ notices: [`${without(why)}, and .git stays here`] });
     }
     const isPartial = all.some(({ key }) => /^(?:extensions\.partialclone|remote\..*\.promisor)$/i.test(key));
     const isTop = tree.names.length === 0;
-    const isCarried = isTop && tracked.ok;
+    const syncsGit = isTop && tracked.ok;
     const notices = [
       failure !== null && without(failure),
       !tracked.ok && `${name}: ${tracked.error}; .git stays here`,
-      isCarried && isPartial && `${name} is a partial clone: objects that are missing here are missing there`,
+      syncsGit && isPartial && `${name} is a partial clone: objects that are missing here are missing there`,
     ].filter((notice) => notice !== false);
-    const filters = isCarried ? filtersInUse(all, this.#absolute, paths) : [];
-    if (isCarried) sources.add(below(this.#absolute, '.gitattributes'));
-    const standing = isTop ? (filters.length === 0 ? [] : [filterNotice(filters)]) : [noticeOfPart(tree.top)];
+    const filters = syncsGit ? filtersInUse(all, this.#absolute, paths) : [];
+    if (syncsGit) inputs.add(below(this.#absolute, '.gitattributes'));
+    const recurring = isTop ? (filters.length === 0 ? [] : [filterNotice(filters)]) : [noticeOfSubfolder(tree.top)];
     const foldsCase = TRUE.test(valueOf(all, 'core.ignorecase') ?? '');
     const fromRoot = this.#folder === '' ? paths : paths.map((path) => below(this.#folder, path));
-    return this.#keep({ excludes, foldsCase, isCarried, notices, standing }, fromRoot);
+    return this.#keep({ excludes, foldsCase, syncsGit, notices, recurring }, fromRoot);
   }
 
   /** Returns the last repository again if it is equal. Git rewrites its index often without a change of its paths. */
@@ -168,32 +168,35 @@ async function settingsOf(tree: WorkTree, env: Environment): Promise<Settings> {
   const why = isUtf8(top) ? 'its folder is gone' : 'the name of its folder is not UTF-8';
   const made = isUtf8(top) ? ifThere(() => createGit(textOfBytes(top), env), UNSEEN) : null;
   const git: Git = made ?? { env: env, run: () => Promise.resolve(err(why)) };
-  const sources = new Sources();
+  const inputs = new InputStamps();
   const reader = new SettingsFiles(top, places, new GitFiles(null, true), env);
-  const written = reader.all().files.flatMap((file) => reader.of(sources.add(file))?.value ?? []);
+  const written = reader.all().files.flatMap((file) => reader.of(inputs.add(file))?.value ?? []);
   if (written.some(({ key }) => key.startsWith('includeif.onbranch:')))
-    for (const name of ['HEAD', TABLES_LIST]) sources.add(`${places.own}/${name}`);
+    for (const name of ['HEAD', TABLES_LIST]) inputs.add(`${places.own}/${name}`);
   const listed = await git.run(['config', '--list', '-z', '--includes']);
-  if (!listed.ok) sources.expire();
+  if (!listed.ok) inputs.expire();
   const all = listed.ok ? parseGitConfigList(listed.value.stdout.toString('latin1')) : written;
   const excludesFile = reader.excludesFiles(all).at(-1) ?? '';
-  return { tree, git, all, excludesFile, failure: listed.ok ? null : listed.error, sources };
+  return { tree, git, all, excludesFile, failure: listed.ok ? null : listed.error, inputs };
 }
 
 /** An ignore file that holds from the folder `depth` names below the top of the work tree. */
-type RulesAround = readonly [depth: number, text: string];
+type OuterIgnoreFile = readonly [depth: number, text: string];
 
 /** The weakest come first: the user's own patterns, info/exclude, and .gitignore files above the folder. */
-function rulesAround({ tree: { top, places, names }, excludesFile }: Settings, sources: Sources): RulesAround[] {
+function outerIgnoreFiles(
+  { tree: { top, places, names }, excludesFile }: Settings,
+  inputs: InputStamps,
+): OuterIgnoreFile[] {
   const atTop = [excludesFile, `${places.shared}/info/exclude`];
   const above = names.map((_, depth) => [top, ...names.slice(0, depth), '.gitignore'].join('/'));
   return [
-    ...atTop.map((file) => [0, readByteText(sources.add(file)) ?? ''] as const),
-    ...above.map((file, depth) => [depth, readIgnoreFile(sources.add(file))] as const),
+    ...atTop.map((file) => [0, readByteText(inputs.add(file)) ?? ''] as const),
+    ...above.map((file, depth) => [depth, readIgnoreFile(inputs.add(file))] as const),
   ];
 }
 
-function isIgnoredAround({ names }: WorkTree, rules: readonly RulesAround[]): boolean {
+function isIgnoredByOuterFiles({ names }: WorkTree, rules: readonly OuterIgnoreFile[]): boolean {
   const patterns = new Patterns();
   for (const [depth, text] of rules) patterns.add(names.slice(0, depth).join('/'), text);
   return names.length > 0 && patterns.match(names.join('/'), true);
@@ -207,16 +210,19 @@ function hasWorkTreeElsewhere({ top, places: { own, shared } }: WorkTree, settin
 }
 
 /** The tracked paths below the folder, from there. Submodules end with a slash. */
-async function trackedIn({ tree, all, git }: Settings, sources: Sources): Promise<Result<readonly string[], string>> {
+async function trackedIn(
+  { tree, all, git }: Settings,
+  inputs: InputStamps,
+): Promise<Result<readonly string[], string>> {
   const { top, places, names } = tree;
   const format = valueOf(all, 'extensions.objectformat')?.toLowerCase() === 'sha256' ? 'sha256' : 'sha1';
-  sources.add(`${places.own}/index`);
+  inputs.add(`${places.own}/index`);
   const index = await readGitIndex(places.own, git, format);
   if (!index.ok) {
-    sources.expire();
+    inputs.expire();
     return index;
   }
-  const paths = consentedIn(index.value, top, places, (file) => sources.add(file));
+  const paths = trustedTrackedPaths(index.value, top, places, (file) => inputs.add(file));
   if (names.length === 0) return ok(paths);
   const prefix = `${names.join('/')}/`;
   const within = paths.filter((path) => path.startsWith(prefix) && path !== prefix);
@@ -224,7 +230,7 @@ async function trackedIn({ tree, all, git }: Settings, sources: Sources): Promis
 }
 
 /** Warns that the project is only a folder of a repository, so that git finds none on the other node. */
-function noticeOfPart(topBytes: string): string {
+function noticeOfSubfolder(topBytes: string): string {
   const top = escapeControls(textOfBytes(topBytes));
   const remedy = `\`--sync ${top}\` sends all of it; \`[ship] git = false\` in .meshwork.toml says that nothing needs it`;
   return `the project is a folder of the repository ${top}, so its .git stays here and git there finds none: ${remedy}`;

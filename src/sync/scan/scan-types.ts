@@ -1,7 +1,7 @@
 import type { Stats } from 'node:fs';
 import type { Result } from '../../util/result.ts';
 import type { ProjectFacts, ScanRefusal } from '../thread/executor-interface.ts';
-import type { Entries, Entry, OutReason } from '../../protocol/sync/file-entry.ts';
+import type { Entries, Entry, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 
 /**
@@ -14,14 +14,14 @@ export type ScanDepth = 'thorough' | 'watched' | 'hinted';
 
 /**
  * A snapshot of a project's folder or a tree. No content is read for it. It is immutable; if nothing changed on the
- * disk and nothing was noted, the next scan has the very same `entries` and `out`.
+ * disk and nothing was noted, the next scan has the very same `entries` and `excluded`.
  */
 export interface Scan {
   /** Differs if another folder has taken the root's place. It stays the same when the machine is started again. */
   readonly identity: string;
   readonly entries: Entries;
   /** Everything else that exists below the root, by its topmost path, except `.git` and meshwork's temporary files. */
-  readonly out: ReadonlyMap<string, OutReason>;
+  readonly excluded: ReadonlyMap<string, ExclusionReason>;
   /** Folders with a `.git` that are not ignored or left out; '' is the root. None with `[ship] git = false`. */
   readonly repositories: readonly string[];
   /** The disk treats names that differ only in case or in their Unicode form as the same. */
@@ -36,7 +36,7 @@ export interface ScanHere extends Scan {
   /** The secrets among the entries, which are sent because the user said so. Paths are bytes. */
   readonly secrets: ReadonlySet<string>;
   /** `Entry.top` for a path that need not exist here; null for a source. */
-  topOf(path: string, isFolder: boolean): string | null;
+  ignoredRootOf(path: string, isFolder: boolean): string | null;
   /** Whether a scan here would leave such a path out by its name alone. Names of secrets don't count. */
   leavesOut(path: string, isFolder: boolean): boolean;
   /** Whether this `Entry.top`, which need not exist here, is a folder of dependencies whose files are listed. */

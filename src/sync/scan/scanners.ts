@@ -17,7 +17,7 @@ import { type Asked, PathClassifier, type Verdict } from './path-classifier.ts';
 import type { Scan, ScanDepth, Scanner, ScanHere } from './scan-types.ts';
 import { RepositoryReader } from './repository-reader.ts';
 import { NO_GIT, PathSet, type Repository, type Scope } from './path-set.ts';
-import { carriedIn, factsOfEntries, refusalOfSize, summaryOf } from './summaries.ts';
+import { syncedRepositories, factsOfEntries, refusalOfSize, summaryOf } from './summaries.ts';
 import { type ScanRules, type Walked, Walker } from './walker.ts';
 
 export { timeUsOf } from './disk-facts.ts';
@@ -70,11 +70,11 @@ class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
   readonly #walker: Walker;
   readonly #foldsNames = lastOf((_identity: string) => foldsNamesIn(this.#root));
   readonly #refusalOfSize = lastOf(refusalOfSize);
-  readonly #carriedIn = lastOf(carriedIn);
+  readonly #syncedRepositories = lastOf(syncedRepositories);
   readonly #scopeFinder = lastOf((classifier: PathClassifier, scopes: Walked['scopes']) =>
     classifier.scopeFinder(scopes),
   );
-  #topOf: (path: string) => string | null = () => null;
+  #ignoredRootOf: (path: string) => string | null = () => null;
   #queue: Promise<unknown> = Promise.resolve();
   #watch: FolderWatch | null = null;
   #identity = '';
@@ -97,7 +97,7 @@ class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
   }
 
   known(path: string, stat: Stats): Entry | null {
-    return this.#walker.files.known(path, stat, this.#topOf);
+    return this.#walker.files.known(path, stat, this.#ignoredRootOf);
   }
 
   note(path: string, file: { readonly hash: string; readonly timeUs: number }, stat: Stats): void {
@@ -144,7 +144,7 @@ class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
     if (!trustsInstalled) this.#installedTrustedUntilMs = endMs + INSTALLED_TRUSTED_MS;
     // A root that was moved away during the walk would look as if its files were deleted.
     if (lstatOrNull(this.#root)?.ino !== root.ino) return err(gone(this.#root));
-    const { entries, out, scopes } = walked;
+    const { entries, excluded, scopes } = walked;
     const refusal = this.#refusalOfSize(entries, scanRules.filesMax, scanRules.bytesMax);
     if (refusal !== null) return err(refusal);
     const { classifier } = scanRules;
@@ -153,9 +153,9 @@ class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
       isFolder
         ? classifier.folder(scopeIn(folderOf(path)), path)
         : classifier.file(scopeIn(folderOf(path)), path, false);
-    this.#topOf = (path) => verdictOf(path, false).top;
-    const repositories = this.#carriedIn(classifier, scopes);
-    const scan = { identity, entries, out, repositories, foldsNames: this.#foldsNames(identity) };
+    this.#ignoredRootOf = (path) => verdictOf(path, false).top;
+    const repositories = this.#syncedRepositories(classifier, scopes);
+    const scan = { identity, entries, excluded, repositories, foldsNames: this.#foldsNames(identity) };
     return this.#complete(scan, classifier, walked, verdictOf, scopeIn);
   }
 }
@@ -191,16 +191,16 @@ export function scannerHere(
       facts: { ...facts, ...ofEntries(scan.entries, root, scopes) },
       treeRules: steadyRules(treeRules),
       secrets,
-      topOf: (path, isFolder) => {
+      ignoredRootOf: (path, isFolder) => {
         const entry = scan.entries.get(path);
         const isListed = entry !== undefined && (entry.kind === 'folder') === isFolder;
         return isListed ? (entry.top ?? null) : verdictOf(path, isFolder).top;
       },
       leavesOut: (path, isFolder) => {
         const verdict = verdictOf(path, isFolder);
-        return verdict.out !== null && verdict.isEntered !== true;
+        return verdict.excluded !== null && verdict.isEntered !== true;
       },
-      isInstalled: (top) => !scan.out.has(top) && scopeIn(top).isInstalled,
+      isInstalled: (top) => !scan.excluded.has(top) && scopeIn(top).isInstalled,
     });
   });
 }
@@ -227,11 +227,11 @@ function scanRulesHere(
     ...(isForOtherPlatform ? { ofThisPlatform: asIs } : {}),
   });
   const repositoryAt = (folder: string, hasDotGit: boolean): Promise<Repository | null> | null => {
-    const isPart = classifier.kindOfPart(folder) === 'git';
-    if (!hasDotGit && !isPart) return null;
+    const isProjectFolder = classifier.kindOfPart(folder) === 'git';
+    if (!hasDotGit && !isProjectFolder) return null;
     const reader = readers.get(folder) ?? new RepositoryReader(root, folder, env);
     readers.set(folder, reader);
-    return reader.read(isPart);
+    return reader.read(isProjectFolder);
   };
   const isOtherWorkTree = (folder: string): boolean => {
     const places = classifier.kindOfPart(folder) === undefined ? gitPlacesOf(`${root}/${folder}`) : null;
@@ -240,7 +240,7 @@ function scanRulesHere(
   };
   return {
     classifier,
-    gate: new SecretFilter(root, request, decided),
+    secretFilter: new SecretFilter(root, request, decided),
     repositoryAt,
     isOtherWorkTree,
     filesMax,
@@ -259,11 +259,17 @@ function scanRulesThere(root: string, { rules, filesMax, ...asked }: RulesThere)
   const sent = new Map(rules.repositories.map((repository) => [repository.folder, repository]));
   const known = new Map<string, Repository>();
   const repositoryAt = (folder: string, hasDotGit: boolean): Repository | null => {
-    const isCarried = hasDotGit && gitPlacesOf(`${root}/${folder}`) !== null;
-    if (!isCarried && !sent.has(folder)) return null;
-    if (known.get(folder)?.isCarried !== isCarried)
-      known.set(folder, { ...NO_GIT, folder, ...sent.get(folder), tracked, isCarried });
+    const syncsGit = hasDotGit && gitPlacesOf(`${root}/${folder}`) !== null;
+    if (!syncsGit && !sent.has(folder)) return null;
+    if (known.get(folder)?.syncsGit !== syncsGit)
+      known.set(folder, { ...NO_GIT, folder, ...sent.get(folder), tracked, syncsGit });
     return known.get(folder) ?? null;
   };
-  return { classifier: new PathClassifier(root, rules, asked), gate: null, repositoryAt, filesMax, bytesMax: Infinity };
+  return {
+    classifier: new PathClassifier(root, rules, asked),
+    secretFilter: null,
+    repositoryAt,
+    filesMax,
+    bytesMax: Infinity,
+  };
 }

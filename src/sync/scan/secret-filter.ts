@@ -1,6 +1,6 @@
 import { posix } from 'node:path';
 import { bytesOfText } from '../../util/byte-text.ts';
-import { isDependencyFolder, tellingLocks } from '../rules/dependency-recipes.ts';
+import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-recipes.ts';
 import { meansTheSame } from '../rules/own-path.ts';
 import { type DecidedSecrets, holdsSecret, classifySecret, mayHoldLogin } from '../../commands/rules/secret-files.ts';
 import { editableFolderOf } from '../rules/sent-dependencies.ts';
@@ -24,7 +24,7 @@ export type Remark =
   | ('dependency' | 'sent' | 'withheld' | 'undecided' | 'withheld_inside' | 'decided')
   | { readonly notice: string; readonly isOutward?: true };
 
-export interface Outcome extends Pick<Verdict, 'out' | 'top'> {
+export interface Outcome extends Pick<Verdict, 'excluded' | 'top'> {
   readonly remark?: Remark;
 }
 
@@ -48,7 +48,7 @@ export class SecretFilter {
   /** @param target is null unless the path is a link */
   check(scope: Scope, path: string, verdict: Verdict, target: string | null): Outcome {
     const outcome = this.#checkSecret(scope, path, verdict);
-    if (outcome.out !== null) return outcome;
+    if (outcome.excluded !== null) return outcome;
     if (target === null)
       return scope.isInstalled && LEADS_TO_CODE.test(path) ? this.#checkEditable(path, outcome) : outcome;
     // A package that is a link to elsewhere on this machine would lead to other files on a node.
@@ -57,7 +57,7 @@ export class SecretFilter {
       : isPortableLink(path as TreePath, target) || meansTheSame(target, this.#root);
     if (works) return outcome;
     const notice = `The link ${shownPath(path)} is not sent: it leads out of the project, to ${shownPath(target)}.`;
-    return { out: 'outward', top: null, remark: { notice, isOutward: true } };
+    return { excluded: 'outward', top: null, remark: { notice, isOutward: true } };
   }
 
   #leadsOut(path: string, target: string): boolean {
@@ -74,24 +74,27 @@ export class SecretFilter {
   }
 
   #checkSecret(scope: Scope, path: string, verdict: Verdict): Outcome {
-    if (verdict.out !== null) {
-      const isSecret = verdict.out === 'ignore_file' && !scope.isAboveParts && classifySecret(path, true) === 'secret';
-      return isSecret ? { out: 'secret', top: null } : verdict;
+    if (verdict.excluded !== null) {
+      const isSecret =
+        verdict.excluded === 'ignore_file' && !scope.isAboveParts && classifySecret(path, true) === 'secret';
+      return isSecret ? { excluded: 'secret', top: null } : verdict;
     }
     const own = this.#decided.ofName(path);
     const decision = own ?? this.#decided.ofFolders(path);
     if (isTracked(scope, path, false)) {
       const isDecided = own !== null || (decision === 'skip' && this.#isSecret(path, true));
       if (!isDecided) return verdict;
-      return decision === 'skip' ? { out: 'secret', top: null, remark: 'decided' } : { ...verdict, remark: 'decided' };
+      return decision === 'skip'
+        ? { excluded: 'secret', top: null, remark: 'decided' }
+        : { ...verdict, remark: 'decided' };
     }
     // Packages bring keys for their tests and certificates. A person's own settings lie at the top, as `pip.conf` does.
     const isOfPackage = scope.isInstalled && folderOf(path) !== scope.ignored && !mayHoldLogin(path);
     if (own === null && decision !== 'skip' && isOfPackage) return verdict;
     if (own === null && !this.#isSecret(path, verdict.ignored !== null)) return verdict;
     if (decision === 'send' || (decision === null && this.#typed.has(path)))
-      return { out: null, top: null, remark: 'sent' };
-    const withheld = { out: 'secret', top: null } as const;
+      return { excluded: null, top: null, remark: 'sent' };
+    const withheld = { excluded: 'secret', top: null } as const;
     const isInside = verdict.top === null ? this.#isInSentDependencies(path) : verdict.top !== path;
     if (isInside) return decision === null ? { ...withheld, remark: 'withheld_inside' } : withheld;
     return { ...withheld, remark: decision === null ? 'undecided' : 'withheld' };
@@ -100,7 +103,7 @@ export class SecretFilter {
   #isInSentDependencies(path: string): boolean {
     if (this.#asIs?.match(path, false) !== true) return false;
     for (let at = folderOf(path); at !== ''; at = folderOf(at))
-      if (isDependencyFolder(at) || tellingLocks(at).length > 0) return true;
+      if (isDependencyFolder(at) || identifyingLockfiles(at).length > 0) return true;
     return false;
   }
 

@@ -30,10 +30,12 @@ const repositoriesIn = (scopes: Scopes): Repository[] =>
     .toSorted((one, other) => (one.folder < other.folder ? -1 : 1));
 
 /** The folders whose `.git` travels, for `Scan.repositories`. */
-export function carriedIn(classifier: PathClassifier, scopes: Scopes): string[] {
-  return (classifier.rules.git ? repositoriesIn(scopes) : []).flatMap(({ folder, isCarried }) => {
+export function syncedRepositories(classifier: PathClassifier, scopes: Scopes): string[] {
+  return (classifier.rules.git ? repositoriesIn(scopes) : []).flatMap(({ folder, syncsGit }) => {
     const scope = scopes.get(folder);
-    return isCarried && scope?.out === null && !classifier.leavesOutGit(scope, below(folder, '.git')) ? [folder] : [];
+    return syncsGit && scope?.excluded === null && !classifier.leavesOutGit(scope, below(folder, '.git'))
+      ? [folder]
+      : [];
   });
 }
 
@@ -81,10 +83,10 @@ function trackedIn(
     if (!isSubmodule && classifier.leavesOutTracked(scope, path)) leftOut += 1;
     else if (needsIndex(scope, path, isSubmodule)) tracked.push(named);
   }
-  const standing = classifier.rules.git ? repositories.flatMap((repository) => repository.standing) : [];
+  const recurring = classifier.rules.git ? repositories.flatMap((repository) => repository.recurring) : [];
   const files = leftOut === 1 ? '1 tracked file' : `${leftOut} tracked files`;
-  if (leftOut > 0) standing.push(`git there misses ${files} that .meshworkignore or --exclude leaves out`);
-  return { tracked, standing: [...new Set(standing)].slice(0, NOTICES_MAX) };
+  if (leftOut > 0) recurring.push(`git there misses ${files} that .meshworkignore or --exclude leaves out`);
+  return { tracked, recurring: [...new Set(recurring)].slice(0, NOTICES_MAX) };
 }
 
 function fitting<T>(items: readonly T[], charsMax: number, textOf: (item: T) => string): T[] {
@@ -101,7 +103,7 @@ interface Summary {
 /** Sums up a scan for the user and the executor. It does not depend on the entries, so it is seldom made anew. */
 export function summaryOf(classifier: PathClassifier, scopes: Scopes, remarks: Walked['remarks']): Summary {
   const found = repositoriesIn(scopes);
-  const { tracked, standing } = trackedIn(classifier, found, classifier.scopeFinder(scopes));
+  const { tracked, recurring } = trackedIn(classifier, found, classifier.scopeFinder(scopes));
   const sorted = [...remarks].toSorted(([one], [other]) => (one < other ? -1 : 1));
   const pathsOf = (...kinds: readonly Remark[]): string[] =>
     sorted.filter(([, remark]) => kinds.includes(remark)).map(([path]) => path);
@@ -135,7 +137,7 @@ export function summaryOf(classifier: PathClassifier, scopes: Scopes, remarks: W
     outward: outward.slice(0, OUTWARD_MAX),
     dependencies: pathsOf('dependency').map((path) => ({ folder: textOfBytes(path) })),
     notices: notices.slice(0, NOTICES_MAX),
-    standing,
+    recurring,
   };
   return { facts, treeRules, secrets };
 }

@@ -4,7 +4,7 @@ import { isDependencyFolder, RECIPES } from '../rules/dependency-recipes.ts';
 import { classifySecret } from '../../commands/rules/secret-files.ts';
 import { workspaceTrail } from '../../platform/thread-position.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
-import { type Entries, type Entry, FOLDER_MODE_BITS, type OutReason } from '../../protocol/sync/file-entry.ts';
+import { type Entries, type Entry, FOLDER_MODE_BITS, type ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { below, folderOf, nameOf, shownPath, wrongWithFilePath } from '../../protocol/sync/tree-path.ts';
 import { isTemporary, nativePath, readIgnoreFile } from '../files/byte-files.ts';
@@ -14,7 +14,7 @@ import { freshStat, isOnOwnDisk } from '../files/fresh-stat.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { isSameStamp } from './disk-facts.ts';
-import { FileEntries, type Seen } from './file-entries.ts';
+import { FileEntries, type ScannedPath } from './file-entries.ts';
 import type { FolderWatch } from './folder-watch.ts';
 import type { SecretFilter, Outcome, Remark } from './secret-filter.ts';
 import {
@@ -35,7 +35,7 @@ const RETRY_MS_MIN = 30_000;
 /** The walk goes on to this multiple of the limit for sources, so that the refusal can name the largest folders. */
 const BEYOND_LIMIT = 4;
 /** File watchers miss writes through mmap(2), so a file is checked by every scan for this long after each change. */
-const RESTLESS_MS = 5000;
+const RECHECKED_MS = 5000;
 /** Checking the time slice costs as much as an `lstat`, so it is done once for this many names. */
 const NAMES_PER_SLICE_CHECK = 64;
 const GONE: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP']);
@@ -49,7 +49,7 @@ const NO_NAMES: readonly string[] = [];
 export interface ScanRules {
   readonly classifier: PathClassifier;
   /** Only the user's folder has this filter. There an unreadable source is refused, while a tree makes it readable. */
-  readonly gate: SecretFilter | null;
+  readonly secretFilter: SecretFilter | null;
   readonly filesMax: number;
   readonly bytesMax: number;
   /** The repository that begins at this folder, if any. It is not called for ignored folders. */
@@ -60,7 +60,7 @@ export interface ScanRules {
 
 export interface Walked {
   readonly entries: Entries;
-  readonly out: ReadonlyMap<string, OutReason>;
+  readonly excluded: ReadonlyMap<string, ExclusionReason>;
   readonly remarks: ReadonlyMap<string, Remark>;
   /** The scopes of those folders in which other rules hold than around them. */
   readonly scopes: ReadonlyMap<string, Scope>;
@@ -73,10 +73,10 @@ interface Fault {
 }
 
 /** There is one of these for each file, so it holds nothing that can be derived. */
-interface Item extends Seen {
+interface Item extends ScannedPath {
   /** The scope in which the item was classified; null if it has to be classified again. */
   scope: Scope | null;
-  out: OutReason | null;
+  excluded: ExclusionReason | null;
   folder: Folder | null;
 }
 
@@ -92,7 +92,7 @@ interface Folder {
 }
 
 /** The state that a walk passes down from a folder to its contents. */
-interface Way {
+interface Inherited {
   /** Paths that the file watcher did not report count as unchanged. */
   readonly trusts: boolean;
   /** This folder or one above it was reported, so its watch may belong to another folder. */
@@ -122,11 +122,11 @@ export class Walker {
   readonly files: FileEntries;
   readonly #root: string;
   readonly #items = new Map<string, Item>();
-  readonly #out = new SnapshotMap<OutReason>();
+  readonly #excluded = new SnapshotMap<ExclusionReason>();
   readonly #remarks = new SnapshotMap<Remark>();
   readonly #scopes = new SnapshotMap<Scope>();
   /** Paths that may change without a report from the file watcher, and until when. */
-  readonly #restless = new Map<string, number>();
+  readonly #alwaysChecked = new Map<string, number>();
   /** The folders here that a round has locked. A folder that the user has locked is never entered. */
   readonly #lockedByRounds: StoredMap<true>;
   /** The last walk was aborted, so the remembered items are incomplete. */
@@ -163,22 +163,22 @@ export class Walker {
     // A path that no scan has seen yet is found anyway when its folder is checked.
     const noted = this.files.begin(scanMs).map((path) => (this.#items.has(path) ? path : folderOf(path)));
     const suspects = new Set<string>();
-    for (const paths of [noted, reported, this.#restless.keys()])
+    for (const paths of [noted, reported, this.#alwaysChecked.keys()])
       for (const path of paths) for (let at = path; !suspects.has(at); at = folderOf(at)) suspects.add(at);
-    for (const [path, untilMs] of this.#restless) if (untilMs < scanMs) this.#restless.delete(path);
+    for (const [path, untilMs] of this.#alwaysChecked) if (untilMs < scanMs) this.#alwaysChecked.delete(path);
     const trusts = trusted === 'everywhere';
     const found = { names: 0, sources: 0, refusal: null };
     const walk: Walk = { ...scanRules, trusted, watch, reported, scanMs, slice: new TimeSlice(), suspects, ...found };
-    const way: Way = { trusts, isReported: false, tally: null };
-    await this.#seeFolder(walk, top, root, scanRules.classifier.outermost, way);
+    const inherited: Inherited = { trusts, isReported: false, tally: null };
+    await this.#seeFolder(walk, top, root, scanRules.classifier.outermost, inherited);
     if (trusts && this.files.hasNewLink && !isOver(walk))
-      await this.#seeFolder(walk, top, root, scanRules.classifier.outermost, { ...way, trusts: false });
+      await this.#seeFolder(walk, top, root, scanRules.classifier.outermost, { ...inherited, trusts: false });
     if (walk.refusal !== null) return walk.refusal;
     await this.files.finish(walk.slice);
     this.#isBroken = isOver(walk);
     return {
       entries: this.files.entries.snapshot(),
-      out: this.#out.snapshot(),
+      excluded: this.#excluded.snapshot(),
       remarks: this.#remarks.snapshot(),
       scopes: this.#scopes.snapshot(),
     };
@@ -187,37 +187,47 @@ export class Walker {
   #itemAt(path: string): Item {
     let item = this.#items.get(path);
     if (item !== undefined) return item;
-    item = { path, ino: 0, size: 0, mtimeMs: NaN, ctimeMs: NaN, scope: null, entry: null, out: null, folder: null };
+    item = {
+      path,
+      ino: 0,
+      size: 0,
+      mtimeMs: NaN,
+      ctimeMs: NaN,
+      scope: null,
+      entry: null,
+      excluded: null,
+      folder: null,
+    };
     this.#items.set(path, item);
     return item;
   }
 
-  async #seeFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, way: Way): Promise<void> {
+  async #seeFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, inherited: Inherited): Promise<void> {
     const { path } = item;
     const isLockedByRound = this.#lockedByRounds.all.has(path);
     // The user has opened the folder, so a later lock is the user's own.
     if (isLockedByRound && !isLocked(stat, OWNER_READS) && !isUnlockedForNow(stat)) this.noteFolder(path, OWNER_READS);
-    const mustUnlock = (walk.gate === null || isLockedByRound) && isLocked(stat, OWNER_READS);
+    const mustUnlock = (walk.secretFilter === null || isLockedByRound) && isLocked(stat, OWNER_READS);
     const relock = mustUnlock ? unlock(this.#nativeOf(item), stat, OWNER_READS) : null;
     try {
-      await this.#seeOpenFolder(walk, item, stat, scope, way);
+      await this.#seeOpenFolder(walk, item, stat, scope, inherited);
     } finally {
       relock?.();
     }
   }
 
-  async #seeOpenFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, way: Way): Promise<void> {
+  async #seeOpenFolder(walk: Walk, item: Item, stat: Stats, scope: Scope, inherited: Inherited): Promise<void> {
     const { path } = item;
     const { classifier } = walk;
     const first = classifier.folder(scope, path);
     if (item.folder === null || !first.isEntered) this.#clear(item, walk.watch);
     item.scope = scope;
-    if (KNOWN_BY_LOCK_FILE.has(nameOf(path))) this.#restless.set(path, 0);
+    if (KNOWN_BY_LOCK_FILE.has(nameOf(path))) this.#alwaysChecked.set(path, 0);
     if (!first.isEntered) return this.#settle(item, first, first.isDependency);
     if (this.#refuseName(item)) return;
     item.folder ??= { names: NO_NAMES, matched: NO_NAMES, children: [], ignoredFiles: 0, inner: null, fault: null };
     const { folder } = item;
-    const isReported = way.isReported || walk.reported.has(path);
+    const isReported = inherited.isReported || walk.reported.has(path);
     // On network disks and FUSE, neither the file watcher nor a folder's time shows that its names have changed.
     const areTimesReliable = this.#touch(item, (native) => isOnOwnDisk(native, stat));
     if (!areTimesReliable) walk.watch?.end();
@@ -225,15 +235,15 @@ export class Walker {
     if (isWatchNew || !areTimesReliable || !isSameStamp(item, stat)) {
       // The names are read without their types, since some file systems have none in their listings.
       const names = orCode(() => this.#touch(item, (native) => readdirSync(native, 'latin1')));
-      if (typeof names === 'string') return this.#fail(walk, item, scope, way, names, first);
+      if (typeof names === 'string') return this.#fail(walk, item, scope, inherited, names, first);
       folder.names = names.filter((name) => !isTemporary(name));
       setStamp(item, stat);
       if (!isSettled(stat, walk.scanMs)) item.ctimeMs = NaN;
     }
     if (folder.names.includes('.git') && walk.isOtherWorkTree?.(path) === true) {
       this.#clear(item, walk.watch);
-      this.#restless.set(path, 0);
-      return this.#settle(item, { out: 'work_tree', top: null });
+      this.#alwaysChecked.set(path, 0);
+      return this.#settle(item, { excluded: 'work_tree', top: null });
     }
     const own = await this.#ownRules(walk, path, folder.names, scope, first);
     const around = { scope, ino: stat.ino, names: own.names.length, rules: own.meshworkignore };
@@ -246,11 +256,11 @@ export class Walker {
       folder.inner = inner;
       this.#scopes.set(path, inner === scope ? null : inner);
       const beginsTrust = inner.isInstalled && !scope.isInstalled && walk.trusted !== 'nowhere';
-      const trusts = (way.trusts || beginsTrust) && !isReported && !isWatchNew;
+      const trusts = (inherited.trusts || beginsTrust) && !isReported && !isWatchNew;
       const tally = verdict.ignored === path && fault === null ? { files: 0, fault: null as Fault | null } : null;
       this.#matchChildren(walk, item, folder, verdict.isEntered ? folder.names : NO_NAMES);
-      await this.#seeChildren(walk, folder, inner, { trusts, isReported, tally: tally ?? way.tally });
-      if (fault !== null) this.#restless.set(path, 0);
+      await this.#seeChildren(walk, folder, inner, { trusts, isReported, tally: tally ?? inherited.tally });
+      if (fault !== null) this.#alwaysChecked.set(path, 0);
       if (tally === null || tally.fault === null) return this.#closeFolder(item, folder, verdict, stat);
       const waitMs = Math.max(RETRY_MS_MIN, RETRY_DURATIONS * (Date.now() - walk.scanMs));
       folder.fault = { ...tally.fault, around, untilMs: walk.scanMs + waitMs };
@@ -268,7 +278,7 @@ export class Walker {
     const isOpen = isRuled && verdict.ignored === null;
     const repository = isOpen ? await walk.repositoryAt(path, names.includes('.git')) : null;
     // Nothing in `.git` is watched.
-    if (repository !== null || (isOpen && names.includes('.git'))) this.#restless.set(path, 0);
+    if (repository !== null || (isOpen && names.includes('.git'))) this.#alwaysChecked.set(path, 0);
     const textOf = (name: string): string =>
       names.includes(name) ? readIgnoreFile(`${this.#root}/${below(path, name)}`) : '';
     const gitignore = isOpen ? textOf('.gitignore') : '';
@@ -285,14 +295,14 @@ export class Walker {
     for (const child of before) if (!staying.has(child)) this.#remove(child, walk.watch);
   }
 
-  async #seeChildren(walk: Walk, folder: Folder, scope: Scope, way: Way): Promise<void> {
-    const { tally } = way;
+  async #seeChildren(walk: Walk, folder: Folder, scope: Scope, inherited: Inherited): Promise<void> {
+    const { tally } = inherited;
     for (const item of folder.children) {
       const filesBefore = tally?.files ?? 0;
-      if (!way.trusts || item.scope !== scope || walk.suspects.has(item.path)) {
+      if (!inherited.trusts || item.scope !== scope || walk.suspects.has(item.path)) {
         if (++walk.names % NAMES_PER_SLICE_CHECK === 0 && walk.slice.isOver()) await walk.slice.pass();
-        const stat = this.#seeUnlessFolder(walk, item, scope, way);
-        if (stat !== null) await this.#seeFolder(walk, item, stat, scope, way);
+        const stat = this.#seeUnlessFolder(walk, item, scope, inherited);
+        if (stat !== null) await this.#seeFolder(walk, item, stat, scope, inherited);
       }
       if (isOver(walk)) return;
       if (tally === null) continue;
@@ -304,7 +314,7 @@ export class Walker {
   }
 
   /** @returns the stat of a folder, which is left to the caller */
-  #seeUnlessFolder(walk: Walk, item: Item, scope: Scope, way: Way): Stats | null {
+  #seeUnlessFolder(walk: Walk, item: Item, scope: Scope, inherited: Inherited): Stats | null {
     try {
       const stat = this.#touch(item, freshStat);
       if (stat?.isDirectory() === true) return stat;
@@ -314,7 +324,7 @@ export class Walker {
     } catch (error) {
       const code = systemCodeOf(error);
       if (code === '') throw error;
-      this.#fail(walk, item, scope, way, code, null);
+      this.#fail(walk, item, scope, inherited, code, null);
     }
     return null;
   }
@@ -327,41 +337,41 @@ export class Walker {
     const verdict = walk.classifier.file(scope, path, target !== null);
     const outcome = isSpecial
       ? special(path, scope, verdict)
-      : (walk.gate?.check(scope, path, verdict, target) ?? verdict);
-    if (item.folder !== null || !isFile || outcome.out !== null) this.#clear(item, walk.watch);
-    if (outcome.out !== null || !this.#refuseName(item)) this.#settle(item, outcome, verdict.isDependency);
+      : (walk.secretFilter?.check(scope, path, verdict, target) ?? verdict);
+    if (item.folder !== null || !isFile || outcome.excluded !== null) this.#clear(item, walk.watch);
+    if (outcome.excluded !== null || !this.#refuseName(item)) this.#settle(item, outcome, verdict.isDependency);
     const { top } = outcome;
-    if (item.out === null && target === null) this.files.see(item, stat, top ?? undefined, scope.isInstalled);
-    if (item.out === null && target !== null)
+    if (item.excluded === null && target === null) this.files.see(item, stat, top ?? undefined, scope.isInstalled);
+    if (item.excluded === null && target !== null)
       this.files.set(item, { kind: 'link', target, ...(top !== null && { top }) });
     setStamp(item, stat);
     // Classify it again next time if a link's target matters, or if a change in this clock tick could go unseen.
     const isOpen = (target !== null && dependsOnTarget(path)) || mayBeSince(stat.ctimeMs, walk.scanMs);
     item.scope = isOpen ? null : scope;
     const untilMs =
-      stat.nlink > 1 && !scope.isInstalled ? Infinity : Math.min(stat.mtimeMs, stat.ctimeMs) + RESTLESS_MS;
-    if (isOpen || untilMs > walk.scanMs) this.#restless.set(path, untilMs);
-    else this.#restless.delete(path);
+      stat.nlink > 1 && !scope.isInstalled ? Infinity : Math.min(stat.mtimeMs, stat.ctimeMs) + RECHECKED_MS;
+    if (isOpen || untilMs > walk.scanMs) this.#alwaysChecked.set(path, untilMs);
+    else this.#alwaysChecked.delete(path);
   }
 
   #closeFolder(item: Item, folder: Folder, verdict: FolderVerdict, stat: Stats): void {
     const { children, names } = folder;
     const isBare = children.every(({ entry }) => entry === null);
-    const out = isBare ? verdict.out : null;
+    const excluded = isBare ? verdict.excluded : null;
     // A folder with a source in it is a source.
     const top = children.some(isSource) ? null : verdict.top;
     // What lies in a folder that is out as a whole is not named.
-    for (const child of children) this.#out.set(child.path, out === null ? child.out : null);
-    this.#settle(item, { out, top }, verdict.isDependency);
+    for (const child of children) this.#excluded.set(child.path, excluded === null ? child.excluded : null);
+    this.#settle(item, { excluded, top }, verdict.isDependency);
     folder.ignoredFiles = children.reduce((sum, child) => sum + ignoredFilesOf(child), 0);
     const isHollow = isBare && names.length > 0;
     const mode = stat.mode & FOLDER_MODE_BITS;
     const entry: Entry = { kind: 'folder', mode, ...(isHollow && { isHollow }), ...(top !== null && { top }) };
-    if (item.path !== '') this.files.set(item, out === null ? entry : null);
+    if (item.path !== '') this.files.set(item, excluded === null ? entry : null);
   }
 
-  #settle(item: Item, { out, remark }: Outcome, isDependency = false): void {
-    item.out = out;
+  #settle(item: Item, { excluded, remark }: Outcome, isDependency = false): void {
+    item.excluded = excluded;
     this.#remarks.set(item.path, isDependency ? 'dependency' : (remark ?? null));
   }
 
@@ -378,30 +388,35 @@ export class Walker {
   #refuseName(item: Item): boolean {
     const wrong = item.path === '' ? null : wrongWithFilePath(item.path);
     if (wrong === null) return false;
-    this.#settle(item, { out: 'special', top: null, remark: { notice: `left out: ${shownPath(item.path)} ${wrong}` } });
+    this.#settle(item, {
+      excluded: 'special',
+      top: null,
+      remark: { notice: `left out: ${shownPath(item.path)} ${wrong}` },
+    });
     return true;
   }
 
   /** Handles a path whose `lstat` failed, or a folder that can't be listed. `ofFolder` is that folder's verdict. */
-  #fail(walk: Walk, item: Item, scope: Scope, { tally }: Way, code: string, ofFolder: Verdict | null): void {
+  #fail(walk: Walk, item: Item, scope: Scope, { tally }: Inherited, code: string, ofFolder: Verdict | null): void {
     const { path } = item;
     const native = this.#nativeOf(item);
     const isListing = ofFolder !== null;
     const verdict = ofFolder ?? walk.classifier.file(scope, path, false);
     this.#clear(item, walk.watch);
-    this.#restless.set(path, 0);
+    this.#alwaysChecked.set(path, 0);
     const notice = `${shownPath(path)} can't be read: what it holds is left out`;
     const isNeeded =
-      code !== 'ENAMETOOLONG' && (isListing ? tracksBelow(scope, path) : verdict.out === null && verdict.top === null);
+      code !== 'ENAMETOOLONG' &&
+      (isListing ? tracksBelow(scope, path) : verdict.excluded === null && verdict.top === null);
     if (path === '' || (isListing && scope.isAboveParts)) {
       const message = `${shownPath(below(this.#root, path))} cannot be read (${code}); nothing was sent.`;
       walk.refusal = { code: 'no_project', message };
     } else if (GONE.has(code)) return;
-    else if (isNeeded && walk.gate !== null) walk.refusal = unreadable(path, code);
-    else if (verdict.out !== null) this.#settle(item, verdict, verdict.isDependency);
-    else if (verdict.top === null) this.#settle(item, { out: 'unreadable', top: null, remark: { notice } });
+    else if (isNeeded && walk.secretFilter !== null) walk.refusal = unreadable(path, code);
+    else if (verdict.excluded !== null) this.#settle(item, verdict, verdict.isDependency);
+    else if (verdict.top === null) this.#settle(item, { excluded: 'unreadable', top: null, remark: { notice } });
     else {
-      this.#settle(item, { out: 'unreadable', top: null }, verdict.isDependency);
+      this.#settle(item, { excluded: 'unreadable', top: null }, verdict.isDependency);
       const holds = (): boolean => orCode(() => (isListing ? readdirSync(native) : lstatSync(native))) === code;
       if (tally !== null) tally.fault ??= { reason: 'unreadable', holds };
     }
@@ -409,7 +424,7 @@ export class Walker {
 
   #remove(item: Item, watch: FolderWatch | null): void {
     this.#clear(item, watch);
-    this.#out.set(item.path, null);
+    this.#excluded.set(item.path, null);
     this.#items.delete(item.path);
   }
 
@@ -423,8 +438,8 @@ export class Walker {
     this.files.drop(item);
     this.files.set(item, null);
     this.#remarks.set(path, null);
-    this.#restless.delete(path);
-    Object.assign(item, { scope: null, ctimeMs: NaN, out: null, folder: null });
+    this.#alwaysChecked.delete(path);
+    Object.assign(item, { scope: null, ctimeMs: NaN, excluded: null, folder: null });
   }
 }
 
@@ -451,11 +466,11 @@ const isOver = (walk: Walk): boolean => walk.refusal !== null || walk.sources > 
 const dependsOnTarget = (link: string): boolean => isDependencyFolder(link) || classifySecret(link, true) === 'content';
 
 function special(path: string, scope: Scope, verdict: Verdict): Outcome {
-  if (verdict.out !== null) return verdict;
-  if (nameOf(path) !== '.gitignore' || scope.repository === null) return { out: 'special', top: null };
+  if (verdict.excluded !== null) return verdict;
+  if (nameOf(path) !== '.gitignore' || scope.repository === null) return { excluded: 'special', top: null };
   const repository = scope.repository.folder === '' ? 'the repository' : shownPath(scope.repository.folder);
   const notice = `${repository}: ${shownPath(path)} is no regular file, and git would wait for it: remove it`;
-  return { out: 'special', top: null, remark: { notice } };
+  return { excluded: 'special', top: null, remark: { notice } };
 }
 
 const unreadable = (path: string, code: string): ScanRefusal => ({

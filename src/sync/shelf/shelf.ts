@@ -1,6 +1,6 @@
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { fileOf, hasSameContent, sizeOf } from '../rules/round/path-states.ts';
-import type { WaitReason } from '../rules/round/held-changes.ts';
+import type { HoldReason } from '../rules/round/held-changes.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import type { GitChange } from '../repository/git-shelf.ts';
@@ -29,7 +29,7 @@ export interface ShelfSet {
   /** The batch of which the first of them is an item. Its name finds the set, too. */
   readonly batch?: string | undefined;
   readonly nodeName: string;
-  readonly why: 'came home' | 'conflict' | WaitReason;
+  readonly why: 'came home' | 'conflict' | HoldReason;
   readonly atMs: number;
   readonly files: readonly ShelfFile[];
   readonly git: readonly { readonly change: GitChange; readonly isApplied: boolean }[];

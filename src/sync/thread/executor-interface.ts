@@ -70,7 +70,7 @@ export interface ProjectFacts {
   readonly buildTree: string | null;
   readonly notices: readonly string[];
   /** Notices about what git shows differently at the executor. They are the same for every job. */
-  readonly standing: readonly string[];
+  readonly recurring: readonly string[];
 }
 
 export interface ScanRefusal {

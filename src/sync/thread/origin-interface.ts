@@ -156,14 +156,14 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
   /** `full` syncs both ways, `outward` brings only logs home, and `overwrite` makes a private tree a copy of here. */
   readonly kind: 'full' | 'outward' | 'overwrite';
   /** A periodic round that nobody waits for. It gives way to git and trusts the file watchers. */
-  readonly isTick: boolean;
+  readonly isPeriodic: boolean;
   /** The scan of the tree checks every file. */
   readonly isThorough: boolean;
   /** `apply` asks for what an earlier round postponed. The cause may be gone, so git is tried even if it just failed. */
   readonly isRetry?: boolean;
   readonly jobs: readonly RoundJob[];
   /** A preparation has run in the tree. The sources that it has changed are made like those here again. */
-  readonly followsPreparation?: boolean;
+  readonly followsInstall?: boolean;
   /** The jobs that start after it. */
   readonly starting: readonly JobId[];
   /** The ignored folders, as bytes, of which the node is known to have the newest version. */

@@ -144,10 +144,10 @@ export class TreeServer {
     await this.endpoint.finish();
     const known = [...new Set([...call.repositories, ...this.#repositories])];
     // After `chmod -R a-w .`, git would fail in this tree for ever.
-    for (const top of known.flatMap((folder) => this.#git.repositories.topOf(folder) ?? []))
+    for (const top of known.flatMap((folder) => this.#git.repositories.pathOfFolder(folder) ?? []))
       await unlockForGood(`${top}/.git`, new TimeSlice());
     if (isUnsettled && running.length === 0) this.#git.removeDeadLocks(known);
-    const before = this.#git.marks(known);
+    const before = this.#git.fingerprints(known);
     const { rules, outputs, prepared, installed, depth } = call;
     const scanned = await this.scanner.scan(
       { rules, outputs, prepared, installed, filesMax: MANIFEST_ENTRIES_MAX },
@@ -155,17 +155,17 @@ export class TreeServer {
     );
     if (!scanned.ok) return err({ code: 'io', message: scanned.error.message });
     const scan = scanned.value;
-    const { identity, entries, out, repositories, foldsNames } = scan;
-    const marks = this.#git.marks([...new Set([...call.repositories, ...repositories])]);
+    const { identity, entries, excluded, repositories, foldsNames } = scan;
+    const marks = this.#git.fingerprints([...new Set([...call.repositories, ...repositories])]);
     const sentList = this.#sentList?.version === call.version ? this.#sentList : null;
     const version = randomUUID();
-    [this.#sentList, this.#repositories] = [new TreeList(version, entries, out), repositories];
+    [this.#sentList, this.#repositories] = [new TreeList(version, entries, excluded), repositories];
     const value: TreeAnswer<'look'> = {
       identity,
       version,
       isWhole: sentList === null,
       entries: sentList === null ? [...entries] : sentList.differenceTo(entries),
-      out: sentList?.out === out ? null : [...out],
+      out: sentList?.excluded === excluded ? null : [...excluded],
       repositories,
       foldsNames,
       marks,

@@ -3,7 +3,7 @@ import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { formatDuration } from '../../util/units.ts';
 import type { Check } from '../../client/types.ts';
 import type { Row } from '../api-types.ts';
-import { blockersOf, gainsOf, matches, type Mesh } from './mesh.ts';
+import { blockersOf, offloadedTimesOf, matches, type Mesh } from './mesh.ts';
 import {
   clockText,
   Copyable,
@@ -173,7 +173,7 @@ export function Jobs({
 }
 
 export function Gains({ rows }: { readonly rows: readonly Row[] }): JSX.Element {
-  const gains = useMemo(() => gainsOf(rows), [rows]);
+  const gains = useMemo(() => offloadedTimesOf(rows), [rows]);
   const most = Math.max(1, ...gains.map(({ ms }) => ms));
   return (
     <Section id="gains" title="What it brings">

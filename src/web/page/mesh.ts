@@ -51,7 +51,7 @@ export function blockersOf({ queue, origin }: Row, unfinished: readonly Row[]): 
     : unfinished.filter(({ node, queue: its }) => its === undefined && queue.nodes.includes(node ?? ''));
 }
 
-export interface Gain {
+export interface OffloadedTime {
   readonly day: string;
   readonly project: string;
   readonly jobs: number;
@@ -59,8 +59,8 @@ export interface Gain {
 }
 
 /** How long ended commands ran on other machines than their own, by day and project. The newest day comes first. */
-export function gainsOf(rows: readonly Row[]): Gain[] {
-  const gains = new Map<string, Gain & { readonly dayMs: number }>();
+export function offloadedTimesOf(rows: readonly Row[]): OffloadedTime[] {
+  const gains = new Map<string, OffloadedTime & { readonly dayMs: number }>();
   for (const { node, origin, startMs, endMs, project } of rows) {
     if (node === origin || startMs === null || endMs === null) continue;
     const date = new Date(endMs);

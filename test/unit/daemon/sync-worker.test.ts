@@ -75,7 +75,7 @@ it('finds a project, surveys it, and fills a tree that the same thread serves me
       isFar: true,
       isSamePlace: true,
       kind: 'full',
-      isTick: false,
+      isPeriodic: false,
       isThorough: false,
       isSecondCopy: false,
       jobs: [],

@@ -57,10 +57,14 @@ function folderWith(files: Record<string, string>) {
 
 it('leaves what may be an only copy, and changes the rest', async () => {
   const { root, side, placingOf } = folderWith({ only: 'only', spare: 'spare', 'kept/a': 'a', 'cache/b': 'b' });
-  const whySpare = (path: string) => (['spare', 'cache'].includes(path) ? 'agreed' : null);
+  const whyExpendable = (path: string) => (['spare', 'cache'].includes(path) ? 'agreed' : null);
   const placings = await Promise.all(['only', 'spare', 'new'].map((path) => placingOf(path, path.toUpperCase())));
-  const placed = await placeOn(side, { placings, body: Buffer.from('ONLYSPARENEW'), areClocksApart: false }, whySpare);
-  await clearOn(side, ['kept', 'cache'], whySpare);
+  const placed = await placeOn(
+    side,
+    { placings, body: Buffer.from('ONLYSPARENEW'), areClocksApart: false },
+    whyExpendable,
+  );
+  await clearOn(side, ['kept', 'cache'], whyExpendable);
   expect(placed).toEqual(['it would destroy an only copy', true, true]);
   expect(readTree(root)).toEqual({ only: 'only', spare: 'SPARE', new: 'NEW', 'kept/a': 'a' });
 });

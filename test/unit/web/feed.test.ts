@@ -2,7 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import type { JobId, NodeId } from '../../../src/util/ids.ts';
 import { Feed, type FeedApi } from '../../../src/web/feed.ts';
 import { barsOf } from '../../../src/web/page/lanes.ts';
-import { gainsOf, NO_MESH, withChanges } from '../../../src/web/page/mesh.ts';
+import { offloadedTimesOf, NO_MESH, withChanges } from '../../../src/web/page/mesh.ts';
 import { rowOf } from '../../../src/web/rows.ts';
 import { watchedPage } from '../../../src/jobs/queries/job-pages.ts';
 import type { WatchQuestion } from '../../../src/protocol/job-query.ts';
@@ -140,7 +140,7 @@ it('adds up only what has run on other machines than its own', () => {
     rowAt(3, 9000, 4000, here),
     rowAt(4, 9000, 0, { executed_on_id: null }),
   ];
-  expect(gainsOf(rows)).toMatchObject([{ project: '/p', jobs: 2, ms: 3000 }]);
+  expect(offloadedTimesOf(rows)).toMatchObject([{ project: '/p', jobs: 2, ms: 3000 }]);
 });
 
 it('shows a group while it runs, and then only its items', async () => {

@@ -67,7 +67,7 @@ export async function offerOf(parts: MirrorParts, protocol: number): Promise<Off
   const there = await mirror.served.scanner.scan(asked, 'thorough');
   if (!there.ok) throw new MeshError('io', there.error.message);
   const apart = apartOf(request, store.pair(request.node, request.tree).agreed.all, here.value, there.value);
-  const left = new Set([...apart, ...here.value.out.keys()]);
+  const left = new Set([...apart, ...here.value.excluded.keys()]);
   const lister = new Lister(parts);
   for (const [path, entry] of there.value.entries) {
     const at = { path: path as TreePath };

@@ -117,13 +117,13 @@ export class TreeChanges {
 
   /** Dependencies and caches are neither sent nor named. */
   #staysAnyway(path: string, isFolder: boolean): boolean {
-    return this.#reader.topOf(path, isFolder) !== null && (isToolCache(path) || isWithin(path, this.#prepared));
+    return this.#reader.ignoredRootOf(path, isFolder) !== null && (isToolCache(path) || isWithin(path, this.#prepared));
   }
 
-  /** @param products gets ignored paths that go home only within the budget, by `topOf` */
+  /** @param products gets ignored paths that go home only within the budget, by `ignoredRootOf` */
   #sort(one: Found, isMoved: boolean, products: Map<string, Found[]>): void {
     const { path, stat, isEmpty } = one;
-    const top = this.#reader.topOf(path, isEmpty);
+    const top = this.#reader.ignoredRootOf(path, isEmpty);
     const isSent = (this.#ledger.rows.get(path)?.content ?? GONE) !== GONE;
     const isNews = isSent || isMoved || mayBeSince(stat.ctimeMs, this.#ledger.facts.sinceMs);
     const isOutput = !isEmpty && this.#outputs.matches(path);

@@ -79,7 +79,7 @@ class Collector {
     const othersBring = isCut && this.#isShared;
     for (const path of deleted) this.#reported.set(path, { content: GONE });
     for (const [path, row] of this.#reported) {
-      if (othersBring && this.#reader.topOf(path, false) === null) continue;
+      if (othersBring && this.#reader.ignoredRootOf(path, false) === null) continue;
       const before = ledger.rows.get(path);
       const contents = [before?.content ?? GONE, ...(before?.earlier ?? [])].slice(0, EARLIER_MAX);
       ledger.rows.set(path, { ...row, by: attempt, earlier: contents });
@@ -164,13 +164,13 @@ class Collector {
   #ignoredTops(deleted: readonly string[]): TreePath[] {
     const { ledger, job } = this.#collecting;
     if (job.bring === null) return [];
-    const topOf = (path: string, isFolder = false): string[] => {
-      const top = this.#reader.topOf(path, isFolder);
+    const ignoredRootOf = (path: string, isFolder = false): string[] => {
+      const top = this.#reader.ignoredRootOf(path, isFolder);
       return top === null ? [] : [top || path];
     };
-    const known = deleted.some((path) => topOf(path).length === 0) ? [...ledger.rows.all.keys()] : deleted;
-    const changed = this.#entries.flatMap(({ path, kind }) => topOf(path, kind === 'folder'));
-    return [...new Set([...changed, ...known.flatMap((path) => topOf(path))])].toSorted() as TreePath[];
+    const known = deleted.some((path) => ignoredRootOf(path).length === 0) ? [...ledger.rows.all.keys()] : deleted;
+    const changed = this.#entries.flatMap(({ path, kind }) => ignoredRootOf(path, kind === 'folder'));
+    return [...new Set([...changed, ...known.flatMap((path) => ignoredRootOf(path))])].toSorted() as TreePath[];
   }
 }
 

@@ -10,7 +10,7 @@ import { pathOf } from '../../../sync/files/byte-files.ts';
 import { waitForDiskClock } from '../../../platform/disk-clock.ts';
 import type { TreeOwner } from '../../../sync/files/tree-folders.ts';
 import { FolderEndpoint } from '../../../sync/endpoint/folder-endpoint.ts';
-import { clearOn, placeOn, type WhySpare } from '../../../sync/endpoint/only-copy.ts';
+import { clearOn, placeOn, type WhyExpendable } from '../../../sync/endpoint/only-copy.ts';
 import type { Spool } from './object-spool.ts';
 import { ledgerFolderOf } from './tree-state.ts';
 import { foldersOf, type Plan, type Planning, rowOf, type Step, timesOf } from './plan.ts';
@@ -22,7 +22,7 @@ import { batchesOf } from '../../../sync/round/pipeline.ts';
 const US_PER_MS = 1000;
 const COMPILED = /\.(?:o|obj|a|so|d|class|pyc)$/;
 /** An origin of protocols 1 and 2 says what the tree is to hold. What a running job made is moved aside first. */
-const byOrigin: WhySpare = () => 'unwanted';
+const byOrigin: WhyExpendable = () => 'unwanted';
 
 /** Carries out a plan through `FolderEndpoint`, as a round does. */
 export class PlanPlacer {
@@ -98,7 +98,7 @@ export class PlanPlacer {
   /** Frees a path. A file or ref that a job changed is kept under another name, unless a tool can make it again. */
   async #clearWay(path: string, isDisputed: boolean): Promise<void> {
     const { reader } = this.#planning;
-    const top = reader.topOf(path, false);
+    const top = reader.ignoredRootOf(path, false);
     const isRemade = top !== null && (isDependency(top) || COMPILED.test(path));
     const isKept = isInGit(path) ? path.startsWith('refs/', gitPartAt(path)) : !isRemade;
     if (!isDisputed || !isKept) return clearOn(this.#endpoint, [path], isDisputed ? () => 'remakeable' : byOrigin);
@@ -167,7 +167,7 @@ export class PlanPlacer {
       const stays = (path: string, isFolder: boolean): boolean => {
         if (open.clean || folders.has(path)) return false;
         if (ledger.tree.name !== SHARED_TREE) return isFolder && isDependency(path);
-        return isWithin(path, apart) || reader.topOf(path, isFolder) !== null;
+        return isWithin(path, apart) || reader.ignoredRootOf(path, isFolder) !== null;
       };
       const extras: string[] = [];
       const found = await reader.walk(

@@ -102,7 +102,7 @@ async function deletionsOf(planning: Planning, rows: Map<string, Row | null>): P
     const isAhead = ledger.isPending(row.by) || (row.by !== undefined && !before.has(path) && isProtected(path));
     if (isBusy && isAhead) continue;
     rows.set(path, null);
-    const top = reader.topOf(path, false);
+    const top = reader.ignoredRootOf(path, false);
     const isOwnProduct = top !== null && row.by !== undefined && (open.ignored === undefined || isAhead);
     if (isOwnProduct || isWithin(path, apart) || (top === '' && apart.has(''))) continue;
     const stat = reader.statAt(path);
@@ -120,7 +120,7 @@ async function deletionsOf(planning: Planning, rows: Map<string, Row | null>): P
 export function timesOf(steps: readonly Step[], { open, before, ledger, reader, isBusy }: Planning) {
   const nowMs = Date.now() + 1;
   const files = steps.flatMap(({ entry, stat, keepsTime }) =>
-    entry.kind === 'file' && !keepsTime && !isInGit(entry.path) && reader.topOf(entry.path, false) === null
+    entry.kind === 'file' && !keepsTime && !isInGit(entry.path) && reader.ignoredRootOf(entry.path, false) === null
       ? [{ path: entry.path, ownMs: entry.mtimeMs, hereMs: stat?.mtimeMs ?? 0 }]
       : [],
   );

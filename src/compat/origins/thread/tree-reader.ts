@@ -86,7 +86,7 @@ export class TreeReader {
   }
 
   /** The topmost ignored folder at or above a path, '' for an ignored file outside of such folders, null for a source. */
-  topOf(path: string, isFolder: boolean): string | null {
+  ignoredRootOf(path: string, isFolder: boolean): string | null {
     if (isInGit(path)) return null;
     if (isFolder) return this.#topOfFolder(path);
     return this.#topOfFolder(folderOf(path)) ?? (this.#matcher.isIgnored(path, false) ? '' : null);

@@ -9,7 +9,7 @@ export const DROPPED_MAX = 10_000;
 
 export interface AttemptFacts extends GivenAttempt {
   readonly from: NodeId;
-  /** The mesh in which the job was submitted. Undefined for attempts of the first release, until `adopt` sets it. */
+  /** The mesh in which the job was submitted. Undefined for attempts of the first release, until `assignMissingMesh` sets it. */
   readonly mesh?: MeshId | undefined;
   readonly cwd: string;
   readonly command: string;
@@ -29,7 +29,7 @@ export interface KeepBounds {
 }
 
 /** An attempt that the runner kept while no daemon ran: the HeldAttempt of src/processes/runner-interface.ts. */
-export type RunnerHas = AttemptKey &
+export type KeptAttempt = AttemptKey &
   ({ readonly kind: 'running' } | { readonly kind: 'ended'; readonly result: AttemptResult });
 
 export interface Restored {
@@ -41,7 +41,7 @@ export interface Restored {
   /** New entries for the journal: attempts that ended while no daemon ran. */
   readonly entries: readonly AttemptEntry[];
   /** Attempts of the runner that are not in the journal. They must be ended and removed. */
-  readonly strangers: readonly RunnerHas[];
+  readonly strangers: readonly KeptAttempt[];
 }
 
 /** The executor's in-memory copy of its journal: all running attempts, and ended ones within `KeepBounds`. */
@@ -100,7 +100,7 @@ export class AttemptRecords {
   }
 
   /** Sets the mesh of attempts that have none, because the first release started them. */
-  adopt(mesh: MeshId): void {
+  assignMissingMesh(mesh: MeshId): void {
     for (const attempts of [this.#running, this.#ended]) {
       for (const [name, facts] of attempts) attempts.set(name, { ...facts, mesh: facts.mesh ?? mesh });
     }
@@ -137,7 +137,7 @@ export class AttemptRecords {
   }
 
   /** Adds ends that came while no daemon ran, `unknown` if the runner lost the attempt. The caller writes `entries`. */
-  restore(runner: readonly RunnerHas[], nowWallMs: number): Restored {
+  restore(runner: readonly KeptAttempt[], nowWallMs: number): Restored {
     const has = new Map(runner.map((attempt) => [attemptName(attempt), attempt]));
     const message = 'the runner that ran it is gone';
     const entries = [...this.#running.values()].flatMap((attempt): AttemptEntry[] => {

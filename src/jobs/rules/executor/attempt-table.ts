@@ -27,7 +27,7 @@ export type Attempt =
       /** Where the command will run. If files are sent, this is right only once they are in place. */
       readonly cwd: string;
       /** Nothing proves that `cwd` has the same files as the submitter's directory. */
-      readonly isOther: boolean;
+      readonly isOtherDirectory: boolean;
       readonly differs: readonly string[];
       readonly lease: LeaseId;
       readonly expiresAtMs: number;
@@ -103,7 +103,7 @@ export class AttemptTable {
   }
 
   /** Call this if the journal may have lost attempts. From then on, an unknown attempt may have run. */
-  forgetsSome(): void {
+  markIncomplete(): void {
     this.#knowsAll = false;
   }
 

@@ -6,7 +6,7 @@ import { type AttemptOf } from './attempt-table.ts';
 import { LEASE_TTL_MS } from './leases.ts';
 import type { ExecutorEffect } from './executor-state.ts';
 
-interface Terms {
+interface NodeStatus {
   readonly instance: () => string;
   readonly load: () => Load;
 }
@@ -19,11 +19,11 @@ interface Counts {
 
 /** Collects the effects of one step of `Executor`, most of them messages to origins. `take` hands them out. */
 export class ExecutorAnswers {
-  readonly #options: Terms;
+  readonly #options: NodeStatus;
   readonly #counts: Counts;
   #effects: ExecutorEffect[] = [];
 
-  constructor(options: Terms, counts: Counts) {
+  constructor(options: NodeStatus, counts: Counts) {
     this.#options = options;
     this.#counts = counts;
   }
@@ -45,17 +45,17 @@ export class ExecutorAnswers {
   }
 
   reserved(leased: AttemptOf<'leased'>, nowMs: number): void {
-    const { lease, cwd, isOther, differs, from } = leased;
+    const { lease, cwd, isOtherDirectory, differs, from } = leased;
     const place = {
       cwd,
-      ...(isOther ? { other_directory: true } : {}),
+      ...(isOtherDirectory ? { other_directory: true } : {}),
       ...(differs.length > 0 ? { differs: [...differs] } : {}),
     };
-    this.send(from, { t: 'job.reserved', ...attemptKey(leased), lease, ...place, ...this.#terms(from, nowMs) });
+    this.send(from, { t: 'job.reserved', ...attemptKey(leased), lease, ...place, ...this.#leaseFields(from, nowMs) });
   }
 
-  wouldReserve(to: NodeId, key: AttemptKey, cwd: string, nowMs: number): void {
-    this.send(to, { t: 'job.reserved', ...attemptKey(key), lease: null, cwd, ...this.#terms(to, nowMs) });
+  reservedInDryRun(to: NodeId, key: AttemptKey, cwd: string, nowMs: number): void {
+    this.send(to, { t: 'job.reserved', ...attemptKey(key), lease: null, cwd, ...this.#leaseFields(to, nowMs) });
   }
 
   /** Reports the end of a lease if files are sent for it. Otherwise nobody needs to know. */
@@ -81,7 +81,7 @@ export class ExecutorAnswers {
     this.send(from, { t: 'job.ended', ...attemptKey(attempt), changes: null, ...result });
   }
 
-  #terms(to: NodeId, nowMs: number) {
+  #leaseFields(to: NodeId, nowMs: number) {
     return { instance: this.#options.instance(), ttl_ms: LEASE_TTL_MS, load: this.#loadReportedTo(to, nowMs) };
   }
 

@@ -54,7 +54,7 @@ export type ExecutorInput =
             readonly ok: true;
             readonly cwd: string;
             /** Nothing proves that `cwd` has the same files as the submitter's directory. */
-            readonly isOther?: boolean;
+            readonly isOtherDirectory?: boolean;
             readonly differs?: readonly string[];
             /** Required tools that the facts do not list and that are on the PATH of jobs. */
             readonly toolsFound: readonly string[];

@@ -134,7 +134,7 @@ export class Executor {
         return this.#onRunnerLost(input.message, nowMs);
       case 'restored':
         for (const key of input.given) this.#attempts.remember(key);
-        if (!input.isWhole) this.#attempts.forgetsSome();
+        if (!input.isWhole) this.#attempts.markIncomplete();
         for (const attempt of input.attempts) this.#attempts.restore(attempt, nowMs);
         return;
       case 'cancel':
@@ -261,7 +261,7 @@ export class Executor {
       return this.#answers.refused(from, reserve, admitted.ok ? [] : admitted.reasons, waitsFor !== null, nowMs);
     }
     if (reserve.dry_run) {
-      return this.#answers.wouldReserve(from, reserve, verdict.cwd, nowMs);
+      return this.#answers.reservedInDryRun(from, reserve, verdict.cwd, nowMs);
     }
     this.#answers.reserved(this.#leases.grant(from, reserve, verdict, admitted.grant, nowMs), nowMs);
   }

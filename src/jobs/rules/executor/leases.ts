@@ -23,14 +23,29 @@ export class Leases {
   grant(
     from: NodeId,
     reserve: JobMessageOf<'job.reserve'>,
-    { cwd, isOther = false, differs = [] }: Pick<Leased, 'cwd'> & Partial<Pick<Leased, 'isOther' | 'differs'>>,
+    {
+      cwd,
+      isOtherDirectory = false,
+      differs = [],
+    }: Pick<Leased, 'cwd'> & Partial<Pick<Leased, 'isOtherDirectory' | 'differs'>>,
     grant: Grant,
     nowMs: number,
   ): Leased {
     const { job, attempt, workspace } = reserve;
     const times = { lease: this.#newLeaseId(), expiresAtMs: nowMs + LEASE_TTL_MS };
     const fresh = { ...times, isReady: !workspace, isRenewed: false };
-    const leased = { kind: 'leased', job, attempt, from, reserve, cwd, isOther, differs, grant, ...fresh } as const;
+    const leased = {
+      kind: 'leased',
+      job,
+      attempt,
+      from,
+      reserve,
+      cwd,
+      isOtherDirectory,
+      differs,
+      grant,
+      ...fresh,
+    } as const;
     this.#attempts.put(leased);
     return leased;
   }

@@ -6,7 +6,7 @@ import { UnresolvedAttempts } from './unresolved-attempts.ts';
 import type {
   AttemptPlace,
   DetachedState,
-  LooseAttempt,
+  UnresolvedAttempt,
   OriginJobState,
   RestoredJob,
   SentState,
@@ -31,7 +31,7 @@ interface Key {
 
 /**
  * Follows a job from `job.start` until its outcome is known, even if links are lost in between. An attempt with an
- * unknown end is `loose` once its job no longer waits for it. If its node then says that it runs, it is `resumed`: the
+ * unknown end is `unresolved` once its job no longer waits for it. If its node then says that it runs, it is `resumed`: the
  * job's outcome is no longer reported as unknown, until it ends or its node is lost again.
  *
  * O1 A command never runs twice unasked. It is started again only if `job.start` was never written to the link, if its
@@ -43,7 +43,7 @@ interface Key {
 export class AttemptWatch {
   readonly #shared: OriginState;
   readonly #search: SlotSearch;
-  readonly #loose = new UnresolvedAttempts();
+  readonly #unresolved = new UnresolvedAttempts();
   /** Nodes with a link. Some are not among `nodes()` yet, and restored jobs must not take them for unreachable. */
   readonly #linked = new Set<NodeId>();
   readonly #silentSinceMs: (node: NodeId) => number | null;
@@ -78,9 +78,9 @@ export class AttemptWatch {
     if (this.#isInReach(place.node)) this.#askAfter(submission.job, nowMs);
   }
 
-  onRestoreLoose(loose: LooseAttempt): void {
-    this.#addLoose(loose);
-    if (this.#isInReach(loose.place.node)) this.#askAfterLoose(loose);
+  onRestoreUnresolved(unresolved: UnresolvedAttempt): void {
+    this.#addUnresolved(unresolved);
+    if (this.#isInReach(unresolved.place.node)) this.#askAfterUnresolved(unresolved);
   }
 
   /** The node runs the command. A job that is being cancelled or is detached stays so, and only the time is noted. */
@@ -112,8 +112,8 @@ export class AttemptWatch {
 
   /** Finishes the job, or runs it again if its outcome is lost and it may. Of a loose attempt, only reports the end. */
   onEnded(from: NodeId, ended: JobMessageOf<'job.ended'>, nowMs: number): void {
-    const loose = this.#loose.take(ended, from);
-    if (loose !== null) return this.#shared.emit({ kind: 'late', loose, ended });
+    const unresolved = this.#unresolved.take(ended, from);
+    if (unresolved !== null) return this.#shared.emit({ kind: 'late', unresolved, ended });
     const sent = this.#sent(from, ended);
     if (sent === null || sent.state.kind === 'detached') return;
     this.#shared.replies.noteEnded(from, sent.job.submission.placement.slotless);
@@ -125,7 +125,7 @@ export class AttemptWatch {
 
   /** The node still has the attempt, so a detached job counts as running again, or as being cancelled. */
   onAttached(from: NodeId, message: JobMessageOf<'job.attached'>, nowMs: number): void {
-    if (message.running && this.#loose.resume(message, from)) return;
+    if (message.running && this.#unresolved.resume(message, from)) return;
     const sent = this.#sent(from, message);
     if (sent?.state.kind !== 'detached' || !sent.state.asked) return;
     const { place: at, cancelDeadlineMs } = sent.state;
@@ -141,8 +141,8 @@ export class AttemptWatch {
 
   /** The node does not know the attempt. Queues the job again if certainly nothing ran, else gives the attempt up. */
   onGone(from: NodeId, message: JobMessageOf<'job.gone'>, nowMs: number): void {
-    const loose = this.#loose.take(message, from);
-    if (loose !== null) return this.#shared.emit({ kind: 'given_up', loose });
+    const unresolved = this.#unresolved.take(message, from);
+    if (unresolved !== null) return this.#shared.emit({ kind: 'given_up', unresolved });
     const sent = this.#sent(from, message);
     if (sent?.state.kind !== 'detached' || !sent.state.asked) return;
     const { place: at } = sent.state;
@@ -158,14 +158,14 @@ export class AttemptWatch {
     for (const job of this.#shared.table.at(node)) {
       if (job.state.kind === 'detached') this.#askAfter(job.submission.job, nowMs);
     }
-    for (const loose of this.#loose.at(node)) this.#askAfterLoose(loose);
+    for (const unresolved of this.#unresolved.at(node)) this.#askAfterUnresolved(unresolved);
   }
 
   forgetLink(node: NodeId, nowMs: number): void {
     this.#linked.delete(node);
-    for (const resumed of this.#loose.resumed) {
-      if (resumed.loose.place.node !== node || resumed.away !== null) continue;
-      this.#loose.setAway(resumed, nowMs, nowMs + this.#shared.timings.refusedMs);
+    for (const resumed of this.#unresolved.resumed) {
+      if (resumed.unresolved.place.node !== node || resumed.away !== null) continue;
+      this.#unresolved.setAway(resumed, nowMs, nowMs + this.#shared.timings.refusedMs);
     }
   }
 
@@ -217,36 +217,36 @@ export class AttemptWatch {
   }
 
   get resumed(): readonly JobId[] {
-    return this.#loose.resumed.map(({ loose }) => loose.job);
+    return this.#unresolved.resumed.map(({ unresolved }) => unresolved.job);
   }
 
   nextDeadlineMs(): number {
-    return Math.min(...this.#loose.resumed.map(({ away }) => away?.deadlineMs ?? Number.POSITIVE_INFINITY));
+    return Math.min(...this.#unresolved.resumed.map(({ away }) => away?.deadlineMs ?? Number.POSITIVE_INFINITY));
   }
 
   /** Reports resumed attempts whose nodes are lost again. These may end late even so. */
   loseResumed(nowMs: number): void {
-    for (const resumed of this.#loose.resumed) {
-      const { loose, away } = resumed;
+    for (const resumed of this.#unresolved.resumed) {
+      const { unresolved, away } = resumed;
       if (away === null) continue;
       const known = { startedAtMs: null, cancelDeadlineMs: null, asked: false };
       const endsAtMs = away.sinceMs + this.#shared.timings.reconnectMs;
-      const state = { kind: 'detached', place: loose.place, endsAtMs, ...known, ...away } as const;
-      if (this.#whyLost(loose.job, state, Number.POSITIVE_INFINITY, nowMs) !== null) {
-        this.#loose.suspend(loose);
-        this.#shared.emit({ kind: 'lost_again', loose });
+      const state = { kind: 'detached', place: unresolved.place, endsAtMs, ...known, ...away } as const;
+      if (this.#whyLost(unresolved.job, state, Number.POSITIVE_INFINITY, nowMs) !== null) {
+        this.#unresolved.suspend(unresolved);
+        this.#shared.emit({ kind: 'lost_again', unresolved });
       } else if (nowMs >= away.deadlineMs) {
-        this.#loose.setAway(resumed, away.sinceMs, endsAtMs);
+        this.#unresolved.setAway(resumed, away.sinceMs, endsAtMs);
       }
     }
   }
 
   /** Ends a resumed attempt, at once or when its node is back. */
   onCancelResumed(job: JobId): void {
-    const resumed = this.#loose.resumed.find(({ loose }) => loose.job === job);
-    if (resumed === undefined || resumed.loose.unwanted) return;
-    this.#loose.markUnwanted(resumed.loose);
-    this.#sendCancel(resumed.loose, resumed.loose.place.node);
+    const resumed = this.#unresolved.resumed.find(({ unresolved }) => unresolved.job === job);
+    if (resumed === undefined || resumed.unresolved.unwanted) return;
+    this.#unresolved.markUnwanted(resumed.unresolved);
+    this.#sendCancel(resumed.unresolved, resumed.unresolved.place.node);
   }
 
   /** Tells the node to end the command, at once or when it is back, and waits some time for its answer. */
@@ -348,13 +348,13 @@ export class AttemptWatch {
     const longMs = state.cancelDeadlineMs === null ? this.#shared.options.longWaitMs?.(id) : undefined;
     const deadlineMs = nowMs + Math.max(ATTACH_TIMEOUT_MS, longMs ?? 0);
     this.#shared.table.put({ ...job, state: { ...state, asked: true, deadlineMs } });
-    this.#shared.emit({ kind: 'attach', job: id, attempt, place: state.place, loose: false });
+    this.#shared.emit({ kind: 'attach', job: id, attempt, place: state.place, unresolved: false });
   }
 
-  #askAfterLoose(loose: LooseAttempt): void {
-    const { job, attempt, place } = loose;
-    if (loose.unwanted) this.#sendCancel({ job, attempt }, place.node);
-    this.#shared.emit({ kind: 'attach', job, attempt, place, loose: true });
+  #askAfterUnresolved(unresolved: UnresolvedAttempt): void {
+    const { job, attempt, place } = unresolved;
+    if (unresolved.unwanted) this.#sendCancel({ job, attempt }, place.node);
+    this.#shared.emit({ kind: 'attach', job, attempt, place, unresolved: true });
   }
 
   #giveUpIfLost(id: JobId, nowMs: number): void {
@@ -429,7 +429,7 @@ export class AttemptWatch {
     // This must be read first, because the job's client is forgotten once `finish` was reported.
     const unwanted = cancelled || this.#shared.options.endsWithClient?.(id) === true;
     this.#shared.finish(job, { kind: 'unknown', place: state.place, message }, nowMs);
-    this.#addLoose({ job: id, attempt: job.attempt, place: state.place, unwanted });
+    this.#addUnresolved({ job: id, attempt: job.attempt, place: state.place, unwanted });
   }
 
   /** Queues the job again, for another node if possible. `over`: the attempt has ended. @returns false if it may not */
@@ -441,17 +441,17 @@ export class AttemptWatch {
     const text = `attempt ${job.attempt} on ${at.name}: ${message}`;
     const next = avoiding({ ...job, reruns: [...job.reruns, text], lostAt: at, attempt: job.attempt + 1 }, at.node);
     if (!this.#search.isPlaceable(next, nowMs)) return false;
-    const loose = { job: id, attempt: job.attempt, place: at, unwanted: true };
-    if (!over) this.#addLoose(loose);
-    this.#shared.emit({ kind: 'rerun', loose, over, text });
+    const unresolved = { job: id, attempt: job.attempt, place: at, unwanted: true };
+    if (!over) this.#addUnresolved(unresolved);
+    this.#shared.emit({ kind: 'rerun', unresolved, over, text });
     this.#shared.move({ ...next, impossibleSinceMs: null }, { kind: 'queued' }, `is run again: ${text}`);
     this.#shared.announceWaiting(id, nowMs);
     return true;
   }
 
-  #addLoose(loose: LooseAttempt): void {
-    const dropped = this.#loose.add(loose);
-    if (dropped !== null) this.#shared.emit({ kind: 'given_up', loose: dropped });
+  #addUnresolved(unresolved: UnresolvedAttempt): void {
+    const dropped = this.#unresolved.add(unresolved);
+    if (dropped !== null) this.#shared.emit({ kind: 'given_up', unresolved: dropped });
   }
 
   #sendCancel({ job, attempt }: Key, to: NodeId): void {

@@ -37,7 +37,7 @@ export interface OriginJob {
 
 export function withRefusal(job: OriginJob, node: NodeId, reasons: readonly Reason[]): OriginJob {
   if (job.refusals.has(node)) return job;
-  return signed({ ...job, refusals: new Map(job.refusals).set(node, reasons) });
+  return withSignature({ ...job, refusals: new Map(job.refusals).set(node, reasons) });
 }
 
 export const withSyncFailure = (job: OriginJob, node: NodeId): OriginJob => ({
@@ -46,11 +46,11 @@ export const withSyncFailure = (job: OriginJob, node: NodeId): OriginJob => ({
 });
 
 export function avoiding(job: OriginJob, node: NodeId): OriginJob {
-  return job.avoided.includes(node) ? job : signed({ ...job, avoided: [...job.avoided, node] });
+  return job.avoided.includes(node) ? job : withSignature({ ...job, avoided: [...job.avoided, node] });
 }
 
 /** Sets the job's `signature`, which is equal for jobs that placement treats alike. */
-export function signed(job: Omit<OriginJob, 'signature'>): OriginJob {
+export function withSignature(job: Omit<OriginJob, 'signature'>): OriginJob {
   const { submission, refusals, avoided } = job;
   const isPlain = refusals.size === 0 && avoided.length === 0;
   const signature = isPlain

@@ -42,7 +42,7 @@ export interface AttemptPlace {
   readonly instance: string;
   readonly cwd: string;
   /** Nothing proves that `cwd` has the same files as the job's directory here. */
-  readonly isOther?: boolean;
+  readonly isOtherDirectory?: boolean;
   /** The node's settings and versions that differ from those here, as phrases to follow its name in a message. */
   readonly differs?: readonly string[];
   readonly route: string;
@@ -114,7 +114,7 @@ export interface DetachedState {
 }
 
 /** An attempt whose outcome is unknown, and for which its job no longer waits. */
-export interface LooseAttempt {
+export interface UnresolvedAttempt {
   readonly job: JobId;
   readonly attempt: number;
   readonly place: AttemptPlace;
@@ -144,7 +144,7 @@ export interface RestoredJob {
 export type OriginInput =
   | { readonly kind: 'submit'; readonly submission: Submission }
   | { readonly kind: 'restore'; readonly job: RestoredJob }
-  | { readonly kind: 'restore_loose'; readonly loose: LooseAttempt }
+  | { readonly kind: 'restore_loose'; readonly unresolved: UnresolvedAttempt }
   | { readonly kind: 'message'; readonly from: NodeId; readonly message: JobMessage }
   | { readonly kind: 'link_up'; readonly node: NodeId }
   | { readonly kind: 'link_down'; readonly node: NodeId }
@@ -197,7 +197,7 @@ export type OriginEffect =
       readonly job: JobId;
       readonly attempt: number;
       readonly place: AttemptPlace;
-      readonly loose: boolean;
+      readonly unresolved: boolean;
     }
   /** The attempt's node is out of reach, so its streams are closed. */
   | { readonly kind: 'detached'; readonly job: JobId; readonly attempt: number }
@@ -210,17 +210,17 @@ export type OriginEffect =
   /** The attempt's outcome is unknown, and the job waits for the next one. Journal it. */
   | {
       readonly kind: 'rerun';
-      readonly loose: LooseAttempt;
+      readonly unresolved: UnresolvedAttempt;
       /** The executor itself reported the unknown outcome, so the attempt is over and must be acknowledged. */
       readonly over: boolean;
       readonly text: string;
     }
   /** The outcome of a loose attempt came late. Journal it, then acknowledge it. */
-  | { readonly kind: 'late'; readonly loose: LooseAttempt; readonly ended: Ended }
+  | { readonly kind: 'late'; readonly unresolved: UnresolvedAttempt; readonly ended: Ended }
   /** A loose attempt was known to be running, but its node is out of reach again. */
-  | { readonly kind: 'lost_again'; readonly loose: LooseAttempt }
+  | { readonly kind: 'lost_again'; readonly unresolved: UnresolvedAttempt }
   /** The outcome of a loose attempt will never be known. Journal it. */
-  | { readonly kind: 'given_up'; readonly loose: LooseAttempt }
+  | { readonly kind: 'given_up'; readonly unresolved: UnresolvedAttempt }
   | {
       readonly kind: 'state';
       readonly job: JobId;

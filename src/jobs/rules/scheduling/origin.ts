@@ -125,7 +125,7 @@ export class Origin {
         assert(this.#shared.table.get(input.job.submission.job) === undefined, 'a job was restored twice');
         return this.#watch.onRestore(input.job, nowMs);
       case 'restore_loose':
-        return this.#watch.onRestoreLoose(input.loose);
+        return this.#watch.onRestoreUnresolved(input.unresolved);
       case 'message':
         this.#reach.onHeard(input.from);
         return this.#onMessage(input.from, input.message, nowMs);

@@ -6,7 +6,7 @@ import { RecentMap } from '../../../util/recent-map.ts';
 import { formatSize } from '../../../util/units.ts';
 import { shortOfMemory } from '../executor/available-memory.ts';
 import { type Candidate, freeSlots, type Rejection } from './candidate.ts';
-import { type OriginJob, signed, termsOf, withRefusal } from './job-table.ts';
+import { type OriginJob, withSignature, termsOf, withRefusal } from './job-table.ts';
 import type { AttemptPlace, OriginJobState, Submission } from './origin-job.ts';
 import type { NodeReplies } from './node-replies.ts';
 import type { OriginState } from './origin-state.ts';
@@ -63,7 +63,7 @@ export class SlotSearch {
   /** Puts a job into the queue. `restored`: what an earlier daemon had noted of the job; {} for a new one. */
   enter(submission: Submission, restored: Partial<OriginJob>, nowMs: number): OriginJob {
     const { kind } = submission.placement.target;
-    const job = signed({
+    const job = withSignature({
       submission,
       sequence: this.#sequence++,
       submittedAtMs: nowMs,
@@ -115,9 +115,9 @@ export class SlotSearch {
     const state = job?.attempt === message.attempt ? job.state : undefined;
     if (job !== undefined && state?.kind === 'reserving' && state.node === from) {
       const { node, name, route, tools, isShipped, askedAtMs: reservedAtMs } = state;
-      const { instance, cwd, other_directory: isOther = false } = message;
+      const { instance, cwd, other_directory: isOtherDirectory = false } = message;
       const differs = [...state.differs, ...(message.differs ?? [])];
-      const reported = { isOther, route, tools, ...(differs.length === 0 ? {} : { differs }) };
+      const reported = { isOtherDirectory, route, tools, ...(differs.length === 0 ? {} : { differs }) };
       const at: AttemptPlace = { node, name, lease, instance, cwd, ...reported, reservedAtMs, syncMs: 0 };
       if (isShipped) this.#shared.beginSync(job, at, nowMs);
       else this.#shared.start(job, at, nowMs);
@@ -392,7 +392,7 @@ function whyWaitingText(placement: Placement, replies: NodeReplies): string {
 function withoutMemoryNeed(job: OriginJob): OriginJob {
   const { submission } = job;
   const { memoryPeakBytes: _, ...placement } = submission.placement;
-  return signed({ ...job, submission: { ...submission, placement } });
+  return withSignature({ ...job, submission: { ...submission, placement } });
 }
 
 const sendsProject = ({ placement }: Submission, isSelf: boolean): boolean =>

@@ -1,8 +1,8 @@
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
-import type { Entries, Entry, OutReason } from '../../../protocol/sync/file-entry.ts';
+import type { Entries, Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, isWithin } from '../../../protocol/sync/tree-path.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
-import { type HeldRecords, heldRecords } from './tool-records.ts';
+import { type UnsyncedRecords, unsyncedRecords } from './tool-records.ts';
 import { OLDEST_US } from './file-times.ts';
 import {
   foldersAbove,
@@ -18,16 +18,16 @@ import {
 
 /** Decides which paths a round may exchange. A path that one endpoint leaves out is left out on both. */
 
-export interface Seen {
+export interface ScannedEndpoint {
   readonly entries: Entries;
-  readonly out: ReadonlyMap<string, OutReason>;
+  readonly excluded: ReadonlyMap<string, ExclusionReason>;
   readonly foldsNames: boolean;
   /** The folders that have a repository of their own. */
   readonly repositories: readonly string[];
 }
 
-export interface SeenHere extends Seen {
-  topOf(path: string, isFolder: boolean): string | null;
+export interface ScannedProject extends ScannedEndpoint {
+  ignoredRootOf(path: string, isFolder: boolean): string | null;
   leavesOut(path: string, isFolder: boolean): boolean;
   /** Dependencies have their own rules for where they go. So they are no build, and no budget holds them back. */
   isInstalled(top: string): boolean;
@@ -47,7 +47,7 @@ export interface ScopeRules {
 }
 
 /** Ignored files that travel all or none: a topmost ignored folder, or (name '') the ignored files among the sources. */
-export interface Group {
+export interface IgnoredFileSet {
   readonly name: string;
   readonly paths: string[];
   bytes: number;
@@ -55,64 +55,70 @@ export interface Group {
 
 export interface Scope extends States {
   /** Build folders that work only on the platform and at the path where they were made, and so do not travel. */
-  readonly bound: ReadonlySet<string>;
-  /** The `bound` folder or file that keeps an entry from travelling; undefined if there is none. */
-  readonly boundTopOf: (path: string, entry: Entry) => string | undefined;
+  readonly unportable: ReadonlySet<string>;
+  /** The `unportable` folder or file that keeps an entry from travelling; undefined if there is none. */
+  readonly unportableRootOf: (path: string, entry: Entry) => string | undefined;
   /** Changes that do not travel since they exceed the budget. */
-  readonly overBudget: readonly Group[];
+  readonly overBudget: readonly IgnoredFileSet[];
   /** Paths that do not travel since the other disk ignores case or Unicode form, and has a name that would collide. */
   readonly folded: readonly string[];
-  readonly records: HeldRecords;
+  readonly records: UnsyncedRecords;
 }
 
-export function scopeOf(agreed: Entries, here: SeenHere, there: Seen, rules: ScopeRules): Scope {
-  const topOf = classifier(agreed, here, there.entries);
+export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEndpoint, rules: ScopeRules): Scope {
+  const ignoredRootOf = classifier(agreed, here, there.entries);
   const builds = new Set<string>();
   for (const side of [here, there]) {
     for (const [path, entry] of side.entries) {
-      const top = entry.kind === 'file' && entry.isBuilt === true ? topOf(path) : null;
+      const top = entry.kind === 'file' && entry.isBuilt === true ? ignoredRootOf(path) : null;
       if (top !== null && !here.isInstalled(top)) builds.add(top);
     }
   }
   const unignored = rules.isSamePlace || rules.budget === null ? [] : unignoredBuilds(agreed, there.entries);
-  const bound = new Set(rules.isSamePlace ? [] : [...builds, ...unignored]);
+  const unportable = new Set(rules.isSamePlace ? [] : [...builds, ...unignored]);
   const isProduct = productsIn(new Set(unignored), agreed, here.entries, there.entries);
-  const boundTopOf: Scope['boundTopOf'] = (path, { top }) => {
-    if (top !== undefined && bound.has(top)) return top;
-    return top === undefined && !isProduct(path) ? undefined : foldersAbove(path).find((folder) => bound.has(folder));
+  const unportableRootOf: Scope['unportableRootOf'] = (path, { top }) => {
+    if (top !== undefined && unportable.has(top)) return top;
+    return top === undefined && !isProduct(path)
+      ? undefined
+      : foldersAbove(path).find((folder) => unportable.has(folder));
   };
-  const out = new Set([...here.out.keys(), ...there.out.keys()]);
+  const excluded = new Set([...here.excluded.keys(), ...there.excluded.keys()]);
   const changed = new Set<string>();
-  for (const path of differingPaths(agreed, here.entries, there.entries, bound)) {
+  for (const path of differingPaths(agreed, here.entries, there.entries, unportable)) {
     const theirs = here.entries.has(path) ? undefined : there.entries.get(path);
-    if (isWithin(path, out) || (theirs !== undefined && here.leavesOut(path, theirs.kind === 'folder'))) continue;
+    if (isWithin(path, excluded) || (theirs !== undefined && here.leavesOut(path, theirs.kind === 'folder'))) continue;
     if (!rules.isSamePlace && path.endsWith(PNPM_STATE)) continue;
-    if (bound.size === 0 || !(bound.has(topOf(path) ?? '') || isProduct(path))) changed.add(path);
+    if (unportable.size === 0 || !(unportable.has(ignoredRootOf(path) ?? '') || isProduct(path))) changed.add(path);
   }
-  const states = { agreed, here: here.entries, there: there.entries, changed, topOf, builds };
-  const groups = groupsOf(states, changed).filter(({ name }) => !here.isInstalled(name));
-  const overBudget = groupsOverBudget(groups, rules.budget);
+  const states = { agreed, here: here.entries, there: there.entries, changed, ignoredRootOf, builds };
+  const fileSets = ignoredFileSetsOf(states, changed).filter(({ name }) => !here.isInstalled(name));
+  const overBudget = setsOverBudget(fileSets, rules.budget);
   const tooMuch = overBudget.flatMap(({ paths }) => paths);
   // What was moved into a folder that stays there must not just vanish here.
   for (const path of [...tooMuch, ...movedTo(states, tooMuch).keys()]) changed.delete(path);
   const folded = here.foldsNames === there.foldsNames ? [] : foldedPaths(states, here.foldsNames ? 'here' : 'there');
   const foldedSet = new Set(folded);
   if (folded.length > 0) for (const path of changed) if (isWithin(path, foldedSet)) changed.delete(path);
-  const staying = [...bound, ...folded, ...overBudget.flatMap(({ name, paths }) => (name === '' ? paths : [name]))];
-  const unlisted = [here, there].flatMap((side) => pathsWhere(side.out, (why) => HIDES_PRODUCTS.has(why)));
-  const records = heldRecords(states, [...staying, ...unlisted]);
+  const staying = [
+    ...unportable,
+    ...folded,
+    ...overBudget.flatMap(({ name, paths }) => (name === '' ? paths : [name])),
+  ];
+  const unlisted = [here, there].flatMap((side) => pathsWhere(side.excluded, (why) => HIDES_PRODUCTS.has(why)));
+  const records = unsyncedRecords(states, [...staying, ...unlisted]);
   const held = [...changed].filter(records.holds);
   for (const path of held) changed.delete(path);
   dropHollowFolders(
     states,
     changed,
-    [...out, ...staying, ...held],
+    [...excluded, ...staying, ...held],
     new Set([...here.repositories, ...there.repositories]),
   );
-  return { ...states, bound, boundTopOf, overBudget, folded, records };
+  return { ...states, unportable, unportableRootOf, overBudget, folded, records };
 }
 
-const HIDES_PRODUCTS: ReadonlySet<OutReason> = new Set(['ignore_file', 'option', 'too_many']);
+const HIDES_PRODUCTS: ReadonlySet<ExclusionReason> = new Set(['ignore_file', 'option', 'too_many']);
 
 const CMAKE_CACHE = '/CMakeCache.txt';
 
@@ -140,23 +146,23 @@ function productsIn(folders: ReadonlySet<string>, agreed: Entries, here: Entries
   };
 }
 
-/** Makes `topOf`. The rules here decide what is ignored; the node's scan counts only in folders that are new there. */
-function classifier(agreed: Entries, here: SeenHere, there: Entries): States['topOf'] {
+/** Makes `ignoredRootOf`. The rules here decide what is ignored; the node's scan counts only in folders that are new there. */
+function classifier(agreed: Entries, here: ScannedProject, there: Entries): States['ignoredRootOf'] {
   return (path) => {
     const mine = here.entries.get(path);
     if (mine !== undefined) return mine.top ?? null;
     const entry = there.get(path) ?? agreed.get(path);
-    const top = here.topOf(path, entry?.kind === 'folder');
+    const top = here.ignoredRootOf(path, entry?.kind === 'folder');
     if (top !== null || entry?.top === undefined) return top;
     const isItsOwn = !here.entries.has(entry.top) && `${path}/`.startsWith(`${entry.top}/`);
     return isItsOwn && agreed.get(path)?.top === (agreed.has(path) ? entry.top : undefined) ? entry.top : null;
   };
 }
 
-function differingPaths(agreed: Entries, here: Entries, there: Entries, bound: ReadonlySet<string>): string[] {
+function differingPaths(agreed: Entries, here: Entries, there: Entries, unportable: ReadonlySet<string>): string[] {
   const paths: string[] = [];
   // A bound folder may be large and always differs, so it is passed over at once.
-  const isBound = ({ top }: Entry): boolean => top !== undefined && bound.has(top);
+  const isUnportable = ({ top }: Entry): boolean => top !== undefined && unportable.has(top);
   let [foundHere, foundThere] = [0, 0];
   for (const [path, old] of agreed) {
     const mine = here.get(path);
@@ -166,38 +172,38 @@ function differingPaths(agreed: Entries, here: Entries, there: Entries, bound: R
     if (!isSame(mine, old) || !isSame(theirs, old)) paths.push(path);
   }
   if (foundHere < here.size)
-    for (const [path, entry] of here) if (!isBound(entry) && !agreed.has(path)) paths.push(path);
+    for (const [path, entry] of here) if (!isUnportable(entry) && !agreed.has(path)) paths.push(path);
   if (foundThere === there.size) return paths;
-  for (const [path, entry] of there) if (!isBound(entry) && !agreed.has(path) && !here.has(path)) paths.push(path);
+  for (const [path, entry] of there) if (!isUnportable(entry) && !agreed.has(path) && !here.has(path)) paths.push(path);
   return paths;
 }
 
 /** The changed ignored paths by group, with the bytes that would have to be carried. */
-export function groupsOf(
-  { agreed, here, there, topOf }: Omit<States, 'builds' | 'changed'>,
+export function ignoredFileSetsOf(
+  { agreed, here, there, ignoredRootOf }: Omit<States, 'builds' | 'changed'>,
   changed: Iterable<string>,
-): Group[] {
-  const groups = new Map<string, Group>();
+): IgnoredFileSet[] {
+  const fileSets = new Map<string, IgnoredFileSet>();
   for (const path of changed) {
-    const top = topOf(path);
+    const top = ignoredRootOf(path);
     if (top === null) continue;
     const [old, mine, theirs] = [agreed.get(path), here.get(path), there.get(path)];
     const name = top === path && (mine ?? theirs ?? old)?.kind !== 'folder' ? '' : top;
-    const group = groups.get(name) ?? { name, paths: [], bytes: 0 };
-    groups.set(name, group);
-    group.paths.push(path);
+    const fileSet = fileSets.get(name) ?? { name, paths: [], bytes: 0 };
+    fileSets.set(name, fileSet);
+    fileSet.paths.push(path);
     if (seemsTheSame(mine, theirs)) continue;
     const bytes = Math.max(isSame(mine, old) ? 0 : sizeOf(mine), isSame(theirs, old) ? 0 : sizeOf(theirs));
-    group.bytes += isLog(path) && bytes > sizeOf(old) ? bytes - sizeOf(old) : bytes;
+    fileSet.bytes += isLog(path) && bytes > sizeOf(old) ? bytes - sizeOf(old) : bytes;
   }
-  return [...groups.values()];
+  return [...fileSets.values()];
 }
 
 /** The smallest groups travel first, as long as the budget lasts. Deletions alone cost nothing. */
-export function groupsOverBudget(groups: readonly Group[], budget: Budget | null): readonly Group[] {
-  if (budget === null) return groups;
+export function setsOverBudget(fileSets: readonly IgnoredFileSet[], budget: Budget | null): readonly IgnoredFileSet[] {
+  if (budget === null) return fileSets;
   let { bytesMax: bytesLeft, filesMax: filesLeft } = budget;
-  return groups
+  return fileSets
     .toSorted((one, other) => one.bytes - other.bytes)
     .filter(({ paths, bytes }) => {
       if (bytes === 0) return false;
@@ -244,25 +250,25 @@ function dropHollowFolders(
 }
 
 /** The time of the newest product on this side that does not travel, in microseconds; 0 if there is none. */
-export function newestStaying(scope: Scope, side: SideName, limitUs: number): number {
-  const { bound, boundTopOf, overBudget } = scope;
+export function newestUnsyncedProduct(scope: Scope, side: SideName, limitUs: number): number {
+  const { unportable, unportableRootOf, overBudget } = scope;
   const entries = scope[side];
   let newest = 0;
   const count = (path: string, entry: Entry | undefined): void => {
     if (entry?.kind === 'file' && entry.timeUs > newest && entry.timeUs < limitUs && !isLog(path))
       newest = entry.timeUs;
   };
-  if (bound.size > 0)
-    for (const [path, entry] of entries) if (boundTopOf(path, entry) !== undefined) count(path, entry);
+  if (unportable.size > 0)
+    for (const [path, entry] of entries) if (unportableRootOf(path, entry) !== undefined) count(path, entry);
   for (const { paths } of overBudget) for (const path of paths) count(path, entries.get(path));
   return newest;
 }
 
 /** When the newest file was made in each bound folder that a side has. */
-export function newestBound(scope: Scope, side: SideName): Map<string, number> {
+export function newestUnportable(scope: Scope, side: SideName): Map<string, number> {
   const newest = new Map<string, number>();
-  for (const [path, entry] of scope.bound.size === 0 ? [] : scope[side]) {
-    const top = scope.boundTopOf(path, entry);
+  for (const [path, entry] of scope.unportable.size === 0 ? [] : scope[side]) {
+    const top = scope.unportableRootOf(path, entry);
     if (entry.kind === 'file' && top !== undefined) newest.set(top, Math.max(entry.timeUs, newest.get(top) ?? 0));
   }
   return newest;
@@ -270,16 +276,17 @@ export function newestBound(scope: Scope, side: SideName): Map<string, number> {
 
 /** Sums up what was written there since that time and stays there, by its topmost ignored path. Paths are bytes. */
 export function leftThereOf(scope: Scope, sinceUs: number, isTaken: (path: string) => boolean): LeftThere[] {
-  const { here, there, agreed, bound, boundTopOf, overBudget, topOf } = scope;
+  const { here, there, agreed, unportable, unportableRootOf, overBudget, ignoredRootOf } = scope;
   const left = new Map<string, LeftThere>();
   const add = (path: string, entry: Entry | undefined): void => {
     if (entry?.kind !== 'file' || isTaken(path)) return;
-    const top = boundTopOf(path, entry) ?? topOf(path) ?? path;
+    const top = unportableRootOf(path, entry) ?? ignoredRootOf(path) ?? path;
     const { files = 0, bytes = 0 } = left.get(top) ?? {};
     left.set(top, { path: top, files: files + 1, bytes: bytes + entry.size });
   };
-  for (const [path, entry] of bound.size === 0 ? [] : there) {
-    if (entry.kind === 'file' && entry.timeUs >= sinceUs && boundTopOf(path, entry) !== undefined) add(path, entry);
+  for (const [path, entry] of unportable.size === 0 ? [] : there) {
+    if (entry.kind === 'file' && entry.timeUs >= sinceUs && unportableRootOf(path, entry) !== undefined)
+      add(path, entry);
   }
   for (const { paths } of overBudget) {
     for (const path of paths) {

@@ -1,7 +1,7 @@
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import {
-  type At,
+  type MaybeEntry,
   fileOf,
   hasSameContent,
   isFileOrLink,
@@ -31,7 +31,7 @@ export interface TimeRules {
   /** Whether the file on that side was written since the last round, and not brought with an old time by `mv` or `tar`. */
   readonly isWritten: (path: string, side: SideName) => boolean;
   /** Whether the file here was made by a person or a command here. */
-  readonly isPersons: (path: string) => boolean;
+  readonly isLocalEdit: (path: string) => boolean;
   /** Paths whose change there is taken back, since it waits on the shelf. */
   readonly withdrawn: ReadonlySet<string>;
   /** Sources that an earlier round was to raise above all products, and could not. */
@@ -41,49 +41,49 @@ export interface TimeRules {
 }
 
 /** A file that one endpoint gets from the other in this round, and so has built without. */
-interface Late {
+interface IncomingFile {
   readonly path: string;
   readonly side: SideName | 'both';
   readonly isSource: boolean;
   readonly isWritten: boolean;
   readonly isNew: boolean;
-  readonly isPersons: boolean;
+  readonly isLocalEdit: boolean;
 }
 
 /**
  * Gives entries of the plan later times, and adds entries for agreed sources that move along.
  * @returns the sources that were to be raised above all products
  */
-export function raiseSources(states: States, plan: Map<string, At>, rules: TimeRules): readonly string[] {
+export function raiseSources(states: States, plan: Map<string, MaybeEntry>, rules: TimeRules): readonly string[] {
   const { agreed, here, there } = states;
   // A tree that has never had files has built nothing.
-  const late = agreed.size + there.size === 0 ? [] : lateFiles(states, plan, rules);
+  const incoming = agreed.size + there.size === 0 ? [] : incomingFiles(states, plan, rules);
   const times = new SourceTimes(states, plan);
-  const newestOf = (files: readonly Late[]): number =>
+  const newestOf = (files: readonly IncomingFile[]): number =>
     largestOf(files.map(({ path }) => timeOf(plan.get(path))).filter((timeUs) => timeUs < rules.limitUs));
-  const builtThereUs = newestOf(late.filter(({ side, isSource }) => side === 'there' && !isSource));
-  for (const path of builtThereUs === 0 ? [] : ignoredSources(states, late)) raiseAlone(plan, path, builtThereUs);
+  const builtThereUs = newestOf(incoming.filter(({ side, isSource }) => side === 'there' && !isSource));
+  for (const path of builtThereUs === 0 ? [] : ignoredSources(states, incoming)) raiseAlone(plan, path, builtThereUs);
   // A source that was written since the last round is older than an agreed product only where the clocks differ.
-  const agreedUs = late.some(({ isSource }) => isSource) ? newestProduct(states, agreed, rules.limitUs, plan) : 0;
+  const agreedUs = incoming.some(({ isSource }) => isSource) ? newestProduct(states, agreed, rules.limitUs, plan) : 0;
   for (const side of ['there', 'both', 'here'] as const) {
-    const others = late.filter((one) => one.side !== side || side === 'both');
+    const others = incoming.filter((one) => one.side !== side || side === 'both');
     const staying = [side === 'here' ? 0 : rules.staying.here, side === 'there' ? 0 : rules.staying.there];
     const topUs = Math.max(newestOf(others.filter(({ isSource }) => !isSource)), ...staying);
-    const sources = late.filter((one) => one.side === side && one.isSource);
+    const sources = incoming.filter((one) => one.side === side && one.isSource);
     for (const { path, isWritten } of sources) if (!isWritten) raiseAlone(plan, path, topUs);
     const written = sources.filter(({ isWritten }) => isWritten);
     times.raise(pathsOf(written), topUs);
     times.raise(pathsOf(written.filter(({ isNew }) => isNew)), agreedUs);
     // A file that git does not ignore may have been generated there from what a person has edited meanwhile.
     const generated = others.filter(({ isNew, isSource }) => isNew && isSource);
-    const edits = written.filter(({ isNew, isPersons }) => isNew && isPersons);
+    const edits = written.filter(({ isNew, isLocalEdit }) => isNew && isLocalEdit);
     times.raise(pathsOf(edits), newestOf(generated), new Set(pathsOf(generated)));
   }
-  const builtOn = new Set(late.filter(({ isSource }) => !isSource).map(({ side }) => side));
+  const builtOn = new Set(incoming.filter(({ isSource }) => !isSource).map(({ side }) => side));
   const wasBuiltWithout = (path: string): boolean =>
     rules.staying.here + rules.staying.there > 0 || builtOn.has(here.has(path) ? 'here' : 'there');
   const gone = pathsWhere(plan, (entry, path) => {
-    if (entry !== undefined || states.topOf(path) !== null) return false;
+    if (entry !== undefined || states.ignoredRootOf(path) !== null) return false;
     const wasSource = isFileOrLink(here.get(path)) || isFileOrLink(there.get(path));
     return wasSource && (rules.withdrawn.has(path) || wasBuiltWithout(path));
   });
@@ -100,7 +100,7 @@ export function newestProduct(
   states: States,
   entries: Entries,
   limitUs: number,
-  except?: ReadonlyMap<string, At>,
+  except?: ReadonlyMap<string, MaybeEntry>,
 ): number {
   let newest = 0;
   for (const [path, entry] of entries) {
@@ -111,7 +111,7 @@ export function newestProduct(
   return newest;
 }
 
-function raiseAlone(plan: Map<string, At>, path: string, topUs: number): void {
+function raiseAlone(plan: Map<string, MaybeEntry>, path: string, topUs: number): void {
   const entry = fileOf(plan.get(path));
   if (entry !== undefined && topUs > 0 && entry.timeUs <= topUs) plan.set(path, { ...entry, timeUs: topUs + 1 });
 }
@@ -120,40 +120,40 @@ function raiseAlone(plan: Map<string, At>, path: string, topUs: number): void {
  * An ignored file that was written here may be a source all the same, if sources beside it have its ending: `config.h`.
  * Unless it is raised, what a running job built from its old content would pass for up to date.
  */
-function ignoredSources({ here, topOf }: States, late: readonly Late[]): string[] {
+function ignoredSources({ here, ignoredRootOf }: States, incoming: readonly IncomingFile[]): string[] {
   const written = pathsOf(
-    late.filter(({ path, isPersons, isWritten }) => isPersons && isWritten && topOf(path) === path),
+    incoming.filter(({ path, isLocalEdit, isWritten }) => isLocalEdit && isWritten && ignoredRootOf(path) === path),
   );
   const kinds = new Set(written.length === 0 ? [] : pathsWhere(here, ({ top }) => top === undefined).map(kindOf));
   return written.filter((path) => kindOf(path) !== null && kinds.has(kindOf(path)));
 }
 
-const pathsOf = (files: readonly Late[]): string[] => files.map(({ path }) => path);
+const pathsOf = (files: readonly IncomingFile[]): string[] => files.map(({ path }) => path);
 
 /** The sources and products that one side gets from the other. A file that only got an old time is none of them. */
-function lateFiles(states: States, plan: ReadonlyMap<string, At>, rules: TimeRules): Late[] {
-  const late: Late[] = [];
+function incomingFiles(states: States, plan: ReadonlyMap<string, MaybeEntry>, rules: TimeRules): IncomingFile[] {
+  const incoming: IncomingFile[] = [];
   for (const [path, entry] of plan) {
     const role = entry?.kind === 'file' ? roleOf(states, path) : 'log';
     if (role === 'log') continue;
     const [old, mine, theirs] = [states.agreed.get(path), states.here.get(path), states.there.get(path)];
-    const isAs = (one: At): boolean => hasSameContent(entry, one) && timeOf(entry) === timeOf(one);
+    const isAs = (one: MaybeEntry): boolean => hasSameContent(entry, one) && timeOf(entry) === timeOf(one);
     if (isAs(old) || (isAs(mine) && isAs(theirs))) continue;
     const side = isAs(mine) ? 'here' : isAs(theirs) ? 'there' : 'both';
     const isWritten = side === 'both' || rules.isWritten(path, side);
     const isNew = !hasSameContent(entry, old);
-    const isPersons = side === 'here' && rules.isPersons(path);
-    if (isWritten || isNew) late.push({ path, side, isSource: role === 'source', isWritten, isNew, isPersons });
+    const isLocalEdit = side === 'here' && rules.isLocalEdit(path);
+    if (isWritten || isNew) incoming.push({ path, side, isSource: role === 'source', isWritten, isNew, isLocalEdit });
   }
-  return late;
+  return incoming;
 }
 
 /** The times that sources will have after a round. Changing one changes the plan. */
 export class SourceTimes {
   readonly #states: States;
-  readonly #plan: Map<string, At>;
+  readonly #plan: Map<string, MaybeEntry>;
 
-  constructor(states: States, plan: Map<string, At>) {
+  constructor(states: States, plan: Map<string, MaybeEntry>) {
     this.#states = states;
     this.#plan = plan;
   }
@@ -191,11 +191,11 @@ export class SourceTimes {
 
   /** A file that this round leaves alone although it differs does not count as a source. */
   #sourceAt(path: string) {
-    const { agreed, here, there, topOf } = this.#states;
+    const { agreed, here, there, ignoredRootOf } = this.#states;
     const isPlanned = this.#plan.has(path);
     const entry = fileOf(isPlanned ? this.#plan.get(path) : here.get(path));
-    if (entry === undefined || topOf(path) !== null) return undefined;
-    const isAlike = (one: At): boolean => hasSameContent(one, entry) && timeOf(one) === entry.timeUs;
+    if (entry === undefined || ignoredRootOf(path) !== null) return undefined;
+    const isAlike = (one: MaybeEntry): boolean => hasSameContent(one, entry) && timeOf(one) === entry.timeUs;
     return isPlanned || (isAlike(agreed.get(path)) && isAlike(there.get(path))) ? entry : undefined;
   }
 }

@@ -3,7 +3,7 @@ import { foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../pr
 import { meansTheSame } from '../own-path.ts';
 import { fromDotName, classifyToolConfig } from '../tool-config-files.ts';
 import {
-  type At,
+  type MaybeEntry,
   foldersAbove,
   isFileOrLink,
   isEquivalent,
@@ -11,12 +11,12 @@ import {
   movedTo,
   pathsWhere,
   type States,
-  type Units,
+  type AtomicUnits,
 } from './path-states.ts';
 
 /** Decides which changes there are held back. They wait on the shelf for `apply`, and are reverted in the tree. */
 
-export type WaitReason =
+export type HoldReason =
   | 'restored'
   | 'in doubt'
   | 'no job'
@@ -38,21 +38,21 @@ export interface JobInTree {
 }
 
 /** Why all changes in a tree are held back; null if they come home. */
-export function verdictOn(jobs: readonly JobInTree[]): 'no job' | 'cut off' | null {
+export function whyAllHeld(jobs: readonly JobInTree[]): 'no job' | 'cut off' | null {
   const [only, ...others] = jobs;
   if (only === undefined) return 'no job';
   return others.length === 0 && only.stage === 'cut' && !only.isLive ? 'cut off' : null;
 }
 
-export interface WaitRules {
-  readonly verdict: ReturnType<typeof verdictOn> | 'rebase' | 'restored';
+export interface HoldRules {
+  readonly verdict: ReturnType<typeof whyAllHeld> | 'rebase' | 'restored';
   /** Whether the agreed state of a path is unknown, so that it is unclear which endpoint changed it. */
   readonly isInDoubt?: (path: string) => boolean;
   /** The paths that an earlier round was to bring home, and had to postpone. */
   readonly pending: ReadonlySet<string>;
   /** The two sides are on different branches. */
-  readonly isSplit: boolean;
-  readonly units: Units;
+  readonly isOnOtherBranch: boolean;
+  readonly units: AtomicUnits;
   /** The project's path here, as bytes. */
   readonly root: string;
   /** Paths that git's settings here name as hooks or as more settings, and those that protected links lead to. */
@@ -74,8 +74,8 @@ export interface WaitRules {
   readonly readLikeSettings?: ReadonlySet<string>;
 }
 
-export interface Waiting {
-  readonly waits: ReadonlyMap<string, WaitReason>;
+export interface HeldChanges {
+  readonly waits: ReadonlyMap<string, HoldReason>;
   /** Deletions of sources that come home, and that count towards a mass deletion in later rounds. */
   readonly deleted: readonly string[];
 }
@@ -91,16 +91,16 @@ export function changedThere({ agreed, here, there, changed }: States): string[]
   });
 }
 
-export function waitingChanges(states: States, rules: WaitRules): Waiting {
-  const { verdict, pending, isSplit } = rules;
+export function heldChanges(states: States, rules: HoldRules): HeldChanges {
+  const { verdict, pending, isOnOtherBranch } = rules;
   const theirs = changedThere(states);
-  const waits = new Map<string, WaitReason>();
+  const waits = new Map<string, HoldReason>();
   for (const path of theirs) {
-    const isSource = states.topOf(path) === null;
+    const isSource = states.ignoredRootOf(path) === null;
     if (rules.isInDoubt?.(path) === true) waits.set(path, verdict === 'restored' ? verdict : 'in doubt');
     else if (verdict !== null && !isWithin(path, pending) && (verdict === 'no job' || isSource))
       waits.set(path, verdict);
-    else if (isSplit && isSource) waits.set(path, 'another branch');
+    else if (isOnOtherBranch && isSource) waits.set(path, 'another branch');
   }
   for (const path of rules.lostByLfs ?? []) {
     const isMeant = !states.there.has(path) && (isWithin(path, rules.removed) || rules.committed?.has(path) === true);
@@ -143,12 +143,12 @@ const sourcesIn = ({ agreed, here }: States): number =>
 
 /** Deleted sources, without those that were moved, that a command names, or that the jobs had made themselves. */
 function countedDeletions(
-  { agreed, here, there, topOf }: States,
+  { agreed, here, there, ignoredRootOf }: States,
   theirs: readonly string[],
-  waits: ReadonlyMap<string, WaitReason>,
-  { removed, isOfJobs, committed }: WaitRules,
+  waits: ReadonlyMap<string, HoldReason>,
+  { removed, isOfJobs, committed }: HoldRules,
 ): string[] {
-  const contentOf = (entry: At): string =>
+  const contentOf = (entry: MaybeEntry): string =>
     entry?.kind === 'file' ? (entry.hash ?? '') : entry?.kind === 'link' ? `link ${entry.target}` : '';
   const copies = new Map<string, number>();
   for (const path of theirs) {
@@ -160,7 +160,8 @@ function countedDeletions(
     if (there.has(path) || !isFileOrLink(old) || !isEquivalent(here.get(path), old) || waits.has(path)) return false;
     if (committed?.has(path)) return false;
     // A job may have written the rule by which a source is ignored now.
-    if ((topOf(path) !== null && old?.top !== undefined) || isWithin(path, removed) || isOfJobs(path)) return false;
+    if ((ignoredRootOf(path) !== null && old?.top !== undefined) || isWithin(path, removed) || isOfJobs(path))
+      return false;
     const left = copies.get(contentOf(old)) ?? 0;
     copies.set(contentOf(old), left - 1);
     return left <= 0;
@@ -168,16 +169,16 @@ function countedDeletions(
 }
 
 /** Finds among the changes that would come home those that make programs here run things, and links that lead out. */
-function thoseThatRunThings(states: States, coming: readonly string[], rules: WaitRules): string[] {
+function thoseThatRunThings(states: States, coming: readonly string[], rules: HoldRules): string[] {
   const { here, there } = states;
   const isComing = new Set(coming);
-  const afterwards = (path: string): At => (isComing.has(path) ? there : here).get(path);
+  const afterwards = (path: string): MaybeEntry => (isComing.has(path) ? there : here).get(path);
   const bare = bareRepositories(coming, afterwards);
   const leadingOut = linksLeadingOut(states, isComing, afterwards, rules.root);
   const named = new Set([...rules.pathsThatRun].map(foldedPath));
   const above = new Set([...named].flatMap(foldersAbove));
-  const steers = (path: string): boolean => {
-    if (fromDotName(path) === null || states.topOf(path) !== null) return false;
+  const configuresTool = (path: string): boolean => {
+    if (fromDotName(path) === null || states.ignoredRootOf(path) !== null) return false;
     const entry = there.get(path) ?? here.get(path);
     if (entry?.kind !== 'file') return entry?.kind === 'link';
     return (
@@ -189,7 +190,7 @@ function thoseThatRunThings(states: States, coming: readonly string[], rules: Wa
     if (rules.committed?.has(path) && !leadingOut.has(path) && !isWithin(path, bare)) return false;
     const consent = entry === undefined && isWithin(path, rules.removed) ? rules.removed : rules.named;
     if (isProtected(path, consent) || isWithin(foldedPath(path), named) || leadingOut.has(path)) return true;
-    if (steers(path) && !isWithin(path, consent)) return true;
+    if (configuresTool(path) && !isWithin(path, consent)) return true;
     if (entry?.kind === 'link' && above.has(foldedPath(path))) return true;
     return entry !== undefined && (bare.has('') ? BARE_PARTS.has(partOf(path)) : isWithin(path, bare));
   });
@@ -197,7 +198,7 @@ function thoseThatRunThings(states: States, coming: readonly string[], rules: Wa
 
 /** The targets of protected links such as `.envrc`, through other links too. Protected targets have their own rule. */
 export function targetsOfProtectedLinks(here: Entries, root: string): Set<string> {
-  const isProtectedLink = (entry: At, path: string): boolean =>
+  const isProtectedLink = (entry: MaybeEntry, path: string): boolean =>
     entry?.kind === 'link' &&
     (isProtected(path) ||
       isProtected(`${path}/settings.json`) ||
@@ -214,7 +215,7 @@ const BARE_PARTS: ReadonlySet<string> = new Set(['head', 'objects', 'refs', 'com
 const partOf = (path: string): string => foldedPath(path.split('/')[0] ?? '');
 
 /** The folders in which the changes touch one of BARE_PARTS, and that git would take for a repository and obey. */
-function bareRepositories(coming: readonly string[], afterwards: (path: string) => At): Set<string> {
+function bareRepositories(coming: readonly string[], afterwards: (path: string) => MaybeEntry): Set<string> {
   const touched = new Map<string, Set<string>>();
   for (const path of coming) {
     if (!/(?:^|\/)(?:head|objects|refs|commondir|config|hooks)(?:\/|$)/.test(foldedPath(path))) continue;
@@ -237,7 +238,7 @@ function bareRepositories(coming: readonly string[], afterwards: (path: string) 
 function linksLeadingOut(
   { here, there }: States,
   coming: ReadonlySet<string>,
-  afterwards: (path: string) => At,
+  afterwards: (path: string) => MaybeEntry,
   root: string,
 ): ReadonlySet<string> {
   const fresh = [...coming].filter((path) => there.get(path)?.kind === 'link');
@@ -258,7 +259,12 @@ function linksLeadingOut(
 const LINKS_FOLLOWED_MAX = 40;
 
 /** Follows a link as the system would. Its `end` is '' unless that lies below the root. */
-function follow(link: string, root: string, entryAt: (path: string) => At, respell = (path: string): string => path) {
+function follow(
+  link: string,
+  root: string,
+  entryAt: (path: string) => MaybeEntry,
+  respell = (path: string): string => path,
+) {
   const passed: string[] = [];
   const at: string[] = [];
   const ahead = link.split('/');

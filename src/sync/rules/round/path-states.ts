@@ -3,7 +3,7 @@ import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entr
 /** The three states that a round compares (agreed, here and there), and the helpers that all its rules use. */
 
 /** What lies at a path. It is undefined if nothing does. */
-export type At = Entry | undefined;
+export type MaybeEntry = Entry | undefined;
 export type SideName = 'here' | 'there';
 
 export interface States {
@@ -14,14 +14,14 @@ export interface States {
   /** The paths at which the three differ and which this round may exchange. */
   readonly changed: ReadonlySet<string>;
   /** Gives the topmost ignored folder above a path, or the path itself, by the rules here. A source has none. */
-  readonly topOf: (path: string) => string | null;
+  readonly ignoredRootOf: (path: string) => string | null;
   /** Those of the topmost ignored paths that hold machine code or a build tool's state, on either side. */
   readonly builds: ReadonlySet<string>;
 }
 
 export const FOLDER: Entry = { kind: 'folder' };
 
-export function hasSameContent(one: At, other: At): boolean {
+export function hasSameContent(one: MaybeEntry, other: MaybeEntry): boolean {
   if (one === other) return true;
   if (one?.kind === 'file') return other?.kind === 'file' && one.hash !== null && one.hash === other.hash;
   if (one?.kind === 'link') return other?.kind === 'link' && one.target === other.target;
@@ -29,15 +29,15 @@ export function hasSameContent(one: At, other: At): boolean {
 }
 
 /** Whether people would see no difference: times and hard links don't count. */
-export const isEquivalent = (one: At, other: At): boolean =>
+export const isEquivalent = (one: MaybeEntry, other: MaybeEntry): boolean =>
   hasSameContent(one, other) && modeOf(one) === modeOf(other);
 
-export const modeOf = (entry: At): number | undefined => (entry?.kind === 'link' ? undefined : entry?.mode);
+export const modeOf = (entry: MaybeEntry): number | undefined => (entry?.kind === 'link' ? undefined : entry?.mode);
 
-export const isNewFolderMode = (before: At, after: At): boolean =>
+export const isNewFolderMode = (before: MaybeEntry, after: MaybeEntry): boolean =>
   before?.kind === 'folder' && after?.kind === 'folder' && before.mode !== after.mode;
 
-export function isSame(one: At, other: At): boolean {
+export function isSame(one: MaybeEntry, other: MaybeEntry): boolean {
   if (one?.kind !== 'file' || other?.kind !== 'file') return isEquivalent(one, other);
   return (
     one.timeUs === other.timeUs && one.mode === other.mode && one.twin === other.twin && hasSameContent(one, other)
@@ -45,19 +45,19 @@ export function isSame(one: At, other: At): boolean {
 }
 
 /** Whether two files have one size and time, which is all that can be said before they are read. */
-export const seemsTheSame = (one: At, other: At): boolean =>
+export const seemsTheSame = (one: MaybeEntry, other: MaybeEntry): boolean =>
   one?.kind === 'file' && other?.kind === 'file' && one.size === other.size && one.timeUs === other.timeUs;
 
-export const fileOf = (entry: At): FileEntry | undefined => (entry?.kind === 'file' ? entry : undefined);
-export const timeOf = (entry: At): number => fileOf(entry)?.timeUs ?? 0;
-export const sizeOf = (entry: At): number => fileOf(entry)?.size ?? 0;
-export const isFileOrLink = (entry: At): boolean => entry !== undefined && entry.kind !== 'folder';
+export const fileOf = (entry: MaybeEntry): FileEntry | undefined => (entry?.kind === 'file' ? entry : undefined);
+export const timeOf = (entry: MaybeEntry): number => fileOf(entry)?.timeUs ?? 0;
+export const sizeOf = (entry: MaybeEntry): number => fileOf(entry)?.size ?? 0;
+export const isFileOrLink = (entry: MaybeEntry): boolean => entry !== undefined && entry.kind !== 'folder';
 
 export const isLog = (path: string): boolean => path.endsWith('.log');
 
 /** A source is what git does not ignore, a log an ignored `*.log`, and a product any other ignored file. */
-export function roleOf({ topOf }: Pick<States, 'topOf'>, path: string): 'source' | 'log' | 'product' {
-  return topOf(path) === null ? 'source' : isLog(path) ? 'log' : 'product';
+export function roleOf({ ignoredRootOf }: Pick<States, 'ignoredRootOf'>, path: string): 'source' | 'log' | 'product' {
+  return ignoredRootOf(path) === null ? 'source' : isLog(path) ? 'log' : 'product';
 }
 
 /** The folders above a path, the nearest first, without the root. */
@@ -70,13 +70,13 @@ export function foldersAbove(path: string): string[] {
 /** Finds the deletions there that belong to a move to one of these paths. @returns each with the move's target */
 export function movedTo({ agreed, there, changed }: States, paths: Iterable<string>): Map<string, string> {
   // A move keeps size and time, and both are known before a file is read.
-  const markOf = (entry: At): string | null =>
+  const fingerprintOf = (entry: MaybeEntry): string | null =>
     entry?.kind === 'file' ? `${entry.size} ${entry.timeUs}` : entry?.kind === 'link' ? entry.target : null;
-  const targets = new Map([...paths].map((path) => [agreed.has(path) ? null : markOf(there.get(path)), path]));
+  const targets = new Map([...paths].map((path) => [agreed.has(path) ? null : fingerprintOf(there.get(path)), path]));
   targets.delete(null);
   const moved = new Map<string, string>();
   for (const path of targets.size === 0 ? [] : changed) {
-    const target = there.has(path) ? undefined : targets.get(markOf(agreed.get(path)));
+    const target = there.has(path) ? undefined : targets.get(fingerprintOf(agreed.get(path)));
     if (target === undefined) continue;
     for (const one of [path, ...foldersAbove(path)]) if (changed.has(one) && !there.has(one)) moved.set(one, target);
   }
@@ -97,7 +97,7 @@ export interface FileAt {
   readonly entry: FileEntry;
 }
 
-export function filesOf(side: ReadonlyMap<string, At>, paths: Iterable<string>): FileAt[] {
+export function filesOf(side: ReadonlyMap<string, MaybeEntry>, paths: Iterable<string>): FileAt[] {
   return [...paths].flatMap((path) => {
     const entry = fileOf(side.get(path));
     return entry === undefined ? [] : [{ path, entry }];
@@ -114,21 +114,21 @@ export function largestOf(numbers: Iterable<number>): number {
 export const BESIDE_DATABASE = ['-wal', '-shm', '-journal'];
 
 /** A unit is a build folder, or a database with the files beside it. A mix of two versions of it would be damaged. */
-export interface Unit {
+export interface AtomicUnit {
   readonly name: string;
   readonly kind: 'build' | 'database';
   readonly members: readonly string[];
 }
 
 /** Each unit under the paths of all its members. */
-export type Units = ReadonlyMap<string, Unit>;
+export type AtomicUnits = ReadonlyMap<string, AtomicUnit>;
 
 /** The units that hold a changed path. */
-export function unitsOf({ agreed, here, there, changed, builds, topOf }: States): Units {
+export function atomicUnitsOf({ agreed, here, there, changed, builds, ignoredRootOf }: States): AtomicUnits {
   const sides = [agreed, here, there];
-  const units = new Map<string, Unit>();
-  const built = new Map<string | null, Unit & { members: string[] }>();
-  const buildOf = (path: string): string | null => (builds.size === 0 || isLog(path) ? null : topOf(path));
+  const units = new Map<string, AtomicUnit>();
+  const built = new Map<string | null, AtomicUnit & { members: string[] }>();
+  const buildOf = (path: string): string | null => (builds.size === 0 || isLog(path) ? null : ignoredRootOf(path));
   for (const path of changed) {
     const top = buildOf(path);
     if (top !== null && builds.has(top)) {
@@ -139,7 +139,7 @@ export function unitsOf({ agreed, here, there, changed, builds, topOf }: States)
     const beside = BESIDE_DATABASE.map((ending) => name + ending);
     if (!beside.some((one) => sides.some((side) => side.get(one)?.kind === 'file'))) continue;
     const members = [name, ...beside].filter((one) => sides.some((side) => side.has(one)));
-    const unit: Unit = { name, kind: 'database', members };
+    const unit: AtomicUnit = { name, kind: 'database', members };
     for (const member of members) units.set(member, unit);
   }
   for (const side of built.size === 0 ? [] : sides) {
@@ -152,7 +152,7 @@ export function unitsOf({ agreed, here, there, changed, builds, topOf }: States)
   return units;
 }
 
-export function withUnits(paths: Iterable<string>, units: Units): Set<string> {
+export function withWholeUnits(paths: Iterable<string>, units: AtomicUnits): Set<string> {
   const all = new Set<string>();
   for (const path of paths) {
     if (!all.has(path)) for (const member of units.get(path)?.members ?? [path]) all.add(member);

@@ -7,8 +7,8 @@ import {
   roleOf,
   type SideName,
   type States,
-  type Units,
-  withUnits,
+  type AtomicUnits,
+  withWholeUnits,
 } from './path-states.ts';
 
 /** Decides which paths of a plan a round postpones. Their agreed state stays, so a later round handles them. */
@@ -20,11 +20,11 @@ type HasGrown = (path: string) => boolean;
 export function postponedPaths(
   states: States,
   { plan }: Reconciled,
-  units: Units,
+  units: AtomicUnits,
   stuck: readonly string[],
 ): Set<string> {
   const isPlanned = (path: string): boolean => plan.has(path);
-  const left = new Set([...withUnits(stuck.filter(isPlanned), units)].filter(isPlanned));
+  const left = new Set([...withWholeUnits(stuck.filter(isPlanned), units)].filter(isPlanned));
   // A folder stays as long as something in it does, and nothing is placed below a file or link that stays.
   const blocking = new Set<string>();
   for (const path of left) {
@@ -46,7 +46,7 @@ export function postponedPaths(
 export function stuckWhileOpen(
   states: States,
   { plan }: Reconciled,
-  units: Units,
+  units: AtomicUnits,
   open: Readonly<Record<SideName, Iterable<string>>>,
   hasGrown: HasGrown,
 ): string[] {
@@ -55,8 +55,8 @@ export function stuckWhileOpen(
   const isStuckThere = (path: string): boolean =>
     isReplaced('there', path) || (isReplaced('here', path) && !mayCome(path));
   return [
-    ...[...withUnits(open.here, units)].filter((path) => isReplaced('here', path)),
-    ...[...withUnits(open.there, units)].filter(isStuckThere),
+    ...[...withWholeUnits(open.here, units)].filter((path) => isReplaced('here', path)),
+    ...[...withWholeUnits(open.there, units)].filter(isStuckThere),
   ];
 }
 

@@ -2,7 +2,7 @@ import type { FileEntry } from '../../../protocol/sync/file-entry.ts';
 import { folderOf } from '../../../protocol/sync/tree-path.ts';
 import { isBuildState } from '../machine-code.ts';
 import {
-  type At,
+  type MaybeEntry,
   FOLDER,
   foldersAbove,
   hasSameContent,
@@ -14,8 +14,8 @@ import {
   type SideName,
   type States,
   timeOf,
-  type Unit,
-  type Units,
+  type AtomicUnit,
+  type AtomicUnits,
 } from './path-states.ts';
 
 /**
@@ -49,8 +49,8 @@ import {
  */
 
 export interface ReconcileRules {
-  readonly units: Units;
-  /** The paths whose change there waits on the shelf, as `waitingChanges` finds them. */
+  readonly units: AtomicUnits;
+  /** The paths whose change there waits on the shelf, as `heldChanges` finds them. */
   readonly waits: Pick<ReadonlySet<string>, 'has'>;
   /** The side that wins a conflict at this path regardless of times. With null, the later change wins. */
   readonly winnerAt: (path: string) => SideName | null;
@@ -61,19 +61,19 @@ export interface ReconcileRules {
 /** A version that lost a conflict. For a member of a unit, `entry` may be undefined: that side lacked the file. */
 export interface Loser {
   readonly path: string;
-  readonly entry: At;
+  readonly entry: MaybeEntry;
   readonly side: SideName;
 }
 
 export interface Reconciled {
   /** What both sides are to have at each changed path. */
-  readonly plan: Map<string, At>;
+  readonly plan: Map<string, MaybeEntry>;
   readonly losers: readonly Loser[];
 }
 
 export function reconcile(states: States, rules: ReconcileRules): Reconciled {
   const { agreed, here, there, changed } = states;
-  const plan = new Map<string, At>();
+  const plan = new Map<string, MaybeEntry>();
   const losers: Loser[] = [];
   for (const unit of new Set(rules.units.values())) {
     const members = unit.members.filter((path) => !rules.waits.has(path));
@@ -99,11 +99,17 @@ export function reconcile(states: States, rules: ReconcileRules): Reconciled {
 }
 
 interface Decision {
-  readonly entry: At;
+  readonly entry: MaybeEntry;
   readonly lost?: SideName;
 }
 
-function decide(path: string, agreed: At, here: At, there: At, rules: ReconcileRules): Decision {
+function decide(
+  path: string,
+  agreed: MaybeEntry,
+  here: MaybeEntry,
+  there: MaybeEntry,
+  rules: ReconcileRules,
+): Decision {
   if (rules.waits.has(path)) return { entry: here };
   if (here?.kind === 'folder' && there?.kind === 'folder')
     return { entry: here.mode === modeOf(agreed) && agreed?.kind === 'folder' ? there : here };
@@ -118,9 +124,15 @@ function decide(path: string, agreed: At, here: At, there: At, rules: ReconcileR
   return mode === entry.mode && twin === entry.twin ? decision : { ...decision, entry: { ...entry, mode, twin } };
 }
 
-function decideContent(path: string, agreed: At, here: At, there: At, rules: ReconcileRules): Decision {
+function decideContent(
+  path: string,
+  agreed: MaybeEntry,
+  here: MaybeEntry,
+  there: MaybeEntry,
+  rules: ReconcileRules,
+): Decision {
   if (hasSameContent(here, there)) {
-    const isChanged = (entry: At): boolean => agreed === undefined || timeOf(entry) !== timeOf(agreed);
+    const isChanged = (entry: MaybeEntry): boolean => agreed === undefined || timeOf(entry) !== timeOf(agreed);
     return { entry: !isChanged(there) || (isChanged(here) && timeOf(here) > timeOf(there)) ? here : there };
   }
   if (hasSameContent(there, agreed)) return { entry: here };
@@ -146,7 +158,7 @@ function buildsClash({ here, there }: States, mine: readonly string[], theirs: r
 }
 
 /** The side that wins a whole unit; null unless both changed it and clash. Its paths are then decided one by one. */
-function winnerOfUnit(states: States, { kind, members }: Unit, rules: ReconcileRules): SideName | null {
+function winnerOfUnit(states: States, { kind, members }: AtomicUnit, rules: ReconcileRules): SideName | null {
   const changedOn = (side: SideName): string[] =>
     members.filter((path) => states.changed.has(path) && !isSame(states[side].get(path), states.agreed.get(path)));
   const [mine, theirs] = [changedOn('here'), changedOn('there')];
@@ -166,9 +178,9 @@ function winnerOfUnit(states: States, { kind, members }: Unit, rules: ReconcileR
 /**
  * A folder with new files here beats a file or link that took its place there; new files there lose against one here.
  */
-function keepFoldersAbove(states: States, plan: Map<string, At>, losers: Loser[], rules: ReconcileRules): void {
+function keepFoldersAbove(states: States, plan: Map<string, MaybeEntry>, losers: Loser[], rules: ReconcileRules): void {
   const { agreed, here, there } = states;
-  const planned = (path: string): At => (plan.has(path) ? plan : agreed).get(path);
+  const planned = (path: string): MaybeEntry => (plan.has(path) ? plan : agreed).get(path);
   // Most paths lie in folders that stay anyway, and the next path mostly lies in the same one.
   let sound = '';
   const endangered = pathsWhere(plan, (entry, path) => {
@@ -201,7 +213,10 @@ function keepFoldersAbove(states: States, plan: Map<string, At>, losers: Loser[]
 }
 
 /** Deletions are placed from the deepest up, then folders from the top down, then files, the oldest first. */
-export function inPlacingOrder(plan: ReadonlyMap<string, At>, files: 'by time' | 'by path' = 'by time'): string[] {
+export function inPlacingOrder(
+  plan: ReadonlyMap<string, MaybeEntry>,
+  files: 'by time' | 'by path' = 'by time',
+): string[] {
   const gone: string[] = [];
   const folders: string[] = [];
   const others: string[] = [];

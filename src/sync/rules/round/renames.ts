@@ -1,6 +1,14 @@
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
-import { type At, fileOf, foldersAbove, isSame, pathsWhere, type SideName, type States } from './path-states.ts';
+import {
+  type MaybeEntry,
+  fileOf,
+  foldersAbove,
+  isSame,
+  pathsWhere,
+  type SideName,
+  type States,
+} from './path-states.ts';
 
 /**
  * Detects renames. No scan sees one happen, but a rename keeps the sizes and times of files, while a copy or a checkout
@@ -63,14 +71,18 @@ function grouped(paths: Iterable<string>, keysOf: (path: string) => string | str
   return groups;
 }
 
-export const stampOf = (entry: At): string => `${fileOf(entry)?.size} ${fileOf(entry)?.timeUs}`;
+export const stampOf = (entry: MaybeEntry): string => `${fileOf(entry)?.size} ${fileOf(entry)?.timeUs}`;
 
 /**
  * Finds the folders that one side has renamed while the other still has the old name. A new folder counts as a vanished
  * one if the names differ only in case, or if it has half of that one's files, at least one of them untouched. The
- * renames don't lie within each other. @param markOf gives a fingerprint of a file that a rename keeps
+ * renames don't lie within each other. @param fingerprintOf gives a fingerprint of a file that a rename keeps
  */
-export function renamedFolders(states: Omit<States, 'topOf' | 'builds'>, side: SideName, markOf = stampOf): Rename[] {
+export function renamedFolders(
+  states: Omit<States, 'ignoredRootOf' | 'builds'>,
+  side: SideName,
+  fingerprintOf = stampOf,
+): Rename[] {
   const { agreed, changed } = states;
   const [own, other] = [states[side], states[otherSide(side)]];
   const isGone = (path: string): boolean => agreed.has(path) && !own.has(path);
@@ -79,8 +91,8 @@ export function renamedFolders(states: Omit<States, 'topOf' | 'builds'>, side: S
   if (gone.size === 0) return [];
   const made = new Set([...changed].filter((path) => isNew(path) && own.get(path)?.kind === 'folder'));
   const lost = filesIn(agreed, [...changed].filter(isGone));
-  const markOn = (entries: Entries) => (path: string) => `${markOf(entries.get(path))} ${nameOf(path)}`;
-  const lookalikes = grouped(filesIn(own, [...changed].filter(isNew)), markOn(own));
+  const fingerprintOn = (entries: Entries) => (path: string) => `${fingerprintOf(entries.get(path))} ${nameOf(path)}`;
+  const lookalikes = grouped(filesIn(own, [...changed].filter(isNew)), fingerprintOn(own));
   const held = grouped(lost, foldersAbove);
   // For each vanished folder: how many of its files lie untouched in which new folder.
   const votes = new Map<string, Map<string, number>>();
@@ -89,7 +101,7 @@ export function renamedFolders(states: Omit<States, 'topOf' | 'builds'>, side: S
     votes.set(from, counts.set(to, (counts.get(to) ?? 0) + count));
   };
   for (const path of lost) {
-    const matches = lookalikes.get(markOn(agreed)(path)) ?? [];
+    const matches = lookalikes.get(fingerprintOn(agreed)(path)) ?? [];
     for (const match of matches.length > LOOKALIKES_MAX ? [] : matches) {
       for (let [from, to] = [folderOf(path), folderOf(match)]; gone.has(from) && made.has(to);) {
         vote(from, to, 1);
@@ -126,18 +138,18 @@ const filesIn = (entries: Entries, paths: readonly string[]): string[] =>
  * Finds the files that a plan deletes on one side and makes anew by another name, since the other side has renamed
  * them. A file must have its old size, time and hash, and must be unchanged on the side that is to follow.
  */
-export function renamedFiles(states: States, plan: ReadonlyMap<string, At>, on: SideName): Rename[] {
+export function renamedFiles(states: States, plan: ReadonlyMap<string, MaybeEntry>, on: SideName): Rename[] {
   const { agreed } = states;
   const [own, other] = [states[on], states[otherSide(on)]];
-  const isPlain = (entry: At): boolean => entry?.kind === 'file' && entry.twin === undefined;
+  const isPlain = (entry: MaybeEntry): boolean => entry?.kind === 'file' && entry.twin === undefined;
   const gone = pathsWhere(plan, (entry, path) => entry === undefined && isPlain(own.get(path)) && !other.has(path));
   if (gone.length === 0) return [];
-  const markOf = (entry: At): string => `${stampOf(entry)} ${fileOf(entry)?.hash}`;
+  const fingerprintOf = (entry: MaybeEntry): string => `${stampOf(entry)} ${fileOf(entry)?.hash}`;
   const untouched = gone.filter((path) => isSame(own.get(path), agreed.get(path)));
-  const sources = grouped(untouched, (path) => markOf(agreed.get(path)));
+  const sources = grouped(untouched, (path) => fingerprintOf(agreed.get(path)));
   const made = pathsWhere(plan, (entry, path) => isPlain(entry) && !own.has(path) && !agreed.has(path));
-  return [...grouped(made, (path) => markOf(other.get(path)))].flatMap(([mark, [to, ...more]]) => {
-    const [from, ...others] = sources.get(mark) ?? [];
+  return [...grouped(made, (path) => fingerprintOf(other.get(path)))].flatMap(([fingerprint, [to, ...more]]) => {
+    const [from, ...others] = sources.get(fingerprint) ?? [];
     return from !== undefined && to !== undefined && more.length + others.length === 0 ? [{ from, to }] : [];
   });
 }

@@ -1,7 +1,7 @@
 import { folderOf } from '../../../protocol/sync/tree-path.ts';
 import { isAboutProducts, isToolCache, recordFoldersIn, recordOf } from '../tool-caches.ts';
 import {
-  type At,
+  type MaybeEntry,
   fileOf,
   foldersAbove,
   hasSameContent,
@@ -24,18 +24,18 @@ import {
  * | may lie in dependencies that each side installs by itself | where products beside those are replaced       |
  */
 
-export interface HeldRecords {
+export interface UnsyncedRecords {
   readonly clashing: ReadonlySet<string>;
   readonly holds: (path: string) => boolean;
 }
 
 /** Finds the records that do not travel in this round. @param staying the ignored paths that the round does not carry */
-export function heldRecords(states: States, staying: readonly string[]): HeldRecords {
-  const { agreed, here, there, changed, topOf } = states;
+export function unsyncedRecords(states: States, staying: readonly string[]): UnsyncedRecords {
+  const { agreed, here, there, changed, ignoredRootOf } = states;
   const written = { here: new Set<string>(), there: new Set<string>() };
   for (const path of changed) {
     const record = recordOf(path);
-    if (record === null || topOf(path) === null || seemsTheSame(here.get(path), there.get(path))) continue;
+    if (record === null || ignoredRootOf(path) === null || seemsTheSame(here.get(path), there.get(path))) continue;
     for (const side of ['here', 'there'] as const) {
       const entry = fileOf(states[side].get(path));
       if (entry !== undefined && !seemsTheSame(entry, agreed.get(path))) written[side].add(record);
@@ -45,7 +45,7 @@ export function heldRecords(states: States, staying: readonly string[]): HeldRec
   const incomplete = new Set(staying.flatMap((path) => ['', path, ...foldersAbove(path)]));
   const holds = (path: string): boolean => {
     const record = clashing.size + incomplete.size === 0 ? null : recordOf(path);
-    if (record === null || topOf(path) === null) return false;
+    if (record === null || ignoredRootOf(path) === null) return false;
     // The products of `a/.gradle` or `a/node_modules/.cache/b.tsbuildinfo` lie in `a`.
     const folder = folderOf(record).replace(/(?:^|\/)(?:\.|node_modules(?:\/|$)).*/, '');
     return clashing.has(record) || (isAboutProducts(record) && incomplete.has(folder));
@@ -55,22 +55,22 @@ export function heldRecords(states: States, staying: readonly string[]): HeldRec
 
 /** Finds the records to drop on one side, and folders that may hold some. @param dependencies those that don't travel */
 export function outdatedRecords(
-  states: States & { readonly records: HeldRecords },
-  plan: ReadonlyMap<string, At>,
+  states: States & { readonly records: UnsyncedRecords },
+  plan: ReadonlyMap<string, MaybeEntry>,
   side: SideName,
   dependencies: readonly string[],
 ) {
-  const { records, topOf } = states;
+  const { records, ignoredRootOf } = states;
   const entries = states[side];
   const replaced = pathsWhere(plan, (entry, path) => {
     if (!isFileOrLink(entries.get(path)) || hasSameContent(entry, entries.get(path))) return false;
     return roleOf(states, path) === 'product' && recordOf(path) === null && !isToolCache(path);
   });
   const around = new Set(replaced.flatMap((path) => ['', ...foldersAbove(path)]));
-  const isOutdated = (entry: At, path: string): boolean =>
+  const isOutdated = (entry: MaybeEntry, path: string): boolean =>
     entry?.kind === 'file' &&
     records.holds(path) &&
-    (records.clashing.has(recordOf(path) ?? '') || around.has(folderOf(topOf(path) ?? '')));
+    (records.clashing.has(recordOf(path) ?? '') || around.has(folderOf(ignoredRootOf(path) ?? '')));
   return {
     replaced,
     files: around.size + records.clashing.size === 0 ? [] : pathsWhere(entries, isOutdated),

@@ -38,7 +38,7 @@ const contentOf = (store: JobStore) => ({
   open: [...store.open],
   finished: [...store.finished],
   dropped: [...store.dropped],
-  loose: store.loose.map(({ job, attempt, unwanted }) => ({ job, attempt, unwanted })),
+  unresolved: store.unresolved.map(({ job, attempt, unwanted }) => ({ job, attempt, unwanted })),
 });
 
 const open = (number: number): OriginEntry => openEntryOf(jobId(number), specOf(), null, number);
@@ -81,7 +81,7 @@ test('what was noted is there after a crash', () => {
     spec: { durable: true },
     stdout_before: 7,
   });
-  expect(next.loose).toMatchObject([{ job: jobId(3), attempt: 1, unwanted: true }]);
+  expect(next.unresolved).toMatchObject([{ job: jobId(3), attempt: 1, unwanted: true }]);
   expect(next.notices).toEqual([]);
 });
 
@@ -90,7 +90,7 @@ test('an attempt that was not started leaves nothing loose; one whose executor t
   for (const entry of [open(1), started(1), { e: 'requeued', job: jobId(1), attempt: 1 } as const]) state.apply(entry);
   expect(state.open.get(jobId(1))).toMatchObject({ attempt: 2, place: null });
   for (const entry of [open(2), started(2), rerun(2, true)]) state.apply(entry);
-  expect(state.loose).toEqual([]);
+  expect(state.unresolved).toEqual([]);
 });
 
 test('entries of jobs that nobody knows are skipped', () => {
@@ -204,7 +204,7 @@ test('a job whose values are gone is known as such', () => {
   bookOf(file).note(openEntryOf(jobId(1), { ...specOf(), env: { TOKEN: 'hunter2' } }, null, 1));
   file.values.remove(jobId(1));
   file.crash();
-  expect(bookOf(file).lacksValues(jobId(1))).toBe(true);
+  expect(bookOf(file).lacksVariables(jobId(1))).toBe(true);
 });
 
 test('no more dropped ids are remembered than the bound', () => {

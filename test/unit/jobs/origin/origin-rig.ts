@@ -5,7 +5,7 @@ import { Origin } from '../../../../src/jobs/rules/scheduling/origin.ts';
 import { MachineLoop } from '../../../../src/platform/machine-loop.ts';
 import { JobStore } from '../../../../src/jobs/origin/job-store.ts';
 import { OriginService } from '../../../../src/jobs/origin/origin-service.ts';
-import type { ProjectCarrier } from '../../../../src/jobs/origin/active-job.ts';
+import type { ProjectSync } from '../../../../src/jobs/origin/active-job.ts';
 import type { ClientStreams } from '../../../../src/jobs/origin/origin-streams.ts';
 import type { RunObject } from '../../../../src/protocol/control-socket.ts';
 import type { JobMessage, JobMessageOf, Outcome } from '../../../../src/protocol/jobs.ts';
@@ -75,7 +75,7 @@ export class OriginRig {
     options: {
       readonly linked?: boolean;
       readonly clientGraceMs?: number;
-      readonly projects?: ProjectCarrier;
+      readonly projects?: ProjectSync;
       /** Before a job is placed. */
       readonly preparing?: () => Promise<void>;
     } = {},

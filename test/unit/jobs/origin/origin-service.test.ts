@@ -285,7 +285,7 @@ describe('a durable job', () => {
     expect(third.service.record(job)).toMatchObject({ reason: 'exited', return_code: 3, late: true, error: null });
     await third.settle();
     expect(third.count('job.ack')).toBe(1);
-    expect(third.store.loose).toEqual([]);
+    expect(third.store.unresolved).toEqual([]);
   });
 
   test('is told as running again once its node is back, after its outcome had been called unknown', async () => {

@@ -284,13 +284,21 @@ describe('an explicit target', () => {
     expect(await machine(there, 'boot').resolve(evidence, true)).toEqual({
       ok: true,
       cwd: `${there}/p`,
-      isOther: true,
+      isOtherDirectory: true,
     });
     const outside = await machine(here, 'boot').evidence('/usr');
-    expect(await machine(there, 'other').resolve(outside, true)).toEqual({ ok: true, cwd: '/usr', isOther: true });
-    expect(await machine(there, 'boot').resolve(outside, true)).toEqual({ ok: true, cwd: '/usr', isOther: false });
+    expect(await machine(there, 'other').resolve(outside, true)).toEqual({
+      ok: true,
+      cwd: '/usr',
+      isOtherDirectory: true,
+    });
+    expect(await machine(there, 'boot').resolve(outside, true)).toEqual({
+      ok: true,
+      cwd: '/usr',
+      isOtherDirectory: false,
+    });
     const home = await machine(here, 'boot').evidence(here);
-    expect(await machine(there, 'other').resolve(home, true)).toEqual({ ok: true, cwd: there, isOther: true });
+    expect(await machine(there, 'other').resolve(home, true)).toEqual({ ok: true, cwd: there, isOtherDirectory: true });
   });
 
   it('is refused where the directory is missing, naming both paths, or would leave the home', async () => {

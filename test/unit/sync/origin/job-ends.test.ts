@@ -74,7 +74,7 @@ test('after a restart, a running job gets its rounds, and its end tells what cam
   next.open.add(JOB);
   next.ticker.wake();
   await vi.advanceTimersByTimeAsync(1500);
-  expect(next.requests).toMatchObject([{ isTick: true, kind: 'full' }]);
+  expect(next.requests).toMatchObject([{ isPeriodic: true, kind: 'full' }]);
   next.tell = () => bringing('late');
   expect((await awaited(next.end(1))).changes.returned).toEqual(['early', 'late']);
 });

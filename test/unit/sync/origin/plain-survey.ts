@@ -23,7 +23,7 @@ export const SURVEY: Survey = {
   settings: [],
   buildTree: null,
   notices: [],
-  standing: [],
+  recurring: [],
   ignoredFolders: [],
   builds: [],
   compiles: false,

@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
-import { needsPreparation, planPreparation } from '../../../../src/sync/origin/preparation-plan.ts';
+import { needsDependencyInstall, planDependencyInstall } from '../../../../src/sync/origin/preparation-plan.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { typed } from '../../../fixtures/typed.ts';
 
@@ -21,7 +21,7 @@ async function planned(
   }
   const scan = { dependencies: [{ folder: dependency }], lockfiles };
   const settings = { prepare: { run: null, inputs: [], makes: [] } };
-  const plan = await planPreparation(root, scan, settings, typed('make'), '');
+  const plan = await planDependencyInstall(root, scan, settings, typed('make'), '');
   return plan.ok ? plan.value.map((step) => step.run) : [plan.error.code];
 }
 
@@ -46,7 +46,7 @@ it('makes a vendor folder of Go again when another list of packages lies in the 
   const inputs = async (): Promise<readonly string[]> => {
     const scan = { dependencies: [{ folder: 'svc/vendor' }], lockfiles: ['svc/go.mod'] };
     const settings = { prepare: { run: null, inputs: [], makes: [] } };
-    const plan = await planPreparation(root, scan, settings, typed('make'), '');
+    const plan = await planDependencyInstall(root, scan, settings, typed('make'), '');
     return plan.ok ? (plan.value[0]?.inputs ?? []) : [];
   };
   writeTree(root, { 'svc/go.mod': '', 'svc/vendor/modules.txt': '# a v1\na\n' });
@@ -73,7 +73,7 @@ it('is not held up by a FIFO in the place of a lockfile', async () => {
   execFileSync('mkfifo', [join(root, 'yarn.lock')]);
   const scan = { dependencies: [{ folder: 'node_modules' }], lockfiles: ['yarn.lock'] };
   const settings = { prepare: { run: null, inputs: [], makes: [] } };
-  expect((await planPreparation(root, scan, settings, typed('make'), '')).ok).toBe(true);
+  expect((await planDependencyInstall(root, scan, settings, typed('make'), '')).ok).toBe(true);
 });
 
 it.each([
@@ -88,5 +88,5 @@ it.each([
   const command = { kind: 'line', line } as const;
   const classified = classify(command, { lists: defaultClassLists, scripts: () => null });
   const step = { folder: '', run: 'install', tool: 'install', inputs: [], makes: [made] };
-  expect([classified.class, needsPreparation(command, classified, [step])]).toEqual(['light', waits]);
+  expect([classified.class, needsDependencyInstall(command, classified, [step])]).toEqual(['light', waits]);
 });

@@ -48,7 +48,7 @@ test('a batch of 1,000 short items needs a few dozen rounds, and each item retur
       const before = rig.requests.length;
       const grant = await rig.submit(number);
       await slots.take(String(number % 2), () => grant().then(() => pause(20)));
-      expect(rig.requests.slice(before).some(({ isTick }) => !isTick)).toBe(true);
+      expect(rig.requests.slice(before).some(({ isPeriodic }) => !isPeriodic)).toBe(true);
       const ended = rig.requests.length;
       await rig.end(number);
       expect(rig.requests[ended]?.jobs.find(({ job }) => job === jobId(number))?.stage).toBe('done');

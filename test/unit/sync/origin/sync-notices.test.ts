@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { LeaseId } from '../../../../src/util/ids.ts';
-import type { ProjectCarrier } from '../../../../src/jobs/origin/active-job.ts';
+import type { ProjectSync } from '../../../../src/jobs/origin/active-job.ts';
 import { progressText } from '../../../../src/sync/origin/job-starts.ts';
 import { RepeatedNotices } from '../../../../src/sync/origin/repeated-notices.ts';
 import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
@@ -11,7 +11,7 @@ import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
 import { BETA, OriginRig, specOf } from '../../jobs/origin/origin-rig.ts';
 
 /** Knows what was sent for one attempt, or for none. */
-function carrier(isShipped: boolean, notStarted: string[] = []): ProjectCarrier {
+function carrier(isShipped: boolean, notStarted: string[] = []): ProjectSync {
   const ignore = (): void => undefined;
   return {
     sync: { begin: ignore, abort: ignore },
@@ -78,23 +78,23 @@ const MINUTE_MS = 60_000;
 const make: Command = { kind: 'argv', argv: ['make'] };
 
 test('a standing notice of a project is shown with its first job, to whoever asks git, and again after a while', () => {
-  const standing = new RepeatedNotices();
+  const recurring = new RepeatedNotices();
   const due = (job: number, nowMs: number, command: Command = make, project = 'p') =>
-    standing.dueFor(jobId(job), command, project, ['one', 'two'], nowMs);
+    recurring.dueFor(jobId(job), command, project, ['one', 'two'], nowMs);
   expect(due(1, 0)).toEqual(['one', 'two']);
   expect(due(2, 1000)).toEqual([]);
   // Its files are sent to another node.
   expect(due(1, 2000)).toEqual(['one', 'two']);
   expect(due(3, 3000, { kind: 'line', line: 'cd x && git status' })).toEqual(['one', 'two']);
   expect(due(4, 4000, make, 'q')).toEqual(['one', 'two']);
-  expect(standing.dueFor(jobId(5), make, 'p', ['two', 'three'], 5000)).toEqual(['three']);
+  expect(recurring.dueFor(jobId(5), make, 'p', ['two', 'three'], 5000)).toEqual(['three']);
   expect(due(6, 40 * MINUTE_MS)).toEqual(['one', 'two']);
   expect(due(7, 41 * MINUTE_MS)).toEqual([]);
 });
 
 test('remembers a bounded number', () => {
-  const standing = new RepeatedNotices();
-  for (let project = 0; project < 300; project++) standing.dueFor(jobId(1), make, `${project}`, ['x'], 0);
-  expect(standing.dueFor(jobId(2), make, '299', ['x'], 1)).toEqual([]);
-  expect(standing.dueFor(jobId(2), make, '0', ['x'], 1)).toEqual(['x']);
+  const recurring = new RepeatedNotices();
+  for (let project = 0; project < 300; project++) recurring.dueFor(jobId(1), make, `${project}`, ['x'], 0);
+  expect(recurring.dueFor(jobId(2), make, '299', ['x'], 1)).toEqual([]);
+  expect(recurring.dueFor(jobId(2), make, '0', ['x'], 1)).toEqual(['x']);
 });

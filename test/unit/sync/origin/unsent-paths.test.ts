@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
 import { classify, defaultClassLists } from '../../../../src/commands/rules/classify.ts';
-import { whyUncarried } from '../../../../src/sync/origin/unsent-paths.ts';
+import { whyUnsynced } from '../../../../src/sync/origin/unsent-paths.ts';
 
 function whyHere(line: string, folder = ''): string | undefined {
   const { files } = classify({ kind: 'line', line }, { lists: defaultClassLists, scripts: () => null });
   const project = { root: '/home/ann/app', key: '1'.repeat(32), kind: 'git' } as const;
   const survey = { home: '/home/ann', workTrees: ['fix-1', '.claude/worktrees'] };
-  return whyUncarried({ project, survey, folder, files })?.text;
+  return whyUnsynced({ project, survey, folder, files })?.text;
 }
 
 test.each([

@@ -124,10 +124,10 @@ describe('a repository that goes there', () => {
     for (const side of [two.here, two.there]) side('touch a; git status');
     await two.round();
     expect(two.calls).toEqual([]);
-    const marks = two.sides.here.marks(['', 'missing']);
+    const marks = two.sides.here.fingerprints(['', 'missing']);
     two.here('id=$(git rev-parse HEAD~); echo $id > .git/refs/heads/main');
     expect(Object.keys(marks)).toEqual(['']);
-    expect(two.sides.here.marks([''])).not.toEqual(marks);
+    expect(two.sides.here.fingerprints([''])).not.toEqual(marks);
   });
 
   it('tells the index about files that were placed', async () => {
@@ -291,7 +291,10 @@ describe('work on both sides', () => {
     const two = await TwoFolders.after(`${START}; ${CLASH}`);
     two.here('git rebase side || true');
     two.there('touch .git/index.lock .git/HEAD.lock .git/refs/heads/main.lock');
-    expect([two.sides.here, two.sides.there].map((side) => side.marks([''])['']?.busy)).toEqual(['rebase', 'locked']);
+    expect([two.sides.here, two.sides.there].map((side) => side.fingerprints([''])['']?.busy)).toEqual([
+      'rebase',
+      'locked',
+    ]);
     two.sides.there.removeDeadLocks(['']);
     await two.round({ files: 'here' });
     expect(two.there('git status -s; find .git -name "*.lock"')).toBe('UU b\n');
@@ -302,7 +305,7 @@ describe('work on both sides', () => {
     two.there('echo 2 > b; git rm -q a; git commit -qam there; echo 3 > b; echo x > x; git add x');
     two.here('git checkout -q other');
     const deciding = async (round: GitRound): Promise<void> => {
-      expect(round.isSplit(true)).toBe(true);
+      expect(round.isOnOtherBranch(true)).toBe(true);
       expect([...(await round.committed(['a', 'b', 'x']))]).toEqual([
         ['a', null],
         ['b', { mode: 0o100644, content: Buffer.from('2\n') }],

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { GitDelta } from '../../../../src/sync/rules/git-state.ts';
-import { gitMarksSchema } from '../../../../src/protocol/sync/git-calls.ts';
+import { gitFingerprintsSchema } from '../../../../src/protocol/sync/git-calls.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { toolFolder } from '../../../fixtures/real-tools.ts';
 import { START, TwoFolders } from './two-folders.ts';
@@ -107,7 +107,7 @@ describe('what a node answers', () => {
     await two.round();
     expect(two.sh('outside', 'ls -A')).toBe('');
     for (const folder of ['..', '/x', 'a/.git/b'])
-      expect(gitMarksSchema.safeParse({ [folder]: { mark: '', busy: null } }).success).toBe(false);
+      expect(gitFingerprintsSchema.safeParse({ [folder]: { mark: '', busy: null } }).success).toBe(false);
   });
 });
 

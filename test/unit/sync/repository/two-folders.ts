@@ -8,7 +8,7 @@ import { type GitAgreed, GitRound } from '../../../../src/sync/repository/git-ro
 import { type GitChange, prepareGitChange } from '../../../../src/sync/repository/git-shelf.ts';
 import { GitEndpoint } from '../../../../src/sync/repository/git-endpoint.ts';
 import type { GitCall } from '../../../../src/sync/repository/git-link.ts';
-import { GIT_PIECE_BYTES, gitMarksSchema } from '../../../../src/protocol/sync/git-calls.ts';
+import { GIT_PIECE_BYTES, gitFingerprintsSchema } from '../../../../src/protocol/sync/git-calls.ts';
 
 export const START = 'git init -q -b main; seq 9 > a; echo 1 > b; git add .; git commit -qm start';
 const ASK = `git status --porcelain -b; git for-each-ref refs/heads refs/tags refs/remotes refs/notes; git ls-files -s -v
@@ -94,9 +94,9 @@ export class TwoFolders {
       withheld: () => new Map(),
       here,
       there: this.wrap(call),
-      marks: {
-        here: here.marks(this.repositories),
-        there: gitMarksSchema.parse(throughJson(there.marks(this.repositories))),
+      fingerprints: {
+        here: here.fingerprints(this.repositories),
+        there: gitFingerprintsSchema.parse(throughJson(there.fingerprints(this.repositories))),
       },
       agreed: new StoredMap<GitAgreed>(join(this.top, 'agreed')),
       nodeName: 'n1',
@@ -106,7 +106,7 @@ export class TwoFolders {
       shelve: (change, waits) => this.shelf.push({ change: throughJson(change), waits }),
     });
     await deciding?.(round);
-    await round.before({ isHeld, isSplit: round.isSplit(false) });
+    await round.before({ isHeld, isOnOtherBranch: round.isOnOtherBranch(false) });
     if (files !== 'none') this.copy(files);
     await between?.(round);
     return round.after();

@@ -8,7 +8,7 @@ import {
   PLAIN_IGNORED,
   RECIPES,
   recipeOf,
-  tellingLocks,
+  identifyingLockfiles,
 } from '../../../../src/sync/rules/dependency-recipes.ts';
 import { prepareSteps, type PrepareSettings, withoutOwnInstall } from '../../../../src/sync/rules/prepare-steps.ts';
 import { PREPARE_STEPS_MAX, prepareStepSchema } from '../../../../src/protocol/sync/tree-session.ts';
@@ -23,7 +23,9 @@ function plan(
   used: Readonly<Record<string, DependencyRecipe>> = {},
 ) {
   // What the scan tells is what these rules ask for.
-  expect(folders.filter((folder) => !isDependencyFolder(folder) && tellingLocks(folder).length === 0)).toEqual([]);
+  expect(folders.filter((folder) => !isDependencyFolder(folder) && identifyingLockfiles(folder).length === 0)).toEqual(
+    [],
+  );
   expect(files.filter((file) => !isDependencyFile(file))).toEqual([]);
   const facts = { folders, files, used: new Map(Object.entries(used)), lists: new Map() };
   return prepareSteps(facts, { ...NO_SETTINGS, ...settings });

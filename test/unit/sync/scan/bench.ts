@@ -95,7 +95,7 @@ export const sourcesOf = (scan: Scan): string[] =>
 export const topsOf = (scan: Scan): Record<string, string> =>
   Object.fromEntries(notFolders(scan).flatMap(([path, { top }]) => (top === undefined ? [] : [[path, top]])));
 
-export const outOf = ({ out }: Scan): Record<string, string> => Object.fromEntries(out);
+export const outOf = ({ excluded }: Scan): Record<string, string> => Object.fromEntries(excluded);
 
 /** All paths below the root, except `.git`. */
 export function namesBelow(root: string, folder = ''): string[] {

@@ -82,16 +82,16 @@ function take(made: Bench, [kind, one, other]: Step, asked: Asked): Asked {
 }
 
 /** Which file of a top is marked as built may differ, and a first look can't know how a file was last written. */
-function comparable({ entries, out, repositories, facts, treeRules, secrets }: Scan & Partial<ScanHere>): object {
+function comparable({ entries, excluded, repositories, facts, treeRules, secrets }: Scan & Partial<ScanHere>): object {
   const built = new Set([...entries.values()].flatMap((entry) => ('isBuilt' in entry ? [entry.top] : [])));
   const plain = Object.fromEntries(
     [...entries].map(([at, entry]) => [at, { ...entry, isBuilt: undefined, isRewritten: undefined }]),
   );
-  return { entries: plain, built, out: Object.fromEntries(out), repositories, facts, treeRules, secrets };
+  return { entries: plain, built, excluded: Object.fromEntries(excluded), repositories, facts, treeRules, secrets };
 }
 
-function expectComplete(root: string, { entries, out }: Scan): void {
-  const tops = new Set(out.keys());
+function expectComplete(root: string, { entries, excluded }: Scan): void {
+  const tops = new Set(excluded.keys());
   for (const at of namesBelow(root)) expect([at, entries.has(at)]).toEqual([at, !isWithin(at, tops)]);
   for (const at of [...entries.keys(), ...tops])
     if (at.includes('/')) expect(entries.get(folderOf(at))?.kind).toBe('folder');

@@ -39,7 +39,7 @@ test('what is unchanged stays the same object, and earlier scans stay as they we
   const made = new Bench(temporary(), { a: '1', 'in/b': '2', 'node_modules/x': '' });
   const first = await made.scan();
   const second = await made.scan();
-  for (const field of ['entries', 'out', 'treeRules'] as const) expect(second[field]).toBe(first[field]);
+  for (const field of ['entries', 'excluded', 'treeRules'] as const) expect(second[field]).toBe(first[field]);
   made.write({ a: '22' });
   chmodSync(made.at('a'), 0o4750);
   const third = await made.scan();
@@ -48,7 +48,7 @@ test('what is unchanged stays the same object, and earlier scans stay as they we
     { size: 2, mode: 0o750, hash: null },
   ]);
   for (const path of ['in', 'in/b']) expect(third.entries.get(path)).toBe(first.entries.get(path));
-  expect(third.out).toBe(first.out);
+  expect(third.excluded).toBe(first.excluded);
 });
 
 test('a note holds at once, in later scans and after a restart, until the file changes', async () => {

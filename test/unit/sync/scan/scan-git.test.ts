@@ -52,11 +52,11 @@ test('sources, ignored files with their tops, and what is out', async () => {
     repositories: [''],
     facts: { notices: [], dependencies: [{ folder: 'node_modules' }] },
   });
-  expect([scan.topOf('out/new/x', false), scan.topOf('gone/x.o', false), scan.topOf('gone/x.c', false)]).toEqual([
-    'out',
-    'gone/x.o',
-    null,
-  ]);
+  expect([
+    scan.ignoredRootOf('out/new/x', false),
+    scan.ignoredRootOf('gone/x.o', false),
+    scan.ignoredRootOf('gone/x.c', false),
+  ]).toEqual(['out', 'gone/x.o', null]);
   expect(['node_modules/.turbo/b', 'out/x.pyc', 'out/x', 'id_rsa'].map((path) => scan.leavesOut(path, false))).toEqual([
     true,
     true,
@@ -64,7 +64,7 @@ test('sources, ignored files with their tops, and what is out', async () => {
     false,
   ]);
   const there = await made.asThere(scan);
-  expect([there.entries, there.out, there.repositories]).toEqual([scan.entries, scan.out, ['']]);
+  expect([there.entries, there.excluded, there.repositories]).toEqual([scan.entries, scan.excluded, ['']]);
   expect((await made.scan({ ship: { git: false } })).repositories).toEqual([]);
   expect((await made.scan({ ship: { exclude: ['.git'] } })).repositories).toEqual([]);
 });
@@ -92,7 +92,7 @@ test('tracked files are sources on both sides whatever ignores them, also those 
   expect(outOf(scan)).toEqual({});
   expect(scan.treeRules.tracked).toEqual(Object.keys(tracked).toSorted());
   const there = await made.asThere(scan);
-  expect([there.entries, there.out]).toEqual([scan.entries, scan.out]);
+  expect([there.entries, there.excluded]).toEqual([scan.entries, scan.excluded]);
 });
 
 test('packages keep their keys, unless the user skips them, and a login in one stays here', async () => {
@@ -121,7 +121,7 @@ test('a folder that ignores itself is a top, or dependencies, or a cache', async
   });
   expect(outOf(scan)).toEqual({ '.ruff_cache': 'cache' });
   expect(scan.facts).toMatchObject({ undecided: [], dependencies: [{ folder: '.venv' }, { folder: 'vendor' }] });
-  expect(scan.topOf('build/new', false)).toBe('build');
+  expect(scan.ignoredRootOf('build/new', false)).toBe('build');
 });
 
 test('a tracked file behind a link is gone, and one that became a folder is that folder', async () => {
@@ -227,9 +227,9 @@ test.each(['.gitignore', 'src/.gitignore'])('a FIFO as %s is named, and not wait
 test('filters and tracked files that are left out give standing notices', async () => {
   const made = committed({ 'docs/.gitattributes': '*.bin filter=swap\n' });
   made.git('config', 'filter.swap.clean', 'tr a b');
-  expect((await made.scan()).facts.standing).toEqual([expect.stringContaining('by a filter (swap)')]);
+  expect((await made.scan()).facts.recurring).toEqual([expect.stringContaining('by a filter (swap)')]);
   const { facts } = await made.scan({ ship: { git: false, exclude: ['src', 'a.c'] } });
-  expect(facts.standing).toEqual(['git there misses 2 tracked files that .meshworkignore or --exclude leaves out']);
+  expect(facts.recurring).toEqual(['git there misses 2 tracked files that .meshworkignore or --exclude leaves out']);
 });
 
 test('a folder of a work tree follows the rules from above', async () => {
@@ -238,7 +238,7 @@ test('a folder of a work tree follows the rules from above', async () => {
   for (const path of ['a.o', 'cache/x', 'in/cache', 'mine']) made.write({ [`apps/web/${path}`]: '' });
   const scan = await made.fresh({}, made.at('apps/web'));
   expect([sourcesOf(scan), scan.repositories]).toEqual([['in/cache', 'kept.o'], []]);
-  expect(scan.facts.standing).toEqual([expect.stringContaining(`is a folder of the repository ${made.root}, so`)]);
+  expect(scan.facts.recurring).toEqual([expect.stringContaining(`is a folder of the repository ${made.root}, so`)]);
   expect((await made.asThere(scan, {}, made.at('apps/web'))).entries).toEqual(scan.entries);
   const ignored = await made.fresh({}, made.at('out'));
   expect(sourcesOf(ignored)).toEqual(['.gitignore', 'a.o']);
@@ -270,7 +270,7 @@ test('of joined folders only the parts are scanned, and a missing part is no del
     'dep/node_modules/z',
     'dep/y.o',
   ]);
-  expect([...scan.out.keys()].toSorted()).toEqual(['.meshworkignore', 'a/other', 'third']);
+  expect([...scan.excluded.keys()].toSorted()).toEqual(['.meshworkignore', 'a/other', 'third']);
   expect([scan.repositories, scan.leavesOut('third/new', false)]).toEqual([['a/app'], true]);
   expect((await made.asThere(scan)).entries).toEqual(scan.entries);
   rmSync(made.at('dep'), { recursive: true });

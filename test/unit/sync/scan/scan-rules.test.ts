@@ -15,7 +15,8 @@ const dependenciesOf = ({ facts }: ScanHere): string[] => facts.dependencies.map
 async function scanBoth(made: Bench, asked: Asked = {}): Promise<ScanHere> {
   const scan = await made.scan(asked);
   const there = await made.asThere(scan);
-  const isKeptHere = (path: string): boolean => scan.out.get(path) === 'secret' || scan.out.get(path) === 'outward';
+  const isKeptHere = (path: string): boolean =>
+    scan.excluded.get(path) === 'secret' || scan.excluded.get(path) === 'outward';
   expect(sourcesOf(there).filter((path) => !isKeptHere(path))).toEqual(sourcesOf(scan));
   expect(
     Object.entries(topsOf(there))
@@ -116,7 +117,7 @@ describe.each([true, false])('with git: %s', (isGit) => {
     const made = project({ ...files, ...read }, isGit ? ['tracked.env'] : null);
     const first = await scanBoth(made);
     const secret = ['.env', '.npmrc', 'certs/a.key', 'id_rsa', ...(isGit ? [] : ['tracked.env'])];
-    expect([first.facts.withheld, first.facts.undecided, [...first.out.keys()].toSorted()]).toEqual([
+    expect([first.facts.withheld, first.facts.undecided, [...first.excluded.keys()].toSorted()]).toEqual([
       secret,
       secret,
       secret,

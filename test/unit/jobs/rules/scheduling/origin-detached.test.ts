@@ -138,7 +138,7 @@ describe('an outcome that was unknown', () => {
     world.waitFor(world.nowMs + DEFAULT_TIMINGS.reconnectMs);
     expect(world.result(job)).toMatchObject({ kind: 'unknown' });
     expect(world.sent(world.link('beta', 'link_up'))).toEqual(['attach beta #1']);
-    expect(world.end('beta', job)).toMatchObject([{ kind: 'late', loose: { attempt: 1, unwanted: false } }]);
+    expect(world.end('beta', job)).toMatchObject([{ kind: 'late', unresolved: { attempt: 1, unwanted: false } }]);
     expect(world.link('beta', 'link_down')).toEqual([]);
     expect(world.link('beta', 'link_up')).toEqual([]);
   });
@@ -181,7 +181,7 @@ describe('a job of unknown outcome whose node says that it runs', () => {
     const { world, job } = resumedWorld();
     expect(world.origin.resumedJobs).toEqual([job]);
     expect(world.origin.nextDeadlineMs()).toBeNull();
-    expect(world.end('beta', job)).toMatchObject([{ kind: 'late', loose: { attempt: 1, unwanted: false } }]);
+    expect(world.end('beta', job)).toMatchObject([{ kind: 'late', unresolved: { attempt: 1, unwanted: false } }]);
     expect(world.origin.resumedJobs).toEqual([]);
     expect([finishes(world), world.asked()]).toEqual([1, ['1@beta']]);
   });
@@ -225,13 +225,13 @@ describe('a job of unknown outcome whose node says that it runs', () => {
     world.receive('beta', attached(job));
     expect(world.origin.resumedJobs).toEqual([job]);
     const outcome = { kind: 'cancelled', code: null, signal: 'SIGTERM' } as const;
-    expect(world.end('beta', job, 1, outcome)).toMatchObject([{ kind: 'late', loose: { unwanted: true } }]);
+    expect(world.end('beta', job, 1, outcome)).toMatchObject([{ kind: 'late', unresolved: { unwanted: true } }]);
   });
 
   test('is not resumed where it is to be ended, because its client is gone', () => {
     const { world, job } = resumedWorld({ endsWithClient: () => true });
     expect(world.origin.resumedJobs).toEqual([]);
-    expect(world.end('beta', job)).toMatchObject([{ kind: 'late', loose: { unwanted: true } }]);
+    expect(world.end('beta', job)).toMatchObject([{ kind: 'late', unresolved: { unwanted: true } }]);
   });
 });
 
@@ -245,7 +245,7 @@ describe('a job that may be run again', () => {
     world.run(other, job, 2);
     world.set(first, { reachable: true, state: 'alive' });
     expect(world.sent(world.link(first, 'link_up'))).toEqual([`job.cancel ${first}`, `attach ${first} #1`]);
-    expect(world.end(first, job, 1)).toMatchObject([{ kind: 'late', loose: { attempt: 1, unwanted: true } }]);
+    expect(world.end(first, job, 1)).toMatchObject([{ kind: 'late', unresolved: { attempt: 1, unwanted: true } }]);
     world.end(other, job, 2);
     expect(world.result(job)).toMatchObject({ kind: 'ended', attempts: 2, place: { name: other } });
     expect(world.result(job)?.reruns).toHaveLength(1);
@@ -346,7 +346,7 @@ describe('jobs of an earlier daemon', () => {
 
   test('of unknown outcome are asked after too', () => {
     const world = new OriginWorld([slotless, one('beta', { node: AWAY })]);
-    world.step({ kind: 'restore_loose', loose: { job: jobId(1), attempt: 1, place: PLACE, unwanted: false } });
+    world.step({ kind: 'restore_loose', unresolved: { job: jobId(1), attempt: 1, place: PLACE, unwanted: false } });
     expect(world.sent(world.link('beta', 'link_up'))).toEqual(['attach beta #1']);
     expect(world.end('beta', jobId(1))).toMatchObject([{ kind: 'late' }]);
   });

@@ -107,7 +107,7 @@ function summary(effects: readonly OriginEffect[]): string {
       case 'start':
         return `start ${names.get(effect.place.node)} #${effect.attempt}`;
       case 'attach':
-        return `attach ${names.get(effect.place.node)} #${effect.attempt}${effect.loose ? ' loose' : ''}`;
+        return `attach ${names.get(effect.place.node)} #${effect.attempt}${effect.unresolved ? ' loose' : ''}`;
       case 'detached':
       case 'requeued':
         return `${effect.kind} #${effect.attempt}`;
@@ -115,7 +115,7 @@ function summary(effects: readonly OriginEffect[]): string {
       case 'late':
       case 'given_up':
       case 'lost_again':
-        return `${effect.kind} #${effect.loose.attempt}`;
+        return `${effect.kind} #${effect.unresolved.attempt}`;
       case 'state':
       case 'probe':
       case 'reach':

@@ -2,18 +2,18 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { reconcile, type ReconcileRules } from '../../../../../src/sync/rules/round/reconcile.ts';
 import {
-  type At,
+  type MaybeEntry,
   FOLDER,
   foldersAbove,
   hasSameContent,
   isFileOrLink,
   isSame,
   type States,
-  unitsOf,
+  atomicUnitsOf,
 } from '../../../../../src/sync/rules/round/path-states.ts';
 import type { Entry, FileEntry } from '../../../../../src/protocol/sync/file-entry.ts';
 
-type Tree = Readonly<Record<string, At>>;
+type Tree = Readonly<Record<string, MaybeEntry>>;
 
 const file = (hash: string, timeUs = 1, mode = 0o644): FileEntry => ({ kind: 'file', size: 1, mode, timeUs, hash });
 const mapOf = (tree: Tree) =>
@@ -24,16 +24,16 @@ function decide(agreedTree: Tree, hereTree: Tree, thereTree: Tree, more: Partial
   const [agreed, here, there] = [mapOf(agreedTree), mapOf(hereTree), mapOf(thereTree)];
   const paths = new Set([...agreed.keys(), ...here.keys(), ...there.keys()]);
   const differs = (path: string) => [here, there].some((side) => !isSame(side.get(path), agreed.get(path)));
-  const topOf = (path: string) => (path.startsWith('build') ? 'build' : null);
+  const ignoredRootOf = (path: string) => (path.startsWith('build') ? 'build' : null);
   const states: States = {
     agreed,
     here,
     there,
     changed: new Set([...paths].filter(differs)),
-    topOf,
+    ignoredRootOf,
     builds: new Set(['build']),
   };
-  const units = unitsOf(states);
+  const units = atomicUnitsOf(states);
   const rules: ReconcileRules = { units, waits: new Set(), winnerAt: () => 'here', merged: new Map(), ...more };
   const { plan, losers } = reconcile(states, rules);
   const result = mapOf({ ...agreedTree, ...Object.fromEntries(plan) });
@@ -44,7 +44,7 @@ describe('the table', () => {
   const [old, mine, theirs, both] = [file('old'), file('mine', 2), file('theirs', 3), file('both', 3)];
   const ofNodes = { winnerAt: () => null };
 
-  it.each<[string, At, At, At, Partial<ReconcileRules>, At, string[]]>([
+  it.each<[string, MaybeEntry, MaybeEntry, MaybeEntry, Partial<ReconcileRules>, MaybeEntry, string[]]>([
     ['a change that waits', old, old, theirs, { waits: new Set(['a']) }, old, []],
     ['the same content', old, file('new', 2), file('new', 3), {}, file('new', 3), []],
     ['a touch there', old, old, file('old', 5), {}, file('old', 5), []],
@@ -110,7 +110,7 @@ describe('the table', () => {
 describe('any three states', () => {
   const PATHS = ['a', 'a/x', 'a/x/y', 'a/z', 'b', 'b-wal', 'build', 'build/o', 'build/p'];
   const anyAt = fc.oneof(
-    fc.constantFrom<At>(undefined, FOLDER, FOLDER, { kind: 'link', target: 't' }),
+    fc.constantFrom<MaybeEntry>(undefined, FOLDER, FOLDER, { kind: 'link', target: 't' }),
     fc.tuple(fc.constantFrom('1', '2', '3'), fc.nat(2)).map(([hash, timeUs]) => file(hash, timeUs)),
   );
   const anyChange = fc.dictionary(fc.constantFrom(...PATHS), anyAt, { noNullPrototype: true });
