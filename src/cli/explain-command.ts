@@ -37,32 +37,34 @@ export async function explainCommand(
   });
 }
 
+/** One sentence: where the command would run, and why. */
+function verdictOf({ error, route, would_run_on: node }: ExplainReport): string {
+  // The rest of an error are the reasons that are listed below, and a route begins with its place.
+  const [why = ''] = error?.message.split(/, so nothing ran:\n|\n/) ?? [route.replace(/^[\w.-]+: /, '')];
+  return `This command runs on ${error === undefined ? node : 'no node'}: ${why.replace(/\.$/, '')}.`;
+}
+
 export function explainView(report: ExplainReport): string {
   const lines = [
+    escapeControls(verdictOf(report)),
+    '',
     `class     ${report.class} (${escapeControls(report.class_reason)})`,
     `tools     ${report.tools.length === 0 ? 'none of its own' : report.tools.map((tool) => escapeControls(tool)).join(', ')}`,
   ];
-  if (report.error === undefined)
-    lines.push(`runs on   ${escapeControls(report.would_run_on ?? '-')}`, `route     ${escapeControls(report.route)}`);
-  else {
-    // The rest of the message are the reasons that are listed below.
-    const [what = ''] = report.error.message.split(/, so nothing ran:\n|\n/);
-    lines.push(`runs on   no node: ${escapeControls(what)}`);
-  }
   if (report.slotless) lines.push('slot      none: it runs beside the slots, unless that node is of an older release');
   if (report.expected !== null) {
-    const source = report.expected.source === 'history' ? 'from earlier runs' : `assumed of what is ${report.class}`;
+    const source =
+      report.expected.source === 'history' ? 'from earlier runs' : 'a guess, since no earlier run is known';
     lines.push(`takes     about ${formatDuration(report.expected.seconds_here * MS_PER_SECOND)} here (${source})`);
     const { memory_peak_bytes: peakBytes } = report.expected;
     if (peakBytes !== undefined) lines.push(`needs     about ${formatSize(peakBytes)} of memory (from earlier runs)`);
   }
-  if (report.candidates.length > 0)
-    lines.push('', 'candidates, best first (the score estimates the seconds until the end):');
+  if (report.candidates.length > 0) lines.push('', 'candidates, best score first:');
   for (const candidate of report.candidates) {
     const terms = Object.entries(candidate.terms)
       .filter(([, seconds]) => seconds >= 0.05)
-      .map(([name, seconds]) => `${round(seconds)} ${TERM_TEXTS[name] ?? name}`);
-    const sum = terms.length > 1 ? ` = ${terms.join(' + ')}` : '';
+      .map(([name, seconds]) => `${formatDuration(seconds * MS_PER_SECOND)} ${TERM_TEXTS[name] ?? name}`);
+    const sum = terms.length > 1 ? `: ${terms.join(', ')}` : '';
     const mark = candidate.chosen ? '>' : ' ';
     const slow =
       candidate.slowness_source === 'history' && round(candidate.slowness) !== '1'
@@ -72,14 +74,14 @@ export function explainView(report: ExplainReport): string {
     const memory = usableBytes === undefined ? '' : `  (waits for memory: ${formatSize(usableBytes)} are free)`;
     const files = bytes === null ? '' : bytes === 0 ? '  (has the files)' : `  (${formatSize(bytes)} of files to send)`;
     lines.push(
-      `  ${mark} ${escapeControls(candidate.name)}  score ${round(candidate.score_s)}${sum}${slow}${files}${memory}`,
+      `  ${mark} ${escapeControls(candidate.name)}  done in about ${formatDuration(candidate.score_s * MS_PER_SECOND)}${sum}${slow}${files}${memory}`,
     );
   }
   if (report.rejected.length > 0) lines.push('', 'not considered:');
   for (const node of report.rejected) {
-    // A reason that the route names already is not repeated for every node.
+    // A reason that the first line names already is not repeated for every node.
     const texts = node.reasons.map(({ text }) =>
-      report.route.includes(`: ${text}`) ? 'see route' : escapeControls(text),
+      report.route.includes(`: ${text}`) ? 'see above' : escapeControls(text),
     );
     lines.push(`    ${escapeControls(node.name)}  ${texts.join('; ')}`);
   }

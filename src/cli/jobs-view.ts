@@ -1,7 +1,7 @@
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import { escapeControls } from '../util/escape.ts';
-import { ownCommand } from '../util/meshwork-command.ts';
-import { formatDuration, HOUR_MS, MS_PER_SECOND } from '../util/units.ts';
+import { ownCommand, withShortIds } from '../util/meshwork-command.ts';
+import { formatDuration, HOUR_MS } from '../util/units.ts';
 import { adviceOf, awayText, endedByDown, hasLeftChanges, lateText } from '../jobs/rules/node-away-text.ts';
 import type { JobRecord, JobsReport, ListedJob } from '../client/types.ts';
 import { type Cell, type Colour, fitted, headerOf, narrowed, painter, textTable, withoutColumn } from './text-table.ts';
@@ -10,13 +10,12 @@ import { type Cell, type Colour, fitted, headerOf, narrowed, painter, textTable,
 const ID_CHARS_MIN = 8;
 const COMMAND_CHARS_MIN = 20;
 const SESSION_CHARS = 6;
-const HEADERS = ['JOB', 'STATE', 'NODE', 'AGE', 'QUEUED', 'TOOK', 'FROM', 'PROJECT', 'SESSION', 'COMMAND'];
+/** Scripts rely on the places of these columns. */
+const HEADERS = ['JOB', 'STATE', 'NODE', 'AGE', 'TOOK', 'FROM', 'PROJECT', 'SESSION', 'COMMAND'];
 /** Columns that say whose job it is. They are shown only if a job waits for another one. */
 const OWNERS = ['SESSION', 'PROJECT'];
 /** The columns that are dropped in a narrow terminal, in this order. */
-const LEFT_OUT = ['QUEUED', 'AGE', 'TOOK', 'FROM'];
-/** Every job is in the queue for a moment, which is not worth showing. */
-const QUEUED_MS_MIN = MS_PER_SECOND;
+const LEFT_OUT = ['AGE', 'TOOK', 'FROM'];
 const PORTS_SHOWN_MAX = 2;
 const LATE_SHOWN_MAX = 5;
 const LATE_SHOWN_MS = HOUR_MS;
@@ -28,9 +27,8 @@ export function jobsView(report: JobsReport, nowMs: number, columns: number | nu
   if (report.jobs.length === 0) lines.push('no jobs');
   else {
     const idChars = idCharsOf(report.jobs.map(({ job }) => job));
-    const header = headerOf(HEADERS, ['AGE', 'QUEUED', 'TOOK']);
-    const all = [header, ...report.jobs.map((job) => cellsOf(job, idChars, nowMs))];
-    const rows = report.jobs.some(hasQueued) ? all : withoutColumn(all, 'QUEUED');
+    const header = headerOf(HEADERS, ['AGE', 'TOOK']);
+    const rows = [header, ...report.jobs.map((job) => cellsOf(job, idChars, nowMs))];
     const isContended = report.jobs.some(({ waits_for: waitsFor = [] }) => waitsFor.length > 0);
     const shown = isContended
       ? fittedTo(rows, columns, [...LEFT_OUT, ...OWNERS])
@@ -40,7 +38,7 @@ export function jobsView(report: JobsReport, nowMs: number, columns: number | nu
   if (report.more > 0) lines.push(paint('dim', `and ${report.more} more (\`${ownCommand('jobs --all')}\`)`));
   const late = report.jobs.filter((job) => isLateNews(job, nowMs)).slice(0, LATE_SHOWN_MAX);
   const notices = [...report.notices, ...awayNotices(report.jobs), ...late.map(lateText)];
-  for (const notice of notices) lines.push(paint('yellow', `! ${escapeControls(notice)}`));
+  for (const notice of notices) lines.push(paint('yellow', `! ${escapeControls(withShortIds(notice))}`));
   return lines.join('\n');
 }
 
@@ -64,11 +62,10 @@ function isLateNews(job: JobRecord, nowMs: number): boolean {
   return job.untold === true || (mayWait && nowMs - (job.finished_ms ?? 0) < LATE_SHOWN_MS);
 }
 
-const hasQueued = (job: JobRecord): boolean => job.state === 'queued' || job.queue_ms >= QUEUED_MS_MIN;
-
-/** The time since the job's command began, or since the end of a job that never ran; `-` until then. */
+/** The time since the job's command began, or since the end of a job that never ran. In the queue: its wait. */
 export function ageText(job: JobRecord, nowMs: number): string {
-  if (job.state === 'queued' || (job.state !== 'finished' && job.attempts === 0)) return '-';
+  if (job.state === 'queued') return formatDuration(job.queue_ms);
+  if (job.state !== 'finished' && job.attempts === 0) return '-';
   if (job.state === 'running' && job.duration_ms > 0) return formatDuration(job.duration_ms);
   return formatDuration(Math.max(0, nowMs - job.submitted_ms - job.queue_ms - job.sync_ms - job.dispatch_ms));
 }
@@ -111,7 +108,6 @@ function cellsOf(job: ListedJob, idChars: number, nowMs: number): Cell[] {
     { text: escapeControls(stateText(job)), colour: colourOf(job) },
     { text: escapeControls(placeOf(job, idChars)) },
     { text: ageText(job, nowMs), right: true },
-    { text: hasQueued(job) ? formatDuration(job.queue_ms) : '-', right: true },
     { text: job.duration_ms > 0 ? formatDuration(job.duration_ms) : '-', right: true },
     { text: escapeControls(job.origin) },
     { text: escapeControls(job.project?.split('/').at(-1) || (job.project ?? '-')) },

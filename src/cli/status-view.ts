@@ -123,9 +123,9 @@ function runningRows(running: readonly JobRecord[]): Rows {
   ];
 }
 
-/** `2/4`, or `2/4 and 1` if a job runs beside the slots. */
+/** `2/4`, or `2/4 +1 without a slot` if a job runs beside the slots. */
 function slotsText({ slots, jobs_slotless: slotless }: NodeReport, running: number): string {
-  return `${running - (slotless ?? 0)}/${slots ?? '?'}${slotless ? ` and ${slotless}` : ''}`;
+  return `${running - (slotless ?? 0)}/${slots ?? '?'}${slotless ? ` +${slotless} without a slot` : ''}`;
 }
 
 function cellsOf(node: NodeReport, isLocal: boolean, hasBars: boolean): Cell[] {
@@ -161,11 +161,11 @@ function percentText(percent: number, hasBar: boolean): string {
  */
 function stateCell({ state, status, stopped, away }: NodeReport): Cell {
   if (stopped === true && state !== 'left') return { text: 'stopped', colour: 'dim' };
-  if (away !== undefined) return { text: 'unreachable', colour: 'yellow' };
+  if (away !== undefined || state === 'suspect' || state === 'dead') return { text: 'unreachable', colour: 'yellow' };
   if (state === 'alive') {
     return status === 'overloaded' ? { text: status, colour: 'yellow' } : { text: state, colour: 'green' };
   }
-  return { text: state, colour: state === 'suspect' ? 'yellow' : 'red' };
+  return { text: state, colour: 'red' };
 }
 
 const queued = ({ jobs_queued: jobs }: NodeReport): string => (jobs === null || jobs === 0 ? '' : ` +${jobs} queued`);

@@ -261,7 +261,8 @@ export class JoinAndLeave {
   #leaveNotices(old: Mesh): string[] {
     if (old.trust.members.size === 1) return ['this node was in no mesh with others'];
     const notices: string[] = [];
-    if (old.links.peers.length === 0) notices.push('no other node could be told: they will see this one as dead');
+    if (old.links.peers.length === 0)
+      notices.push('no other node could be told: they will see this one as unreachable');
     if (leftWithoutAdmin(old, this.id).length > 0) {
       notices.push('this node was the only admin: the others can no longer invite or revoke');
     }

@@ -52,7 +52,7 @@ describe('open files of the calling shell', () => {
       '/dev/fd/3 /dev/fd/4 /dev/fd/5 /dev/fd/6 /dev/fd/7 /dev/fd/8 /dev/fd/9\n',
       /^$/,
     ],
-    ["explain -- cat <(echo one) | grep -c '^route  *here: .*/dev/fd/63'", '1\n', /^$/],
+    ["explain -- cat <(echo one) | grep -c '^This command runs on .*/dev/fd/63'", '1\n', /^$/],
   ])('work: %s', async (words, stdout, stderr) => {
     const ran = await type(peer.project({}), `meshwork ${words}`);
     expect(ran).toEqual({ code: 0, stdout, stderr: expect.stringMatching(stderr) });
@@ -143,7 +143,7 @@ describe('a restart', () => {
       meshwork restart >/dev/null
       meshwork status --short
       meshwork run --local --cpus 1 -- echo ran
-      meshwork status | grep -c '0/1 and 1'
+      meshwork status | grep -c '0/1 +1 without a slot'
       meshwork cancel $job >/dev/null`;
     expect((await type(peer.project({}), line)).stdout).toMatch(/^meshwork: 0\/1 slots here.*\nran\n1\n$/);
   });

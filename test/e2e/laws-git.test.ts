@@ -89,7 +89,7 @@ describe('a job that commits and ends during a rebase here', () => {
     here('git rebase side || true');
     const record = (): string => readFileSync(join(desk.home, 'workspaces/jobs', `${job}.1.json`), 'utf8');
     await until('a round has met the rebase', () => record().includes('for a while no files'));
-    expect(await end()).toContain(`apply ${job}`);
+    expect(await end()).toContain(`apply ${job.slice(0, 14)}`);
     expect(here('cat b')).toBe('1\n');
     expect((await desk.run(['apply', job])).code).not.toBe(0);
     here(ENDS[how]);

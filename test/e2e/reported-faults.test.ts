@@ -71,7 +71,7 @@ it('a folder in no project is told as such, with what to do', async () => {
 it('explain has one estimate in seconds, and calls a score a score', async () => {
   const text = (await run('explain', '--', 'make')).stdout.toString();
   expect(text).toMatch(/^takes +about [\d.]+ (s|min) here/m);
-  expect(text).toMatch(/ score [\d.]+/);
+  expect(text).toMatch(/ done in about [\d.]+/);
 });
 
 it('a terminal shows why a command waits, and the bytes of the command as they are', async () => {

@@ -205,7 +205,7 @@ async function leftUnheard(context: CliContext, { purge, force }: LeaveOptions, 
     throw new MeshError(error.code, `${error.message}. ${stopped}`, error);
   }
   if (force === true) {
-    const notices = ['no other node could be told: they see this one as dead until an admin revokes it'];
+    const notices = ['no other node could be told: they see this one as unreachable until an admin revokes it'];
     return { left_mesh_id: null, mesh_id: null, notices };
   }
   const remedy = `\`${ownCommand('leave --purge --force')}\` removes this node without telling the others`;

@@ -43,7 +43,7 @@ export async function peerChecks(
 /** Whether a peer is linked; if not, why this node refused it, or how its addresses answered. */
 function linkFinding(peer: PeerFindings, advice: string | null): Finding {
   const { name, reachable, refused, dials } = peer;
-  const state = peer.stopped === true ? 'stopped' : peer.state;
+  const state = peer.stopped === true ? 'stopped' : peer.state && 'unreachable';
   if (reachable) return well('link', 'is linked');
   const silent = state === null ? 'nothing was heard of it since the daemon started' : `it is ${state}`;
   if (refused !== null) return fault('link', `no link: it ${refused}`, commandIn(refused));
@@ -53,7 +53,12 @@ function linkFinding(peer: PeerFindings, advice: string | null): Finding {
   if (kinds.has('untrusted') || kinds.has('revoked'))
     return fault('link', `${found}. A new invitation lets this node in again`, ownCommand('leave'));
   if (advice !== null && mayBeBarred(dials)) return fault('link', `${found}. If it is switched on, ${advice}`);
-  return fault('link', found, `on ${name}: meshwork up`);
+  // Only a machine that is awake refuses a connection.
+  if (peer.stopped === true || kinds.has('refused')) return fault('link', found, `on ${name}: meshwork up`);
+  return fault(
+    'link',
+    `${found}. It may be asleep, switched off or on another network, and links by itself once it is back`,
+  );
 }
 
 /** If the peer and this node have different releases, reports the older one as a fault, though they work together. */

@@ -53,16 +53,16 @@ describe('a job in a word or two', () => {
 });
 
 describe('the table of jobs', () => {
-  test('is read at a glance', () => {
+  test('is read at a glance, and keeps its columns when jobs have waited', () => {
     const jobs = [
       record({ state: 'queued', queue_position: 2, executed_on: null, command: 'make\n-j8', queue_ms: 65_000 }),
       ended({ job: '01JD8Z3KBBBBBBBBBBBBBBBBBB' as JobRecord['job'], origin: 'tower', queue_ms: 20_000 }),
     ];
     expect(jobsView({ jobs, more: 3, notices: ['attic did not answer'] }, NOW_MS, null, false)).toBe(
       [
-        'JOB        STATE      NODE       AGE     QUEUED    TOOK  FROM   COMMAND',
-        '01JD8Z3KA  queued #2  -            -  1 min 5 s       -  desk   make -j8',
-        '01JD8Z3KB  exit 0     laptop  45.0 s     20.0 s  12.3 s  tower  npm test',
+        'JOB        STATE      NODE          AGE    TOOK  FROM   COMMAND',
+        '01JD8Z3KA  queued #2  -       1 min 5 s       -  desk   make -j8',
+        '01JD8Z3KB  exit 0     laptop     45.0 s  12.3 s  tower  npm test',
         'and 3 more (`meshwork jobs --all`)',
         '! attic did not answer',
       ].join('\n'),
@@ -77,9 +77,9 @@ describe('the table of jobs', () => {
     const view = (columns: number | null): string[] =>
       jobsView({ jobs, more: 0, notices: [] }, NOW_MS, columns, false).split('\n');
     expect(view(null)).toEqual([
-      'JOB        STATE      NODE                      AGE  QUEUED  TOOK  FROM  PROJECT  SESSION        COMMAND',
-      '01JD8Z3KA  queued #1  after 01JD8Z3KB +1          -    1 ms     -  desk  web      claude 3f2a19  npm test',
-      '01JD8Z3KB  running    laptop              1 min 5 s       -     -  desk  /        pts/3          npm test',
+      'JOB        STATE      NODE                      AGE  TOOK  FROM  PROJECT  SESSION        COMMAND',
+      '01JD8Z3KA  queued #1  after 01JD8Z3KB +1       1 ms     -  desk  web      claude 3f2a19  npm test',
+      '01JD8Z3KB  running    laptop              1 min 5 s     -  desk  /        pts/3          npm test',
     ]);
     expect(view(80)[0]).toBe('JOB        STATE      NODE                FROM  PROJECT  SESSION        COMMAND');
   });
@@ -111,7 +111,9 @@ describe('the table of jobs', () => {
     const { job } = record({});
     const jobs = [ended({ return_code: 4, error: { code: 'incomplete', message: `\`meshwork apply ${job}\`` } })];
     const shownAt = (nowMs: number): string => jobsView({ jobs, more: 0, notices: [] }, nowMs, null, false);
-    expect(shownAt(NOW_MS)).toContain(`exit 4; its changes did not come home then: \`meshwork apply ${job}\``);
+    expect(shownAt(NOW_MS)).toContain(
+      `exit 4; its changes did not come home then: \`meshwork apply ${job.slice(0, 14)}\``,
+    );
     expect(shownAt(NOW_MS + 86_400_000)).not.toContain('apply');
   });
 

@@ -71,7 +71,7 @@ describe('the table of status', () => {
       /alive +12% +50% +0\.50 +1\/4 \+2 queued +linux\/x64 8c +aaaaaaaa +10\.0\.0\.1$/,
     );
     expect(lineOf(view, 'busy')).toMatch(/overloaded .*no link, admin, submits only, facts overridden$/);
-    expect(lineOf(view, 'gone')).toMatch(/dead +- +- +- +- /);
+    expect(lineOf(view, 'gone')).toMatch(/unreachable +- +- +- +- /);
     expect(lineOf(view, 'new')).toMatch(/alive +- +50% +- +1\/\? /);
   });
 
@@ -191,14 +191,16 @@ describe('the text of explain', () => {
     }));
     const view = explainView({ ...report, route: `here: \`make\` is heavy, but stays here: ${text}`, rejected });
     expect(view.split(text)).toHaveLength(2);
-    expect(view).toMatch(/ lap {2}see route; is full\n +tower {2}see route; is full$/m);
+    expect(view).toMatch(/ lap {2}see above; is full\n +tower {2}see above; is full$/m);
   });
 
   test('names the class, the place, every candidate with its terms, and every reason', () => {
     const view = explainView(report);
-    expect(view).toMatch(/^class +heavy \(cargo build\)\ntools +cargo\nruns on +desk\nroute +desk: the best of 2$/m);
-    expect(view).toContain('> desk  score 1.2  (3.0 MiB of files to send)');
-    expect(view).toContain('  lap  score 2 = 1.5 waiting + 0.5 running  (takes 5 × as long as here)  (has the files)');
+    expect(view).toMatch(/^This command runs on desk: the best of 2\.\n\nclass +heavy \(cargo build\)\ntools +cargo\n/);
+    expect(view).toContain('> desk  done in about 1.2 s  (3.0 MiB of files to send)');
+    expect(view).toContain(
+      '  lap  done in about 2.0 s: 1.5 s waiting, 500 ms running  (takes 5 × as long as here)  (has the files)',
+    );
     expect(view).toContain('\ntakes     about 12.3 s here (from earlier runs)\n');
     expect(view).toMatch(/not considered:\n.*; is full$/m);
     expect(view).not.toMatch(CONTROLS);
@@ -212,9 +214,9 @@ describe('the text of explain', () => {
       candidates: [],
       error: { code: 'no_capable_node', message: 'none has a gpu' },
     };
-    expect(explainView(nowhere)).toContain('runs on   no node: none has a gpu');
+    expect(explainView(nowhere)).toContain('runs on no node: none has a gpu.');
     expect(explainView(nowhere)).not.toContain('candidates');
     const listed = { ...nowhere, error: { code: 'x', message: 'none can, so nothing ran:\n  desk: has no gpu' } };
-    expect(explainView(listed)).toContain('runs on   no node: none can\n\nnot considered:');
+    expect(explainView(listed)).toMatch(/^This command runs on no node: none can\.\n\nclass/);
   });
 });

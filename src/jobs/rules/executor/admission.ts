@@ -168,7 +168,7 @@ export class Admission {
     if (this.slotsFree === 0 || from === this.#options.self()) return `has no free slot: ${taken}`;
     const left = this.#slotsForOthers(nowMs);
     if (left === this.#slots) return `has no free slot that is not promised to another node: ${taken}`;
-    return `is full for others: its owner keeps it busy, so it gives them ${left} of its ${this.#slots} slots (share.yield_to_owner)`;
+    return `is busy with work outside of meshwork, so it gives other nodes only ${left} of its ${this.#slots} slots (share.yield_to_owner)`;
   }
 
   /** How many slots other nodes may have in all, counting those that they have now. */

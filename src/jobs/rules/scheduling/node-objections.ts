@@ -147,10 +147,8 @@ function stateReasons(node: Candidate): Reason[] {
       case 'alive':
         break;
       case 'suspect':
-        reasons.push(reasonOf('state', 'is suspect: it went silent'));
-        break;
       case 'dead':
-        reasons.push(reasonOf('state', 'is dead'));
+        reasons.push(reasonOf('state', 'is unreachable'));
         break;
       case 'left':
         reasons.push(reasonOf('state', 'has left the mesh'));

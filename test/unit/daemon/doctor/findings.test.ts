@@ -43,6 +43,11 @@ describe('a peer', () => {
     ['a clock that is late', { clock_ahead_ms: -90_000 }, /^clock: is 1 min 30 s behind this machine's/],
     ['no address', { reachable: false, state: null }, /^link: no link, nothing was heard.*no address of it is known/],
     [
+      'no answer, as when it sleeps,',
+      { reachable: false, state: 'dead', dials: [{ kind: 'timeout', message: 'no answer' }] },
+      /^link: no link, it is unreachable: no answer\. It may be asleep.* → null$/,
+    ],
+    [
       'what it was refused for',
       { reachable: false, refused: 'speaks protocol 9' },
       /^link: no link: it speaks protocol 9/,

@@ -394,7 +394,7 @@ describe('the owner of this machine', () => {
     world.load = BUSY;
     world.run(1);
     expect(world.ask(2, { from: B })).toBe(
-      'full: is full for others: its owner keeps it busy, so it gives them 1 of its 4 slots (share.yield_to_owner)',
+      'full: is busy with work outside of meshwork, so it gives other nodes only 1 of its 4 slots (share.yield_to_owner)',
     );
     expect(world.ask(3, { from: SELF })).toBe('yes');
     expect(world.executor.slotsFree).toBe(2);

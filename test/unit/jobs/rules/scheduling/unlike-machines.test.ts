@@ -46,7 +46,7 @@ describe('a container command whose tool this machine lacks', () => {
     expect(decide(asked).nodes).toEqual(['builder']);
     expect(decide(asked, SECRET)).toEqual({ nodes: [], text: expect.stringMatching(/builder: .env is undecided/) });
     const down = [self({ facts: MAC }), linux('builder', { node: { state: 'dead' } })];
-    expect(decide(asked, {}, down)).toEqual({ nodes: [], text: expect.stringContaining('builder: is dead') });
+    expect(decide(asked, {}, down)).toEqual({ nodes: [], text: expect.stringContaining('builder: is unreachable') });
     expect(decide(asked, {}, MESH.slice(0, 2)).nodes).toEqual(['here']);
   });
 

@@ -191,7 +191,7 @@ describe('the newest products', () => {
   });
 
   test.each([
-    ['dead', candidate('beta', { node: { state: 'dead', reachable: false } }), 'is dead'],
+    ['dead', candidate('beta', { node: { state: 'dead', reachable: false } }), 'is unreachable'],
     ['another platform', candidate('beta', { facts: { os: 'darwin' } }), 'runs darwin'],
     ['without the tool', candidate('beta', { facts: { tools: {} } }), 'has no make'],
   ] as const)('%s: as usual, and the route says what is missing', (_what, beta, why) => {
