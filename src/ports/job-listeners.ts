@@ -7,7 +7,7 @@ import type { LoopbackHost } from './loopback.ts';
 
 /**
  * The processes are searched only if `system.listenersMark` has changed or a job is new. The mark counts sockets, and
- * misses a server that began just as another socket closed. So a search follows after this time anyway.
+ * misses a server that began just as a socket of another program closed. So a search follows after this time anyway.
  */
 const AGE_MS_MAX = 5000;
 /** Searches are slow, so each is followed by a rest of this many times its duration, up to REST_MS_MAX. */
@@ -29,6 +29,7 @@ type Ports = ReadonlyMap<number, readonly LoopbackHost[]>;
 export class JobListeners {
   readonly #running: () => readonly JobTree[];
   #found = new Map<string, Ports>();
+  #servers: readonly number[] = [];
   #last = { mark: '', endMs: Number.NEGATIVE_INFINITY, tookMs: 0 };
   #scanning: Promise<void> | null = null;
 
@@ -51,7 +52,7 @@ export class JobListeners {
   async #scanIfDue(): Promise<void> {
     const ageMs = nowMs() - this.#last.endMs;
     if (ageMs < Math.min(REST_MS_MAX, this.#last.tookMs * SCAN_COST_FACTOR)) return;
-    const mark = await system.listenersMark();
+    const mark = await system.listenersMark(this.#servers);
     const hasNewJob = this.#running().some((tree) => !this.#found.has(attemptName(tree)));
     if (mark !== '' && mark === this.#last.mark && !hasNewJob && ageMs < AGE_MS_MAX) return;
     const startMs = nowMs();
@@ -69,6 +70,7 @@ export class JobListeners {
     this.#found = new Map(
       trees.map(({ name, pids }) => [name, portsOf(listeners.filter(({ pid }) => pids.includes(pid)))]),
     );
+    this.#servers = [...new Set(listeners.map(({ pid }) => pid))];
     this.#last = { mark, endMs: nowMs(), tookMs: nowMs() - startMs };
   }
 }

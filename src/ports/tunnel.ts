@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { IncomingStream, OutgoingStream, StreamMux } from '../protocol/stream-mux.ts';
 import { TUNNEL_WINDOW_BYTES } from '../protocol/ports.ts';
+import { nowMs } from '../platform/machine-loop.ts';
 import { ByteRing } from './byte-ring.ts';
 
 const OFFSET_BYTES = 8;
@@ -43,6 +44,7 @@ export class Tunnel {
   #receivedBytes = 0;
   #isReceivedWhole = false;
   #isClosed = false;
+  #lastUsedMs = nowMs();
   #timer: NodeJS.Timeout | undefined;
 
   /** @param socket must allow half-open connections */
@@ -58,6 +60,11 @@ export class Tunnel {
     // The program at the other end learns of the error by a reset.
     socket.on('error', () => this.reset());
     this.awaitLink();
+  }
+
+  /** When it last carried bytes, if one direction has ended; null while both are open. */
+  get halfClosedQuietSinceMs(): number | null {
+    return this.#isReadWhole || this.#isReceivedWhole ? this.#lastUsedMs : null;
   }
 
   /** Opens streams at the node that has accepted the connection. @returns the fields for `port.connect` */
@@ -133,6 +140,7 @@ export class Tunnel {
       this.#kept.shift();
     }
     this.#kept.push(chunk);
+    this.#lastUsedMs = nowMs();
     this.#readBytes += chunk.byteLength;
     const out = this.#streams?.out;
     out?.write(chunk);
@@ -149,6 +157,7 @@ export class Tunnel {
 
   #onArrived(piece: Buffer | 'end'): void {
     this.#arrived.push(piece);
+    this.#lastUsedMs = nowMs();
     this.#writeNext();
   }
 

@@ -53,7 +53,7 @@ export class Tunnels {
 
   /** Leads a connection that was accepted here to another node. Without a link, it waits for one. */
   lead(socket: Socket, { node, job, port }: Destination): void {
-    if (this.#isFull(node)) return void socket.on('error', () => undefined).resetAndDestroy();
+    if (!this.#makeRoom(node)) return void socket.on('error', () => undefined).resetAndDestroy();
     const id = randomUUID();
     this.#offer(node, id, this.#add(node, id, socket, { port, offeredFor: job }));
   }
@@ -65,7 +65,7 @@ export class Tunnels {
     const link = this.linkTo(node);
     if (link === null) return;
     const isPossible = link.mux.canOpen([forth, back]);
-    const isNew = isPossible && known === undefined && received === null && !this.#isFull(node);
+    const isNew = isPossible && known === undefined && received === null && this.#makeRoom(node);
     const hosts = isNew ? this.#options.admit({ node, job, port }) : null;
     const entry = hosts === null ? known : this.#add(node, id, dialLoopback(hosts, port), { port, offeredFor: null });
     if (entry === undefined) link.send({ t: 'port.done', id, is_whole: false });
@@ -95,10 +95,25 @@ export class Tunnels {
       if (!keeps(node)) for (const { tunnel } of entries.values()) tunnel.reset();
   }
 
-  #isFull(node: NodeId): boolean {
-    const isFull = (this.#byNode.get(node)?.size ?? 0) >= TUNNELS_MAX;
-    if (isFull) this.#options.log.warn('a connection through a port was reset: too many', { node, most: TUNNELS_MAX });
-    return isFull;
+  /**
+   * At the limit, a half-closed connection gives way: its client may be long gone, while its server keeps the socket.
+   * It is the one that has been quiet for longest, at the port that has most of them. A time limit would instead cut
+   * off clients that end their request and wait long for the answer.
+   * @returns whether one more connection fits
+   */
+  #makeRoom(node: NodeId): boolean {
+    const entries = this.#byNode.get(node);
+    if (entries === undefined || entries.size < TUNNELS_MAX) return true;
+    const halfClosed = [...entries.values()].filter(({ tunnel }) => tunnel.halfClosedQuietSinceMs !== null);
+    const counts = new Map<number, number>();
+    for (const { port } of halfClosed) counts.set(port, (counts.get(port) ?? 0) + 1);
+    const countAt = ({ port }: Entry): number => counts.get(port) ?? 0;
+    const sinceMs = ({ tunnel }: Entry): number => tunnel.halfClosedQuietSinceMs ?? 0;
+    const [first] = halfClosed.toSorted((a, b) => countAt(b) - countAt(a) || sinceMs(a) - sinceMs(b));
+    first?.tunnel.reset();
+    if (first === undefined)
+      this.#options.log.warn('a connection through a port was reset: too many', { node, most: TUNNELS_MAX });
+    return first !== undefined;
   }
 
   #add(node: NodeId, id: string, socket: Socket, about: Omit<Entry, 'tunnel'>): Entry {

@@ -125,9 +125,10 @@ export class Linux implements System {
   }
 
   /** Counts the TCP sockets in use. Listing them would take the kernel many milliseconds, however few they are. */
-  async listenersMark(): Promise<string> {
+  async listenersMark(servers: readonly number[]): Promise<string> {
     return ['', '6']
       .flatMap((version) => /^TCP6?: inuse \d+/m.exec(readProc(`/proc/net/sockstat${version}`)) ?? [])
+      .concat(servers.flatMap(socketsOf))
       .join();
   }
 

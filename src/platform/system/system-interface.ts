@@ -93,8 +93,11 @@ export interface System {
   isOwnDisk(type: number): boolean;
   /** The TCP ports on which programs listen here, found without connecting to them. */
   listeningPorts(): Promise<ReadonlySet<number>>;
-  /** A cheap text that nearly always changes when a program starts or stops listening; '' if it is unknown. */
-  listenersMark(): Promise<string>;
+  /**
+   * A cheap text that nearly always changes when a program starts or stops listening; '' if it is unknown.
+   * @param servers processes that are known to listen: the text changes, too, if another listener replaces theirs
+   */
+  listenersMark(servers: readonly number[]): Promise<string>;
   listenersOf(pids: readonly number[]): Promise<Listener[]>;
   /** The TCP connections within localhost that this account has open, each as `127.0.0.1:OWN->127.0.0.1:OTHER`. */
   ownConnections(): Promise<ReadonlySet<string>>;

@@ -1,3 +1,5 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { JobTree } from '../../../src/processes/process-tree.ts';
 import type { JobId } from '../../../src/util/ids.ts';
@@ -16,5 +18,25 @@ it('finds the server of a job that has replaced another one, although the number
     running = [tree];
     await listeners.refresh();
     expect([...listeners.of(tree).keys()]).toEqual([5173]);
+  }
+});
+
+it('finds a listener that has replaced another one of the same job without waiting for the periodic search', async () => {
+  const program = `let server; process.stdin.on('data', () => {
+    server?.close();
+    server = net.createServer().listen(0, () => process.stdout.write(String(server.address().port)));
+  })`;
+  const child = spawn(process.execPath, ['-e', program]);
+  onTestFinished(() => void child.kill());
+  // Searches take no time then, so none rests, and the periodic one never comes.
+  vi.useFakeTimers({ toFake: ['performance', 'hrtime'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const tree = { job: 'job' as JobId, attempt: 1, leaderPid: child.pid ?? 0 };
+  const listeners = new JobListeners(() => [tree]);
+  for (let servers = 0; servers < 3; servers++) {
+    child.stdin.write('next');
+    const port = Number(await once(child.stdout, 'data'));
+    await listeners.refresh();
+    expect([...listeners.of(tree).keys()]).toEqual([port]);
   }
 });

@@ -158,3 +158,33 @@ it('the origin ends connections to its server after the last job that names it, 
   expect(jobs.map(streamsAfter)).toEqual([2, 0]);
   await failed;
 });
+
+it('half-closed connections give way at the limit, those of the port that has most first', async () => {
+  const kept: Socket[] = [];
+  let ends = 0;
+  const keep = (socket: Socket): void =>
+    void kept.push(
+      socket
+        .on('error', () => undefined)
+        .on('end', () => (ends += 1))
+        .resume(),
+    );
+  onTestFinished(() => kept.forEach((socket) => socket.destroy()));
+  const { dial, sides, streamsOpen } = await rig(keep);
+  const slow = await listen(keep);
+  const here = await listen((socket) => sides[0]?.lead(socket, { node: NODE, job: JOB, port: slow }));
+  const answer = buffer(connect({ port: here, host: '127.0.0.1', allowHalfOpen: true }).end());
+  await expect.poll(() => ends).toBe(1);
+  for (let clients = 53; clients <= 530; clients += 53) {
+    for (let count = 0; count < 53; count++)
+      kept.push(
+        dial()
+          .on('error', () => undefined)
+          .end(),
+      );
+    await expect.poll(() => ends).toBeGreaterThan(clients);
+  }
+  expect(Math.max(...streamsOpen())).toBeLessThanOrEqual(2 * 512);
+  kept[0]?.end('late');
+  expect(String(await answer)).toBe('late');
+});
