@@ -1,3 +1,7 @@
+// A restarted daemon must know which attempts it gave to the runner, so that it never starts one twice. So the executor
+// writes each start and end to a journal. Ended attempts are "dropped" when they exceed `KeepBounds`; a short entry
+// then keeps their ids. If the file was damaged, a `lacking` entry says that attempts of one runner may be missing.
+// That holds until another runner process, with another id (`instance`), has taken its place.
 import { z } from 'zod';
 import type { MeshId } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
@@ -43,17 +47,24 @@ export class AttemptJournal {
     if (unread > 0) this.#journal.rewrite();
   }
 
-  /** Whether the journal has all attempts of this runner (null: no runner). Records it if damage has lost some. */
-  updateCompleteness(instance: string | null): boolean {
-    if (this.notice !== null && instance !== null) {
-      this.#lacking = { e: 'lacking', instance };
+  /**
+   * Writes a `lacking` entry if the journal was damaged, and forgets one that is about an earlier runner.
+   * @param runnerId null if there is no runner
+   * @returns whether the journal has all attempts that this runner got
+   */
+  updateCompleteness(runnerId: string | null): boolean {
+    if (this.notice !== null && runnerId !== null) {
+      this.#lacking = { e: 'lacking', instance: runnerId };
       this.#journal.append(this.#lacking);
     }
-    if (this.#lacking !== null && this.#lacking.instance !== instance) this.#lacking = null;
+    if (this.#lacking !== null && this.#lacking.instance !== runnerId) this.#lacking = null;
     return this.notice === null && this.#lacking === null;
   }
 
-  /** Rewrites the journal, with a marker for each dropped attempt. @param mesh for old attempts that name none */
+  /**
+   * Rewrites the file with only what is still kept.
+   * @param mesh is given to attempts of the first release, which name none
+   */
   compact(mesh: MeshId): void {
     this.records.assignMissingMesh(mesh);
     this.#journal.rewrite();

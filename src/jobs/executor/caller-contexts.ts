@@ -1,3 +1,7 @@
+// A command should behave as in the shell where it was typed. So a job brings its submitter's "context": limits,
+// locale, shell functions, git identity, and local ports that should lead back to the origin (`leadBack`). This file
+// checks that context when a slot is asked for, and applies it at the start. `differs` lists, for notices, what can't
+// be matched.
 import { messageOf } from '../../util/errors.ts';
 import type { JobId, NodeId } from '../../util/ids.ts';
 import { err, ok, type Result } from '../../util/result.ts';

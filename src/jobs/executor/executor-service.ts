@@ -1,3 +1,7 @@
+// The executor's I/O. The pure `Executor` decides; this class checks requests, hands attempts to the runner, connects
+// their streams, and writes the journal and the audit log. A `durable` job runs in the background and outlives its
+// client. `workspaces` manages the trees, and a job `isShipped` if it runs in one. A `launcher`, such as Slurm's
+// `srun`, starts commands on another machine. `instance` is the id of the runner's process.
 import { type JobTree, killTrees } from '../../processes/process-tree.ts';
 import { unreachable } from '../../util/assert.ts';
 import { attemptKey, type AttemptKey, attemptName, type JobId, type MeshId, type NodeId } from '../../util/ids.ts';

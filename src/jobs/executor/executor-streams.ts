@@ -1,3 +1,6 @@
+// Pipes an attempt's stdin, stdout and stderr between the runner and the origin. A `mux` carries many streams over one
+// connection, and a receiver grants credit for the bytes that it will take. If the link is lost, the attempt is
+// "parked": the runner keeps its output until the origin attaches again and says how much it has.
 import { type AttemptKey, attemptKey, attemptName } from '../../util/ids.ts';
 import type { Logger } from '../../util/log.ts';
 import type { ExecutorEffect } from '../rules/executor/executor-state.ts';

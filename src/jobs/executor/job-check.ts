@@ -1,3 +1,6 @@
+// Checks a request for a slot (`job.reserve`) against this node: trust, the `exec.*` policy, tools and the directory.
+// An `explicit` request comes from a user who named this node; settings that differ then give a notice (`differs`), not
+// a refusal. With `workspace`, the job runs in a tree.
 import { relative } from 'node:path';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';

@@ -4,8 +4,10 @@ import { attemptKey, attemptName } from '../../util/ids.ts';
 import type { AttemptFacts, KeptAttempt } from '../rules/executor/attempt-records.ts';
 
 /**
- * Takes over the trees of an earlier daemon's attempts, and collects the changes of those that no longer run.
- * @param kept those that the runner knows @returns these with their changes, and the others as ended in an unknown way
+ * After a restart, takes over the trees (`workspaces`) of running attempts, and collects the changes of ended ones.
+ * @param running the attempts that the journal lists as running
+ * @param kept the attempts that the runner still has
+ * @returns `kept` with the changes added, and the attempts in trees that the runner lost, with an unknown outcome
  */
 export async function takeOverWorkspaces(
   running: readonly AttemptFacts[],

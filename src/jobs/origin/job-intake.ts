@@ -1,3 +1,5 @@
+// The first steps of a job: a background (`durable`) job is written to the disk, and then every job is "prepared": its
+// command and project are examined for placement. A failure or a cancellation on the way finishes the job.
 import { errorCodeOf, MeshError, messageOf } from '../../util/errors.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { tellIfBlocked, userFiles } from '../../platform/user-files.ts';

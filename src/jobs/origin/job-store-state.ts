@@ -7,7 +7,7 @@ import type { DroppedEntry, OpenEntry, OriginEntry, PlaceEntry } from '../../pro
 export const DROPPED_KEPT_MAX = 10_000;
 const NESTED_KNOWN_MAX = 4096;
 
-/** A "loose" attempt: the origin has stopped waiting for it, but it may still be running. */
+/** An attempt for which the origin no longer waits, but which may still run. Its journal entry is called `loose`. */
 export interface UnresolvedEntry {
   readonly job: JobId;
   readonly attempt: number;

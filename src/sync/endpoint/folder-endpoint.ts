@@ -1,3 +1,6 @@
+// All that a round does to the files of one endpoint: hash, read, stage, place and clear. To "stage" is to collect new
+// content in a private folder. A "placing" then writes or deletes one path, if that is still as the scan saw it, and a
+// "receipt" records which placings were done, in case of a crash. "Link" means a symbolic link in this file.
 import { createHash } from 'node:crypto';
 import {
   constants,

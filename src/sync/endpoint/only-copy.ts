@@ -4,7 +4,8 @@ import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';
 import type { Endpoint } from './folder-endpoint.ts';
 
 /**
- * Guards against destroying the only copy of a file: whatever removes or overwrites a project's files passes `mayGo`.
+ * Guards against destroying the only copy of a file: whatever removes or overwrites a project's files passes `mayGo`. A
+ * "placing" changes one path from the entry `seen` to `entry`; without `entry` it deletes the path.
  * `test/architecture/only-copy.test.ts` keeps other code from calling `Endpoint.place` and `Endpoint.clear`.
  */
 

@@ -1,3 +1,7 @@
+// Carries out "placings": each changes one path from what the scan saw (`seen`) to `entry`, or deletes it. People and
+// jobs may write at the same time, so new content is first "staged" in a private folder and then swapped in, and the
+// old file is kept until nobody has it open. A placing gives true, false if the path had changed, or an error code. An
+// entry's `twin` is another path of the same hard-linked file, and its `top` the ignored folder that it lies in.
 import {
   constants,
   fchmodSync,
@@ -232,7 +236,10 @@ export class Placer {
     return copied;
   }
 
-  /** Swaps the file in, with a receipt. A temporary file in the project can't be the witness, since people may move it. */
+  /**
+   * Swaps the file in so that, after a crash, the staged file shows whether that happened (`receipts.ts`). A temporary
+   * file in the project can't show that, since people may move it.
+   */
   #swapInWitnessed(ready: string | Buffer, spot: TargetPath, entry: FileEntry): void {
     const { receipts } = this.#options;
     if (!isTemporary(String(ready))) return receipts.witnessed(String(ready), () => this.#swapIn(ready, spot, entry));

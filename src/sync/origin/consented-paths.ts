@@ -1,3 +1,5 @@
+// A round holds a job's changes to "protected" files, which tools here obey, and deletions of most sources. It need not
+// if the user's command names the paths, as `rm -r src` does. This file finds the paths in a parsed command (`Typed`).
 import { relative, resolve } from 'node:path';
 import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';
 import { escapeControls } from '../../util/escape.ts';

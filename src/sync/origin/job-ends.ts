@@ -1,3 +1,6 @@
+// Brings a job's changes home when it ends, and tells the user if that fails. The job's `stage` is `running`, then
+// `done`, `cut` (cancelled or timed out) or `lost`; after a full round it is `home`, or `owed` while changes are still
+// there. Its `terms` name the tree and its node. A "second copy" is a batch's duplicate of a slow job.
 import { MeshError } from '../../util/errors.ts';
 import type { AttemptKey, JobId, NodeId } from '../../util/ids.ts';
 import { namesOf } from '../../util/text.ts';

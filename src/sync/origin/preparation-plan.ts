@@ -1,3 +1,5 @@
+// Plans the "preparation" of a tree: the commands, such as `npm ci`, by which a node installs the dependencies that are
+// not sent. A "recipe" describes one package manager; its `mark` is a file that shows that this manager was used.
 import { hashOf } from '../files/file-content.ts';
 import { bytesOfText } from '../../util/byte-text.ts';
 import type { NodeId } from '../../util/ids.ts';

@@ -1,3 +1,7 @@
+// A project has one round at a time. Callers file a `Wish` for a round with a tree, which its `terms` name, and all
+// wishes for one tree share the next round. For batches, a recent round "serves" further items without a new one, and
+// ended items "linger" to share one. A job's `stage` is `running`, then `done`, `cut` or `lost`; after a full round it
+// is `home`, or `owed` while changes are still there. The fault `rests` means that rounds pause, as during a rebase.
 import { bytesOfText } from '../../util/byte-text.ts';
 import { MeshError, messageOf } from '../../util/errors.ts';
 import type { JobId } from '../../util/ids.ts';

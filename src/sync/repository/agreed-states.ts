@@ -1,11 +1,13 @@
+// Stores, for each git repository of a project, the refs, index and settings that it had in common with a tree after
+// their last round. A state is a map of keys such as `HEAD` to values. All repositories share one stored map.
 import { deltaOf, type GitState, NO_STATE } from '../rules/git-state.ts';
 import type { ObjectFormat } from '../../protocol/sync/git-calls.ts';
 import type { StoredMap } from '../files/stored-map.ts';
 
 export interface Agreement {
-  /** The repository's mark (fingerprint) here when both sides were last alike; null while something is left to do. */
+  /** The repository's fingerprint here when both endpoints were last alike; null while something is left to do. */
   readonly here: string | null;
-  /** The mark of the repository there in the agreed state; null if none is known. */
+  /** The fingerprint of the repository there in the agreed state; null if none is known. */
   readonly there: string | null;
   readonly identity: string;
   readonly format: ObjectFormat;
@@ -47,7 +49,8 @@ export class AgreedStates {
   set(repository: string, agreement: Agreement | null, state: GitState = NO_STATE): void {
     const delta = deltaOf(this.stateOf(repository), state);
     const old = this.#agreements.get(repository);
-    // A crash may leave only some of the keys written. So clear the marks first: none may stand for such a mixture.
+    // A crash may leave only some of the keys written. So clear the fingerprints first: none may stand for such a
+    // mixture.
     if (delta.length > 0 && old !== undefined) this.#note(repository, { ...old, here: null, there: null });
     for (const [key, value] of delta) this.#stored.set(`${repository}\0${key}`, value);
     this.#note(repository, agreement);

@@ -1,3 +1,7 @@
+// `.git` is never copied as files. Each repository is read as a state (a map of refs, index entries, stashes and
+// settings), and the states here and there are merged against the agreed one. The node's changes come home first, or go
+// on the shelf; then the result is sent there. A `mark` is a fingerprint of a state, '' if unknown. In mode `full`
+// changes go both ways, in `outward` only there, and `overwrite` discards those of the node.
 import { ownCommand } from '../../util/meshwork-command.ts';
 import {
   areSplit,
@@ -326,9 +330,9 @@ export class Exchange {
   async #makeHere(): Promise<void> {
     const { repositories, mode, nodeName, notifyOnce, withheld } = this.#context;
     if (this.isSettled || mode !== 'full' || this.#fingerprints.there?.busy !== null) return;
-    // The shelf can't hold objects without a repository, so this one waits there for a round that brings its files.
+    // A new repository can't be held on the shelf, whose commits need a repository here. So it stays there for now.
     if (this.#isHeld) notifyOnce(`the new repository ${this.#name} stays on ${nodeName} for now`);
-    // The ignore rules and the decisions of the project around a repository don't hold for commands in it.
+    // A `.git` would make the folder a project of its own, which would send the files that are withheld now.
     const exposes = [...withheld().keys()].some((path) => path.startsWith(`${this.folder}/`));
     if (exposes) notifyOnce(`the new repository ${this.#name} stays on ${nodeName}: files in its folder are withheld`);
     const hasPlace =

@@ -1,3 +1,7 @@
+// Keeps the commits, refs, index and stashes of a project's repositories alike here and there. Each endpoint's scan
+// gives a fingerprint (`mark`) of every repository, and only one whose fingerprint has changed gets an `Exchange`. A
+// round calls `open`, then `before` and `after` it places files. The `mode` is `full` (both ways), `outward` (only to
+// the node) or `overwrite` (the node's changes are discarded). Repositories are named by folder; '' is the root.
 import { type GitState, withDelta } from '../rules/git-state.ts';
 import { type MaybeEntry, foldersAbove } from '../rules/round/path-states.ts';
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
@@ -16,7 +20,7 @@ import { removeShelfRef } from './packs.ts';
 
 export type { GitAgreed } from './agreed-states.ts';
 
-/** After two failures in a row with the same marks, a repository is skipped this long: a try may send a large pack. */
+/** A repository that failed twice without changing is skipped for this long, since each try may send a large pack. */
 const REST_MS = 60_000;
 /** A notice that stays true is repeated after this time. */
 const REPEAT_MS = 60 * 60_000;
@@ -26,9 +30,9 @@ export interface GitRoundOptions extends Pick<ExchangeContext, 'nodeName' | 'mod
   readonly there: GitCall;
   /** All packs that the node sends in this round may have this size together. */
   readonly bytesMax: number;
-  /** Both sides must have been asked about the same folders. */
+  /** The fingerprint of each repository, and whether git is busy in it. Both scans must cover the same folders. */
   readonly fingerprints: { readonly here: GitFingerprints; readonly there: GitFingerprints };
-  /** It is empty if there is no agreed state. Its keys are not the repositories: `agreedRepositories` lists those. */
+  /** The stored agreed states of all repositories, in the format of `AgreedStates`. Empty before the first round. */
   readonly agreed: StoredMap<GitAgreed>;
 }
 
@@ -50,7 +54,7 @@ export class GitRound {
     for (const repository of Object.keys(options.fingerprints.here).flatMap(
       (folder) => repositories.find(folder) ?? [],
     )) {
-      // If git is at work and this fails, the next round tries again.
+      // Removes a ref that earlier releases made. If git is busy and this fails, the next round tries again.
       if (!withoutOldShelfRef.has(repository))
         await removeShelfRef(repository).then(() => withoutOldShelfRef.add(repository), describeFailure);
     }
@@ -91,8 +95,8 @@ export class GitRound {
   }
 
   /**
-   * Tells whether a rebase or the like here keeps commits of the node from coming home, so that their files must wait,
-   * too. In an outward round it also keeps a job's tree from being taken off its branch, on which the job may commit.
+   * Whether the node's changes must wait for a rebase or the like here: the node has commits that can't come home now,
+   * or an outward round would detach the tree's HEAD while its job may still commit to the branch.
    */
   get waitsForRebase(): boolean {
     const { fingerprints, mode } = this.#options;
@@ -116,8 +120,9 @@ export class GitRound {
   }
 
   /**
-   * Finds the changes there that equal a commit which was here before the jobs, and the folders above them. Starts no
-   * process if there are no changes. @param cameHome is what earlier rounds of these jobs did to git here, oldest first
+   * Finds the changed paths whose new version is in a commit that the user had before the jobs, as after `git
+   * checkout`, and the folders above them. The round need not hold these as dangerous.
+   * @param cameHome what earlier rounds did to git here, oldest first; their commits are not the user's
    */
   async matchingUserCommits(
     changes: ReadonlyMap<string, MaybeEntry>,
@@ -164,7 +169,7 @@ export class GitRound {
     return { isSettled, hasMovedHere: this.#exchanges.some((exchange) => exchange.hasMovedHere) };
   }
 
-  /** Says why git's changes there did not come home, if `after` says so. */
+  /** The reason for a notice, when `after` has returned `isSettled: false`: git's changes there have not come home. */
   get whyChangesStayedThere(): string {
     const busy = this.#exchanges.map(
       ({ folder, isSettled }) => !isSettled && this.#options.fingerprints.here[folder]?.busy,

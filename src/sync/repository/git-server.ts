@@ -1,3 +1,6 @@
+// The executor's end of git syncing: reads, makes and changes the repositories of a tree when the origin asks. A state
+// is a map of refs, index entries and settings, a `delta` lists changed keys, and a `mark` is a state's fingerprint. To
+// `move` a repository is to apply a delta. `places` has its `own` git folder, and the one `shared` by its work trees.
 import { randomUUID } from 'node:crypto';
 import { constants, copyFileSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { RecentMap } from '../../util/recent-map.ts';

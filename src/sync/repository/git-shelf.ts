@@ -1,3 +1,5 @@
+// Lets `undo`, `apply` and `diff` handle what a job did in git, such as a commit or a new branch. The shelf keeps each
+// changed ref, index entry or setting with its value before and after. The objects stay in the repository.
 import { countOf } from '../../util/text.ts';
 import { textOfBytes } from '../../util/byte-text.ts';
 import { escapeControls } from '../../util/escape.ts';

@@ -1,3 +1,6 @@
+// The origin's handle on one repository in a tree. A state is a map of refs, index entries and settings, a `delta`
+// lists changed keys, and a `mark` is a state's fingerprint. Objects go as packs; `tips` are the objects that refs
+// name.
 import { z } from 'zod';
 import {
   CONFIG,

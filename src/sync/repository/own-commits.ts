@@ -1,11 +1,12 @@
+// A job that runs `git checkout other` may change files such as `.envrc`, which a round would hold as dangerous. That
+// is needless if the new content comes from a commit or stash that the user already had. This file finds such changes.
+// A state maps keys (`HEAD`, refs, `INDEX + path`) to their values, and `own` is the user's state from before the jobs.
 import { MIB } from '../../util/units.ts';
 import { branchOf, commitOf, type GitState, INDEX, objectsOf, stagesOf, tipsOf } from '../rules/git-state.ts';
 import type { MaybeEntry } from '../rules/round/path-states.ts';
 import { hashOf } from '../files/file-content.ts';
 import { entriesOf } from './reconcile-refs.ts';
 import type { Repository } from './repository.ts';
-
-/** Finds the changes of a job that only restore what the user's own commits have, as a checkout or a stash does. */
 
 /** A limit, since all files of each of these commits are listed. */
 const BASE_COMMITS_MAX = 8;

@@ -1,3 +1,6 @@
+// Moves git objects between repositories, as packs, and checks what a node sends. A state maps refs and index entries
+// to object ids, and a `delta` lists its changed keys. The receiver needs `tips` (what refs name) and `blobs` (what the
+// index names), and has all that `known` reaches. Each `file` lies in the private folder of its endpoint.
 import { readSync } from 'node:fs';
 import { posix } from 'node:path';
 import {
@@ -20,8 +23,6 @@ import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
 import { GitFailure } from './failure.ts';
 import { withFile } from './git-files.ts';
 import type { Repository } from './repository.ts';
-
-/** Moves objects between repositories, as packs. Each `file` lies in the private folder of its endpoint. */
 
 const PACK_TIMEOUT_MS = 30 * 60_000;
 /** Fewer objects are stored one by one, as `git fetch` does: many small packs would soon make git collect garbage. */

@@ -1,3 +1,5 @@
+// Merges what was done in git here and there. If both committed to one branch, the node's commits are replayed on top
+// of those here, as by a rebase. Only plumbing is used, so no merge driver, hook or signing program runs.
 import {
   branchOf,
   clashesWith,
@@ -16,8 +18,6 @@ import {
 } from '../rules/git-state.ts';
 import { isText, mergeEnds, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import type { Repository } from './repository.ts';
-
-/** Joins what both sides did in git. Only plumbing is used, so no merge driver, hook or signing program runs. */
 
 /** Each commit takes about seven processes. */
 const REPLAYED_COMMITS_MAX = 100;

@@ -1,3 +1,7 @@
+// Reads a git repository as one state, a map of its refs, index entries, stashes and settings, and runs git in it
+// without hooks, filters or network. `top` is the work tree's folder. `places.own` is its git folder, and
+// `places.shared` the one that all work trees share. `isHere` is true for the user's own repository, and false for one
+// in a tree.
 import { posix } from 'node:path';
 import { isUtf8, textOfBytes } from '../../util/byte-text.ts';
 import {

@@ -1,3 +1,5 @@
+// Works on the contents of files here for a round, `undo` or `apply`: hashes them, copies them into the content store
+// before they are replaced, and merges a text that both endpoints changed, with the agreed content as the base.
 import { writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import {
@@ -17,8 +19,6 @@ import { createGit } from '../git/run-git.ts';
 import { isUnchanged, type Endpoint } from '../endpoint/folder-endpoint.ts';
 import type { ProjectStore } from './project-store.ts';
 import { closing } from '../../platform/closing.ts';
-
-/** Hashes, stores and merges the contents of files in the project's folder here. */
 
 /** So many bytes of small files wait in memory before they are written. */
 const UNWRITTEN_BYTES_MAX = 8 * TEXT_BYTES_MAX;

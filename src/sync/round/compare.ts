@@ -1,3 +1,7 @@
+// The first step of a round. `scanBoth` scans the project and the tree while git is idle in both. `compare` then finds
+// the paths that differ from the agreed state, and hashes only those files whose content decides. `pair` is what the
+// origin stores about this project and this tree. An entry's `top` is its topmost ignored folder, and its `twin`
+// another path of the same hard-linked file. A `mark` is the fingerprint of a git repository's state.
 import { randomBytes } from 'node:crypto';
 import { ownCommand } from '../../util/meshwork-command.ts';
 import { stampOf } from '../rules/round/renames.ts';
@@ -20,8 +24,6 @@ import { settle, settleHere } from './intentions.ts';
 import type { Pair, ProjectStore } from './project-store.ts';
 import type { Report } from './report.ts';
 import { type ScanThere, RoundError, type TreeClient } from './tree-client.ts';
-
-/** The first step of a round: it scans both endpoints, and finds the paths that differ. */
 
 /** How long a round waits for git to finish. A hook of git that calls meshwork holds the lock until its job ends. */
 const GIT_WAIT_MS_MAX = 1500;
@@ -118,8 +120,9 @@ export async function scanBoth(parts: RoundParts): Promise<Scans> {
 }
 
 /**
- * Scans the tree, advances the round counter on both nodes, and settles placings that earlier rounds left open. The
- * next count is stored before it is sent. So the tree has the last count or the next, unless a backup was restored.
+ * Scans the tree, and finds out what an interrupted round had placed. Both nodes count their rounds, in order to detect
+ * that one was restored from a backup: the next count is stored before it is sent, so the tree must have the last or
+ * the next.
  */
 async function scanThere(
   parts: RoundParts,
@@ -140,7 +143,7 @@ async function scanThere(
   const isRestored = pair.facts.isRestored === true || (count !== null && last !== null && (isOtherCount || isCopy));
   pair.update({ count, nextCount: undefined, isRestored });
   await settle(store, pair, { endpoint: tree, entries, receipts });
-  // A backup may hold a count that was unconfirmed or adopted, and would hide a restore. So count once more.
+  // After an unconfirmed or unexpected count, a backup could hold the same value and go unnoticed. So count once more.
   const isCounted = unconfirmed === undefined && (count === null || !isOtherCount);
   return isCounted || isAgain ? seen : scanThere(parts, call, true);
 }
@@ -246,8 +249,8 @@ export async function compare(parts: RoundParts, scans: Scans): Promise<Compared
 }
 
 /**
- * Finds the sources that a preparation (an install) may have changed or deleted there. Such changes never come home. If
- * commands may have changed the tree, too, only paths in the folders that the preparation makes are counted.
+ * Finds the sources that a dependency install may have changed or deleted there. Such changes never come home. If
+ * commands may have changed the tree, too, only paths in the folders that the install makes are counted.
  */
 function changedByInstall({ request, pair }: RoundParts, scans: Scans, scope: Scope): string[] {
   const preparing = request.jobs.filter(({ isPreparing }) => isPreparing).map(({ job }) => job);
@@ -280,7 +283,7 @@ function beginAnew({ request, pair }: RoundParts, { here, there }: Scans): void 
   const placed = new Map(isKept && pair.facts.begun === begun ? pair.agreed.all : []);
   pair.clear();
   pair.update({ begun });
-  // Dependencies there may come from a preparation, so they are no job's changes.
+  // The node may have installed these dependencies itself, so they don't count as changes of a job.
   const isInstalled = (path: string): boolean => here.isInstalled(there.entries.get(path)?.top ?? '');
   const newer = new Set(isKept ? there.newer.filter((path) => !isInstalled(path)) : []);
   const products = new Set(isKept ? request.newerThere : []);

@@ -1,3 +1,6 @@
+// Checks the changed files there whose content decides whether they are held. A job could edit `.meshworkignore` so
+// that the next round sends a secret, or write a dot file that a tool here runs. So these files are fetched and read
+// before the plan is made. A change "exposes" if a file that stays here now would be sent afterwards.
 import { bytesOfText, unifiedText } from '../../util/byte-text.ts';
 import { KIB } from '../../util/units.ts';
 import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-recipes.ts';
@@ -14,8 +17,6 @@ import { ignoreChange, onlyIgnoresMore } from '../patterns/ignore-matcher.ts';
 import type { Compared, RoundParts, Scans } from './compare.ts';
 import type { RoundJob } from '../thread/origin-interface.ts';
 import type { Fetcher } from './fetcher.ts';
-
-/** Reads changed files there whose content decides whether they are held back: ignore rules and settings of tools. */
 
 const SETTINGS_BYTES_MAX = 64 * KIB;
 const RULE_FILES: ReadonlySet<string> = new Set(['.gitignore', IGNORE_FILE, '.meshwork.toml']);

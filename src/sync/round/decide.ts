@@ -1,3 +1,8 @@
+// The second step of a round: makes the plan, which says what each changed path is to hold afterwards. It finds the
+// changes to hold (`waits`), reconciles the rest, merges texts that conflict, postpones files that are open for
+// writing, fetches what comes home, and sets file times. The rules are in `../rules/round`; this file does their I/O. A
+// "unit" is a build folder or a database, whose files go together. A "second copy" is a batch's duplicate of a slow
+// job.
 import { bytesOfText } from '../../util/byte-text.ts';
 import { mergeKindOf } from '../rules/round/merge-kinds.ts';
 import { notOutward, postponedPaths, stuckWhileOpen } from '../rules/round/postponed.ts';
@@ -41,8 +46,7 @@ import type { Provenance, ProjectStore } from './project-store.ts';
 import { comesAsHardLink } from './place-there.ts';
 import { mergeFile } from './agreed-texts.ts';
 
-/** The second step of a round: it makes the plan by the pure rules, and fetches and merges what they need. */
-
+/** What a round knows before it decides. `verdict` is the reason to hold all changes there, if there is one. */
 export interface Situation extends Pick<HoldRules, 'verdict' | 'isOnOtherBranch'> {
   readonly scans: Scans;
   readonly states: Compared;

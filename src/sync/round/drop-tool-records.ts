@@ -1,3 +1,5 @@
+// Some build tools keep a record of what they have built, such as `.tsbuildinfo`. If a round replaces the products but
+// not the record, the tool would trust the wrong files. So the round deletes such records, and the tool rebuilds.
 import { readdirSync } from 'node:fs';
 import { bytesOfText } from '../../util/byte-text.ts';
 import { outdatedRecords } from '../rules/round/tool-records.ts';

@@ -1,3 +1,5 @@
+// A round downloads all that it needs before it changes the project. Contents wait as "staged" files in a private
+// folder, from which they are placed, merged or put on the shelf. An entry without a `top` (ignored root) is a source.
 import { readFileSync, rmSync, statfsSync } from 'node:fs';
 import { formatSize } from '../../util/units.ts';
 import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';

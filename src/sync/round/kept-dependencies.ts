@@ -1,3 +1,7 @@
+// A folder of dependencies, such as `node_modules`, is either synced file by file or installed by the node itself,
+// never both. The scan here lists all such folders; this file hides from a round those that its tree installs itself.
+// In a request, `installed` names the folders that are synced, and `prepared` the paths that the node installs. An
+// entry's `top` is its topmost ignored folder.
 import { bytesOfText } from '../../util/byte-text.ts';
 import { isNamedAsInstalled, PNPM_STATE } from '../rules/sent-dependencies.ts';
 import { filesOf, pathsWhere } from '../rules/round/path-states.ts';
@@ -9,8 +13,6 @@ import { clearOn } from '../endpoint/only-copy.ts';
 import { readPnpmStates, readUvRecords } from '../endpoint/install-records.ts';
 import type { Pair } from './project-store.ts';
 import type { ScanThere, TreeClient } from './tree-client.ts';
-
-/** A scan here lists all installed dependencies. This file removes those that a given tree does not get. */
 
 interface Parts {
   readonly request: RoundRequest;

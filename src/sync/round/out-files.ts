@@ -1,3 +1,5 @@
+// `--out GLOB` asks for files that a round would leave on the node, such as a binary built for another platform. They
+// are fetched one way after the round, through the same checks and the same shelf as other changes.
 import {
   type MaybeEntry,
   fileOf,
@@ -33,8 +35,8 @@ interface Outputs {
 }
 
 /**
- * Brings the files that `--out` names and that no round exchanges, since they are bound to their place, over the budget,
- * or dependencies. They replace what is here, and are not agreed. The shelf does for them what it does in any round.
+ * Brings the files that `--out` names and that the round did not sync: they are unportable, over the budget, or
+ * dependencies. They replace what is here, and don't enter the agreed state.
  */
 export async function bringOutputs(parts: RoundParts, ofRound: Situation, shelfWriter: ShelfWriter): Promise<Outputs> {
   const { store, report } = parts;

@@ -1,3 +1,7 @@
+// Tells the user what a round did not sync, and why. A job that has ended learns which of its changes stayed on the
+// node; a job that starts learns which files it lacks. "Unportable" build folders work only on their own platform and
+// at their own path. "Folded" names collide on a disk that ignores case. `pair` is the stored state of project and
+// tree.
 import { formatDuration } from '../../util/units.ts';
 import { bindsProject } from '../rules/newest-products.ts';
 import { leftThereOf, newestUnportable } from '../rules/round/carried-products.ts';
@@ -10,8 +14,6 @@ import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { Compared, Scans, RoundParts } from './compare.ts';
 import { type Decided, type Situation, startOf } from './decide.ts';
 import { quoted, Report, wordFor } from './report.ts';
-
-/** Writes the notices about what a round did not carry, for jobs that have ended and for jobs that start. */
 
 const BUILDS_NAMED_MAX = 3;
 

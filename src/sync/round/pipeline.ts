@@ -1,11 +1,12 @@
+// Copies file contents from one endpoint to the other, in either direction, with several calls in flight. As with
+// rsync, a large file is cut into chunks, and the receiver takes those that it has from its own older version. The file
+// is put together as a "staged" file in a private folder, so that an interrupted copy can be resumed.
 import { createHash } from 'node:crypto';
 import { MIB } from '../../util/units.ts';
 import { CHUNK_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { PATHS_PER_CALL_MAX, type Piece, PIECE_BYTES } from '../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
-
-/** Copies file contents from one endpoint to the other, in either direction, with several calls in flight. */
 
 /** A call carries about this much. A larger file is put together in a staged file before it is placed. */
 export const BATCH_BYTES = MIB;

@@ -1,3 +1,5 @@
+// Changes the files of the project itself. A "placing" writes or deletes one path, if that is still as the scan saw it
+// (`seen`). `whyExpendable` must name a reason why the old content may go, and an intention is stored beforehand.
 import { inPlacingOrder } from '../rules/round/reconcile.ts';
 import { type MaybeEntry, fileOf, isSame, isEquivalent } from '../rules/round/path-states.ts';
 import type { Placed, Placing } from '../../protocol/sync/tree-calls.ts';

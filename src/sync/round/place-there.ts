@@ -1,3 +1,6 @@
+// Changes the files of the tree. A "placing" writes or deletes one path, if that is still as the scan saw it (`seen`).
+// Small files go in the body of the call that places them. Large ones are first copied to a "staged" file on the node.
+// A file's `twin` is another path of the same hard-linked file, and its `top` the ignored folder that it lies in.
 import { closeSync } from 'node:fs';
 import { systemCodeOf } from '../../util/errors.ts';
 import { isText } from '../rules/round/merge-kinds.ts';

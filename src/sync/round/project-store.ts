@@ -1,3 +1,5 @@
+// What an origin keeps on its disk between rounds. A `ProjectStore` has what belongs to the project: the hash cache,
+// the shelf and stored contents. A `Pair` has what belongs to the project and one tree, above all their agreed state.
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { RecentMap } from '../../util/recent-map.ts';
@@ -176,7 +178,7 @@ export interface PairFacts {
   readonly deletions: readonly { readonly atMs: number; readonly count: number }[];
   /** Renames that are about to be made on one endpoint. After an interruption, `settleRenames` checks each. */
   readonly renaming?: { readonly on: SideName; readonly renames: readonly Rename[] } | undefined;
-  /** The folders that preparations installed in the tree. They can be made again, so they go if their parent does. */
+  /** The folders of dependencies that the node installed in the tree. They may be deleted along with their parent. */
   readonly prepared?: readonly string[];
 }
 

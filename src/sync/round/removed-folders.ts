@@ -1,3 +1,7 @@
+// A folder that a round removes may hold files that were never synced, such as `.env` or `node_modules`, so that the
+// other endpoint has no copy. They stay, and a notice names them. A file is deleted along with the folder only if a
+// tool can make it again (`remakeable`) or the user asked for that (`unwanted`). The plan says what each path is to
+// hold after the round, and a scan's `excluded` gives the reason for each path that it leaves out.
 import { bytesOfText } from '../../util/byte-text.ts';
 import { type MaybeEntry, foldersAbove, isFileOrLink, pathsWhere } from '../rules/round/path-states.ts';
 import { folderOf, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
@@ -9,18 +13,16 @@ import { type Situation, startOf } from './decide.ts';
 import { namesOfPaths, quoted } from './report.ts';
 import { RoundError } from './tree-client.ts';
 
-/**
- * A folder that a round removes may hold files that never travelled, so that the other endpoint has no copy. These
- * stay, and a notice names them. Only what is known to be replaceable is deleted with the folder.
- */
-
 /** Tools make these caches again from the files beside them. Other caches, such as `.tox`, may hold results. */
 const DERIVED = /(?:^|\/)(?:__pycache__|\.(?:mypy|ruff|pytest)_cache|\.eslintcache|\.DS_Store|\._[^/]*|[^/]*\.pyc)$/;
 
 type Plan = ReadonlyMap<string, MaybeEntry>;
 type Lists = Pick<Scan, 'entries' | 'excluded'>;
 
-/** Sorts what the plan leaves in the folders that it removes. @param goes picks the paths to delete all the same */
+/**
+ * Splits the unsynced paths in removed folders into those to delete and those to keep.
+ * @param goes picks more to delete
+ */
 function leftovers({ entries, excluded }: Lists, plan: Plan, goes: (path: string, why: string) => boolean) {
   const removed = new Set(
     pathsWhere(plan, (entry, path) => entry?.kind !== 'folder' && entries.get(path)?.kind === 'folder'),
@@ -51,7 +53,9 @@ export async function clearRemovedHere({ store, report, request }: RoundParts, {
 }
 
 /**
- * Clears removed folders there of what a preparation installed, or of everything if a private tree is overwritten.
+ * Deletes, from folders that the round removes there, the dependencies that the node installed (`prepared`). An
+ * `overwrite` round, which resets a tree that one job has to itself, deletes all but sockets, devices and the like
+ * (`special`).
  * @throws RoundError if a job would start with such a folder in the place of a file
  */
 export async function clearRemovedThere({ tree, pair, report, request }: RoundParts, { scans }: Situation, plan: Plan) {

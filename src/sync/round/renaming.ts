@@ -36,9 +36,10 @@ import type { Report } from './report.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
 
 /**
- * Repeats one endpoint's renames on the other, and renames the paths in the agreed state. A folder is renamed with its
- * contents before the plan is made, and the round scans again. A file is renamed in place of a planned deletion and
- * copy. A rename that this file skips still travels, as that deletion and copy.
+ * Repeats one endpoint's renames on the other, so that a renamed folder is not sent again and keeps its unsynced files.
+ * A folder is renamed before the plan is made, and the round scans again. A file is renamed in place of a planned
+ * deletion and copy. A rename that is skipped here still arrives, as that deletion and copy. `pair` is the stored state
+ * of project and tree, and an entry's `top` is its topmost ignored folder.
  */
 
 /** The version of the protocol from which a node renames files in its trees. */
@@ -92,7 +93,7 @@ export async function renameFiles(
   { states, scans }: Situation,
   plan: ReadonlyMap<string, MaybeEntry>,
 ) {
-  // A secret has other permissions on the two sides.
+  // Secrets are not renamed but copied, since they have different permissions here and there.
   const isOpen = ({ from, to }: Rename): boolean => !scans.here.secrets.has(from) && !scans.here.secrets.has(to);
   const found = (on: SideName): Rename[] =>
     states.lacksAgreedState ? [] : renamedFiles(states, plan, on).filter(isOpen);
@@ -151,7 +152,7 @@ function staysExcluded(
   return verdict !== 'plain' && verdict === classifySecret(from, true) && !isSent;
 }
 
-/** Picks the renames that move no path out from under a rule that ignores it or keeps it from travelling. */
+/** Drops each rename after which an ignored or excluded path, such as a secret, would be synced under its new name. */
 function withoutExposedPaths(
   parts: RoundParts,
   { states, scans }: Situation,
@@ -253,7 +254,7 @@ async function bringFolders(
   return [...made];
 }
 
-/** Has the renamed sources rebuilt if a build that does not travel holds products of an older folder of that name. */
+/** Marks renamed sources to get new times, if an unsynced build folder has output of an older folder of that name. */
 function forceRebuild({ pair }: RoundParts, states: Compared, on: SideName, made: readonly Rename[]): void {
   if (states.unportable.size === 0 || made.length === 0) return;
   const built = [...states[on]].filter(([, { kind, top }]) => kind === 'folder' && states.unportable.has(top ?? ''));

@@ -1,3 +1,7 @@
+// Runs the steps of a round in their order; each lies in a file beside this one. A `full` round syncs both ways. An
+// `outward` round runs while a job does, and brings only logs home. An `overwrite` round resets a tree that one job has
+// to itself. `pair` is the stored state of project and tree, the `plan` says what each path is to hold afterwards, and
+// a `verdict` is a reason to hold all changes there. The fault `rests` means that rounds pause until its cause is gone.
 import { textOfBytes } from '../../util/byte-text.ts';
 import { MeshError, messageOf, systemCodeOf } from '../../util/errors.ts';
 import { leftThereOf } from '../rules/round/carried-products.ts';
@@ -367,7 +371,9 @@ function waitForRebase({ starting, isMirror }: RoundRequest, jobs: Situation['jo
   throw new RoundError('rests', `a rebase, a bisect or the like is under way here${then}`);
 }
 
-/** Files sent earlier that are left out now, so a starting job must not find them. Secrets that a job made stay. */
+/**
+ * Finds files that were sent earlier and are excluded now, to delete them before a job starts. A job's secrets stay.
+ */
 function withdrawnOf({ store }: RoundParts, { scans, states }: Situation, isQuiet: boolean): Map<string, Entry> {
   const { agreed, there } = states;
   const isFromHere = (path: string): boolean => (store.made.get(path)?.hash ?? '') !== fileOf(agreed.get(path))?.hash;

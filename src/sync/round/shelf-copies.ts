@@ -1,3 +1,6 @@
+// Before a round overwrites or deletes a file, it must name a reason why no data is lost (`endpoint/only-copy.ts`).
+// These functions find that reason in what is really stored, not in the plan, so that a faulty rule loses nothing. A
+// "set" is one group of changes on the shelf, and `seen` is the version that is about to go.
 import { fileOf, hasSameContent } from '../rules/round/path-states.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import type { ShelfFile } from '../shelf/shelf.ts';
@@ -5,8 +8,6 @@ import type { WhyExpendable } from '../endpoint/only-copy.ts';
 import type { RoundParts } from './compare.ts';
 import type { Decided } from './decide.ts';
 import type { ProjectStore } from './project-store.ts';
-
-/** Proves that a file may be replaced (`only-copy.ts`). It checks what is stored, so a faulty rule loses nothing. */
 
 const keyOf = (path: string, entry: Entry | undefined): string =>
   `${path}\0${entry?.kind === 'link' ? `-> ${entry.target}` : fileOf(entry)?.hash}`;

@@ -1,3 +1,7 @@
+// Keeps a project's stored contents within `workspaces.shelf_bytes_max`. The shelf holds "sets": the changes of one
+// round, for one reason. What is most valuable stays: the newest round's sets, then held sets, then texts for merges,
+// then sets that only serve `undo` (`isOnlyRecord`), newer ones first. A held set has the only copy of its files. So a
+// notice warns of it (it is `named`) once held sets fill half of the shelf, and only a later command can push it out.
 import { messageOf, systemCodeOf } from '../../util/errors.ts';
 import { formatSize } from '../../util/units.ts';
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
@@ -8,13 +12,6 @@ import type { ProjectStore } from './project-store.ts';
 import { quoted, Report } from './report.ts';
 import { removeCopies, shownPaths } from './shelf-writer.ts';
 import { hashUnread } from './agreed-texts.ts';
-
-/**
- * Keeps a project's stored contents within `workspaces.shelf_bytes_max`. The most valuable stay: the newest round's
- * sets, then held sets, then texts for merges, then the records for `undo`, newer ones first. A held set has the only
- * copy of its files. So a notice names it once held sets fill half of the shelf, and only a command that began after
- * that notice can push it out.
- */
 
 /** A full store is brought down to this share of the limit, so that not every round has to rewrite its packs. */
 const SHARE_AFTER_TIDYING = 7 / 8;

@@ -1,3 +1,5 @@
+// A round files its changes on the shelf in "sets", one for each reason: `came home` (kept for `undo`), `conflict` (the
+// versions that lost), or a reason to hold them (kept for `apply`). A "unit" is a build folder or a database.
 import { chmodSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import {

@@ -1,3 +1,7 @@
+// The steps of a round that change this machine. `shelve` first saves all that would otherwise be lost: held changes
+// (`waits`), the versions that lost a conflict, and the files about to be replaced. `placeHere` then writes the plan
+// into the project. A "unit" is a build folder or a database, kept whole. An entry's `top` is its topmost ignored
+// folder.
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import {
   type MaybeEntry,
@@ -30,8 +34,6 @@ import { clearRemovedHere } from './removed-folders.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
 import { expendableInRound } from './shelf-copies.ts';
 import { keepHere } from './agreed-texts.ts';
-
-/** The steps of a round that change this machine: first the shelf, then the project's folder. */
 
 const LINK_MODE = 0o120_000;
 
@@ -150,7 +152,7 @@ export async function placeHere(parts: RoundParts, situation: Situation, decided
     new Map(changing.map((path) => [path, withRealMode(situation, path, entries.get(path))]));
   const resultOf = ({ path, seen, entry }: Placing): Pick<Intent, 'agreed' | 'made'> => {
     const theirs = states.there.get(path);
-    // A new time alone says nothing about the version there.
+    // If only the time changes here, the path keeps its old agreed entry.
     const agreed = (isEquivalent(seen, entry) ? pair.agreed.get(path) : theirs) ?? null;
     if (hasSameContent(seen, entry)) return { agreed };
     const hash = fileOf(entry)?.hash ?? null;

@@ -1,3 +1,7 @@
+// Carries out `apply` and `undo` ("taking" changes from the shelf). A "set" on the shelf has each file's version before
+// and after a job. `apply` is a three-way merge with "before" as the agreed state and "after" as there; `undo` swaps
+// the two. So edits made since are merged or kept, as in a round. To "turn" a file is to note in its set that it is now
+// applied or undone. A "unit" is a build folder or a database, taken whole. An entry's `top` is its ignored root.
 import { closeSync } from 'node:fs';
 import { MeshError } from '../../util/errors.ts';
 import { ok, type Result } from '../../util/result.ts';
@@ -35,8 +39,6 @@ import { applyLosers, namesOfPaths, quoted, Report } from './report.ts';
 import { shownPaths } from './shelf-writer.ts';
 import { expendableByShelf } from './shelf-copies.ts';
 import { hashUnread, keepHere, mergeFile } from './agreed-texts.ts';
-
-/** Carries out `apply` and `undo` as a round: one version in a shelf's set is the agreed state, the other is "there". */
 
 interface TakeContext extends TakeRequest {
   readonly store: ProjectStore;

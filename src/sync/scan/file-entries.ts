@@ -1,3 +1,7 @@
+// Turns `stat` results into the entries of a scan without reading the files. A "stamp" is a file's inode, size and
+// times; a cached hash holds while the stamp is the same. A round that reads or writes a file `note`s its hash for
+// later scans. An entry's `top` is its topmost ignored folder, and its `twin` the first path of the same hard-linked
+// file.
 import { constants, openSync, readSync, type Stats } from 'node:fs';
 import { HEAD_BYTES, isBoundContent, isBuildState } from '../rules/machine-code.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';

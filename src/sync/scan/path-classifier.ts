@@ -1,3 +1,8 @@
+// Gives each path one of three verdicts: a source (`src/a.c`), ignored by git but listed (`build/a.o`, whose `top` is
+// `build`), or excluded from syncing with a reason (a cache, or a match of `.meshworkignore`). A `Scope` has the rules
+// that hold in one folder; `enter` makes that of a subfolder. The "parts" of a project are its root, or the folders
+// that `--sync` joins. Dependencies are "installed" if their files are listed, and "prepared" if the node installs them
+// itself.
 import { isUtf8, unifiedText } from '../../util/byte-text.ts';
 import {
   excludesBeside,
@@ -36,7 +41,7 @@ export interface Verdict {
   readonly top: string | null;
   /** This is like `top`, but it is also set for what travels as a source although git ignores it. */
   readonly ignored: string | null;
-  /** The path holds dependencies, which preparation makes on a node that does not get them. */
+  /** The path holds dependencies, which a node installs itself if they are not sent. */
   readonly isDependency: boolean;
 }
 
@@ -67,7 +72,7 @@ type ClassifierRules = Omit<TreeRules, 'repositories' | 'tracked'>;
 export interface Asked {
   /** The globs of `--out`, from the root. What they match is listed even within dependencies and caches. */
   readonly outputs: readonly string[];
-  /** The paths that preparation makes, as bytes. They are out as dependencies. */
+  /** The paths that the node installs itself, as bytes. They are excluded as dependencies. */
   readonly prepared: readonly string[];
   /** The names of those folders of dependencies whose files are listed. */
   readonly installed?: readonly string[] | undefined;

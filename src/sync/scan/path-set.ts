@@ -37,7 +37,7 @@ export interface Repository {
   readonly foldsCase: boolean;
   /** The paths in git's index, from the project's root. */
   readonly tracked: PathSet;
-  /** It has a `.git` of a form that can travel. */
+  /** It has a `.git` that rounds can sync. */
   readonly syncsGit: boolean;
   readonly notices: readonly string[];
   /** These notices are the same for every job. */
@@ -51,7 +51,7 @@ export const NO_GIT = { excludes: '', foldsCase: false, syncsGit: false, notices
 export interface Scope {
   /** Identifies the options and settings under which the scope was made. */
   readonly request: symbol;
-  /** The folder only leads to the parts of the project. */
+  /** `--sync` has joined several folders into the project, and this one only lies above them. */
   readonly isAboveParts: boolean;
   /** The nearest repository at or above the folder. */
   readonly repository: Repository | null;
@@ -63,7 +63,7 @@ export interface Scope {
   readonly unclear: string | null;
   /** The topmost ignored folder at or above this one. */
   readonly ignored: string | null;
-  /** Why all in the folder is out, except what is tracked, included, sent by a decision or an output. */
+  /** Why the folder's contents are excluded, except what is tracked, included, sent by a decision or an output. */
   readonly excluded: ExclusionReason | null;
   /** Patterns that include files may match in the folder. */
   readonly mayInclude: boolean;

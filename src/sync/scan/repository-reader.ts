@@ -1,3 +1,7 @@
+// A scan needs to know from git which files are tracked, and which ignore patterns hold besides the `.gitignore` files
+// in the project. This file reads both for one repository, and caches the result until one of the files behind it
+// changes. The project may be only a subfolder of a work tree: then git's rules hold in it, but `.git` is not synced.
+// `places.own` is the work tree's git folder, and `places.shared` the one that all work trees share.
 import { dirname, isAbsolute } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { isUtf8, textOfBytes } from '../../util/byte-text.ts';
@@ -26,13 +30,17 @@ const TRUE = /^(?:true|yes|on|1)$/i;
 
 type Environment = Readonly<Record<string, string>>;
 
-/** The stamps of the files that a result was read from. They show whether the result is still valid. */
+/**
+ * The stamps (inode, size, times) of the files that a cached result was read from. It is valid while they are the same.
+ */
 class InputStamps {
   readonly #stamps = new Map<string, Stamp | null>();
   readonly #beganMs = Date.now();
   #untilMs = Infinity;
 
-  /** Notes a file's stamp and returns its path. A change around the beginning of the reading might not show in it. */
+  /**
+   * Notes a file's stamp and returns its path. A file that changed just now may change unseen, so the result expires.
+   */
   add(file: string): string {
     const stat = statOrNull(file);
     this.#stamps.set(file, stat);
@@ -93,7 +101,7 @@ export class RepositoryReader {
     return this.#settings?.tree.places.shared;
   }
 
-  /** Returns null unless the folder is the top of a work tree, or `isProjectFolder` says that git's rules hold in it anyway. */
+  /** Returns null if the folder is not the top of a work tree, unless it is the folder of a project in a work tree. */
   async read(isProjectFolder: boolean): Promise<Repository | null> {
     const tree = workTreeOf(this.#absolute, isProjectFolder);
     if (tree === null) return isProjectFolder ? this.#keep({}) : null;
@@ -209,7 +217,7 @@ function hasWorkTreeElsewhere({ top, places: { own, shared } }: WorkTree, settin
   return resolveLinks(isAbsolute(named) ? named : below(own, named)) !== resolveLinks(top);
 }
 
-/** The tracked paths below the folder, from there. Submodules end with a slash. */
+/** The tracked paths, relative to the folder, without doubtful ones that a node added. Submodules end with a slash. */
 async function trackedIn(
   { tree, all, git }: Settings,
   inputs: InputStamps,

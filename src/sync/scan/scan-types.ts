@@ -35,7 +35,7 @@ export interface ScanHere extends Scan {
   readonly treeRules: TreeRules;
   /** The secrets among the entries, which are sent because the user said so. Paths are bytes. */
   readonly secrets: ReadonlySet<string>;
-  /** `Entry.top` for a path that need not exist here; null for a source. */
+  /** The topmost ignored folder above a path, or the path itself; null for a source. The path need not exist here. */
   ignoredRootOf(path: string, isFolder: boolean): string | null;
   /** Whether a scan here would leave such a path out by its name alone. Names of secrets don't count. */
   leavesOut(path: string, isFolder: boolean): boolean;

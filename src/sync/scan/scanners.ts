@@ -1,3 +1,6 @@
+// Makes the two scanners: `scannerHere` reads the ignore rules from the project, and `scannerThere` applies the rules
+// that the origin sent, so that both classify a path alike. A "scope" has the rules that hold in one folder. The
+// "parts" of a project are its root, or the folders that `--sync` joins. A path's `top` is its topmost ignored folder.
 import type { Stats } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';

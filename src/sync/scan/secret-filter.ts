@@ -1,3 +1,6 @@
+// The last check of a scan here. An untracked file that looks like a secret, such as `.env`, is excluded until the user
+// decides to `send` or `skip` it, and a symbolic link that leads out of the project is excluded, too. `verdict` is what
+// the ignore rules said of the path; its `top` is the topmost ignored folder, or null for a source.
 import { posix } from 'node:path';
 import { bytesOfText } from '../../util/byte-text.ts';
 import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-recipes.ts';

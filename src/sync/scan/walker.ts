@@ -1,3 +1,7 @@
+// Walks a project or a tree for a scan. It keeps an `Item` for every path from one walk to the next, so that it need
+// only check what the file watcher reported, and classify only what has a new stamp (inode, size, times) or new rules
+// (`Scope`). A path ends up as an entry or as excluded. An entry's `top` is its topmost ignored folder. A folder is
+// "locked" if its mode keeps its owner from reading it.
 import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
 import { systemCodeOf } from '../../util/errors.ts';
 import { isDependencyFolder, RECIPES } from '../rules/dependency-recipes.ts';
@@ -48,7 +52,7 @@ const NO_NAMES: readonly string[] = [];
 /** What differs between the user's folder and a tree on an executor. */
 export interface ScanRules {
   readonly classifier: PathClassifier;
-  /** Only the user's folder has this filter. There an unreadable source is refused, while a tree makes it readable. */
+  /** Null for a tree. This also tells the two apart: an unreadable source is refused here, and made readable there. */
   readonly secretFilter: SecretFilter | null;
   readonly filesMax: number;
   readonly bytesMax: number;
@@ -360,7 +364,7 @@ export class Walker {
     const excluded = isBare ? verdict.excluded : null;
     // A folder with a source in it is a source.
     const top = children.some(isSource) ? null : verdict.top;
-    // What lies in a folder that is out as a whole is not named.
+    // If a folder is excluded as a whole, its contents are not listed one by one.
     for (const child of children) this.#excluded.set(child.path, excluded === null ? child.excluded : null);
     this.#settle(item, { excluded, top }, verdict.isDependency);
     folder.ignoredFiles = children.reduce((sum, child) => sum + ignoredFilesOf(child), 0);

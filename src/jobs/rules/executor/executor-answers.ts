@@ -17,7 +17,10 @@ interface Counts {
   slotsFreeFor(origin: NodeId, nowMs: number): number;
 }
 
-/** Collects the effects of one step of `Executor`, most of them messages to origins. `take` hands them out. */
+/**
+ * Collects the effects of one step of `Executor`, most of them messages to origins. `take` hands them out. `instance`
+ * is the id of the runner's process, by which an origin notices that its attempt was lost with an earlier one.
+ */
 export class ExecutorAnswers {
   readonly #options: NodeStatus;
   readonly #counts: Counts;

@@ -1,3 +1,7 @@
+// Picks the nodes to ask for a slot. It collects each node's reasons against the job (`node-objections.ts`), narrows
+// the rest by the command's class (`eligible-nodes.ts`), and orders them by estimated finish (`ranking.ts`). A `route`
+// is the sentence that tells the user why a node was chosen. An "unheard" member is one without any report since the
+// start.
 import { assert } from '../../../util/assert.ts';
 import type { ErrorCode } from '../../../util/errors.ts';
 import { ID_CHARS_SHOWN, type NodeId } from '../../../util/ids.ts';

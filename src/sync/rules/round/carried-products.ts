@@ -1,3 +1,6 @@
+// Decides which paths take part in a round (its `Scope`): all changed sources, and those products that would work at
+// the other endpoint and fit the budget. A Linux `target/`, for example, is "unportable" to a Mac. A path that one scan
+// excludes is left alone on both endpoints. An entry's `top` is its ignored root: `target` for `target/debug/app`.
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
 import type { Entries, Entry, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, isWithin } from '../../../protocol/sync/tree-path.ts';
@@ -16,8 +19,6 @@ import {
   type States,
 } from './path-states.ts';
 
-/** Decides which paths a round may exchange. A path that one endpoint leaves out is left out on both. */
-
 export interface ScannedEndpoint {
   readonly entries: Entries;
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
@@ -29,7 +30,7 @@ export interface ScannedEndpoint {
 export interface ScannedProject extends ScannedEndpoint {
   ignoredRootOf(path: string, isFolder: boolean): string | null;
   leavesOut(path: string, isFolder: boolean): boolean;
-  /** Dependencies have their own rules for where they go. So they are no build, and no budget holds them back. */
+  /** Whether this ignored root holds installed dependencies. These count neither as a build nor against the budget. */
   isInstalled(top: string): boolean;
 }
 
@@ -133,8 +134,8 @@ function unignoredBuilds(agreed: Entries, there: Entries): string[] {
 }
 
 /**
- * Tells which paths in such folders belong to a build. Sources are what was exchanged before, and what is new here,
- * unless CMake has worked in the folder here, too, or `--out` has fetched the file.
+ * Tells which paths in the folders of `unignoredBuilds` are build output. A path that was synced before is a source. So
+ * is a new one here, unless CMake has worked in that folder here, too, or `--out` has fetched the file.
  */
 function productsIn(folders: ReadonlySet<string>, agreed: Entries, here: Entries, there: Entries) {
   const builtHere = new Set([...folders].filter((one) => here.has(one + CMAKE_CACHE) || here.has(`${one}/CMakeFiles`)));
@@ -161,7 +162,7 @@ function classifier(agreed: Entries, here: ScannedProject, there: Entries): Stat
 
 function differingPaths(agreed: Entries, here: Entries, there: Entries, unportable: ReadonlySet<string>): string[] {
   const paths: string[] = [];
-  // A bound folder may be large and always differs, so it is passed over at once.
+  // An unportable folder may be large and always differs, so it is skipped at once.
   const isUnportable = ({ top }: Entry): boolean => top !== undefined && unportable.has(top);
   let [foundHere, foundThere] = [0, 0];
   for (const [path, old] of agreed) {
@@ -264,7 +265,7 @@ export function newestUnsyncedProduct(scope: Scope, side: SideName, limitUs: num
   return newest;
 }
 
-/** When the newest file was made in each bound folder that a side has. */
+/** For each unportable folder of one endpoint, the time of its newest file. */
 export function newestUnportable(scope: Scope, side: SideName): Map<string, number> {
   const newest = new Map<string, number>();
   for (const [path, entry] of scope.unportable.size === 0 ? [] : scope[side]) {
@@ -274,7 +275,7 @@ export function newestUnportable(scope: Scope, side: SideName): Map<string, numb
   return newest;
 }
 
-/** Sums up what was written there since that time and stays there, by its topmost ignored path. Paths are bytes. */
+/** Counts the files that jobs wrote there and that don't come home, by ignored root. `isTaken`: `--out` fetches it. */
 export function leftThereOf(scope: Scope, sinceUs: number, isTaken: (path: string) => boolean): LeftThere[] {
   const { here, there, agreed, unportable, unportableRootOf, overBudget, ignoredRootOf } = scope;
   const left = new Map<string, LeftThere>();

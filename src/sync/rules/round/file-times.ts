@@ -1,3 +1,7 @@
+// Chooses the modification times of synced files. Files keep their times, but `make` takes a product for up to date if
+// it is newer than its sources: if `a.c` is edited here at 10:00 and `a.o` is built there at 10:01 from the old text,
+// `a.o` would never be rebuilt. So such a source is "raised": it gets a time just after every product that was made
+// without it. All times are microseconds since 1970. An entry's `top` is its topmost ignored folder; sources have none.
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import {
@@ -12,11 +16,6 @@ import {
   type States,
   timeOf,
 } from './path-states.ts';
-
-/**
- * Files keep their times, but build tools take a product for up to date if it is newer than its sources. So a source
- * is raised above every product that was made without it. All times are microseconds since 1970.
- */
 
 /** Build tools take a file with this time for older than all its sources. */
 export const OLDEST_US = 1_000_000;
@@ -189,7 +188,9 @@ export class SourceTimes {
     });
   }
 
-  /** A file that this round leaves alone although it differs does not count as a source. */
+  /**
+   * The entry that a source has after the round. Undefined if the endpoints differ in it and the plan leaves it alone.
+   */
   #sourceAt(path: string) {
     const { agreed, here, there, ignoredRootOf } = this.#states;
     const isPlanned = this.#plan.has(path);

@@ -1,3 +1,7 @@
+// Decides which changes of a node are held on the shelf instead of coming home. Either their cause is doubtful (no job
+// ran, the job was cut off, the agreed state is unknown), or they are dangerous: they make programs here run things,
+// let secrets be sent, or delete most sources. A "protected" path is one that tools obey, such as `.envrc`. A command
+// that names such a path consents to its change. "Link" means a symbolic link in this file.
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, folderOf, isProtected, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { meansTheSame } from '../own-path.ts';
@@ -13,8 +17,6 @@ import {
   type States,
   type AtomicUnits,
 } from './path-states.ts';
-
-/** Decides which changes there are held back. They wait on the shelf for `apply`, and are reverted in the tree. */
 
 export type HoldReason =
   | 'restored'
@@ -37,7 +39,9 @@ export interface JobInTree {
   readonly isLive: boolean;
 }
 
-/** Why all changes in a tree are held back; null if they come home. */
+/**
+ * Why all changes in a tree are held; null if they come home. A job that `isLive` (`--live`) is never held as cut off.
+ */
 export function whyAllHeld(jobs: readonly JobInTree[]): 'no job' | 'cut off' | null {
   const [only, ...others] = jobs;
   if (only === undefined) return 'no job';

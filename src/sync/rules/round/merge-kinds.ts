@@ -1,8 +1,8 @@
+// Says which files may be merged when both endpoints changed them, and merges texts to which both only appended, such
+// as logs. The "base" is the agreed content from which both versions started.
 import { NEWLINE } from '../../../util/text.ts';
 import { MIB } from '../../../util/units.ts';
 import { fileOf, roleOf, type States } from './path-states.ts';
-
-/** Which files may be merged, and the merge of texts to which both sides appended. */
 
 export const TEXT_BYTES_MAX = MIB;
 /** A merged lockfile would describe an install that no package manager has made. */
@@ -40,7 +40,7 @@ export function hasLinesOf(text: Uint8Array, base: Uint8Array): boolean {
   return found === base.length;
 }
 
-/** Appends to the text from here what follows the first `baseLength` bytes there. It gives null within a line. */
+/** Appends to `here` what `there` has after its base. @returns null if that would join two halves of a line */
 export function mergeEnds(baseLength: number, here: Uint8Array, there: Uint8Array): Uint8Array | null {
   if (baseLength > 0 && there[baseLength - 1] !== NEWLINE) return null;
   // Texts without a final newline are two values, not lines of one list.

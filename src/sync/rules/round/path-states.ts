@@ -1,6 +1,6 @@
+// The three states that a round compares (agreed, here and there), and the helpers that all its rules use. An entry is
+// a file, folder or symbolic link as a scan lists it. A file's `twin` is another path of the same hard-linked file.
 import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entry.ts';
-
-/** The three states that a round compares (agreed, here and there), and the helpers that all its rules use. */
 
 /** What lies at a path. It is undefined if nothing does. */
 export type MaybeEntry = Entry | undefined;

@@ -1,3 +1,6 @@
+// Decides which paths of a round's plan (what each path is to hold afterwards) must wait for a later round, mostly
+// because a program is writing to them. A "unit" is a build folder or a database: its files are placed all or none. An
+// "outward" round runs while a job does: it sends edits there, and brings only logs home.
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import type { Reconciled } from './reconcile.ts';
 import {
@@ -10,8 +13,6 @@ import {
   type AtomicUnits,
   withWholeUnits,
 } from './path-states.ts';
-
-/** Decides which paths of a plan a round postpones. Their agreed state stays, so a later round handles them. */
 
 /** Says whether the file there is new, or begins with the agreed content. */
 type HasGrown = (path: string) => boolean;
@@ -61,9 +62,9 @@ export function stuckWhileOpen(
 }
 
 /**
- * The paths that an outward round postpones. It sends what changed only here (products only while nothing is built
- * there), and brings only grown logs. @param isBuilding says that products which stay there changed since the last full
- * round
+ * The paths that an outward round postpones: all but grown logs there, and what changed only here. Products are sent
+ * only while nothing is being built there.
+ * @param isBuilding products that stay there have changed since the last full round
  */
 export function notOutward(
   states: States,

@@ -14,8 +14,8 @@ import {
 } from './path-states.ts';
 
 /**
- * A tool's record (`recordOf`) travels with its products. Where it can't, it is dropped on the side on which it would
- * be wrong:
+ * A tool's record of what it has built, such as `.tsbuildinfo`, is synced with its products. Where it can't be, it is
+ * deleted on the endpoint at which it would be wrong, so that the tool rebuilds:
  *
  * | the record                                                | is dropped                                     |
  * |-----------------------------------------------------------|------------------------------------------------|
