@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -260,9 +261,49 @@ describe('the line for a start file', () => {
   });
 });
 
-it('runs the program of an activated environment, and as a job once the line is repeated', async () => {
+it('runs the program of a folder that was put before the shims, and as a job once the line is repeated', async () => {
   const { out } = await typed(`PATH=$PWD/.venv/bin:$PATH; pytest -q; ${startLine('bash')}; pytest -q`);
   expect(out).toBe('-q in place\n-q on tower\n');
+});
+
+describe.each(SHELLS)('in %s', (shell) => {
+  const hasVenv = spawnSync('python3', ['-c', 'import venv']).status === 0;
+
+  it.skipIf(!has(shell) || !hasVenv)('an environment that is activated later comes behind the shims', async () => {
+    const venv = mesh.folder(`venv-${shell}`);
+    spawnSync('python3', ['-m', 'venv', '--without-pip', venv]);
+    writeFileSync(join(venv, 'bin/tox'), '#!/bin/sh\necho its own\n', { mode: 0o755 });
+    const activate = `source ${venv}/bin/activate${shell === 'fish' ? '.fish' : ''}`;
+    const ran = await typed(`${activate}; command -v tox; tox --version; deactivate; printenv PATH`, {}, shell);
+    expect(ran).toMatchObject({ said: '', out: expect.stringMatching(/^.*meshwork-shims-\w+\/tox\nits own\n/) });
+    expect(ran.out).not.toContain(venv);
+  });
+});
+
+describe('a wrapper that leads back to a shim', () => {
+  const next = 'IFS=:; for at in $PATH; do [ -x $at/node ] && [ $at/node != $0 ] && exec $at/node "$@"; done';
+  const made = 'wrapped\nall in place\n';
+
+  it.each([
+    ['has its path in its text', 'make', 'exec SHIM "$@"', made],
+    ['has its path in a variable', 'make', '"$SAVED" "$@"', made],
+    ['reads its path from a file', 'make', 'exec $(cat $0.path) "$@"', `wrapped\n(?:wrapped\n)?all in place\n`],
+    ['runs the next node in the PATH', 'node', next, 'wrapped\n2\n'],
+  ])('ends if it %s', async (title, name, text, out) => {
+    const file = join(mesh.folder(title.replaceAll(' ', '-')), name);
+    writeFileSync(file, `#!/bin/sh\necho wrapped\n${text}\n`, { mode: 0o755 });
+    const save = `export SAVED=$(command -v ${name}); echo $SAVED >${file}.path; perl -pi -e "s|SHIM|$SAVED|" ${file}`;
+    const call = `MESHWORK=off ${name === 'make' ? 'make' : 'node -p 1+1'}`;
+    // First the wrapper stands before the shims, then behind them.
+    const ran = await typed(`${save}; PATH=${dirname(file)}:$PATH; ${call}; ${startLine('bash')}; ${call}`);
+    expect(ran).toEqual({ code: 0, out: expect.stringMatching(`^(?:${out}){2}$`), said: '' });
+  });
+
+  it('runs once, and its heavy call is a job', async () => {
+    const file = join(mesh.folder('wrapper'), 'make');
+    const write = `printf '#!/bin/sh\\necho wrapped; exec %s "$@"' $(command -v make) >${file}; chmod +x ${file}`;
+    expect((await typed(`${write}; PATH=${dirname(file)}:$PATH; make`)).out).toBe('wrapped\nall on tower\n');
+  });
 });
 
 it('leaves `which node` to nvm, which tells the current version by it', async () => {

@@ -87,7 +87,8 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
   mkdirSync(folder, { recursive: true, mode: OWN_MODE });
   for (const name of [...names, PROGRAM].filter((one) => !existsSync(join(folder, one))))
     ifThere(() => symlinkSync(`../${PROGRAM}`, join(folder, name)), ['EEXIST']);
-  return { folder, program, paths: [...new Set(paths)] };
+  const command = [process.execPath, cliPath, '--home', home.path, 'shims'];
+  return { folder, program, paths: [...new Set(paths)], command };
 }
 
 /** Reads the paths of the Node.js and the meshwork to which the shims of this folder hand heavy calls. */

@@ -11,6 +11,8 @@ export interface Shims {
   readonly program: string;
   /** These programs are called by a path, such as `./gradlew`, so no folder of the PATH can stand before them. */
   readonly paths: readonly string[];
+  /** The words of `meshwork shims` for this node, whatever the PATH is. */
+  readonly command: readonly string[];
 }
 
 /** Only the user's shell sees these variables: they are gone before a shim or this program begins. */
@@ -25,7 +27,7 @@ const COMMON = {
 const quotedForFish = (text: string): string => `'${text.replaceAll(/['\\]/g, String.raw`\$&`)}'`;
 
 /** `bash` has a function because a login shell drops the shims from its PATH. */
-function forBashAndZsh({ folder, program, paths }: Shims): string {
+function forBashAndZsh({ folder, program, paths, command }: Shims): string {
   const shim = quoted(program);
   const call = (name: string, when: string): string =>
     `function ${name} { if [[ ${when} && -x ${shim} ]]; then ${shim} ${name} "$@"; else command ${name} "$@"; fi; }`;
@@ -33,13 +35,16 @@ function forBashAndZsh({ folder, program, paths }: Shims): string {
   const functions = [
     ...paths.map((path) => call(path, `-x ${path}`)),
     `typeset -f bash >/dev/null || ${call('bash', isLogin)}`,
+    // The scripts that activate an environment of Python put it first in the PATH, and then call `hash -r`.
+    `typeset -f hash >/dev/null || function hash { builtin hash "$@" || return; case $PATH in "\${VIRTUAL_ENV:-:}"/bin:*/${SHIM_FOLDER_PREFIX}* | "\${CONDA_PREFIX:-:}"/bin:*/${SHIM_FOLDER_PREFIX}*) if [[ -x ${shim} ]]; then eval "$(${command.map(quoted).join(' ')} bash)"; fi ;; esac; }`,
   ];
   return `${filled(START, { ...COMMON, folder: quoted(folder), functions: quoted(functions.join('\n')) })}\n`;
 }
 
-function forFish({ folder, program, paths }: Shims): string {
+function forFish({ folder, program, paths, command }: Shims): string {
+  const again = command.map(quotedForFish).join(' ');
   const abbreviations = paths.map((path) => `abbr --add -g -- ${path} 'meshwork-shim ${path}'`).join('\n');
-  return `${filled(START_FISH, { ...COMMON, folder: quotedForFish(folder), shim: quotedForFish(program), abbreviations })}\n`;
+  return `${filled(START_FISH, { ...COMMON, folder: quotedForFish(folder), shim: quotedForFish(program), abbreviations, again })}\n`;
 }
 
 /** For each shell, this writes the code that puts the shims first in its PATH, in place of earlier ones. */

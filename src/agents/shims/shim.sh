@@ -42,6 +42,39 @@ case $0 in */@prefix@* | */meshwork-shim) ;; *)
   exit 127
 esac
 
+# A wrapper may call this shim in turn, by a path that it has saved or as the next program of its name in the PATH. The
+# shim is not first in the PATH then, and must not start that wrapper again.
+mw_is_wrapper() {
+  case $PATH in */@prefix@*)
+    case :${PATH%%/@prefix@*} in *":${1%/*}:"*) return 0 ;; *) return 1 ;; esac
+  esac
+  case :$MW_SHIM_RAN: in *":$$=$1:"* | *":$PPID=$1:"*) return 0 ;; esac
+  # It has the shim's path in its text, or in a variable.
+  mw_is_script "$1" && command -p env | command -p sed -n '1{h;s|.*|@prefix@|p;g;}; s|^\([A-Za-z0-9_]*\)=/[^:]*/@prefix@[^:]*$|[$][{]?\1|p' |
+    command -p grep -Eqf /dev/stdin "$1"
+}
+mw_is_script() {
+  # Only bash can read just two bytes.
+  case $- in *p*) read -r -n 2 mw_entry ;; *) read -r mw_entry ;; esac 2>/dev/null <"$1"
+  case $mw_entry in '#!'*) ;; *) false ;; esac
+}
+case ${0##*/}:${PATH%%:*} in meshwork-shim:* | */@prefix@*) ;; *)
+  mw_rest=$mw_path: mw_skipped=''
+  while [ "$mw_rest" ]; do
+    mw_real=${mw_rest%%:*}/$mw_program mw_rest=${mw_rest#*:}
+    [ -f "$mw_real" ] && [ -x "$mw_real" ] || continue
+    mw_is_wrapper "$mw_real" && mw_skipped=$mw_real && continue
+    [ "$mw_skipped" ] && mw_program=$mw_real mw_skipped=''
+    # A wrapper that was not recognised is so when it comes back.
+    [ "$PATH" = "$mw_path" ] && mw_is_script "$mw_real" && export MW_SHIM_RAN="$MW_SHIM_RAN:$$=$mw_real"
+    break
+  done
+  if [ "$mw_skipped" ] || [ ${#MW_SHIM_RAN} -gt 2000 ]; then
+    echo "meshwork: ${mw_skipped:-$mw_real} and the shim $0 call each other. Have it call the real program, which \`which -a\` lists" >&2
+    exit 127
+  fi
+esac
+
 mw_run_real() {
   case $mw_program in @keepers@)
     # These start agents and scripts, whose commands shall find the shims.
@@ -50,8 +83,9 @@ mw_run_real() {
     for mw_real in $mw_path; do
       mw_real=${mw_real:-.}/$mw_program
       [ -f "$mw_real" ] && [ -x "$mw_real" ] || continue
-      # A version manager's stand-in may search the PATH in its turn, and would come back here.
+      # A script or a version manager's stand-in may search the PATH in its turn, and would come back here.
       case $mw_real in */shims/"$mw_program" | *volta/bin/*) break ;; esac
+      mw_is_script "$mw_real" && break
       mw_exec "$mw_real" "$@"
     done
   esac
@@ -62,7 +96,14 @@ mw_run_real() {
 # A command that leaves a sandbox through the daemon may have been allowed only because of that sandbox.
 [ "$SANDBOX_RUNTIME$CODEX_SANDBOX$CODEX_SANDBOX_NETWORK_DISABLED$CURSOR_SANDBOX$SANDBOX" ] && mw_run_real "$@"
 # A command within a job has its slot already, and a hook of git works on an index that is locked.
-[ "$MESHWORK" = off ] || [ "$MESHWORK_JOB_ID$GIT_INDEX_FILE" ] && mw_run_real "$@"
+[ "$MESHWORK_JOB_ID$GIT_INDEX_FILE" ] && mw_run_real "$@"
+# A command that has just failed on another node runs here at once, too, but the daemon is to learn whether it passes.
+mw_has_failed() {
+  [ -f "$mw_home/shims/failed" ] || return
+  while IFS= read -r mw_entry; do [ "$mw_entry" = "$PWD $*" ] && return; done <"$mw_home/shims/failed"
+  return 1
+}
+[ "$MESHWORK" != off ] || mw_has_failed "$mw_program" "$@" || mw_run_real "$@"
 # There is no socket while the daemon is down. Under sudo it is another user's, and the job would run as that user.
 [ -S "$mw_socket" ] && [ -O "$mw_socket" ] || mw_run_real "$@"
 case $#:$1 in 1:--version | 1:--help | 1:-version | 1:-[Vh]) mw_run_real "$@" ;; esac
