@@ -102,7 +102,7 @@ describe('a command that goes to another node', () => {
     const run = (...command: string[]): Promise<Ran> =>
       after('', ['env', ...sent, 'api.key=hush', ...meshwork('--json', 'run', '--on', 'peer', '--', ...command)]);
     const ofArgv = documentOf(await run('env', '--'));
-    const ofLine = documentOf(await run('env; false'));
+    const ofLine = documentOf(await run('env; false api.key'));
     for (const { stdout } of [ofArgv, ofLine]) {
       expect(stdout.split('\n')).toEqual(expect.arrayContaining(sent));
       expect(stdout).not.toContain('hush');
@@ -114,7 +114,8 @@ describe('a command that goes to another node', () => {
   it("gets the user's choices for sudo, a browser and a proxy, and is told of those that it does not get", async () => {
     const line = `export SUDO_ASKPASS="$PWD/bin/own-tool" SUDO_PROMPT=p SUDO_USER=u BROWSER=none XDG_CONFIG_HOME="$PWD/bin"
       export http_proxy=http://proxy.invalid:3128 no_proxy=localhost,127.0.0.1:3000 ftp_proxy=http://localhost:1`;
-    const command = '"$SUDO_ASKPASS"; echo "$SUDO_PROMPT|$SUDO_USER|$BROWSER|$no_proxy|$ftp_proxy"; false';
+    const command =
+      '"$SUDO_ASKPASS"; echo "$SUDO_PROMPT|$SUDO_USER|$BROWSER|$no_proxy|$ftp_proxy"; false XDG_CONFIG_HOME';
     expect(documentOf(await there(line, command))).toMatchObject({
       stdout: 'own tool, \np||none|localhost,127.0.0.1:3000|\n',
       notices: [

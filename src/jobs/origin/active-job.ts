@@ -165,7 +165,7 @@ export function markToEnd(active: ActiveJob, lostBecause: string | null): void {
 export const sentOf = ({ stage }: ActiveJob): Sent | null => (stage.at === 'scheduled' ? stage.sent : null);
 
 export function noticesOf({ notices, stage }: ActiveJob): readonly string[] {
-  const ofAttempt = stage.at === 'scheduled' ? [...stage.syncNotices, ...(stage.passed?.notices ?? [])] : [];
+  const ofAttempt = stage.at === 'scheduled' ? [...stage.syncNotices, ...(stage.passed?.notices(false) ?? [])] : [];
   return [...notices, ...ofAttempt.filter((one) => !notices.includes(one))];
 }
 

@@ -24,10 +24,26 @@ import { lateRecordOf, outcomeText, recordOf, withNotice } from './job-records.t
 import { noticesOf, placeEntryOf, type ActiveJob, type OriginParts, factsOfJob } from './active-job.ts';
 import type { Returned } from '../../sync/origin/job-ends.ts';
 import { RepeatedNotices } from '../../sync/origin/repeated-notices.ts';
+import type { PassedEnvironment } from './sent-environment.ts';
 
 /** How many acknowledgements per node are repeated. Fewer than this can be lost with one link. */
 const ACKS_MAX = 64;
 const ACKED_NODES_MAX = 256;
+
+/** The record of a job, and those of its items if it is a group. */
+type JobRecords = readonly [JobRecord, ...JobRecord[]];
+
+/** Writes the notices about variables anew, once it is known which of these the project mentions. */
+async function withVariablesNamed([job, ...items]: JobRecords, passed: PassedEnvironment | null): Promise<JobRecords> {
+  if (passed?.searchProject === undefined) return [job, ...items];
+  const hasFailed = ({ reason, return_code: code }: JobRecord): boolean => reason !== 'cancelled' && code !== 0;
+  await passed.searchProject([job, ...items].some(hasFailed));
+  const anew = (record: JobRecord): JobRecord => {
+    const notices = record.notices.filter((notice) => !/^variables (?:not )?sent/.test(notice));
+    return passed.notices(hasFailed(record)).reduce(withNotice, { ...record, notices });
+  };
+  return [anew(job), ...items.map(anew)];
+}
 
 /** Ends the jobs that were submitted here: brings changes back, writes records, answers clients and tells executors. */
 export class OriginEnds {
@@ -61,6 +77,7 @@ export class OriginEnds {
     const detail = `brings changes back from ${name}`;
     const open = { finished_ms: null, return_code: null, signal: null, reason: null, error: null } as const;
     const isNodeDown = endedByDown(record);
+    const passed = active.stage.at === 'scheduled' ? active.stage.passed : null;
     active.stage = { at: 'returning', reported: { ...record, ...open, state: 'syncing', detail }, isNodeDown };
     active.client?.onEvent({ kind: 'state', state: 'syncing', node: name, detail });
     active.steps?.enter('returning', nowMs());
@@ -69,7 +86,7 @@ export class OriginEnds {
     const outcome = outcomeForChanges(awaited ?? []) ?? result.ended.outcome;
     void this.#finishWithChanges(
       active,
-      [record, ...items],
+      withVariablesNamed([record, ...items], passed),
       result,
       returns.bringBack({ ...result.ended, outcome, isNodeDown }),
     );
@@ -123,11 +140,11 @@ export class OriginEnds {
   /** Closes the job once its changes are here or can't be had, unless another daemon takes it over. */
   async #finishWithChanges(
     active: ActiveJob,
-    [record, ...items]: readonly [JobRecord, ...JobRecord[]],
+    records: Promise<JobRecords>,
     result: JobResult,
     returning: Promise<Returned>,
   ): Promise<void> {
-    const returned = await returning;
+    const [[record, ...items], returned] = await Promise.all([records, returning]);
     if (this.#options.isReleased()) return;
     this.#closeItems(
       active,
@@ -148,7 +165,7 @@ export class OriginEnds {
       job,
       notices: noticesOf(active),
       staysHere: stage.at === 'scheduled' ? stage.staysHere : null,
-      onFailure: stage.at === 'scheduled' ? (stage.passed?.onFailure ?? []) : [],
+      onFailure: stage.at === 'scheduled' ? (stage.passed?.notices(true) ?? []) : [],
       due: (recurring) => this.#recurring.dueFor(job, spec.command, where, recurring, nowMs()),
       cancelAsked: end !== null,
       lostBecause: end?.lostBecause ?? null,

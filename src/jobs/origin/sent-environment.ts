@@ -9,6 +9,7 @@ import {
   passOn,
   type Submitter,
   variablesThere,
+  withheldNames,
 } from '../../commands/rules/environment/sent-variables.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
@@ -18,8 +19,13 @@ import type { ProjectService } from '../../sync/origin/project-service.ts';
 import { RepeatedNotices } from '../../sync/origin/repeated-notices.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { ThisNode } from '../../mesh/this-node.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { namesInProject, VariableMentions } from './variable-mentions.ts';
 
 const TOP_NAMES_MS = 1000;
+/** For this long, commands that succeed and the items of a batch share one search of their project. */
+const SEARCH_SHARED_MS = 60_000;
+const SEARCHES_MAX = 64;
 
 export interface EnvironmentPassingOptions extends ThisNode {
   readonly projects: Pick<ProjectService, 'placeOf'>;
@@ -35,9 +41,10 @@ interface SubmittedJob {
 }
 
 export interface PassedEnvironment {
-  readonly notices: readonly string[];
-  /** Notices that are shown only if the command fails. */
-  readonly onFailure: readonly string[];
+  /** The notices name those of the withheld variables that are known to be mentioned by now. */
+  readonly notices: (hasFailed: boolean) => readonly string[];
+  readonly onOutput?: (bytes: Uint8Array) => void;
+  readonly searchProject?: (hasFailed: boolean) => Promise<void>;
   /** The variables that name no path in the project, and so are the same on every node. */
   readonly everywhere: Readonly<Record<string, string>>;
   /** All variables for a given directory. @param cwd the job's directory on its executor */
@@ -55,6 +62,7 @@ export function oddNamesLost(link: { readonly protocol?: number }, odd: AttemptS
 export class EnvironmentPassing {
   readonly #options: EnvironmentPassingOptions;
   readonly #recurring = new RepeatedNotices();
+  readonly #searches = new RecentMap<string, { readonly atMs: number; readonly found: Promise<string> }>(SEARCHES_MAX);
   #topNames: ReadonlySet<string> = new Set();
   #topNamesMs = Number.NEGATIVE_INFINITY;
   /** A cache for batches, whose jobs share one environment. Filtering it takes half a millisecond. */
@@ -77,15 +85,26 @@ export class EnvironmentPassing {
     const decisions = this.#decisionsOf(root);
     if (decisions instanceof MeshError) {
       const notices = [`no variables were sent: ${decisions.message}`];
-      return { notices, onFailure: [], everywhere: spec.env, at: () => ({ env: spec.env }) };
+      return { notices: () => notices, everywhere: spec.env, at: () => ({ env: spec.env }) };
     }
     const isOtherPlatform = !this.#options.hasThisPlatform(node);
     const passed = this.#passOn([root, shown], { variables: environment, named: spec.env, decisions, isOtherPlatform });
-    const { notices, onFailure } = noticesOf(passed);
+    const mentions = new VariableMentions(withheldNames(passed, true));
+    mentions.read(Buffer.from(`${spec.command.kind === 'line' ? spec.command.line : spec.command.argv.join(' ')}\n`));
     const named = (spec.named_env ?? []).filter(isLocaleVariable);
     return {
-      notices: this.#recurring.dueFor(job, spec.command, root, notices, nowMs()),
-      onFailure: [...notices, ...onFailure],
+      notices: (hasFailed) => {
+        const { notices, onFailure } = noticesOf(passed, mentions.has);
+        return hasFailed
+          ? [...notices, ...onFailure]
+          : this.#recurring.dueFor(job, spec.command, root, notices, nowMs());
+      },
+      onOutput: (bytes) => mentions.read(bytes),
+      searchProject: async (hasFailed) => {
+        const names = withheldNames(passed, hasFailed).filter((name) => !mentions.has(name));
+        if (names.length === 0) return;
+        mentions.read(Buffer.from(`\n${await this.#search(root, names, hasFailed ? (spec.batch ?? job) : '')}`));
+      },
       everywhere: variablesThere({ ...passed, inProject: {} }, null).env,
       at: (cwd) => ({
         ...variablesThere(passed, rootOf(cwd)),
@@ -101,6 +120,16 @@ export class EnvironmentPassing {
     if (environment === null || decisions instanceof MeshError) return spec.env;
     return this.#passOn([root], { variables: environment, named: spec.env, decisions, isOtherPlatform: false })
       .everywhere;
+  }
+
+  /** @param asker searches for the same names are shared only if this is the same */
+  #search(root: string, names: readonly string[], asker: string): Promise<string> {
+    const key = [asker, root, ...names].join('\0');
+    const known = this.#searches.get(key);
+    if (known !== undefined && nowMs() - known.atMs < SEARCH_SHARED_MS) return known.found;
+    const found = namesInProject(root, names, this.#options.login.env['PATH']);
+    this.#searches.set(key, { atMs: nowMs(), found });
+    return found;
   }
 
   /** The names of everything that lies directly in `/`, at most TOP_NAMES_MS old. */

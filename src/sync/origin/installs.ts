@@ -3,7 +3,7 @@ import type { NodeId } from '../../util/ids.ts';
 import { namesOf } from '../../util/text.ts';
 import { RecentMap } from '../../util/recent-map.ts';
 import { MIB } from '../../util/units.ts';
-import { looksSecret } from '../../commands/rules/environment/variable-tables.ts';
+import { isAgentCredential, looksSecret } from '../../commands/rules/environment/variable-tables.ts';
 import { UNREADABLE, whenThere } from '../../platform/if-there.ts';
 import { userFiles } from '../../platform/user-files.ts';
 import type { Survey } from '../thread/origin-interface.ts';
@@ -122,19 +122,18 @@ export async function withWithheld(
     ...steps.flatMap(({ inputs }) => inputs.map((input) => `${bytesOfText(root)}/${input}`)),
     ...[root, own['HOME'] ?? root].flatMap((folder) => SETTINGS.map((name) => bytesOfText(`${folder}/${name}`))),
   ];
-  const mentioned = new Set<string>();
+  const mentioned = new Set<string>(failure.match(/\w+/g));
   for (const file of new Set(files)) {
     const start = await whenThere(userFiles.readStart(Buffer.from(file, 'latin1'), SETTINGS_BYTES_MAX), UNREADABLE);
     for (const [name] of start?.bytes.toString('latin1').matchAll(/(?<=\$\{?)\w+/g) ?? []) mentioned.add(name);
   }
-  const unsent = Object.entries(own).filter(([name]) => !Object.hasOwn(sent, name));
+  const unsent = Object.entries(own).filter(([name]) => !Object.hasOwn(sent, name) && !isAgentCredential(name, own));
   const isSecret = ([name, value]: [string, string]): boolean =>
     looksSecret(name, value) || REGISTRY_SETTING.test(name);
   const isRead = ([name]: [string, string]): boolean => mentioned.has(name) || OF_REGISTRIES.test(name);
   const isRefused = REFUSED.test(failure);
-  const likely = unsent.filter(isSecret).filter(isRead);
   const names = [
-    ...(likely.length > 0 || !isRefused ? likely : unsent.filter(isSecret)).map(([name]) => name),
+    ...unsent.filter((variable) => isSecret(variable) && isRead(variable)).map(([name]) => name),
     ...survey.withheld.filter((path) => SETTINGS.includes(nameOf(path))),
   ];
   const shown = names.slice(0, SHOWN_MAX);

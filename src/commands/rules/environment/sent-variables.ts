@@ -17,7 +17,14 @@ import { isSystemPath } from '../system-paths.ts';
 import type { SecretDecision } from '../secret-files.ts';
 import { isProxy, isProxyOnThisMachine } from './local-ports.ts';
 import { type PathContext, findOutsidePath, translated } from './named-paths.ts';
-import { describesMachine, fitsOnePlatform, keepsTools, looksSecret, mayBeChosen } from './variable-tables.ts';
+import {
+  describesMachine,
+  fitsOnePlatform,
+  isAgentCredential,
+  keepsTools,
+  looksSecret,
+  mayBeChosen,
+} from './variable-tables.ts';
 
 /** Limit for names and values together, in characters. They share a message with the command. */
 export const PASSED_CHARS_MAX = 256 * 1024;
@@ -77,7 +84,7 @@ export function passOn(submitter: Submitter): PassedOn {
       continue;
     }
     if (decision === undefined && looksSecret(name, value)) {
-      secrets.push(name);
+      if (!isAgentCredential(name, variables)) secrets.push(name);
       continue;
     }
     if (value.length > ENV_VALUE_CHARS_MAX || !ANY_ENV_NAME.test(name)) {
@@ -164,12 +171,23 @@ export function variablesThere(
 const NAMES_SHOWN_MAX = 5;
 const TOOLCHAIN_NAMES_SHOWN_MAX = 20;
 
-/** Notices about variables that were not sent, or not whole: some for every result, others only if the command fails. */
-export function noticesOf({ everywhere, inProject, outside, tooMuch, secrets, ofPlatform, ofMachine }: PassedOn): {
-  readonly notices: readonly string[];
-  readonly onFailure: readonly string[];
-} {
+/** The variables that were not sent, and that the notices of a command may name. */
+export const withheldNames = ({ outside, tooMuch, secrets, ofPlatform, ofMachine }: PassedOn, hasFailed: boolean) =>
+  [outside.map(({ name }) => name), tooMuch, ofMachine, hasFailed ? [...secrets, ...ofPlatform] : []].flat();
+
+/**
+ * Notices about variables that were not sent, or not whole: some for every result, others only if the command fails.
+ * @param isMentioned of the variables that were not sent, only these are named
+ */
+export function noticesOf(
+  passed: PassedOn,
+  isMentioned: (name: string) => boolean = () => true,
+): { readonly notices: readonly string[]; readonly onFailure: readonly string[] } {
+  const { everywhere, inProject } = passed;
+  const [secrets, ofPlatform] = [passed.secrets.filter(isMentioned), passed.ofPlatform.filter(isMentioned)];
+  const [tooMuch, ofMachine] = [passed.tooMuch.filter(isMentioned), passed.ofMachine.filter(isMentioned)];
   const isSent = (name: string): boolean => Object.hasOwn(everywhere, name) || Object.hasOwn(inProject, name);
+  const outside = passed.outside.filter(({ name }) => isSent(name) || isMentioned(name));
   const placesOf = (ofSent: boolean): string[] =>
     outside.filter(({ name }) => isSent(name) === ofSent).map(({ name, path }) => `${name} (${path})`);
   const isPlain = [...outside.map(({ name }) => name), ...secrets, ...ofPlatform].every((name) => ENV_NAME.test(name));

@@ -14,7 +14,7 @@ const MACHINE_OR_SESSION = [
   'KITTY_* ALACRITTY_* WEZTERM_* ITERM_* KONSOLE_* GHOSTTY_* TERMINATOR_* TILIX_ID WT_SESSION WT_PROFILE_ID',
   'VSCODE_* INSIDE_EMACS NVIM NVIM_* VIM VIMRUNTIME',
   'CLAUDECODE CLAUDE_* CODEX_* CURSOR_* GEMINI_CLI GEMINI_CLI_* OPENCODE OPENCODE_* AI_AGENT ANTHROPIC_BASE_URL',
-  'MCP_TIMEOUT MCP_TOOL_TIMEOUT',
+  'MCP_TIMEOUT MCP_TOOL_TIMEOUT ANTHROPIC_CUSTOM_HEADERS',
   // The variables by which git describes this repository to its hooks.
   'GIT_DIR GIT_WORK_TREE GIT_INDEX_FILE GIT_OBJECT_DIRECTORY GIT_ALTERNATE_OBJECT_DIRECTORIES GIT_EXEC_PATH GIT_ASKPASS',
   'GIT_COMMON_DIR GIT_QUARANTINE_PATH',
@@ -52,6 +52,12 @@ const SECRET = [
   'KEY *_KEY *_KEYS *APIKEY *API_KEY* *ACCESS_KEY* *PRIVATE_KEY* *_PAT *_AUTH *_COOKIE',
 ].join(' ');
 
+/** Coding agents and the providers of their models. */
+const OF_AGENTS = [
+  '*ANTHROPIC* *OPENAI* *CLAUDE* *CODEX* *GEMINI* *COPILOT* CURSOR_* OPENCODE_* GOOGLE_API_KEY GOOGLE_GENERATIVE_AI_*',
+  'AWS_BEARER_TOKEN_BEDROCK OPENROUTER_* XAI_* GROQ_* MISTRAL_* DEEPSEEK_*',
+].join(' ');
+
 /** Makes a test for names that are listed with spaces between them. `*` stands for any text. */
 const matcherOf = (names: string, flags = ''): ((name: string) => boolean) => {
   const pattern = new RegExp(`^(?:${names.replaceAll('*', '.*').replaceAll(' ', '|')})$`, flags);
@@ -73,6 +79,14 @@ export const fitsOnePlatform = (name: string, value: string): boolean =>
 const isNamedLikeSecret = matcherOf(SECRET, 'i');
 /** An empty value, a digit or a word such as `true` is a switch, not a secret. */
 const SWITCH = /^(?:\d?|true|false|yes|no|on|off)$/i;
+
+const isOfAgent = matcherOf(OF_AGENTS, 'i');
+
+/** Whether an agent may log in with this variable. No message names one: a model that obeys would send its own key. */
+export const isAgentCredential = (name: string, env: Readonly<Record<string, string>>): boolean =>
+  (isOfAgent(name) && (isNamedLikeSecret(name) || describesMachine(name))) ||
+  (name.startsWith('AWS_') && isNamedLikeSecret(name) && 'CLAUDE_CODE_USE_BEDROCK' in env) ||
+  (name === 'GOOGLE_APPLICATION_CREDENTIALS' && ('CLAUDE_CODE_USE_VERTEX' in env || 'GEMINI_CLI' in env));
 
 export const looksSecret = (name: string, value: string): boolean =>
   isNamedLikeSecret(name.replaceAll(/\W/g, '_')) && !SWITCH.test(value);

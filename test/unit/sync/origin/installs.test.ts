@@ -21,9 +21,14 @@ it.each([
   expect(await hint(output, { [name]: 'abc', AWS_SECRET: 'abc' })).toMatch(`failed; ${name} was not sent: `);
 });
 
-it('names other secrets and the home folder only if a registry has refused', async () => {
+it('names the home folder only if a registry has refused, and other secrets only if the output does', async () => {
   expect(await hint('disk full', { AWS_SECRET: 'abc' })).toBe('failed\ndisk full');
-  expect(await hint('403', { AWS_SECRET: 'abc' })).toMatch(/^failed; AWS_SECRET was not sent: .*~\/\.npmrc.*\n403$/);
+  expect(await hint('403', { AWS_SECRET: 'abc' })).toMatch(/^failed; settings .*~\/\.npmrc.*\n403$/);
+  expect(await hint('no AWS_SECRET', { AWS_SECRET: 'abc' })).toMatch(/^failed; AWS_SECRET was not sent: /);
+});
+
+it("never names an agent's key", async () => {
+  expect(await hint('no OPENAI_API_KEY', { OPENAI_API_KEY: 'abc' })).toBe('failed\nno OPENAI_API_KEY');
 });
 
 it('names a file with passwords that stayed here', async () => {

@@ -111,6 +111,21 @@ describe('what goes to another node', () => {
     expect(noticesOf(passed)).toMatchObject({ notices: [], onFailure: [expect.stringContaining('AWS_ACCESS_KEY_ID')] });
   });
 
+  test.each([
+    ['ANTHROPIC_API_KEY', {}],
+    ['ANTHROPIC_AUTH_TOKEN', {}],
+    ['ANTHROPIC_CUSTOM_HEADERS', {}],
+    ['CLAUDE_CODE_OAUTH_TOKEN', {}],
+    ['OPENAI_API_KEY', {}],
+    ['AZURE_OPENAI_API_KEY', {}],
+    ['CODEX_API_KEY', {}],
+    ['GEMINI_API_KEY', {}],
+    ['AWS_SECRET_ACCESS_KEY', { CLAUDE_CODE_USE_BEDROCK: '1' }],
+  ])("is not an agent's %s, and no notice names it", (name, more) => {
+    const passed = passOn(submitter({ [name]: 'hush', ...more }));
+    expect([passed.everywhere, noticesOf(passed)]).toEqual([{}, { notices: [], onFailure: [] }]);
+  });
+
   test('is always what is named', () => {
     const named = { NPM_TOKEN: 'n', HOME: '/x', DATA: '/srv/data', PATH: '/only' };
     const passed = passOn(submitter({ NPM_TOKEN: 't', DATA: '/srv/other', PATH: `${ROOT}/bin` }, { named }));

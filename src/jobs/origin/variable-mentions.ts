@@ -1,0 +1,41 @@
+// A shell has many variables that stay here, and few matter to a command. Notices name only those that are mentioned.
+import { MIB } from '../../util/units.ts';
+import { outputOf } from '../../platform/run-program.ts';
+
+const SEARCH_MS_MAX = 10_000;
+const FOUND_BYTES_MAX = 4 * MIB;
+/** So much of a chunk of output is searched again with the next one, since a name may lie across both. */
+const OVERLAP_BYTES = 256;
+const DEPENDENCIES = ['node_modules', '.venv', 'venv'].map((folder) => `:(exclude,glob)**/${folder}/**`);
+
+/** Finds which of some variables the words of a command, its output or its project mention. */
+export class VariableMentions {
+  readonly #unmentioned: Set<string>;
+  #before = Buffer.alloc(0);
+
+  constructor(names: readonly string[]) {
+    this.#unmentioned = new Set(names);
+  }
+
+  readonly has = (name: string): boolean => !this.#unmentioned.has(name);
+
+  read(bytes: Uint8Array): void {
+    if (this.#unmentioned.size === 0) return;
+    const text = Buffer.concat([this.#before, bytes]);
+    this.#before = text.subarray(-OVERLAP_BYTES);
+    for (const name of this.#unmentioned) {
+      if (!text.includes(name)) continue;
+      const word = new RegExp(`(?<!\\w)${name.replaceAll(/\W/g, '.')}(?!\\w)`);
+      if (word.test(text.toString().replaceAll(/\[[\d;]*m/g, ' '))) this.#unmentioned.delete(name);
+    }
+  }
+}
+
+/** Those of the names that stand in a project's sources, a line for each. Empty also if git is missing or too slow. */
+export async function namesInProject(root: string, names: readonly string[], path = ''): Promise<string> {
+  const grep = ['grep', '--no-index', '--exclude-standard', '-IhowF', ...names.flatMap((name) => ['-e', name])];
+  const bounds = { timeoutMs: SEARCH_MS_MAX, outputBytesMax: FOUND_BYTES_MAX, isUrgent: true };
+  const args = ['-C', root, ...grep, '--', '.', ...DEPENDENCIES];
+  const found = await outputOf({ file: 'git', args, env: { PATH: path }, ...bounds });
+  return [...new Set(found?.split('\n'))].join('\n');
+}
