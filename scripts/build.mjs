@@ -121,7 +121,7 @@ const HOOKS = /\/(hooks|client\/home-paths|other-commands)\.ts$/;
 const partWith = (part) => (path, importer) => part.test(path) || !/\/src\/(main\.ts|cli\/.*)$/.test(importer);
 const main = (name, isKept, ...plugins) => bundled(name, 'src/main.ts', [keeps(isKept), ...plugins]);
 const making = {
-  front: main('front', () => false, loadsLate),
+  quick: main('front', () => false, loadsLate),
   daemon: main('daemon', partWith(DAEMON)),
   mcp: main('mcp', partWith(MCP)),
   hooks: main('hooks', (path) => HOOKS.test(path), loadsLate),

@@ -63,7 +63,7 @@ export function answerUnfinished(node: OriginServiceOptions, active: ActiveJob):
   active.client = null;
 }
 
-/** Waits while nodes are asked for a slot, so that the client's only answer can say whether the job got one. */
+/** For a background job: waits while nodes are asked for a slot, so that the one answer can say whether it got one. */
 export async function waitForFirstAnswer(origin: Origin, active: ActiveJob, result: Promise<RunObject>): Promise<void> {
   const { client } = active;
   const isAsked = (): boolean => origin.view(active.job, nowMs())?.state === 'reserving';

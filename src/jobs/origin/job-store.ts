@@ -33,7 +33,10 @@ export interface JobStoreOptions {
   readonly wallMs: () => number;
 }
 
-/** The jobs submitted here, on the disk: unfinished ones for the next daemon, and finished ones for `jobs`. */
+/**
+ * The jobs submitted here, in a journal: unfinished (`open`) ones for the next daemon, and finished ones for `jobs`. A
+ * job's environment variables ("values") may be secrets, so they lie in a file that is deleted when the job ends.
+ */
 export class JobStore {
   readonly #options: JobStoreOptions;
   readonly #state = new JobStoreState();

@@ -46,7 +46,7 @@ export type Entry = FileEntry | LinkEntry | FolderEntry;
 /** Entries by path. Every folder above an entry has an entry, except the root. */
 export type Entries = ReadonlyMap<string, Entry>;
 
-/** Why a scan leaves out a path that exists ("out"). A round never takes such a path for deleted. */
+/** Why a scan leaves out a path that exists. A round never takes such a path for deleted. */
 export const EXCLUSION_REASONS = [
   /** `.meshworkignore`, `[ship] exclude`, or the defaults of a project without git. */
   'ignore_file',

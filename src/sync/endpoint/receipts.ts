@@ -18,11 +18,11 @@ import { writeWhole } from '../../platform/file-bytes.ts';
 import { identityOf } from '../scan/disk-facts.ts';
 
 /**
- * An endpoint's record of which placings of a call it has carried out. A receipt is a file with one character for each
- * placing, at first `unplaced`. The characters are overwritten in place, so this works on a full disk. A process can
- * die between a placing and its character. So a placing is marked `doubt` before it changes anything, unless it links
- * or renames a staged file into the project. Then the receipt's second line names the staged file as a "witness": if
- * that file is unchanged, the placing did not happen, whatever people did to the project since.
+ * Lets the next round learn which files an interrupted call had written. A "placing" changes one path. A call's receipt
+ * is a file with one character for each placing, at first `unplaced`; overwriting these works even on a full disk. A
+ * process can die between a placing and its character. So a placing is marked `doubt` before it changes anything,
+ * unless it links or renames a staged (prepared) file into the project. Then the receipt's second line names that file
+ * as a "witness": if it is unchanged, the placing did not happen, whatever people did to the project since.
  */
 
 const WITNESS = /^(\d+) (\S+) (".*")$/;

@@ -92,7 +92,7 @@ export class DependencyInstaller {
   /** The job ids of the running steps. Nobody has submitted these jobs. */
   readonly running = new Set<string>();
   readonly #options: DependencyInstallerOptions;
-  /** A tree has one preparation at a time, since the commands that share it wait for the same dependencies. */
+  /** A tree has one install at a time, since the commands that share it wait for the same dependencies. */
   readonly #queue = new KeyedQueue();
   readonly #reader: InstallReader;
 
@@ -120,7 +120,7 @@ export class DependencyInstaller {
   }
 }
 
-/** Says which path of a preparation leads out of the project; null if none does. */
+/** Says which path of the install steps leads out of the project; null if none does. */
 export function wrongStepPath({ prepare, builds = [] }: Pick<TreeWish, 'prepare' | 'builds'>): string | null {
   const paths = [...prepare.flatMap(({ folder, inputs, makes }) => [folder, ...inputs, ...makes]), ...builds];
   const wrong = paths.find((path) => path.startsWith('/') || path.includes('\0') || path.split('/').includes('..'));

@@ -77,7 +77,7 @@ export function needsDependencyInstall(
   return invocations.some(({ privatePath }) => privatePath) || steps.some(isNamed);
 }
 
-/** A hash of a node and the commands of a preparation. If the commands change, they are announced again. */
+/** A hash of a node and its install commands. If the commands change, they are announced again. */
 export const installFingerprint = (node: NodeId, steps: readonly PrepareStep[]): string =>
   hashOf(Buffer.from(JSON.stringify([node, steps.map(({ folder, run }) => [folder, run])]))).slice(0, LIST_HASH_CHARS);
 
@@ -88,7 +88,7 @@ export function installNotice(nodeName: string, steps: readonly PrepareStep[], i
   return `${nodeName} will first run ${namesOf(labels, labels.length, STEPS_NAMED_MAX)}, ${why}`;
 }
 
-/** The notice for an interactive shell, which waits for no preparation, of what has not been run on its node. */
+/** The notice for an interactive shell, which waits for no install, of what has not been run on its node. */
 export function unpreparedNotice(nodeName: string, steps: readonly PrepareStep[]): string {
   const labels = steps.map((step) => labelOf(step, STEP_CHARS_MAX));
   return `${nodeName} has not installed the project's dependencies yet, and a shell does not wait for that: if you need them, run ${namesOf(labels, labels.length, STEPS_NAMED_MAX)}`;

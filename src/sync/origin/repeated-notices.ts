@@ -6,7 +6,7 @@ import type { Command } from '../../protocol/job-spec.ts';
 const AGAIN_MS = 30 * 60_000;
 const KEPT_MAX = 256;
 
-/** Limits how often a project's standing notices are shown: a batch of a thousand jobs would repeat each every time. */
+/** Limits how often a project's recurring notices are shown, or a batch would repeat each for every job. */
 export class RepeatedNotices {
   readonly #reported = new RecentMap<string, { readonly job: JobId; readonly atMs: number }>(KEPT_MAX);
 

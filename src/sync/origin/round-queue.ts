@@ -55,7 +55,7 @@ export interface Wish {
   /**
    * `start`: a job is about to start. `end`: somebody waits for changes. `beside`: a job is about to start elsewhere.
    * `tick`: jobs run. `closing`: the last round of a batch trusted the file watcher. `discard`: a second copy lost.
-   * `prepared`: a preparation has run, and its job is about to start.
+   * `prepared`: the node has installed dependencies, and a job is about to start.
    */
   readonly why: 'start' | 'end' | 'beside' | 'tick' | 'closing' | 'discard' | 'prepared';
   readonly starting?: {

@@ -20,8 +20,9 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly returns: boolean;
   /** Those of `outputs` that the job itself named. The others are in the settings, and not every job makes them. */
   readonly asked: readonly string[];
-  /** The untracked secrets and the build folders that it did not get, for people. */
+  /** The untracked secrets that the job did not get, for notices. */
   readonly withheld: readonly string[];
+  /** The build folders that it did not get, since they would not work on its node. */
   readonly boundHere: readonly string[];
   /** Its command names one of those build folders. */
   readonly namesBuild: boolean;

@@ -9,10 +9,11 @@ import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import type { Intent, Intention, Pair, ProjectStore } from './project-store.ts';
 
 /**
- * A write-ahead log that keeps the agreed state and the shelf correct if a round, `undo` or `apply` is interrupted.
- * Before each call that places files, its "intention" is stored: what will hold for each path once it is placed. The
- * endpoint that places writes a receipt (`endpoint/receipts.ts`). The call's answer concludes the intention; without an
- * answer, the next round reads the receipt. Intentions for a tree are in its `Pair`, the others in the store.
+ * A write-ahead log that keeps the agreed state and the shelf correct if a round, `undo` or `apply` is interrupted. A
+ * "placing" changes one path from `seen` to `entry`. Before each call with placings, its intention is stored: what will
+ * hold for each path once it is placed. The call's answer concludes the intention; without an answer, the next round
+ * reads the endpoint's receipt (`endpoint/receipts.ts`). The `holder` of an intention is the `Pair` (the stored state
+ * of project and tree) if it is about the tree, and the project's store if it is about files here.
  */
 
 /** Whether a placing happened; null if that is unknown. */

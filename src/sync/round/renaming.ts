@@ -234,7 +234,7 @@ async function bringFolders(
   const newAbove = (renames: readonly Rename[]): string[] =>
     renames.flatMap(({ to }) => foldersAbove(to)).filter((folder) => !here.has(folder));
   const plan = new Map<string, MaybeEntry>(newAbove(found).map((folder) => [folder, there.get(folder)]));
-  // Ignored files need no copy on the shelf if the folder has sources: from these, `moveUnrecordedFiles` can infer the rename.
+  // Ignored files need no copy on the shelf if the folder has sources, from which `undo` can infer the rename.
   const withSources = new Set(
     moved.flatMap(({ value, by }) => (value.kind === 'file' && value.top === undefined ? by : [])),
   );

@@ -240,7 +240,7 @@ export function isDependencyFile(path: string): boolean {
   return INPUTS.has(name) || INPUT_PATTERNS.some((pattern) => pattern.test(name));
 }
 
-/** Whether an ignored folder holds dependencies or is a build folder, by its name alone (see also `identifyingLockfiles`). */
+/** Whether an ignored folder holds dependencies or a build, by its name alone (see also `identifyingLockfiles`). */
 export function isDependencyFolder(path: string): boolean {
   // A quick test first, because this is asked for very many paths.
   return FOLDER_NAMES.has(nameOf(path)) && KNOWN_BY_NAME.some((recipe) => madePart(recipe, path) !== undefined);

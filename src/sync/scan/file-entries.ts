@@ -130,7 +130,7 @@ export class FileEntries {
     this.#noted.push(path);
   }
 
-  /** `Scanner.known`. It also answers in the middle of a scan. @param ignoredRootOf is asked about a file that no scan has seen */
+  /** `Scanner.known`, which also answers during a scan. @param ignoredRootOf is asked about a file that is new */
   known(path: string, stat: Stats, ignoredRootOf: (path: string) => string | null): Entry | null {
     const seen = this.#all.get(path);
     const entry = seen?.entry ?? null;

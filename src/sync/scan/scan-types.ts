@@ -39,7 +39,7 @@ export interface ScanHere extends Scan {
   ignoredRootOf(path: string, isFolder: boolean): string | null;
   /** Whether a scan here would leave such a path out by its name alone. Names of secrets don't count. */
   leavesOut(path: string, isFolder: boolean): boolean;
-  /** Whether this `Entry.top`, which need not exist here, is a folder of dependencies whose files are listed. */
+  /** Whether this ignored root, which need not exist here, is a folder of dependencies whose files are listed. */
   isInstalled(top: string): boolean;
 }
 

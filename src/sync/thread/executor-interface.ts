@@ -124,7 +124,7 @@ export interface KeptTree {
 export interface OldJob {
   readonly returns: boolean;
   readonly outputs: readonly string[];
-  /** What preparation makes, as bytes. */
+  /** The paths that the node installs itself, as bytes. */
   readonly prepared: readonly string[];
   /** The budget for ignored files that go home. With null, only `outputs` do. */
   readonly bring: { readonly bytesMax: number; readonly filesMax: number } | null;
@@ -180,7 +180,7 @@ export interface ExecutorFiles {
   digest(id: string, paths: readonly string[]): Promise<readonly (string | null)[]>;
   /** Lists what lies in the folders that a step makes. @param before the `memory` of the last answer for that step */
   readInstall(request: InstallRequest, before: PackageMemory): Promise<ReadInstall>;
-  /** Reads a small text stored beside the tree, such as a preparation stamp; null if there is none. */
+  /** Reads a small text stored beside the tree, such as the stamp of an install; null if there is none. */
   readNote(id: string, name: string): Promise<string | null>;
   writeNote(id: string, name: string, text: string): Promise<void>;
   /** Finds the trees of other work trees of the same repository, the last used first, each with its note of that name. */

@@ -31,7 +31,7 @@ interface Key {
 
 /**
  * Follows a job from `job.start` until its outcome is known, even if links are lost in between. An attempt with an
- * unknown end is `unresolved` once its job no longer waits for it. If its node then says that it runs, it is `resumed`: the
+ * unknown end is `unresolved` once its job stops waiting. If its node then says that it runs, it is `resumed`: the
  * job's outcome is no longer reported as unknown, until it ends or its node is lost again.
  *
  * O1 A command never runs twice unasked. It is started again only if `job.start` was never written to the link, if its
@@ -110,7 +110,9 @@ export class AttemptWatch {
     this.#requeueUnstarted({ job, state }, { code: 'unreachable', text }, nowMs);
   }
 
-  /** Finishes the job, or runs it again if its outcome is lost and it may. Of a loose attempt, only reports the end. */
+  /**
+   * Finishes the job, or runs it again if its outcome is lost and it may. An unresolved attempt's end is only reported.
+   */
   onEnded(from: NodeId, ended: JobMessageOf<'job.ended'>, nowMs: number): void {
     const unresolved = this.#unresolved.take(ended, from);
     if (unresolved !== null) return this.#shared.emit({ kind: 'late', unresolved, ended });

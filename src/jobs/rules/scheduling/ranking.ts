@@ -11,7 +11,7 @@ export interface Scored {
 
 /** Scores that differ less than this from the best count as equal, because estimates are not more exact. */
 const TIE_SHARE = 0.1;
-/** Places for which ties are resolved. No job asks more nodes in a round. */
+/** Places for which ties are resolved. No job asks more nodes in one go. */
 const TIE_PLACES_MAX = 8;
 
 /**

@@ -9,7 +9,7 @@ export interface ResumedAttempt {
   readonly away: { readonly sinceMs: number; readonly deadlineMs: number } | null;
 }
 
-/** Tracks attempts with an unknown outcome ("loose" ones), the oldest first, to ask their nodes when these return. */
+/** Tracks attempts with an unknown outcome, the oldest first, to ask their nodes when these return. */
 export class UnresolvedAttempts {
   readonly #attempts = new Map<string, UnresolvedAttempt>();
   /** Those that still run, as their nodes have said. */
@@ -40,7 +40,7 @@ export class UnresolvedAttempts {
     return [...this.#resumed.values()];
   }
 
-  /** The node says that the attempt runs. One that is to be ended is not resumed. @returns false if it is not loose */
+  /** The node says that the attempt runs. One that is to be ended is not resumed. @returns false if not tracked */
   resume(key: AttemptKey, from: NodeId): boolean {
     const name = attemptName(key);
     const unresolved = this.#attempts.get(name);

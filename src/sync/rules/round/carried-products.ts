@@ -147,7 +147,7 @@ function productsIn(folders: ReadonlySet<string>, agreed: Entries, here: Entries
   };
 }
 
-/** Makes `ignoredRootOf`. The rules here decide what is ignored; the node's scan counts only in folders that are new there. */
+/** Makes `ignoredRootOf`. The rules here say what is ignored; the node's scan counts only in folders new there. */
 function classifier(agreed: Entries, here: ScannedProject, there: Entries): States['ignoredRootOf'] {
   return (path) => {
     const mine = here.entries.get(path);

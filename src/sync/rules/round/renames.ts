@@ -12,7 +12,8 @@ import {
 
 /**
  * Detects renames. No scan sees one happen, but a rename keeps the sizes and times of files, while a copy or a checkout
- * gives them new times. A rename that is missed or ambiguous travels as a deletion and a new file.
+ * gives them new times. A rename that is missed or ambiguous is synced as a deletion and a new file. An entry names two
+ * other paths: `top`, its topmost ignored folder, and `twin`, another path of the same hard-linked file.
  */
 
 export interface Rename {
