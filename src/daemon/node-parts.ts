@@ -158,6 +158,7 @@ function newOrigin(parts: NodeParts, basis: ExplainBasis): Origin {
   const { timings, self, mesh, link, state } = parts;
   return new Origin({
     ...basis,
+    ancestorsOf: (job) => parts.executor.ancestorsOf(job),
     timings,
     nodes: () => nodeViews(mesh(), self(), state.facts(), state.load(), nowMs()),
     unheard: () => unheardMembers(mesh(), self()),

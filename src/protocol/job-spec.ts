@@ -4,7 +4,7 @@ import { GROUP_ITEMS_MAX } from './groups.ts';
 import { isJobId } from '../util/ids.ts';
 import { FUNCTION_NAME } from './inherited-variables.ts';
 import { PORT_MAX } from '../util/units.ts';
-import { PRIORITY_MAX, RETRIES_MAX, SUBMITTER_CHARS_MAX } from './limits.ts';
+import { LOCK_NAME, LOCKS_MAX, PRIORITY_MAX, RETRIES_MAX, SUBMITTER_CHARS_MAX } from './limits.ts';
 import { ARCH_NAMES, OS_NAMES } from './facts.ts';
 import { nodeIdSchema } from './trust.ts';
 
@@ -163,7 +163,16 @@ export const syncSpecSchema = z.object({
 });
 export type SyncSpec = z.infer<typeof syncSpecSchema>;
 
+/** On each node, one job holds such a name at a time. A job's own locks and its project's have LOCKS_MAX each. */
+export const locksField = {
+  locks: z
+    .array(z.string().regex(LOCK_NAME))
+    .max(2 * LOCKS_MAX)
+    .optional(),
+};
+
 export const jobSpecSchema = z.object({
+  ...locksField,
   ...executionSchema.shape,
   ...contextField,
   ...groupField,

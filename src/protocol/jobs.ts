@@ -10,6 +10,8 @@ import {
   contextField,
   cwdEvidenceSchema,
   groupField,
+  locksField,
+  NESTING_MAX,
   requirementsSchema,
   terminalSizeSchema,
 } from './job-spec.ts';
@@ -30,6 +32,8 @@ export const jobIdSchema = z.string().refine((text): text is JobId => isJobId(te
 export const leaseIdSchema = z
   .string()
   .refine((text): text is LeaseId => isLeaseId(text), { message: 'is not a lease id' });
+/** The jobs in which a job's parent is nested, the nearest first. The job shares their locks. */
+export const ancestorsField = { ancestors: z.array(jobIdSchema).max(NESTING_MAX).optional() };
 export const attemptShape = { job: jobIdSchema, attempt: z.int().min(1).max(ATTEMPTS_MAX) };
 /** Names a stream on the socket that belongs to the message (stream-frame.ts). */
 export const streamIdSchema = z.int().min(1).max(STREAM_ID_MAX);
@@ -44,6 +48,8 @@ const REASON_CODES = [
   'memory',
   'overloaded',
   'full',
+  /** Another job holds a lock. Only requests that name locks get this answer, so no earlier release does. */
+  'locked',
   'files',
   'cwd_missing',
   'cwd_not_allowed',
@@ -185,6 +191,8 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     workspace: z.boolean(),
     /** The job that submitted this one. It lends its slot if it runs at this executor and no other is free. */
     parent: jobIdSchema.nullable(),
+    ...ancestorsField,
+    ...locksField,
     /** How much memory earlier runs took. The executor lets the command wait while others there need that memory. */
     memory_peak_bytes: z.number().positive().optional(),
     /** The job needs no slot, unless the executor has SLOTLESS_MAX such jobs already. */

@@ -1,8 +1,8 @@
 // Entries of `MESHWORK_HOME/jobs/origin.journal`, one per line. Entries of unknown jobs are skipped.
 import { z } from 'zod';
 import { jobRecordSchema, SHOWN_COMMAND_CHARS_MAX } from './job-record.ts';
-import { clientEnvironmentSchema, jobSpecSchema, NESTING_MAX, PATH_CHARS_MAX } from './job-spec.ts';
-import { attemptResultSchema, ATTEMPTS_MAX, attemptShape, jobIdSchema, leaseIdSchema } from './jobs.ts';
+import { clientEnvironmentSchema, jobSpecSchema, locksField, NESTING_MAX, PATH_CHARS_MAX } from './job-spec.ts';
+import { ancestorsField, attemptResultSchema, ATTEMPTS_MAX, attemptShape, jobIdSchema, leaseIdSchema } from './jobs.ts';
 import { meshIdSchema, nodeIdSchema } from './trust.ts';
 
 const texts = z.array(z.string().max(4096)).max(ATTEMPTS_MAX);
@@ -112,6 +112,8 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
     parent: jobIdSchema.nullable(),
     lender: z.strictObject(attemptShape).nullable(),
     slotless: z.literal(true).optional(),
+    ...ancestorsField,
+    ...locksField,
     reconnect_ms: z.number().positive().optional(),
     unrecorded: z.boolean().optional(),
     at_ms,

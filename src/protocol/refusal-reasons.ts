@@ -28,4 +28,4 @@ export const textOf = (reasons: readonly Reason[]): string => reasons.map((reaso
 
 /** Whether a reason will still hold in a moment. If so, the node is not asked again for this job. */
 export const isFinal = ({ code }: Reason): boolean =>
-  !['state', 'unreachable', 'memory', 'full', 'other'].includes(code);
+  !['state', 'unreachable', 'memory', 'full', 'locked', 'other'].includes(code);

@@ -11,6 +11,7 @@ export interface JobFacts {
   readonly parent: JobId | null;
   /** It runs beside the slots, and has none to lend. */
   readonly slotless?: boolean;
+  readonly locks?: readonly string[] | undefined;
 }
 
 /** How a job ended, as its origin tells it. */
@@ -39,6 +40,7 @@ interface Execution extends AttemptKey {
  * L4 What is told of an end is how that attempt ended; what is told to have never run never ran.
  * L5 No node runs more than its slots, nor more cpus than it has. A job inside another one may use its slot.
  * L7 What has files runs where they are in place (told by the executors themselves).
+ * L8 Of two jobs that run on a node with the same lock, the later one is nested in the other.
  * L6 Once everything is repaired, an end that somebody knows is told: nothing stays unknown without need.
  */
 export class JobLedger {
@@ -95,6 +97,11 @@ export class JobLedger {
     this.executions.push(execution);
     this.#byJob.set(job, [...before, execution]);
     const here = this.#running.get(node) ?? new Set();
+    for (const { job: other } of here) {
+      const shared = this.jobs.get(other)?.locks?.find((lock) => facts?.locks?.includes(lock));
+      if (shared !== undefined && !this.#isWithin(job, other))
+        this.#violation(`${job} and ${other} both hold ${shared} on node ${node}`);
+    }
     this.#running.set(node, here.add(execution));
     const { slots, cpus } = this.#roomOf(node);
     const jobsHere = new Set([...here].map((one) => one.job));
@@ -157,6 +164,11 @@ export class JobLedger {
       const { kind } = last.result.outcome;
       return kind === 'unknown' ? [] : [`${job} is told to be unknown, and ended by ${kind}`];
     });
+  }
+
+  #isWithin(job: JobId, other: JobId): boolean {
+    const parent = this.jobs.get(job)?.parent ?? null;
+    return parent !== null && (parent === other || this.#isWithin(parent, other));
   }
 
   #checkEnd(job: JobId, { attempt, outcome }: Extract<ToldOutcome, { kind: 'ended' }>): void {

@@ -23,8 +23,10 @@ function expectSound(world: JobWorld, seed: number): void {
 
 function randomJob(world: JobWorld): JobSetup {
   const { random } = world;
-  const plain = { durable: false, retries: 0, cpus: null };
+  const locks = [['db'], ['gpu'], ['db', 'gpu']][Math.floor(random.next() * 12)];
+  const plain = { durable: false, retries: 0, cpus: null, locks };
   return {
+    locks,
     durationMs: random.next() < 0.1 ? 20_000 + random.next() * 40_000 : random.next() * 6000,
     durable: random.next() < 0.5,
     retries: random.next() < 0.3 ? 1 + Math.floor(random.next() * 2) : 0,

@@ -34,6 +34,8 @@ export interface JobSetup {
   /** It is a shell at a terminal, which runs beside the slots unless it reserves cpus. */
   readonly isShell?: boolean;
   readonly parent?: JobId | null;
+  readonly locks?: string[] | undefined;
+  readonly target?: JobSpec['target'];
   /** It is in a project, whose files go along where it goes to another machine. */
   readonly files?: boolean;
   /** Its process submits this as a foreground job, and ends with it: instead of `durationMs`. */
@@ -154,7 +156,15 @@ export class JobWorld {
     this.#programs.set(job, { durationMs, exitCode: Math.floor(this.random.next() * 256) });
     const slotless = setup.isShell === true && cpus === null;
     if (child !== undefined) this.#children.set(job, child);
-    this.ledger.onSubmitted(job, { origin: index, retries, durable, cpus: cpus ?? 0, parent, slotless });
+    this.ledger.onSubmitted(job, {
+      origin: index,
+      retries,
+      durable,
+      cpus: cpus ?? 0,
+      parent,
+      slotless,
+      locks: setup.locks,
+    });
     if (!durable) clients.set(job, { job, goneMs: null });
     const spec = specOf(setup);
     daemon.origin.submit(job, spec, parent, () => this.#accepted.add(job));
@@ -335,7 +345,14 @@ export class JobWorld {
       this.ledger.onOutcome(job, told);
     };
     const origin = new SimulatedOrigin(
-      { ...common, self: machine.id, nodes, prepare: submissionOf, onOutcome },
+      {
+        ...common,
+        self: machine.id,
+        nodes,
+        prepare: submissionOf,
+        onOutcome,
+        ancestorsOf: (job) => executor.machine.ancestorsOf(job),
+      },
       machine.originFile,
     );
     return { executor, origin, peers };
@@ -537,14 +554,24 @@ export class JobWorld {
   }
 }
 
-function specOf({ durable, retries, cpus, submitter = 'shell', files = false, isShell }: JobSetup): JobSpec {
+function specOf({
+  durable,
+  retries,
+  cpus,
+  submitter = 'shell',
+  files = false,
+  isShell,
+  locks,
+  target,
+}: JobSetup): JobSpec {
   return {
+    locks,
     command: { kind: 'line', line: 'make' },
     cwd: '/work',
     env: {},
     umask: 0o022,
     requires: { os: null, arch: null, capabilities: [], cpus, memory_bytes: null },
-    target: { kind: 'any' },
+    target: target ?? { kind: 'any' },
     timeout_ms: null,
     stdin: false,
     ...PLAIN_JOB,

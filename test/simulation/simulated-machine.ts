@@ -28,11 +28,17 @@ export const isForExecutor = (message: JobMessage): boolean =>
     'job.resize',
   ].includes(message.t);
 
-export function submissionOf(job: JobId, { command, target, requires, sync, terminal }: JobSpec): Submission {
+export function submissionOf(job: JobId, { command, target, requires, sync, terminal, locks }: JobSpec): Submission {
   const where = { path: '/work', home_relative: null, boot_id: null, device: '1', inode: '1' };
   const cwd = { ...where, clean_commit: null, git_prefix: null };
   const known = { jobClass: 'heavy', classReason: 'make', tools: ['make'], toolsHere: ['make'], pins: {} } as const;
-  const placement = { ...known, target, requires, ...(sync === null ? {} : { workspace: SENT_ANYWHERE }) };
+  const placement = {
+    ...known,
+    target,
+    requires,
+    ...(locks && { locks }),
+    ...(sync === null ? {} : { workspace: SENT_ANYWHERE }),
+  };
   return { job, command, cwd, placement: terminal !== null ? { ...placement, slotless: true } : placement };
 }
 

@@ -27,6 +27,7 @@ export interface OriginSurroundings {
   readonly clock: VirtualClock;
   readonly random: Random;
   readonly self: NodeId;
+  readonly ancestorsOf?: (job: JobId) => readonly JobId[];
   readonly nodes: () => readonly NodeView[];
   readonly prepare: (job: JobId, spec: JobSpec) => Submission;
   /** A number that changes with each link to that node. */
@@ -59,7 +60,13 @@ export class SimulatedOrigin {
   constructor(around: OriginSurroundings, file: MemoryJournalFile) {
     this.#around = around;
     const endsWithClient = (job: JobId): boolean => this.#book.open.get(job)?.spec.durable === false;
-    this.machine = new Origin({ nodes: around.nodes, rules: RULES, random: around.random, endsWithClient });
+    this.machine = new Origin({
+      nodes: around.nodes,
+      rules: RULES,
+      random: around.random,
+      endsWithClient,
+      ancestorsOf: around.ancestorsOf ?? (() => []),
+    });
     this.sync = new SimulatedOriginSync({
       ...around,
       step: (input) => this.step(input),

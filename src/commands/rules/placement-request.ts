@@ -20,6 +20,8 @@ export interface PlacementRequest {
   readonly mustLeave?: MustLeave | undefined;
   /** Set for a job that runs beside the slots, on nodes that know such jobs. */
   readonly slotless?: true;
+  /** The names that the job holds on its node, sorted. Absent if there are none. */
+  readonly locks?: readonly string[];
   /** Set for container commands, which keep to one node. */
   readonly usesContainers?: true;
   /** The command's own executables, without shell builtins. */

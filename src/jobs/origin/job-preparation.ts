@@ -25,6 +25,8 @@ import { userFiles } from '../../platform/user-files.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/job-spec.ts';
 import type { ViewNeeds } from '../../protocol/sync/tree-session.ts';
+import { isBeforeProtocol4 } from '../../protocol/version.ts';
+import type { ThisNode } from '../../mesh/this-node.ts';
 import { requiredTools, toolsHere } from '../executor/job-check.ts';
 import type { ProjectService } from '../../sync/origin/project-service.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
@@ -81,7 +83,7 @@ export function checkCommand(spec: JobSpec): void {
   }
 }
 
-export interface PreparationContext {
+export interface PreparationContext extends Partial<Pick<ThisNode, 'link'>> {
   readonly directories: LocalDirectories;
   readonly login?: Pick<LoginEnvironment, 'env'>;
   /** The account that commands run as; null: the daemon's own. */
@@ -122,6 +124,7 @@ export async function prepareJob(
     classifyInProject(spec, context.lists, environment, reader),
     context.history?.learn(spec.cwd),
   ]);
+  const locks = (spec.locks ?? []).toSorted();
   const mustLeave = await whyItMustLeave(spec, classified, context.probe, environment === null ? null : variables);
   const isNamed = isChosen({ target, mustLeave });
   const mayLeave =
@@ -167,6 +170,7 @@ export async function prepareJob(
     ...(memoryPeakBytes == null ? {} : { memoryPeakBytes }),
     ...(spec.avoid.length > 0 ? { avoid: spec.avoid } : {}),
     ...newerNeeded(spec, context.servers),
+    ...lockTerms(locks, context),
     ...(workspace === null ? {} : { workspace }),
     ...(staysHere === null ? {} : { staysHere }),
   };
@@ -178,6 +182,12 @@ export async function prepareJob(
   const notices = isNamed && isLeaving ? noticesThere(found.reasonToStay, classified, node) : [here ?? []].flat();
   const carried = await sentContextOf(spec, caller, asked.root, { ...context, ports }, mayLeave || isNamed);
   return withGroup({ job, command, cwd, placement, ...carried, ...(notices.length > 0 && { notices }) }, spec, view);
+}
+
+/** Replaces what `newerNeeded` has found: a node that knows locks has all else that it asks for. */
+function lockTerms(locks: string[], { link }: PreparationContext): Pick<PlacementRequest, 'locks' | 'needsNewer'> {
+  if (locks.length === 0) return {};
+  return { locks, needsNewer: { isOlder: (node) => isBeforeProtocol4(link?.(node) ?? null), lack: 'knows no locks' } };
 }
 
 function newerNeeded(

@@ -216,15 +216,32 @@ type EntryOf<E extends AttemptEntry['e']> = Extract<AttemptEntry, { e: E }>;
 
 function factsOf(entry: EntryOf<'started'>): AttemptFacts {
   const { job, attempt, mesh, from, durable, cwd, command, instance, nesting, cpus, parent, lender, slotless } = entry;
-  const grant = { cpus, memoryBytes: entry.memory_bytes, parent, lender, slotless };
+  const grant = {
+    cpus,
+    memoryBytes: entry.memory_bytes,
+    parent,
+    ancestors: entry.ancestors,
+    locks: entry.locks,
+    lender,
+    slotless,
+  };
   const shown = { cwd, command, instance, startedAtMs: entry.at_ms, unrecorded: entry.unrecorded };
   return { job, attempt, mesh, from, durable, nesting, grant, reconnectMs: entry.reconnect_ms, ...shown, end: null };
 }
 
 export function startedEntry(facts: Omit<AttemptFacts, 'end'>): EntryOf<'started'> {
   const { job, attempt, mesh, from, durable, cwd, command, instance, nesting } = facts;
-  const { cpus, memoryBytes, parent, lender, slotless } = facts.grant;
-  const rest = { cpus, memory_bytes: memoryBytes, parent, lender, slotless, at_ms: facts.startedAtMs };
+  const { cpus, memoryBytes, parent, ancestors, locks, lender, slotless } = facts.grant;
+  const rest = {
+    cpus,
+    memory_bytes: memoryBytes,
+    parent,
+    ancestors,
+    locks,
+    lender,
+    slotless,
+    at_ms: facts.startedAtMs,
+  };
   const asked = { reconnect_ms: facts.reconnectMs, unrecorded: facts.unrecorded };
   return { e: 'started', job, attempt, mesh, from, durable, cwd, command, instance, nesting, ...rest, ...asked };
 }

@@ -20,6 +20,9 @@ export interface Grant {
   /** The most memory that earlier runs took. It is not reserved. Absent if unknown, or after a restart. */
   readonly memoryPeakBytes?: number | undefined;
   readonly parent: JobId | null;
+  /** The jobs in which `parent` is nested. */
+  readonly ancestors?: JobId[] | undefined;
+  readonly locks?: string[] | undefined;
   /** The attempt whose slot, cpus and memory it uses instead of its own. */
   readonly lender: AttemptKey | null;
   /** The attempt runs beside the slots, so it has no slot to lend. */

@@ -6,6 +6,7 @@ import { ExecutorAnswers } from './executor-answers.ts';
 import type { AttemptResult, ExecutorEffect, ExecutorInput } from './executor-state.ts';
 import type { LeaseKey } from '../../../sync/rules/sync-events.ts';
 import { Leases } from './leases.ts';
+import { Locks } from './locks.ts';
 import { WaitingOrigins } from './waiting-origins.ts';
 import { reasonOf } from '../../../protocol/refusal-reasons.ts';
 import { DEFAULT_TIMINGS, MEMBER_SILENCE_MS, silenceEndsAtMs } from '../../../protocol/timings.ts';
@@ -37,11 +38,13 @@ const OWNER_CHECK_MS = 1000;
  * E5 No slot leaks. A lease ends when it expires, at the latest. A running attempt ends by `ended`. If its origin is
  *    gone for too long and it is not durable, it is killed.
  * E6 An origin that attaches gets the result again, until it acknowledges that. Of too many the oldest are dropped.
+ * E7 Of two attempts that hold the same lock, one is nested in the other.
  */
 export class Executor {
   readonly #options: ExecutorOptions;
   readonly #attempts = new AttemptTable();
   readonly #waiters = new WaitingOrigins();
+  readonly #locks = new Locks(this.#attempts);
   readonly #admission: Admission;
   readonly #leases: Leases;
   readonly #answers: ExecutorAnswers;
@@ -87,6 +90,12 @@ export class Executor {
 
   nestingOf(job: JobId): number | null {
     return this.#attempts.running().find((attempt) => attempt.job === job)?.nesting ?? null;
+  }
+
+  /** The jobs in which a running job is nested, the nearest first. */
+  ancestorsOf(job: JobId): JobId[] {
+    const grant = this.#attempts.running().find((attempt) => attempt.job === job)?.grant;
+    return grant?.parent == null ? [] : [grant.parent, ...(grant.ancestors ?? [])];
   }
 
   holdsLease(from: NodeId, key: LeaseKey, nowMs: number): boolean {
@@ -255,6 +264,9 @@ export class Executor {
     this.#attempts.forgetChecked(checking);
     const admitted = this.#admission.decide(from, reserve, verdict, this.#waiters.keptForOthers(from, nowMs), nowMs);
     if (!reserve.dry_run) this.#waiters.onDecided(from);
+    // A reason for which waiting does not help comes before a lock, and a lock before a slot.
+    const locked = admitted.ok || admitted.waitsFor !== null ? this.#locks.obstacle(from, reserve, nowMs) : null;
+    if (locked !== null) return this.#answers.refused(from, reserve, [reasonOf('locked', locked)], true, nowMs);
     if (!admitted.ok || !verdict.ok) {
       const waitsFor = admitted.ok ? null : admitted.waitsFor;
       if (waitsFor !== null && !reserve.dry_run) this.#waiters.add(from, waitsFor);
@@ -413,6 +425,7 @@ export class Executor {
     const { grant } = attempt;
     if (attempt.kind === 'running') this.#admission.ended(grant, attempt, nowMs);
     this.#waiters.onReleased();
+    for (const origin of this.#locks.released(grant.locks ?? [], nowMs)) this.#answers.slotFree(origin, nowMs);
     if (grant.lender === null) return;
     for (const origin of this.#waiters.onReturned()) this.#answers.slotFree(origin, nowMs);
   }

@@ -148,6 +148,6 @@ export class Reservations {
 
 export function grantOf(reserve: Reserve, lender: AttemptKey | null): Grant {
   const { cpus, memory_bytes: memoryBytes } = reserve.requires;
-  const { parent, memory_peak_bytes: memoryPeakBytes } = reserve;
-  return { cpus: cpus ?? 0, memoryBytes: memoryBytes ?? 0, memoryPeakBytes, parent, lender };
+  const { parent, ancestors, locks, memory_peak_bytes: memoryPeakBytes } = reserve;
+  return { cpus: cpus ?? 0, memoryBytes: memoryBytes ?? 0, memoryPeakBytes, parent, ancestors, locks, lender };
 }

@@ -52,10 +52,12 @@ export function avoiding(job: OriginJob, node: NodeId): OriginJob {
 /** Sets the job's `signature`, which is equal for jobs that placement treats alike. */
 export function withSignature(job: Omit<OriginJob, 'signature'>): OriginJob {
   const { submission, refusals, avoided } = job;
-  const isPlain = refusals.size === 0 && avoided.length === 0;
+  // A nested job may share a lock for which others wait.
+  const parent = submission.placement.locks === undefined ? null : (submission.terms?.parent ?? null);
+  const isPlain = refusals.size === 0 && avoided.length === 0 && parent === null;
   const signature = isPlain
     ? JSON.stringify(submission.placement)
-    : JSON.stringify([submission.placement, [...refusals.keys()].sort(), [...avoided].sort()]);
+    : JSON.stringify([submission.placement, [...refusals.keys()].sort(), [...avoided].sort(), parent]);
   return { ...job, signature };
 }
 
@@ -69,6 +71,8 @@ export class JobTable {
   readonly #nested = new Set<JobId>();
   /** Queued jobs that need no slot, in the order in which they were queued. */
   readonly #slotless = new Set<JobId>();
+  /** Queued jobs that have locks. */
+  readonly #locking = new Set<JobId>();
   readonly #reservations = new Map<NodeId, number>();
   readonly #deadlines = new Map<JobId, number>();
   #detached = 0;
@@ -79,6 +83,10 @@ export class JobTable {
 
   get queuedCount(): number {
     return this.#queue.size;
+  }
+
+  get lockingCount(): number {
+    return this.#locking.size;
   }
 
   get detachedCount(): number {
@@ -105,6 +113,7 @@ export class JobTable {
       this.#queue.put(queueEntryOf(job));
       if (termsOf(job).parent !== null) this.#nested.add(id);
       if (job.submission.placement.slotless) this.#slotless.add(id);
+      if (job.submission.placement.locks !== undefined) this.#locking.add(id);
     } else if (state.kind !== 'reserving') this.#queue.settled(id);
     if (state.kind === 'reserving') this.#countReservation(state.node, 1);
     if (state.kind === 'detached') this.#detached += 1;
@@ -177,6 +186,7 @@ export class JobTable {
     if (state.kind === 'detached') this.#detached -= 1;
     this.#nested.delete(job.submission.job);
     this.#slotless.delete(job.submission.job);
+    this.#locking.delete(job.submission.job);
     this.#deadlines.delete(job.submission.job);
   }
 

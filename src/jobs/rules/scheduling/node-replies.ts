@@ -2,6 +2,7 @@ import type { JobId, NodeId } from '../../../util/ids.ts';
 import { RecentMap } from '../../../util/recent-map.ts';
 import type { Load } from '../../../protocol/facts.ts';
 import { freeSlots, hasSlotlessCapacity, type Candidate, type NodeView } from './candidate.ts';
+import { LockWaits } from './lock-waits.ts';
 
 /** A node that refused is asked again once it reports a free slot at least this much later, or by `job.slot_free`. */
 const ASK_AGAIN_MS = 250;
@@ -11,6 +12,7 @@ const LENDS_KEPT_MAX = 1024;
 
 /** Remembers what nodes said in their replies to requests for slots, which is fresher than their heartbeats. */
 export class NodeReplies {
+  readonly locks = new LockWaits();
   readonly #loads = new Map<NodeId, { readonly load: Load; readonly atMs: number }>();
   /** Nodes that will send `job.slot_free`, with the time of their refusal; the oldest first. */
   readonly #waitingAt = new Map<NodeId, number>();
@@ -61,12 +63,14 @@ export class NodeReplies {
 
   /** The node has reported a free slot, so at least one counts as free there, whatever its load says. */
   noteSlotFree(node: NodeId, load: Load, nowMs: number): void {
+    this.locks.reopen(node);
     this.#loads.set(node, { load: { ...load, slots_free: Math.max(1, load.slots_free) }, atMs: nowMs });
     this.#waitingAt.delete(node);
   }
 
   /** An attempt of ours ended on the node, so what the attempt held counts as free until the node's next report. */
   noteEnded(node: NodeId, slotless = false): void {
+    this.locks.reopen(node);
     this.#fullForSlotless.delete(node);
     const known = this.#loads.get(node);
     if (known === undefined) return;
@@ -101,6 +105,7 @@ export class NodeReplies {
   /** Lets the nodes that refused longest ago be asked again, because their `job.slot_free` may have been lost. */
   stopWaitingAtOldest(count: number): void {
     this.#fullForSlotless.clear();
+    this.locks.reopen();
     for (const node of [...this.#waitingAt.keys()].slice(0, count)) this.#waitingAt.delete(node);
   }
 

@@ -31,6 +31,8 @@ export interface OriginOptions {
   readonly timings?: Timings;
   readonly random: Random;
   readonly isMember?: (node: NodeId) => boolean;
+  /** The jobs in which a job that runs at this node is nested. */
+  readonly ancestorsOf?: (job: JobId) => readonly JobId[];
   readonly historyOf?: (submission: Submission) => JobHistory;
   /** Why a job can't run again, for instance because its stdin is used up; null if it can. Default: null. */
   readonly rerunObstacle?: (job: JobId) => string | null;

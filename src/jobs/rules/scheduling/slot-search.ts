@@ -3,6 +3,7 @@ import { GROUP_MS_MAX } from '../../../protocol/groups.ts';
 import type { JobId, NodeId } from '../../../util/ids.ts';
 import { isBroughtBy } from '../../../util/managed-tools.ts';
 import { RecentMap } from '../../../util/recent-map.ts';
+import { namesOf } from '../../../util/text.ts';
 import { formatSize } from '../../../util/units.ts';
 import { shortOfMemory } from '../executor/available-memory.ts';
 import { type Candidate, freeSlots, type Rejection } from './candidate.ts';
@@ -13,6 +14,7 @@ import type { OriginState } from './origin-state.ts';
 import { isChosen } from '../../../commands/rules/placement-request.ts';
 import { place, type Placement, type RankedCandidate } from './placement.ts';
 import { textOf } from '../../../protocol/refusal-reasons.ts';
+import { NESTING_MAX } from '../../../protocol/job-spec.ts';
 import { type JobMessageOf, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs.ts';
 
 export const QUEUED_JOBS_MAX = 4096;
@@ -139,9 +141,12 @@ export class SlotSearch {
     const passing = mayWait ? ['memory', 'draining'] : ['memory'];
     const isPassing = message.full || message.reasons.every(({ code }) => passing.includes(code));
     replies.noteLoad(from, message.load, nowMs);
-    if (isPassing) replies.noteFull(from, nowMs, message.full ? textOf(message.reasons) : undefined);
+    const locked = message.reasons.find(({ code }) => code === 'locked')?.text ?? null;
+    if (job !== undefined) replies.locks.noteReason(from, job.submission, locked);
+    const isFull = isPassing && locked === null;
+    if (isFull) replies.noteFull(from, nowMs, message.full ? textOf(message.reasons) : undefined);
     if (job === undefined || job.attempt !== message.attempt) return;
-    if (isPassing && job.submission.placement.slotless) replies.noteFullForSlotless(from);
+    if (isFull && job.submission.placement.slotless) replies.noteFullForSlotless(from);
     // A late refusal counts too: the node will say the same again.
     const reported = isPassing ? job : withRefusal(job, from, message.reasons);
     table.put(reported);
@@ -181,7 +186,12 @@ export class SlotSearch {
       if (replies.mayAskToLend(job.submission.job, nowMs) && this.#askParentToLend(job, nodes, nowMs))
         nodes = this.#shared.candidates();
     }
-    this.#askInOrder(() => table.queued(nowMs, LOOK_AHEAD_JOBS_MAX), false, nodes, nowMs);
+    this.#askInOrder(() => table.queued(nowMs, this.#lookAhead), false, nodes, nowMs);
+  }
+
+  /** Jobs that wait for locks don't count, or enough of them would hide all others. */
+  get #lookAhead(): number {
+    return LOOK_AHEAD_JOBS_MAX + this.#shared.table.lockingCount;
   }
 
   /** Asks nodes to take one job after the other while any node is worth asking. @returns the updated nodes */
@@ -190,7 +200,7 @@ export class SlotSearch {
     const hasHope = (): boolean => nodes.some((node) => this.#shared.replies.isWorthAsking(node, slotless));
     const hopeless = new Set<string>();
     for (const job of hasHope() ? jobs() : []) {
-      if (!hasHope() || hopeless.size >= LOOK_AHEAD_JOBS_MAX) break;
+      if (!hasHope() || hopeless.size >= this.#lookAhead) break;
       if (hopeless.has(job.signature)) continue;
       if (this.#ask(job, [], nodes, nowMs)) nodes = this.#shared.candidates();
       else hopeless.add(job.signature);
@@ -219,9 +229,10 @@ export class SlotSearch {
     const placement = this.#placementOf(job, nodes, nowMs);
     const placeable = this.#check(job, placement, nowMs);
     if (placeable === null || placement.kind === 'impossible') return false;
-    if (placement.ordered.some(({ id }) => nodes.some((node) => node.id === id && freeSlots(node) > 0))) return false;
+    const open = placement.ordered.filter(({ id }) => !this.#shared.replies.locks.isClosed(id, job.submission));
+    if (open.some(({ id }) => nodes.some((node) => node.id === id && freeSlots(node) > 0))) return false;
     const own = nodes.find(({ isSelf }) => isSelf);
-    const next = placement.ordered.find(({ id }) => id === own?.id);
+    const next = open.find(({ id }) => id === own?.id);
     if (next === undefined) return false;
     this.#shared.replies.noteLendAsked(job.submission.job, nowMs);
     this.#requestSlot(placeable, next, [], nowMs);
@@ -258,7 +269,7 @@ export class SlotSearch {
     // slot.
     const here = slotless && termsOf(job).parent !== null ? fresh.filter(({ isSelf }) => isSelf) : [];
     const open = ([here, fresh].find(({ length }) => length > 0) ?? placement.ordered).filter(
-      ({ id }) => worth.has(id) && !tried.includes(id),
+      ({ id }) => worth.has(id) && !tried.includes(id) && !replies.locks.isClosed(id, job.submission),
     );
     const next = open.find(({ score }) => score.usableMemoryBytes === null);
     if (next === undefined) {
@@ -288,7 +299,10 @@ export class SlotSearch {
     const asked = { node, name, route, tools, differs, isShipped, tried, askedAtMs: nowMs };
     const deadlineMs = nowMs + RESERVE_TIMEOUT_MS;
     this.#shared.move({ ...job, route }, { kind: 'reserving', ...asked, deadlineMs }, `asks ${name} for a slot`);
-    const message = reserveMessage(submission, { attempt, dryRun: false, isSelf, installed, spared });
+    this.#shared.replies.locks.noteAsked(node, submission);
+    const { parent } = termsOf(job);
+    const ancestors = parent === null ? [] : this.#shared.options.ancestorsOf?.(parent);
+    const message = reserveMessage(submission, { attempt, dryRun: false, isSelf, installed, spared, ancestors });
     this.#shared.emit({ kind: 'send', to: node, message });
   }
 
@@ -331,7 +345,7 @@ export class SlotSearch {
 
   #noteWhy(job: OriginJob, placement: Placement): void {
     const nodes = placement.kind === 'impossible' ? [] : placement.ordered.map(({ id }) => id);
-    this.#shared.noteWhy(job, { text: whyWaitingText(placement, this.#shared.replies), nodes });
+    this.#shared.noteWhy(job, { text: whyWaitingText(job, placement, this.#shared.replies), nodes });
   }
 
   /** Ends a queued job that no node can take, unless that may pass. @returns the job as it is now, or null if ended */
@@ -370,13 +384,18 @@ const outlastsRestart = (job: OriginJob): boolean => termsOf(job).isOfBatch === 
 const waitsForUndrainOf = (id: NodeId, placement: Placement): boolean =>
   placement.kind === 'impossible' && placement.rejected.some((node) => node.id === id && node.drained === true);
 
-function whyWaitingText(placement: Placement, replies: NodeReplies): string {
+function whyWaitingText({ submission }: OriginJob, placement: Placement, replies: NodeReplies): string {
   if (placement.kind === 'impossible') {
     const drained = placement.rejected.find((node) => node.drained);
     if (drained === undefined) return 'no node that could take it is in reach now';
     return `no other node can take it than ${drained.name}, which ${textOf(drained.reasons)}`;
   }
   const { ordered, expected } = placement;
+  const locked = ordered.flatMap(({ id, name }) => {
+    const reason = replies.locks.reasonAt(id, submission);
+    return reason === null ? [] : `${name} ${reason}`;
+  });
+  if (locked.length > 0) return namesOf(locked);
   const { memoryPeakBytes: neededBytes = 0 } = expected;
   const [first, ...more] = ordered;
   const usableBytes = first?.score.usableMemoryBytes ?? null;
@@ -405,14 +424,15 @@ interface Asked {
   /** The versions that the node's managers are to give. */
   readonly installed?: readonly string[] | undefined;
   readonly spared?: readonly string[] | undefined;
+  readonly ancestors?: readonly JobId[] | undefined;
 }
 
 /** Makes the message that asks for a slot. With `dryRun`, as in `explain`, the node only says whether it has one. */
 export function reserveMessage(
   submission: Submission,
-  { attempt, dryRun, isSelf, installed = [], spared = [] }: Asked,
+  { attempt, dryRun, isSelf, installed = [], spared = [], ancestors = [] }: Asked,
 ): JobMessageOf<'job.reserve'> {
-  const { memoryPeakBytes, slotless } = submission.placement;
+  const { memoryPeakBytes, slotless, locks } = submission.placement;
   return {
     t: 'job.reserve',
     job: submission.job,
@@ -431,6 +451,8 @@ export function reserveMessage(
     parent: submission.terms?.parent ?? null,
     ...(memoryPeakBytes === undefined ? {} : { memory_peak_bytes: memoryPeakBytes }),
     ...(slotless ? { slotless } : {}),
+    ...(locks === undefined ? {} : { locks: [...locks] }),
+    ...(ancestors.length === 0 ? {} : { ancestors: ancestors.slice(0, NESTING_MAX) }),
   };
 }
 

@@ -1,0 +1,103 @@
+// That no two jobs hold a lock at once, whatever fails, is rule L8 of the ledger, which job-survival.test.ts tries.
+import { expect, test } from 'vitest';
+import { assert } from '../../src/util/assert.ts';
+import type { JobId } from '../../src/util/ids.ts';
+import { type JobSetup, JobWorld } from './job-world.ts';
+import { shareOfSeeds } from './seeds.ts';
+
+const SEEDS = shareOfSeeds(0.03);
+const PLAIN: JobSetup = { durationMs: 1000, durable: true, retries: 0, cpus: null };
+const LOCKED: JobSetup = { ...PLAIN, locks: ['db'] };
+const LONG_MS = 600_000;
+
+function worldOf(seed: number, ...slots: number[]) {
+  const world = new JobWorld({ seed, nodes: slots.map((count) => ({ slots: count, cores: 4 })) });
+  const pass = (ms: number): void => void world.clock.run(world.clock.nowMs + ms);
+  pass(5000);
+  return {
+    world,
+    pass,
+    on: (index: number): JobSetup['target'] & object => ({ kind: 'node', node: world.machine(index).id }),
+    submit: (setup: JobSetup, origin = 0): JobId => {
+      const job = world.submit(origin, setup);
+      assert(job !== null, 'no daemon runs');
+      // A job joins the queue once it is prepared, which takes a random moment.
+      pass(20);
+      return job;
+    },
+    hasRun: (job: JobId): boolean => world.ledger.executionsOf(job).length > 0,
+    expectSound: (): void => expect([...world.ledger.violations, ...world.leaks()]).toEqual([]),
+  };
+}
+
+test.each(SEEDS)('jobs get a lock in their order, and those that wait hold up no other (seed %i)', (seed) => {
+  const { world, pass, submit, hasRun, expectSound } = worldOf(seed, 2);
+  const locked = Array.from({ length: 40 }, () => submit(LOCKED));
+  pass(300);
+  const others = [submit({ ...PLAIN, durationMs: 10 }), submit({ ...PLAIN, locks: ['gpu'] })];
+  pass(300);
+  expect(others.map(hasRun)).toEqual([true, true]);
+  pass(44_000);
+  expectSound();
+  expect(world.ledger.executions.map(({ job }) => job).filter((job) => locked.includes(job))).toEqual(locked);
+});
+
+test.each(SEEDS)('a job goes to a node whose lock is free, or says which job it waits for (seed %i)', (seed) => {
+  const { world, pass, submit } = worldOf(seed, 4, 4);
+  const [first, second, third] = [1, 2, 3].map(() => submit({ ...LOCKED, durationMs: LONG_MS }));
+  pass(5000);
+  expect(world.ledger.alive.map(({ node }) => node).toSorted()).toEqual([0, 1]);
+  const view = third === undefined ? null : world.machine(0).daemon?.origin.machine.view(third, world.clock.nowMs);
+  for (const holder of [first, second]) expect(view?.detail).toContain(`has given the lock db to job ${holder}`);
+});
+
+test.each(SEEDS)("another origin gets its turn among a node's own jobs (seed %i)", (seed) => {
+  const { pass, submit, hasRun } = worldOf(seed, 4, 0);
+  for (let count = 0; count < 30; count++) submit(LOCKED);
+  pass(500);
+  const other = submit(LOCKED, 1);
+  pass(5000);
+  expect(hasRun(other)).toBe(true);
+});
+
+const ENDS: Readonly<Record<string, (world: JobWorld, holder: JobId) => void>> = {
+  'is cancelled': (world, holder) => world.cancel(holder),
+  'loses its client': (world, holder) => world.clientGoes(holder),
+  'loses its origin': (world) => world.powerOff(1),
+  'loses its runner': (world) => world.killRunner(0),
+};
+
+test.each(Object.entries(ENDS))('a lock holds over a restart, and ends when its job %s', (_, end) => {
+  const { world, pass, submit, hasRun } = worldOf(1, 4, 0);
+  const holder = submit({ ...LOCKED, durable: false, durationMs: LONG_MS }, 1);
+  pass(1000);
+  const waiter = submit(LOCKED);
+  pass(1000);
+  world.killDaemon(0);
+  world.start(0);
+  pass(20_000);
+  expect(world.ledger.alive.map(({ job }) => job)).toEqual([holder]);
+  expect(hasRun(waiter)).toBe(false);
+  end(world, holder);
+  pass(LONG_MS / 2);
+  expect(hasRun(waiter)).toBe(true);
+  expect(world.ledger.violations).toEqual([]);
+});
+
+test.each(SEEDS)('a nested job shares the lock, behind many that wait and by way of another node (seed %i)', (seed) => {
+  const { pass, submit, on, expectSound } = worldOf(seed, 3, 1);
+  const here = { ...LOCKED, target: on(0) };
+  submit({ ...here, child: { ...here, child: { ...PLAIN, target: on(1), child: here } } });
+  for (let count = 0; count < 40; count++) submit({ ...here, durationMs: 10 });
+  pass(60_000);
+  expectSound();
+});
+
+test.each(SEEDS)("a nested job borrows its parent's slot if the free one is behind a lock (seed %i)", (seed) => {
+  const { world, pass, submit, on } = worldOf(seed, 1, 4);
+  submit({ ...LOCKED, target: on(1), durationMs: LONG_MS });
+  const parent = submit({ ...LOCKED, target: on(0), child: LOCKED });
+  submit({ ...PLAIN, target: on(0) });
+  pass(20_000);
+  expect(world.ledger.outcomes.get(parent)?.kind).toBe('ended');
+});
