@@ -31,11 +31,14 @@ import { nowMs } from '../platform/machine-loop.ts';
 import type { ThisNode } from '../mesh/this-node.ts';
 import type { CompatFiles } from '../compat/thread-interface.ts';
 import type { ExecutorFiles } from '../sync/thread/executor-interface.ts';
+import { reportRemoved } from '../sync/origin/removed-work-trees.ts';
 import { RoundQueue } from '../sync/origin/round-queue.ts';
 
 const SWEEP_MS = HOUR_MS;
 /** The first cleanup comes late enough that it does not delay jobs, which need the same thread. */
 const FIRST_SWEEP_MS = 60_000;
+/** How often this node checks whether work trees were removed. That takes a few `stat` calls for each. */
+const REMOVED_CHECK_MS = 15_000;
 
 export interface LocalProjectsOptions extends ThisNode {
   readonly files: CompatFiles & ProjectFiles & ExecutorFiles;
@@ -61,6 +64,7 @@ export class LocalProjects implements ProjectSync {
   readonly #ticker: LiveRounds;
   readonly #oldOrigins: OldOrigins;
   #sweepTimer: NodeJS.Timeout | null = null;
+  #removedTimer: NodeJS.Timeout | undefined;
 
   constructor(options: LocalProjectsOptions) {
     const { home, log, login } = options;
@@ -147,10 +151,12 @@ export class LocalProjects implements ProjectSync {
       this.#sweepTimer = setTimeout(sweep, SWEEP_MS).unref();
     };
     this.#sweepTimer = setTimeout(sweep, FIRST_SWEEP_MS).unref();
+    this.#removedTimer = setInterval(() => void reportRemoved(this.#registry, this.#options), REMOVED_CHECK_MS).unref();
   }
 
   stop(): void {
     this.#ticker.stop();
+    clearInterval(this.#removedTimer);
     if (this.#sweepTimer !== null) clearTimeout(this.#sweepTimer);
   }
 

@@ -13,7 +13,6 @@ import type { RoundFault, RoundOutcome, RoundProgress, TreeTerms } from '../thre
 import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import type { ClientEnvironment, JobSpec } from '../../protocol/job-spec.ts';
 import {
-  GONE_MAX,
   PREPARE_STEPS_MAX,
   type PrepareStep,
   SHARED_TREE,
@@ -31,6 +30,7 @@ import { rootsOf } from './project-parts.ts';
 import { installFingerprint, unpreparedNotice } from './preparation-plan.ts';
 import type { RoundQueue, Wish } from './round-queue.ts';
 import { buildsNamedBy, dependenciesTo, type JobProject, type ProjectService } from './project-service.ts';
+import { reportRemoved } from './removed-work-trees.ts';
 import { RepeatedNotices } from './repeated-notices.ts';
 import { unsyncedNotices } from './unsent-paths.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
@@ -422,7 +422,7 @@ export class JobStarts {
     registry.sentTo(project, node, git?.isLinked === true ? git.folder : undefined);
     if (start.prepare.length > 0) registry.notePrepared(project, installFingerprint(node, start.prepare));
     if (containers !== null) registry.noteContainers(project, node, containers);
-    if (link.protocol > 1) void this.#failOnError(start, () => this.#reportRemoved(start));
+    void reportRemoved(registry, this.#options);
   }
 
   #onFailed(start: Start, { code, message, differs }: TreeMessageOf<'ws.failed'>): void {
@@ -435,13 +435,6 @@ export class JobStarts {
       if (nowMs() - start.startedAtMs > COSTLY_FAILURE_MS) start.comparison?.note(whole.split('\n')[0] ?? '');
       this.#fail(start, { code, message: whole });
     });
-  }
-
-  /** Tells the node of git work trees that were removed here, so that it can delete their trees. */
-  async #reportRemoved({ node, link }: Start): Promise<void> {
-    const { registry } = this.#options;
-    const projects = (await registry.removedWorkTreesAt(node)).slice(0, GONE_MAX);
-    if (projects.length > 0 && link.send({ t: 'ws.gone', projects })) registry.treesRemoved(node, projects);
   }
 
   #giveUp(start: Start): void {

@@ -5,7 +5,6 @@ import type { Logger } from '../../util/log.ts';
 import { namesOf } from '../../util/text.ts';
 import { RecentMap } from '../../util/recent-map.ts';
 import { isAtOrBelow } from '../../util/paths.ts';
-import { blockedPaths, userFiles } from '../../platform/user-files.ts';
 import type { TreeTerms } from '../thread/origin-interface.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import { PATH_CHARS_MAX } from '../../protocol/job-spec.ts';
@@ -24,6 +23,8 @@ const factsSchema = z.strictObject({
   root: z.string().max(PATH_CHARS_MAX),
   /** The git folder of the repository, if this is one of its linked work trees. */
   repository: z.string().max(PATH_CHARS_MAX).optional(),
+  /** Where a linked work tree was last seen: its device, and the inode of the folder above it. */
+  place: z.strictObject({ device: z.number(), parent: z.number() }).optional(),
   /** The nodes that have a tree of the project, the latest last. Earlier releases noted what it held. */
   warm: z.array(z.strictObject({ node: nodeIdSchema, manifest: z.string().optional() })).max(NODES_MAX),
   /** The node with the newest ignored products of the project; null if they are here, or if there are none. */
@@ -42,6 +43,7 @@ const factsSchema = z.strictObject({
 });
 type ProductsAt = NonNullable<z.infer<typeof factsSchema>['products_at']>;
 type ProjectFacts = z.infer<typeof factsSchema>;
+export type WorkTree = ProjectFacts & { readonly repository: string };
 type Named = Pick<Project, 'key' | 'root'>;
 const fileSchema = z.array(factsSchema).max(PROJECTS_MAX);
 
@@ -69,16 +71,16 @@ export class ProjectRegistry {
     return [...this.#projects.values()].flatMap(({ warm }) => warm.map(({ node }) => node));
   }
 
-  /** Keys of git work trees that were deleted here, but not their repository, and of which the node has copies. */
-  async removedWorkTreesAt(node: NodeId): Promise<readonly string[]> {
-    const there = [...this.#projects.values()].filter(({ warm }) => warm.some((one) => one.node === node));
-    const removed: string[] = [];
-    for (const { key, root, repository } of there) {
-      // This check is optional, so a folder whose disk hangs is skipped.
-      if (repository === undefined || blockedPaths().some((path) => path === root || path === repository)) continue;
-      if (!(await userFiles.exists(root)) && (await userFiles.exists(repository))) removed.push(key);
-    }
-    return removed;
+  /** The linked git work trees of which other nodes have trees. */
+  get workTrees(): WorkTree[] {
+    return [...this.#projects.values()].flatMap(({ repository, ...facts }) =>
+      repository === undefined || facts.warm.length === 0 ? [] : { ...facts, repository },
+    );
+  }
+
+  notePlace({ key }: Named, place: WorkTree['place']): void {
+    const facts = this.#projects.get(key);
+    if (facts !== undefined && JSON.stringify(facts.place) !== JSON.stringify(place)) this.#save({ ...facts, place });
   }
 
   treesRemoved(node: NodeId, keys: readonly string[]): void {
