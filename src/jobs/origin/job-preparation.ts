@@ -124,7 +124,6 @@ export async function prepareJob(
     classifyInProject(spec, context.lists, environment, reader),
     context.history?.learn(spec.cwd),
   ]);
-  const locks = (spec.locks ?? []).toSorted();
   const mustLeave = await whyItMustLeave(spec, classified, context.probe, environment === null ? null : variables);
   const isNamed = isChosen({ target, mustLeave });
   const mayLeave =
@@ -169,8 +168,7 @@ export async function prepareJob(
     ...(classified.containers === null ? {} : { usesContainers: true as const }),
     ...(memoryPeakBytes == null ? {} : { memoryPeakBytes }),
     ...(spec.avoid.length > 0 ? { avoid: spec.avoid } : {}),
-    ...newerNeeded(spec, context.servers),
-    ...lockTerms(locks, context),
+    ...newerNeeded(spec, context),
     ...(workspace === null ? {} : { workspace }),
     ...(staysHere === null ? {} : { staysHere }),
   };
@@ -184,18 +182,13 @@ export async function prepareJob(
   return withGroup({ job, command, cwd, placement, ...carried, ...(notices.length > 0 && { notices }) }, spec, view);
 }
 
-/** Replaces what `newerNeeded` has found: a node that knows locks has all else that it asks for. */
-function lockTerms(locks: string[], { link }: PreparationContext): Pick<PlacementRequest, 'locks' | 'needsNewer'> {
-  if (locks.length === 0) return {};
-  return { locks, needsNewer: { isOlder: (node) => isBeforeProtocol4(link?.(node) ?? null), lack: 'knows no locks' } };
-}
-
+/** What only newer releases can give a job. A node that knows locks has all the rest. */
 function newerNeeded(
-  { durable, terminal, group, unrecorded }: JobSpec,
-  servers?: ServerAccess,
-): Pick<PlacementRequest, 'needsNewer'> {
-  if (unrecorded === true && servers !== undefined)
-    return { needsNewer: { isOlder: servers.isBeforeProtocol4, lack: 'records every shell' } };
+  { durable, terminal, group, locks = [] }: JobSpec,
+  { servers, link }: PreparationContext,
+): Pick<PlacementRequest, 'locks' | 'needsNewer'> {
+  if (locks.length > 0)
+    return { locks, needsNewer: { isOlder: (id) => isBeforeProtocol4(link?.(id) ?? null), lack: 'knows no locks' } };
   const ofTerminal = durable && terminal !== null ? 'keeps no terminal for `attach`' : null;
   const lack = group === undefined ? ofTerminal : 'takes no groups of commands';
   return lack === null || servers === undefined ? {} : { needsNewer: { isOlder: servers.isOlder, lack } };

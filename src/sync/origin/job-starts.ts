@@ -406,7 +406,7 @@ export class JobStarts {
 
   /** The tree is ready: the scheduler may start the command. */
   #onReady(start: Start, { cwd, notices }: TreeMessageOf<'ws.ready'>): void {
-    const { key, node, spec, link } = start;
+    const { key, node, spec } = start;
     const { registry, log, notify, post } = this.#options;
     if (start.stage !== 'ready' || start.project === null) return;
     const { project, survey, containers } = start.project;

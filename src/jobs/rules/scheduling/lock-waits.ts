@@ -1,5 +1,6 @@
-import type { NodeId } from '../../../util/ids.ts';
+import type { JobId, NodeId } from '../../../util/ids.ts';
 import { RecentMap } from '../../../util/recent-map.ts';
+import type { JobTable } from './job-table.ts';
 import type { Submission } from './origin-job.ts';
 
 const REASONS_MAX = 1024;
@@ -13,6 +14,7 @@ const keyOf = ({ placement, terms }: Submission): string => `${placement.locks?.
  */
 export class LockWaits {
   readonly #asked = new Map<NodeId, Set<string>>();
+  readonly #lastAsker = new RecentMap<string, JobId>(REASONS_MAX);
   readonly #reasons = new RecentMap<string, string | null>(REASONS_MAX);
 
   /** The node is not asked for these locks again until `reopen`: either this job gets them, or another has them. */
@@ -20,6 +22,7 @@ export class LockWaits {
     const { locks } = job.placement;
     if (locks === undefined) return;
     this.#asked.set(node, (this.#asked.get(node) ?? new Set<string>()).add(keyOf(job)));
+    this.#lastAsker.set(`${node} ${keyOf(job)}`, job.job);
     this.noteReason(node, job, this.reasonAt(node, job) ?? `has given the lock ${locks.join(', ')} to another job`);
   }
 
@@ -32,8 +35,12 @@ export class LockWaits {
     return this.#reasons.get(`${node} ${keyOf(job)}`) ?? null;
   }
 
-  isClosed(node: NodeId, job: Submission): boolean {
-    return this.#asked.get(node)?.has(keyOf(job)) === true;
+  /** The node also stays closed while a job awaits its answer, or the next one could overtake that job. */
+  isClosed(node: NodeId, job: Submission, table: JobTable): boolean {
+    if (job.placement.locks === undefined) return false;
+    const asker = this.#lastAsker.get(`${node} ${keyOf(job)}`);
+    const isAsking = asker !== undefined && table.get(asker)?.state.kind === 'reserving';
+    return isAsking || this.#asked.get(node)?.has(keyOf(job)) === true;
   }
 
   /** A lock may have come free at this node or, without one, at any. */

@@ -229,7 +229,9 @@ export class SlotSearch {
     const placement = this.#placementOf(job, nodes, nowMs);
     const placeable = this.#check(job, placement, nowMs);
     if (placeable === null || placement.kind === 'impossible') return false;
-    const open = placement.ordered.filter(({ id }) => !this.#shared.replies.locks.isClosed(id, job.submission));
+    const open = placement.ordered.filter(
+      ({ id }) => !this.#shared.replies.locks.isClosed(id, job.submission, this.#shared.table),
+    );
     if (open.some(({ id }) => nodes.some((node) => node.id === id && freeSlots(node) > 0))) return false;
     const own = nodes.find(({ isSelf }) => isSelf);
     const next = open.find(({ id }) => id === own?.id);
@@ -269,7 +271,8 @@ export class SlotSearch {
     // slot.
     const here = slotless && termsOf(job).parent !== null ? fresh.filter(({ isSelf }) => isSelf) : [];
     const open = ([here, fresh].find(({ length }) => length > 0) ?? placement.ordered).filter(
-      ({ id }) => worth.has(id) && !tried.includes(id) && !replies.locks.isClosed(id, job.submission),
+      ({ id }) =>
+        worth.has(id) && !tried.includes(id) && !replies.locks.isClosed(id, job.submission, this.#shared.table),
     );
     const next = open.find(({ score }) => score.usableMemoryBytes === null);
     if (next === undefined) {
