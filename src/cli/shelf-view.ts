@@ -2,7 +2,7 @@
 import { escapeControls } from '../util/escape.ts';
 import { ownCommand, withShortIds } from '../util/meshwork-command.ts';
 import type { ApplyReport, Changes, DiffFile } from '../client/types.ts';
-import { quote } from './argument-bytes.ts';
+import { pathWord } from '../util/shell-text.ts';
 import { leftText } from './run/changes-view.ts';
 import type { Colour, Paint } from './text-table.ts';
 
@@ -48,7 +48,7 @@ const COMMENTS: Readonly<Record<DiffFile['state'], (job: string, path: string) =
   applied: () => [],
   held: (job) => [`# held back: \`${ownCommand(`apply ${job}`)}\` brings this change`],
   conflict: (job, path) => [
-    `# lost a conflict: \`${ownCommand(`apply ${job} ${escapeControls(quote(path))}`)}\` at the top of the project brings this version`,
+    `# lost a conflict: \`${ownCommand(`apply ${job} ${escapeControls(pathWord(path))}`)}\` brings this version`,
   ],
   undone: (job) => [`# undone: \`${ownCommand(`apply ${job}`)}\` makes this change again`],
 };

@@ -65,15 +65,23 @@ export class ApiConnection {
     return this.#state.mayComeBack;
   }
 
-  /** Rejects with the daemon's refusal, or `lost`. Sends this process's environment before the first use of it. */
-  request(method: ApiMethod, params: unknown, onEvent: (event: JobEvent | GroupEvent) => void): Promise<unknown> {
+  /**
+   * Rejects with the daemon's refusal, or `lost`. Sends this process's environment before the first use of it.
+   * @param more variables that are added to that environment for this request alone
+   */
+  request(
+    method: ApiMethod,
+    params: unknown,
+    onEvent: (event: JobEvent | GroupEvent) => void,
+    more?: ClientEnvironment,
+  ): Promise<unknown> {
     if (!this.#state.knowsRounds && needsRounds(method, params)) return Promise.reject(olderDaemonError(this.daemon));
-    if (!this.#isEnvironmentSent && NEEDS_ENVIRONMENT.has(method)) {
+    if ((!this.#isEnvironmentSent || more !== undefined) && NEEDS_ENVIRONMENT.has(method)) {
       const variables = ownEnvironment();
       if (variables === null) return Promise.reject(environmentTooLarge());
-      this.#isEnvironmentSent = true;
+      this.#isEnvironmentSent = more === undefined;
       // A daemon of an earlier release refuses this, and uses the environment as it always did.
-      mayFail(this.request('environment', { variables }, () => undefined));
+      mayFail(this.request('environment', { variables: { ...variables, ...more } }, () => undefined));
     }
     this.#lastId += 1;
     const id = this.#lastId;

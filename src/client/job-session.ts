@@ -18,6 +18,8 @@ export interface JobIo {
   readonly stdin: Readable | null;
   readonly onStdout: OutputHandler;
   readonly onStderr: OutputHandler;
+  /** Variables that count as this process's own for this job. */
+  readonly variables?: Readonly<Record<string, string>>;
   readonly onEvent?: (event: JobEvent) => void;
   readonly onGroupEvent?: (event: GroupEvent) => void;
 }
@@ -201,7 +203,7 @@ export class JobSession implements JobHandle {
       else if (event.kind === 'state') this.#io.onEvent?.(event);
       else this.#io.onGroupEvent?.(event);
     };
-    return connection.request(method, params, onEvent) as Promise<RunObject>;
+    return connection.request(method, params, onEvent, this.#io.variables) as Promise<RunObject>;
   }
 
   /** Called again after each restart of the daemon, which may have missed a cancellation, `fg` or a new window size. */

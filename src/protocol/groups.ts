@@ -27,11 +27,23 @@ export const itemIndexOf = (item: JobId): number =>
   ULID_ALPHABET.indexOf(item.charAt(PLACE_AT)) * ULID_ALPHABET.length +
   ULID_ALPHABET.indexOf(item.charAt(PLACE_AT + 1));
 
-/** Job lists show the items of an ended group. They show the group itself only if its items' outcomes are unknown. */
+/** Each script of `doctor --try` begins with this. An executor knows nothing else of who submitted a job. */
+export const TRIAL_START = ': meshwork doctor --try;';
+const TRIAL_COMMAND = new RegExp(`^\\W*sh\\W+c\\W+${TRIAL_START}`);
+
+/**
+ * Job lists show the items of an ended group, and the group itself only if its items' outcomes are unknown. They show
+ * no ended job of `doctor --try`.
+ */
 export const isListed = (record: {
   job: JobId;
   group?: JobId | undefined;
+  command: string;
+  session?: string | undefined;
   state: string;
   reason: string | null;
-}): boolean =>
-  record.group !== record.job || record.state !== 'finished' || record.reason === 'unknown' || record.reason === 'lost';
+}): boolean => {
+  if (record.state !== 'finished') return true;
+  if (record.session === 'doctor' || TRIAL_COMMAND.test(record.command)) return false;
+  return record.group !== record.job || record.reason === 'unknown' || record.reason === 'lost';
+};

@@ -23,6 +23,8 @@ export const ROUTE_CHARS_MAX = 4 * NOTICE_CHARS_MAX;
 export const ERROR_CHARS_MAX = 8 * REASON_CHARS_MAX;
 export const TOOLS_MAX = 64;
 export const WAITS_AT_MAX = 16;
+/** The variables by which venv and conda name the active environment. A venv within conda comes first in the PATH. */
+export const VENV_VARIABLES = ['VIRTUAL_ENV', 'CONDA_PREFIX'] as const;
 /** The last moment that a Date can hold (ECMA-262 §21.4.1.1). */
 const WALL_MS_MAX = 8.64e15;
 
@@ -150,7 +152,13 @@ export const jobRecordSchema = z.object({
   group: jobIdSchema.optional(),
   /** What is needed to repeat `command`. Absent if the job had input, or options that the record does not keep. */
   again: z
-    .object({ cwd: z.string().max(PATH_CHARS_MAX), node: z.string().max(256).nullable(), timeout_ms: ms.nullable() })
+    .object({
+      cwd: z.string().max(PATH_CHARS_MAX),
+      node: z.string().max(256).nullable(),
+      timeout_ms: ms.nullable(),
+      /** The virtual environment that was active: the variable that named it, and its folder. */
+      activated: z.object({ variable: z.enum(VENV_VARIABLES), folder: z.string().max(PATH_CHARS_MAX) }).optional(),
+    })
     .optional(),
   /** Ctrl-Z has stopped its command. Only its executor knows that. */
   stopped: z.literal(true).optional(),

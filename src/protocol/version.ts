@@ -98,6 +98,7 @@ export const LATER_FIELDS: LaterFields = {
     'job.start': ['spec.odd_env', 'spec.context.stty', 'spec.reconnect_ms', 'spec.shell', 'spec.unrecorded'],
     'job.ended': ['origin_away_ms'],
     'query.ask': ['question.steering.asks_reading'],
+    'query.answer': ['answer.records.again.activated'],
   },
 };
 

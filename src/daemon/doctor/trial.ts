@@ -8,6 +8,7 @@ import type { NodeId } from '../../util/ids.ts';
 import { formatDuration } from '../../util/units.ts';
 import { pause, within } from '../../platform/pause.ts';
 import type { Check, DoctorReport } from '../../protocol/doctor.ts';
+import { TRIAL_START } from '../../protocol/groups.ts';
 import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { ApiClient, JobHandle } from '../../client/api-client.ts';
 import { checkOf, commandIn, fault, type Finding, well } from './check.ts';
@@ -120,7 +121,7 @@ async function tryStep(trial: Trial, step: Step): Promise<Finding> {
 
 const specOf = ({ node, root }: Trial, { script, stdin, terminal }: Step): JobSpec => ({
   ...NOTHING,
-  command: { kind: 'argv', argv: ['sh', '-c', script] },
+  command: { kind: 'argv', argv: ['sh', '-c', `${TRIAL_START} ${script}`] },
   cwd: root ?? '/',
   target: { kind: 'node', node },
   stdin: stdin !== undefined || terminal !== undefined,

@@ -17,10 +17,11 @@ import {
   ROUTE_CHARS_MAX,
   SHOWN_COMMAND_CHARS_MAX,
   TOOLS_MAX,
+  VENV_VARIABLES,
   WAITS_AT_MAX,
   type JobRecord,
 } from '../../protocol/job-record.ts';
-import { PATH_CHARS_MAX, type JobSpec } from '../../protocol/job-spec.ts';
+import { type ClientEnvironment, PATH_CHARS_MAX, type JobSpec } from '../../protocol/job-spec.ts';
 import { ATTEMPTS_MAX, type Ended, type Outcome } from '../../protocol/jobs.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
 import { executorDown, isAdviceOn, originAway, waitsLong } from '../rules/node-away-text.ts';
@@ -36,6 +37,7 @@ export interface JobFacts {
   readonly origin: { readonly id: NodeId; readonly name: string };
   readonly mesh?: MeshId | undefined;
   readonly spec: Pick<JobSpec, 'command' | 'durable'> & Partial<JobSpec>;
+  readonly environment?: ClientEnvironment | null;
   readonly projectOf?: ((cwd: string) => string) | undefined;
   /** Wall clock, milliseconds. */
   readonly submittedMs: number;
@@ -211,23 +213,27 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
     session: spec.submitter,
     batch: spec.batch,
     ...(spec.group === undefined ? {} : { group: job }),
-    again: text.length <= SHOWN_COMMAND_CHARS_MAX && spec.group === undefined ? againOf(spec, origin.id) : undefined,
+    again: text.length <= SHOWN_COMMAND_CHARS_MAX && spec.group === undefined ? againOf(facts) : undefined,
     project: cwd === undefined ? undefined : projectOf?.(cwd),
   };
 }
 
 /** What is needed besides the command to run a job again; undefined if the job had variables or options of its own. */
-function againOf(spec: JobFacts['spec'], self: NodeId): JobRecord['again'] {
+function againOf({ spec, origin, environment }: JobFacts): JobRecord['again'] {
   const { cwd, target, env = {}, named_env: named, requires, sync, timeout_ms: timeoutMs = null } = spec;
   if (cwd === undefined || target === undefined || requires === undefined || sync == null) return undefined;
   const lists = [requires.capabilities, sync.include, sync.exclude, sync.outputs];
   const options = [requires.os, requires.arch, requires.cpus, requires.memory_bytes, sync.root, named, ...lists.flat()];
   const hasOwn = options.some((one) => one != null) || !Object.keys(env).every(isInheritedVariable);
   if (hasOwn || spec.shell !== undefined || !sync.returns || sync.clean || spec.ports === 'none') return undefined;
+  const activated = VENV_VARIABLES.map((variable) => ({ variable, folder: environment?.[variable] ?? '' })).find(
+    ({ folder }) => folder !== '' && folder.length <= PATH_CHARS_MAX,
+  );
   return {
     cwd,
-    node: target.kind === 'node' ? target.node : target.kind === 'local' ? self : null,
+    node: target.kind === 'node' ? target.node : target.kind === 'local' ? origin.id : null,
     timeout_ms: timeoutMs,
+    ...(activated === undefined ? {} : { activated }),
   };
 }
 

@@ -7,6 +7,7 @@ import { RecentMap } from '../../util/recent-map.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiResults, JobsReport } from '../../protocol/control-socket.ts';
 import type { JobAnswer, PlainQuestion } from '../../protocol/job-query.ts';
+import { isListed } from '../../protocol/groups.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
 import {
   contested,
@@ -76,7 +77,7 @@ export class JobDirectory {
     const self = this.#options.self();
     const own = silent.length === 0 ? [] : (await this.#askOne(self, { kind: 'list', all }, signal)).reported;
     const merged = mergeReported([...own, ...reported]).map(({ record }) => record);
-    const listed = listRecords(merged, all);
+    const listed = listRecords(merged.filter(isListed), all);
     const fitting = withinBytes(listed.records);
     const claims = [...contested(reported, self)].map(([job, by]) => this.#contestedText(job, by));
     const shown = [

@@ -17,6 +17,7 @@ import type { OutputSink } from './output-sink.ts';
 import { watchedPage } from './job-pages.ts';
 import type { ExecutorJobs } from '../executor/executor-options.ts';
 import type { OriginJobs } from '../origin/origin-service.ts';
+import { isListed } from '../../protocol/groups.ts';
 import type { ThisNode } from '../../mesh/this-node.ts';
 
 export interface OwnJobsOptions extends ThisNode {
@@ -41,7 +42,7 @@ export class OwnJobs {
     const { originJobs: origin, executorJobs: executor } = this.#options;
     switch (question.kind) {
       case 'list':
-        return recordsAnswer(listRecords(this.#merged(origin.records(), ''), question.all));
+        return recordsAnswer(listRecords(this.#merged(origin.records(), '').filter(isListed), question.all));
       case 'watch': {
         const { since_ms: sinceMs, samples_s: seconds } = question;
         const load = seconds === undefined ? undefined : await this.#options.state?.loadOfDay(seconds);

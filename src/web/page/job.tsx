@@ -188,26 +188,37 @@ function Changes({ record, diff }: { readonly record: JobRecord; readonly diff: 
   );
 }
 
-/** Shows one job in a dialog above the page. @param self the id of this node */
-export function Job({ id, self }: { readonly id: string; readonly self: string }): JSX.Element {
-  const dialog = useRef<HTMLDialogElement>(null);
+/** Follows a job's record until it has finished, and its differences if its project is at this node. */
+function useJob(id: string, self: string) {
   const [info, setTold] = useState<Requests['job'][1] | null>(null);
   const [diff, setDiff] = useState<DiffReport | null>(null);
   const [round, setRound] = useState(0);
+  const diffReason = useRef('');
+  const fault = useRepeated(async () => {
+    const answer = await ask('job', { job: id });
+    setTold(answer);
+    const { state, notices, origin_id: origin, executed_on_id: node } = answer.record;
+    // Differences cost too much to fetch at every poll. A conflict or a held change always comes with a notice.
+    const reason = JSON.stringify([round, state, notices]);
+    if (origin === self && node !== null && node !== self && reason !== diffReason.current) {
+      setDiff(await ask('diff', { job: id }));
+      diffReason.current = reason;
+    }
+    return state === 'finished' ? null : POLL_MS;
+  }, [round, self]);
+  return { info, diff, fault, reload: (): void => setRound(round + 1) };
+}
+
+/** Shows one job in a dialog above the page. @param self the id of this node */
+export function Job({ id, self }: { readonly id: string; readonly self: string }): JSX.Element {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const { info, diff, fault, reload } = useJob(id, self);
   useLayoutEffect(() => {
     const shown = dialog.current;
     shown?.showModal();
     // A dialog gives the focus back only if it is closed. The browser's Back button would merely remove it.
     return () => shown?.close();
   }, []);
-  const fault = useRepeated(async () => {
-    const answer = await ask('job', { job: id });
-    setTold(answer);
-    const { state, origin_id: origin, executed_on_id: node } = answer.record;
-    if (state !== 'finished') return POLL_MS;
-    if (origin === self && node !== null && node !== self) setDiff(await ask('diff', { job: id }));
-    return null;
-  }, [round, self]);
   const { record, row } = info ?? {};
   const close = (): void => dialog.current?.close();
   const onClose = (): void => {
@@ -250,7 +261,7 @@ export function Job({ id, self }: { readonly id: string; readonly self: string }
                 <Message text={text} />
               </p>
             ))}
-            <Buttons info={info} diff={diff} isOwn={record.origin_id === self} onDone={() => setRound(round + 1)} />
+            <Buttons info={info} diff={diff} isOwn={record.origin_id === self} onDone={reload} />
             {record.attempt > 0 && <Output key={record.attempt} job={record.job} />}
             <Changes record={record} diff={diff} />
             <Facts record={record} />

@@ -1,22 +1,19 @@
 // The entry point and the top-level layout of the page of `meshwork ui`.
 import { type JSX, render } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { HOUR_MS } from '../../util/units.ts';
 import { namesOf } from '../../util/text.ts';
 import type { Row } from '../api-types.ts';
+import { Failures } from './failures.tsx';
 import { Job } from './job.tsx';
 import { type Filter, Gains, Health, Jobs, Queue } from './lists.tsx';
-import { type Mesh, NO_MESH, withChanges } from './mesh.ts';
+import { isWork, type Mesh, NO_MESH, withChanges } from './mesh.ts';
 import { Now, stateOf } from './now.tsx';
-import { clockText, counted, JobLink, Message } from './parts.tsx';
+import { counted, Message } from './parts.tsx';
 import { ask, POLL_MS, useRepeated } from './server.tsx';
 import { TimeLine } from './time-line.tsx';
 // oxlint-disable-next-line import/no-unassigned-import -- The build makes page.css of it.
 import './page.css';
 
-/** Failures are shown at the top for so long. */
-const FAILED_MS = HOUR_MS;
-const FAILED_SHOWN_MAX = 3;
 const BUSY_SHOWN_MAX = 3;
 
 const jobInAddress = (): string | undefined => /^#job=(\w+)$/.exec(location.hash)?.[1];
@@ -30,31 +27,20 @@ function Summary({
   readonly unfinished: readonly Row[];
   readonly search: (text: string) => void;
 }): JSX.Element {
-  const { machines, rows, nowMs } = mesh;
-  const failed = rows.filter(({ result, endMs }) => result === 'failed' && Math.abs(nowMs - (endMs ?? 0)) < FAILED_MS);
-  const running = unfinished.filter(({ result }) => result === 'running').length;
+  const { machines, nowMs } = mesh;
+  const work = unfinished.filter(isWork);
+  const running = work.filter(({ result }) => result === 'running').length;
   const busy = machines.filter((one) => stateOf(one, nowMs).kind === 'busy').map(({ name }) => name);
   const away = machines.filter(({ reachable }) => !reachable).length;
   return (
     <>
       <p class="summary">
         {counted(machines.length, 'machine')}
-        {away > 0 && ` (${away} away)`} · {running} running · {unfinished.length - running} waiting
+        {away > 0 && ` (${away} away)`} · {running} running · {work.length - running} waiting
+        {work.length < unfinished.length && ` · ${counted(unfinished.length - work.length, 'shell')}`}
         {busy.length > 0 && ` · busy: ${namesOf(busy, busy.length, BUSY_SHOWN_MAX)}`}
       </p>
-      {failed.length > 0 && (
-        <div class="box failures">
-          <b>{counted(failed.length, 'job')} failed in the last hour</b>
-          {failed.slice(0, FAILED_SHOWN_MAX).map((row) => (
-            <JobLink
-              key={row.id}
-              row={row}
-              note={`${row.text}${row.nodeName && ` on ${row.nodeName}`}, ended ${clockText(row.endMs ?? nowMs, nowMs)}`}
-            />
-          ))}
-          {failed.length > FAILED_SHOWN_MAX && <button onClick={() => search('failed')}>List all that failed</button>}
-        </div>
-      )}
+      <Failures mesh={mesh} search={search} />
     </>
   );
 }

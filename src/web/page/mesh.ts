@@ -51,6 +51,18 @@ export function blockersOf({ queue, origin }: Row, unfinished: readonly Row[]): 
     : unfinished.filter(({ node, queue: its }) => its === undefined && queue.nodes.includes(node ?? ''));
 }
 
+/** A shell mostly waits for its user, and nothing tells how much of its time was work. */
+export const isWork = ({ command }: Row): boolean => command !== 'shell';
+
+/** The last failure of each command in each project, unless it has succeeded there since. The latest comes first. */
+export function failuresOf(rows: readonly Row[], sinceMs: number): Row[] {
+  const ended = rows
+    .filter(({ result, endMs }) => (result === 'failed' || result === 'ok') && (endMs ?? 0) > sinceMs)
+    .sort((a, b) => (a.endMs ?? 0) - (b.endMs ?? 0));
+  const last = new Map(ended.map((row) => [JSON.stringify([row.origin, row.project, row.command]), row]));
+  return [...last.values()].filter((row) => row.result !== 'ok').sort((a, b) => (b.endMs ?? 0) - (a.endMs ?? 0));
+}
+
 export interface OffloadedTime {
   readonly day: string;
   readonly project: string;
@@ -61,7 +73,7 @@ export interface OffloadedTime {
 /** How long ended commands ran on other machines than their own, by day and project. The newest day comes first. */
 export function offloadedTimesOf(rows: readonly Row[]): OffloadedTime[] {
   const gains = new Map<string, OffloadedTime & { readonly dayMs: number }>();
-  for (const { node, origin, startMs, endMs, project } of rows) {
+  for (const { node, origin, startMs, endMs, project } of rows.filter(isWork)) {
     if (node === origin || startMs === null || endMs === null) continue;
     const date = new Date(endMs);
     const dayMs = date.setHours(0, 0, 0, 0);

@@ -4,7 +4,7 @@ import { useMemo, useState } from 'preact/hooks';
 import { messageOf } from '../../util/errors.ts';
 import type { LoadSample } from '../../client/types.ts';
 import type { Machine, Requests, Row } from '../api-types.ts';
-import type { Mesh } from './mesh.ts';
+import { isWork, type Mesh } from './mesh.ts';
 import { clockText, Copyable, JobLink, Message, Section, tookText } from './parts.tsx';
 import { ask } from './server.tsx';
 
@@ -50,7 +50,8 @@ function Curve({ label, value, samples, field, most }: CurveProps): JSX.Element 
   );
 }
 
-export function stateOf(machine: Machine, nowMs: number): { readonly kind: string; readonly text: string } {
+/** @param shells how many of the machine's jobs are shells */
+export function stateOf(machine: Machine, nowMs: number, shells = 0): { readonly kind: string; readonly text: string } {
   const { reachable, state, age_ms: ageMs, slots, status } = machine;
   const since = ageMs === null ? '' : ` since ${clockText(nowMs - ageMs, nowMs)}`;
   if (!reachable || state !== 'alive' || machine.away !== undefined)
@@ -61,7 +62,7 @@ export function stateOf(machine: Machine, nowMs: number): { readonly kind: strin
   const taken = slotsTaken(machine);
   if (slots !== null && taken >= slots) return { kind: 'busy', text: 'busy: all slots taken' };
   if (status === 'overloaded') return { kind: 'busy', text: 'busy: overloaded' };
-  return (machine.jobs_running ?? 0) > 0 ? { kind: 'working', text: 'working' } : { kind: 'idle', text: 'idle' };
+  return (machine.jobs_running ?? 0) > shells ? { kind: 'working', text: 'working' } : { kind: 'idle', text: 'idle' };
 }
 
 function Card({
@@ -74,7 +75,7 @@ function Card({
   readonly jobs: readonly Row[];
 }): JSX.Element {
   const { id, name, os, arch, cores, slots, cpu_percent: cpu, memory_percent: memory } = machine;
-  const { kind, text } = stateOf(machine, mesh.nowMs);
+  const { kind, text } = stateOf(machine, mesh.nowMs, jobs.filter((row) => !isWork(row)).length);
   const samples = mesh.samples[id] ?? NO_SAMPLES;
   const percent = (value: number | null): string =>
     value === null || kind === 'away' ? '–' : `${Math.round(value)} %`;
