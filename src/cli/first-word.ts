@@ -2,7 +2,7 @@
 
 /**
  * These commands must start quickly. They are grouped as program.ts adds them. They must not use `import()` of our own
- * files, since their build leaves such files out. Only `map` does, which has a build of its own for the shell's parser.
+ * files, since their build leaves such files out. Only `map` and `run --split` do, which get builds with the shell's parser.
  */
 export const QUICK = {
   job: ['run', 'map', 'explain'],

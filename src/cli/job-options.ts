@@ -41,6 +41,10 @@ export interface JobOptions extends SyncOptions {
   readonly tty?: boolean;
   readonly n?: boolean;
   readonly trace?: boolean;
+  readonly split?: boolean;
+  readonly junit?: string;
+  /** The batch of a split run that is itself a job. */
+  readonly splitId?: string;
   /** Set by `meshwork shell`. */
   readonly isShell?: boolean;
 }
@@ -81,6 +85,9 @@ export function addJobOptions(program: Program, kind: 'run' | 'map'): Program {
       )
       .addOption(new Option('--shim', 'internal: a shim stands for the command').hideHelp())
       .addOption(new Option('--nohup', 'internal: the shim was started to ignore a hangup').hideHelp())
+      .option('--split', 'run a test suite in parts on all capable nodes; exit 0 only if all of it ran once and passed')
+      .option('--junit <file>', 'with --split: write one JUnit report of all parts')
+      .addOption(new Option('--split-id <id>', 'internal: the split run is a job').hideHelp())
       .option('--live', 'bring its changes back while it runs, as is done for shells, dev servers and watchers')
       .option('--merge', 'write stdout and stderr to stdout, in the order written')
       .option(

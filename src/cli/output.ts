@@ -126,6 +126,10 @@ export class JsonOutput {
     this.#kept.push(bytes);
   }
 
+  get totalBytes(): number {
+    return this.#kept.totalBytes;
+  }
+
   get droppedBytes(): number {
     return this.#kept.droppedBytes;
   }

@@ -184,6 +184,7 @@ function addJobCommands(program: Command, { context, act, open, words }: Wiring)
       ),
     "meshwork run -- 'npm test'",
     'meshwork run --on desk --timeout 10m -- cargo build --release',
+    'meshwork run --split -- npm test',
     'meshwork run --on all -- uptime',
     'meshwork run --on desk --live -- ./render-frames.sh',
     'job=$(meshwork run --background -- ./train.sh) && meshwork logs -f $job',
@@ -191,7 +192,7 @@ function addJobCommands(program: Command, { context, act, open, words }: Wiring)
   addJobOptions(run, 'run').action(
     act((options: JobOptions) =>
       ringing({ connect: open, words: words(), notify: options.notify }, () =>
-        runCommand(open, words(), options, context().json),
+        runCommand({ ...context(), connect: open }, words(), options),
       ),
     ),
   );

@@ -20,7 +20,13 @@ type Asked = Pick<JobSpec, 'cwd' | 'env' | 'submitter'> &
     readonly sync: Partial<SyncSpec> | null;
   };
 
-const REQUIRES_NOTHING: Requirements = { os: null, arch: null, capabilities: [], cpus: null, memory_bytes: null };
+export const REQUIRES_NOTHING: Requirements = {
+  os: null,
+  arch: null,
+  capabilities: [],
+  cpus: null,
+  memory_bytes: null,
+};
 const SENDS_PROJECT: SyncSpec = { root: null, include: [], exclude: [], outputs: [], returns: true, clean: false };
 
 /** Fills in the defaults of a job. A new option gets its default here, and is set by the client that offers it. */

@@ -39,6 +39,8 @@ const PLACES = {
   history: 'jobs/history.json',
   /** This node's load of the last day. */
   loadHistory: 'jobs/load',
+  /** What split runs of each suite took. */
+  suites: 'jobs/suites',
   originJournal: 'jobs/origin.journal',
   /** Trees of other nodes' projects (`for/`), and what this node knows of its own projects. */
   workspaces: 'workspaces',

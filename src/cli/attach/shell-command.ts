@@ -41,16 +41,12 @@ export function addShellCommand(program: Command, { context, act }: Wiring): voi
 }
 
 /** `shell`: runs the user's shell as a job. Without a terminal the shell reads its commands from stdin. */
-async function shellCommand(
-  { connect, json }: CliContext,
-  node: string | undefined,
-  given: JobOptions,
-): Promise<number> {
+async function shellCommand(context: CliContext, node: string | undefined, given: JobOptions): Promise<number> {
   if (node === '') throw new MeshError('bad_argument', 'the name of the node is empty; no shell was opened');
   const words = ['sh', '-c', shellLine(process.env['SHELL'])];
   const options = { ...given, isShell: true, ...(given.sync === false ? { cwd: homedir() } : {}) };
-  const on = node ?? (await withApi(connect, (api) => bestOtherNode(api, words, options)));
-  return runCommand(connect, words, { ...options, on }, json);
+  const on = node ?? (await withApi(context.connect, (api) => bestOtherNode(api, words, options)));
+  return runCommand(context, words, { ...options, on });
 }
 
 /** Makes a line that starts the user's kind of shell if the node has it, and else the account's shell there. */

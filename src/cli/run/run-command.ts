@@ -1,11 +1,13 @@
 import { fstatSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { MeshError } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
+import { asOwnJob } from '../../client/split/own-run.ts';
 import type { JobSpec, RunObject } from '../../client/types.ts';
 import { shownFolder } from '../../platform/current-folder.ts';
 import { isStdinNull } from '../../platform/shared-streams.ts';
 import { mayRunInPlace, refusalOf, runInPlace, whyInPlace } from './auto-command.ts';
-import { withApi, type Connect } from '../connect.ts';
+import { withApi, type CliContext, type Connect } from '../connect.ts';
 import { endAsInterrupted, exitCodeOf, onSignal, signalExitCode } from './exit-code.ts';
 import { addChanges, folderInProject, leftLines, NOTHING_SEEN, printChanges } from './changes-view.ts';
 import { jobSpecOf, type JobOptions } from '../job-options.ts';
@@ -27,12 +29,8 @@ import { printTrace, traceOf, tracedInPlace } from './trace-view.ts';
 import { getsTerminal, LentTerminal, terminalSize } from './terminal.ts';
 
 /** `run`: passes on output and exit code. Ctrl-C goes to the command's terminal; without one it ends the job. */
-export async function runCommand(
-  connect: Connect,
-  words: readonly string[],
-  options: JobOptions,
-  json: boolean,
-): Promise<number> {
+export async function runCommand(context: CliContext, words: readonly string[], options: JobOptions): Promise<number> {
+  const { connect, json } = context;
   try {
     checkCombination(options, json);
     if (options.nohup === true) process.on('SIGHUP', () => undefined);
@@ -40,7 +38,14 @@ export async function runCommand(
     if (mesh !== null) return await runOnEveryNode(connect, mesh, { words, options, json });
     const open = namedOpenFiles(words);
     if (open.length > 0) return await runWithOpenFiles(connect, words, options, json, open);
-    if (options.background === true) return await runInBackground(connect, words, options, json);
+    if (options.background === true) return await runInBackground(context, words, options);
+    if (options.split === true) {
+      const end = await (await import('./split-command.ts')).splitCommand(context, words, options);
+      if (typeof end === 'number') return end;
+      if (!json) printError(end);
+      const terminal = getsTerminal(options, json) ? LentTerminal.open(options) : null;
+      return await runJob(connect, words, options, json, terminal, json ? [end] : []);
+    }
     const inPlace = mayRunInPlace(options) && !json;
     const why = inPlace ? await whyInPlace(connect, words, options) : null;
     const terminal = why === null && getsTerminal(options, json) ? LentTerminal.open(options) : null;
@@ -59,6 +64,13 @@ function checkCombination(options: JobOptions, json: boolean): void {
     const remedy = 'once the job has ended, `trace` of `jobs --json` has its steps';
     throw new MeshError('bad_argument', `--trace and --background exclude each other: ${remedy}; nothing was run`);
   }
+  if (options.junit !== undefined && (options.split !== true || options.junit === ''))
+    throw new MeshError('bad_argument', '--junit needs the name of a file, and --split; nothing was run');
+  const unsplit =
+    (['tty', 'trace', 'live'] as const).find((name) => options[name] === true) ??
+    (options.on === 'all' ? 'on all' : null);
+  if (options.split === true && unsplit !== null)
+    throw new MeshError('bad_argument', `--split and --${unsplit} exclude each other; nothing was run`);
   if (options.tty !== true) return;
   const other = json && options.background !== true ? '--json' : options.n === true ? '-n' : null;
   if (other !== null) throw new MeshError('bad_argument', `--tty and ${other} exclude each other; nothing was run`);
@@ -79,13 +91,11 @@ async function runWithOpenFiles(
 }
 
 /** Submits a job and prints its id. Its stdin is empty, or with `--tty` a terminal that waits for `attach`. */
-async function runInBackground(
-  connect: Connect,
-  words: readonly string[],
-  options: JobOptions,
-  json: boolean,
-): Promise<number> {
-  const spec = { ...jobSpecOf(words, options, false), terminal: options.tty === true ? terminalSize() : null };
+async function runInBackground(context: CliContext, words: readonly string[], options: JobOptions): Promise<number> {
+  const { connect, json } = context;
+  const asked = { ...jobSpecOf(words, options, false), terminal: options.tty === true ? terminalSize() : null };
+  const junit = options.junit === undefined ? [] : [`--junit=${resolve(options.junit)}`];
+  const spec = options.split === true ? asOwnJob(asked, context, junit) : asked;
   return withApi(connect, async (api) => {
     const ignore = (): void => undefined;
     const result = await api.submit(spec, { stdin: null, onStdout: ignore, onStderr: ignore }).result;
@@ -105,6 +115,7 @@ async function runJob(
   options: JobOptions,
   json: boolean,
   terminal: LentTerminal | null,
+  notices: readonly string[] = [],
 ): Promise<number> {
   const stdin = terminal !== null ? terminal.keys : options.n === true ? null : stdinToPassOn(options);
   const spec: JobSpec = {
@@ -145,7 +156,8 @@ async function runJob(
       const unread = stdin === null || terminal !== null ? null : begun;
       return await tracedInPlace(options, () => runInPlace(spec, options, refusal, unread));
     }
-    const result = await job.result;
+    const ended = await job.result;
+    const result = { ...ended, notices: [...notices, ...ended.notices] };
     endControl();
     waitLine.clear();
     if (terminal !== null && result.state !== 'finished') return reportLeft(result.job_id);

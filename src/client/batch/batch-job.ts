@@ -17,7 +17,7 @@ export interface JobSource<T, O extends JobOutput> {
   /** Makes the job of an item when it is started. Throws a MeshError if the item is invalid. */
   readonly specOf: (item: T) => JobSpec;
   /** Called for each execution of a job. */
-  readonly outputOf: () => O;
+  readonly outputOf: (item: T) => O;
   /** Directory of the jobs. The history is asked about it, and refusals name it. */
   readonly cwd: string;
 }
@@ -59,7 +59,7 @@ export class Job<T, O extends JobOutput> {
     this.ended = new Promise((resolve) => {
       this.#end = resolve;
     });
-    this.output = source.outputOf();
+    this.output = source.outputOf(item);
     try {
       const spec = source.specOf(item);
       this.#spec = spec;
@@ -118,7 +118,7 @@ export class Job<T, O extends JobOutput> {
     try {
       const { executed_on_id: node } = await this.#api.call('job', { job });
       if (node === null || this.#secondCopy !== 'asked') return;
-      this.#submit({ ...this.#spec, avoid: [...this.#spec.avoid, node] }, this.#source.outputOf());
+      this.#submit({ ...this.#spec, avoid: [...this.#spec.avoid, node] }, this.#source.outputOf(this.item));
     } catch {
       // A second execution is only meant to save time, so its failure does not matter.
       this.#secondCopy = 'no';

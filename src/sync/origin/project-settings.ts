@@ -62,9 +62,18 @@ const run = z
     text: `false, a shell line, or a list of at most ${RUN_LINES_MAX} (${RUN_CHARS_MAX} characters together)`,
   });
 
+const splitLine = (text: string, schema: z.ZodType<string> = line) =>
+  schema.nullable().default(null).register(accepts, { text });
+
 const sections = {
   prepare: { run, inputs: paths, makes: paths },
   route: { os: z.enum(['same', 'any']).default('same').register(accepts, { text: '"same" or "any"' }) },
+  split: {
+    auto: z.boolean().default(false).register(accepts, { text: 'true or false' }),
+    list: splitLine('a shell line that prints one unit on each line'),
+    run: splitLine('a shell line with {} in the place of the units', line.includes('{}')),
+    junit: splitLine('a path relative to this file, without ".."', inside),
+  },
   ship: {
     ignored: globListSchema(SYNC_GLOBS_MAX),
     include: globListSchema(SYNC_GLOBS_MAX),
@@ -78,6 +87,7 @@ const projectSettingsSchema = z.strictObject({
   ...topLevel,
   prepare: z.strictObject(sections.prepare).prefault({}),
   route: z.strictObject(sections.route).prefault({}),
+  split: z.strictObject(sections.split).prefault({}),
   ship: z.strictObject(sections.ship).prefault({}),
 });
 
@@ -108,7 +118,9 @@ export async function readProjectSettings(root: string): Promise<ProjectSettings
     throw badSettings(`${file} is not saved as UTF-8: it has letters that can't be read`);
   const parsed = projectSettingsSchema.safeParse(values);
   if (!parsed.success) throw badSettings(`${file}: ${faultIn(parsed.error.issues, values, KNOWN)}`);
-  const { prepare } = parsed.data;
+  const { prepare, split } = parsed.data;
+  if ((split.list ?? split.run ?? split.junit) !== null && (split.list === null || split.run === null))
+    throw badSettings(`${file}: a runner in [split] needs both split.list and split.run`);
   if (prepare.run === null && prepare.makes.length > 0) {
     throw badSettings(`${file}: prepare.makes = ${shownValue(prepare.makes)} needs prepare.run: what makes it?`);
   }

@@ -54,6 +54,7 @@ const LATER_IN_HELLO: readonly string[] = ['own_paths'];
 /** Later requests of fronts. */
 const LATER_METHODS = new Set<unknown>([
   'classify',
+  'split_offer',
   'environment',
   'doctor',
   'signal',

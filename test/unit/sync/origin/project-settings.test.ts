@@ -12,6 +12,7 @@ const DEFAULTS = {
   outputs: [],
   prepare: { run: null, inputs: [], makes: [] },
   route: { os: 'same' },
+  split: { auto: false, list: null, run: null, junit: null },
   ship: { ignored: [], include: [], exclude: [], git: true },
 };
 

@@ -1,0 +1,66 @@
+/** Finds out whether a command is a suite that can be split, before anything runs. */
+import { join } from 'node:path';
+import { MeshError } from '../../util/errors.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { LONG_SUITE_MS } from '../../protocol/timings.ts';
+import type { SplitOffer } from '../../protocol/control-socket.ts';
+import { userFiles } from '../../platform/user-files.ts';
+import { withParents } from '../../platform/with-parents.ts';
+import { readProjectSettings } from '../../sync/origin/project-settings.ts';
+import type { Home } from '../home-paths.ts';
+import type { ExplainReport, JobSpec } from '../types.ts';
+import { quoted, RunsWhole } from './runner.ts';
+import { findSuite, type Suite } from './suite.ts';
+import { readSuiteHistory, writeSuiteHistory } from './suite-history.ts';
+
+export interface Found extends Suite {
+  readonly root: string;
+  readonly isAuto: boolean;
+}
+
+/** @throws RunsWhole, or MeshError `bad_config` */
+export async function suiteOf({ command, cwd, sync }: JobSpec): Promise<Found> {
+  const root = sync?.root ?? (await rootOf(cwd));
+  const { list, run, junit, auto } = (await readProjectSettings(root)).split;
+  const own = list === null || run === null ? null : { list, run, junit, root };
+  return { ...(await findSuite(command, cwd, own)), root, isAuto: auto };
+}
+
+/** What the daemon knows of a command. */
+export interface Known {
+  readonly home: Home;
+  /** What it took when it last ran whole; null if that is not known. */
+  readonly lastMs: number | null;
+  readonly explain: () => Promise<ExplainReport>;
+}
+
+/**
+ * Whether a command is split without being asked. With `tookMs` it has just run whole, and may get its one hint instead.
+ * Most commands are known to be short, and for them only one file is looked for.
+ */
+export async function offerFor(spec: JobSpec, tookMs: number | null, { home, lastMs, explain }: Known): Promise<SplitOffer> {
+  const none = { auto: false, hint: null };
+  const history = await readSuiteHistory(home, spec);
+  const splitMs = history.costs_ms.reduce((sum, [, ms]) => sum + ms, 0);
+  if ((tookMs ?? Math.max(lastMs ?? 0, splitMs)) <= LONG_SUITE_MS || (tookMs !== null && history.was_hinted)) return none;
+  const suite = await suiteOf(spec).catch((error: unknown) => {
+    // The job itself says what is wrong with the settings.
+    if (error instanceof RunsWhole || error instanceof MeshError) return null;
+    throw error;
+  });
+  // The lines of [split] stand for another command only if the user says so.
+  if (suite === null || suite.isReplaced || (tookMs === null && !suite.isAuto)) return none;
+  const { length: nodes } = (await explain()).candidates;
+  if (nodes < 2 || tookMs === null || suite.isAuto) return { ...none, auto: nodes >= 2 && tookMs === null };
+  await writeSuiteHistory(home, spec, { ...history, was_hinted: true });
+  const words = quoted(spec.command.kind === 'line' ? [spec.command.line] : spec.command.argv);
+  const how = `\`${ownCommand(`run --split -- ${words}`)}\`, or \`split: true\` of cluster_bash`;
+  return { ...none, hint: `${nodes} nodes could share this suite: ${how}. [split] auto = true in .meshwork.toml makes that the rule` };
+}
+
+async function rootOf(cwd: string): Promise<string> {
+  for (const folder of withParents(cwd))
+    for (const mark of ['.meshwork.toml', '.git', '.meshworkignore'])
+      if (await userFiles.exists(join(folder, mark))) return folder;
+  return cwd;
+}

@@ -1,0 +1,79 @@
+/**
+ * A split run that must outlive its caller's wait is itself a job on this node: `meshwork run --split`, started again.
+ * So it has one id for its output, its end and its cancellation. It leaves its run object in a file.
+ */
+import { randomBytes } from 'node:crypto';
+import { join } from 'node:path';
+import { makeJobId } from '../../util/ids.ts';
+import { KIB } from '../../util/units.ts';
+import type { SplitOffer } from '../../protocol/control-socket.ts';
+import { LONG_SUITE_MS } from '../../protocol/timings.ts';
+import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
+import { quoteWord } from '../../commands/rules/package-runner.ts';
+import { partTitle, WHOLE_RUN } from '../../jobs/rules/part-title.ts';
+import type { ApiClient } from '../api-client.ts';
+import type { Home } from '../home-paths.ts';
+import { REQUIRES_NOTHING } from '../job-spec.ts';
+import type { Command, JobSpec } from '../types.ts';
+
+export interface OwnProgram {
+  readonly home: Home;
+  readonly cliPath: string;
+}
+
+export const lineOf = (command: Command): string =>
+  command.kind === 'line' ? command.line : command.argv.map(quoteWord).join(' ');
+
+export const reportFileOf = (home: Home, id: string): string => join(home.suites, `${id}.run.json`);
+
+/** The words that run this job split. The values of its variables are not among them, since they may be secret. */
+export function splitWords(spec: JobSpec, { home, cliPath }: OwnProgram, more: readonly string[] = []): string[] {
+  const { requires, sync, target, command } = spec;
+  const valued = {
+    on: target.kind === 'node' ? target.node : null,
+    os: requires.os,
+    arch: requires.arch,
+    need: requires.capabilities,
+    cpus: requires.cpus,
+    mem: requires.memory_bytes === null ? null : `${Math.ceil(requires.memory_bytes / KIB)}K`,
+    priority: spec.priority,
+    env: Object.keys(spec.env).filter((name) => spec.named_env?.includes(name) === true || !isInheritedVariable(name)),
+    sync: sync?.root,
+    out: sync?.outputs,
+    include: sync?.include,
+    exclude: sync?.exclude,
+  };
+  const flags = {
+    auto: target.kind === 'bash',
+    local: target.kind === 'local',
+    'no-sync': sync === null,
+    'no-return': sync?.returns === false,
+    clean: sync?.clean === true,
+    'no-ports': spec.ports === 'none',
+  };
+  const options = [
+    ...Object.entries(valued).flatMap(([name, values]) => [values ?? []].flat().map((value) => `--${name}=${value}`)),
+    ...Object.entries(flags).flatMap(([name, isSet]) => (isSet ? `--${name}` : [])),
+  ];
+  const words = command.kind === 'line' ? [command.line] : command.argv;
+  return [process.execPath, cliPath, '--home', home.path, 'run', '--split', ...options, ...more, '--', ...words];
+}
+
+/** The job that runs this job split. It shares its batch with the parts. */
+export function asOwnJob(spec: JobSpec, program: OwnProgram, more: readonly string[] = []): JobSpec & { batch: string } {
+  const batch = makeJobId(Date.now(), randomBytes(16));
+  const words = splitWords(spec, program, [...more, '--no-notify', `--split-id=${batch}`]).map(quoteWord);
+  const line = `${partTitle(lineOf(spec.command), WHOLE_RUN)}\nexec ${words.join(' ')}`;
+  const here = { target: { kind: 'local' }, sync: null, requires: REQUIRES_NOTHING, retries: 0 } as const;
+  return { ...spec, ...here, command: { kind: 'line', line }, batch };
+}
+
+/**
+ * Asks the daemon whether to split a command unasked, or with `tookMs` for the hint after it has run whole. Neither
+ * matters enough to fail the command, and a daemon of an earlier release does not know the question.
+ */
+export async function askSplitOffer(api: Pick<ApiClient, 'call'>, spec: JobSpec, tookMs: number | null): Promise<SplitOffer> {
+  const none = { auto: false, hint: null };
+  if (tookMs === null ? spec.target.kind !== 'bash' : tookMs <= LONG_SUITE_MS) return none;
+  return api.call('split_offer', { spec, took_ms: tookMs }).catch(() => none);
+}

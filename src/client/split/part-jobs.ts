@@ -1,0 +1,197 @@
+/** Runs the lines of a split run as jobs of one batch, and brings back the files that they leave in "$mw/out". */
+import { randomBytes } from 'node:crypto';
+import { isAbsolute, normalize, relative } from 'node:path';
+import { PassThrough } from 'node:stream';
+import { gunzipSync } from 'node:zlib';
+import { MeshError } from '../../util/errors.ts';
+import { makeJobId, type JobId } from '../../util/ids.ts';
+import { MIB } from '../../util/units.ts';
+import { partTitle } from '../../jobs/rules/part-title.ts';
+import { Batch } from '../batch/batch.ts';
+import type { BatchApi, JobOutput } from '../batch/batch-job.ts';
+import { refusalReport, type RunReport } from '../refusal.ts';
+import type { JobEvent, JobSpec, StopSignal } from '../types.ts';
+import type { LeftFiles } from './runner.ts';
+import { lineOf } from './own-run.ts';
+import type { Step } from './suite.ts';
+
+/** Of one job. `meshwork logs` has what is beyond it. */
+const OUTPUT_BYTES_MAX = 128 * MIB;
+const FILES_BYTES_MAX = 256 * MIB;
+/** One part and one job that sends files for each node, and far more nodes than a desk has. */
+const JOBS_MAX = 256;
+const RECORD_SEPARATOR = 0x1e;
+
+export type Stream = 'stdout' | 'stderr';
+export type Write = (stream: Stream, bytes: Uint8Array) => void | Promise<void>;
+
+/**
+ * The output of one job. The files follow on stdout after a mark, since a file in the project would count as a change
+ * of the user's, and would not come home under `--no-return`.
+ */
+export class PartOutput implements JobOutput {
+  readonly mark = `\u001Emeshwork-files-${randomBytes(8).toString('hex')}\n`;
+  /** `performance.now()` when the command began; null until then. */
+  beganMs: number | null = null;
+  job: string | null = null;
+  isCut = false;
+  readonly #live: Write | null;
+  readonly #kept: (readonly [Stream, Uint8Array])[] = [];
+  #keptBytes = 0;
+  /** The end of stdout, if the mark may begin there. */
+  #held = Buffer.alloc(0);
+  #packed: Buffer[] | null = null;
+  #packedBytes = 0;
+
+  /** @param live gets the output at once; without it, the output waits for `print` */
+  constructor(live: Write | null) {
+    this.#live = live;
+  }
+
+  readonly onEvent = (event: JobEvent): void => {
+    if (event.kind === 'accepted') this.job = event.job;
+    else if (event.state === 'running') this.beganMs ??= performance.now();
+  };
+
+  readonly onStderr = (bytes: Uint8Array): void | Promise<void> => this.add('stderr', bytes);
+
+  readonly onStdout = (bytes: Uint8Array): void | Promise<void> => {
+    if (this.#packed !== null) {
+      if ((this.#packedBytes += bytes.byteLength) <= FILES_BYTES_MAX) this.#packed.push(Buffer.from(bytes));
+      return;
+    }
+    const all = Buffer.concat([this.#held, bytes]);
+    const at = all.indexOf(this.mark);
+    if (at >= 0) this.#packed = [all.subarray(at + this.mark.length)];
+    const open = all.lastIndexOf(RECORD_SEPARATOR);
+    const end = at >= 0 ? at : open >= 0 && all.length - open < this.mark.length ? open : all.length;
+    this.#held = at >= 0 ? Buffer.alloc(0) : all.subarray(end);
+    return this.add('stdout', all.subarray(0, end));
+  };
+
+  add(stream: Stream, bytes: Uint8Array): void | Promise<void> {
+    if (this.#live !== null) return this.#live(stream, Buffer.from(bytes));
+    this.isCut ||= (this.#keptBytes += bytes.byteLength) > OUTPUT_BYTES_MAX;
+    if (!this.isCut) this.#kept.push([stream, Buffer.from(bytes)]);
+  }
+
+  async print(write: Write): Promise<void> {
+    for (const [stream, bytes] of this.#kept.splice(0)) await write(stream, bytes);
+  }
+
+  /** A file of "$mw/out"; null if the line left none. @throws if it has not arrived whole */
+  file(name: string): Buffer | null {
+    const sections = Buffer.concat(this.#packed ?? []).toString('latin1').split('#');
+    const section = sections.find((one) => one.startsWith(`${name}\n`))?.slice(name.length);
+    return section === undefined ? null : gunzipSync(Buffer.from(section, 'base64'), { maxOutputLength: FILES_BYTES_MAX });
+  }
+
+  get files(): LeftFiles {
+    const folders = this.file('folders')?.toString().trim().split('\n') ?? [];
+    return {
+      report: () => {
+        const report = this.file('report');
+        if (report === null) throw new Error('the runner wrote none');
+        return report.toString();
+      },
+      // Runners name a file by the directory that the shell shows, or by the real one.
+      relative: (path) => {
+        const paths = isAbsolute(path) ? folders.map((folder) => relative(folder, path)) : [];
+        return paths.toSorted((a, b) => a.length - b.length)[0] ?? normalize(path);
+      },
+    };
+  }
+}
+
+/** A line that has the folder "$mw", and prints what it leaves in "$mw/out" after the mark. */
+function withFiles({ setup }: Step, text: string, mark: string): string {
+  return [
+    `mw=$(mktemp -d) && mkdir "$mw/out" || exit 125; trap 'rm -rf "$mw"' EXIT`,
+    `(${[...setup, '{ pwd; pwd -P; } >"$mw/out/folders"', `{ ${text}\n}`].join(' && ')}); code=$?`,
+    `printf '\\036${mark.slice(1, -1)}\\n'`,
+    `for f in "$mw"/out/*; do [ -f "$f" ] && echo "#\${f##*/}" && gzip -c <"$f" | base64; done; exit $code`,
+  ].join('\n');
+}
+
+export interface Order {
+  /** What the job is within the run, such as `part 2, 14 files`. */
+  readonly what: string;
+  readonly step: Step;
+  readonly text: string;
+  readonly leavesFiles: boolean;
+  readonly live: Write | null;
+  /** What differs from the user's job, which otherwise runs here. */
+  readonly spec?: Partial<JobSpec>;
+}
+
+export interface Started {
+  readonly output: PartOutput;
+  /** Never rejects. */
+  readonly ended: Promise<RunReport>;
+}
+
+interface Item {
+  readonly spec: JobSpec;
+  readonly output: PartOutput;
+  readonly end: (run: RunReport) => void;
+}
+
+export class PartJobs {
+  /** `diff`, `undo` and `apply` accept it for all jobs together. */
+  readonly id: JobId;
+  readonly #spec: JobSpec;
+  readonly #items = new PassThrough({ objectMode: true });
+  readonly #open = new Set<Item>();
+  readonly #batch: Batch<Item, PartOutput>;
+  readonly #done: Promise<void>;
+  #isOver = false;
+
+  constructor(api: BatchApi, spec: JobSpec) {
+    this.#spec = spec;
+    this.id = spec.batch ?? makeJobId(Date.now(), randomBytes(16));
+    this.#batch = new Batch<Item, PartOutput>(api, {
+      items: this.#items,
+      commandOf: () => '',
+      specOf: (item) => item.spec,
+      outputOf: (item) => item.output,
+      cwd: spec.cwd,
+      estimates: false,
+      width: JOBS_MAX,
+      areAlone: true,
+      halt: null,
+      onHalt: () => undefined,
+      onEnd: ({ item }, run) => item.end(run),
+      print: async ({ ended }) => void (await ended),
+    });
+    this.#done = this.#batch.run().finally(() => {
+      this.#isOver = true;
+      for (const item of this.#open) item.end(this.#unsent());
+    });
+  }
+
+  start({ what, step, text, leavesFiles, live, spec: own }: Order): Started {
+    const output = new PartOutput(live);
+    if (this.#isOver) return { output, ended: Promise.resolve(this.#unsent()) };
+    const body = leavesFiles ? withFiles(step, text, output.mark) : [...step.setup, `{ ${text}\n}`].join(' && ');
+    const command = { kind: 'line', line: `${partTitle(lineOf(this.#spec.command), what)}\n${body}` } as const;
+    const local = { target: { kind: 'local' }, sync: null } as const;
+    // The ports of a part are not opened here, since the part that runs here may listen on the same ones.
+    const spec: JobSpec = { ports: 'back', ...this.#spec, ...local, ...own, command, batch: this.id };
+    const ended = new Promise<RunReport>((resolve) => {
+      const item: Item = { spec, output, end: (run) => this.#open.delete(item) && resolve(run) };
+      this.#open.add(item);
+      this.#items.write(item);
+    });
+    return { output, ended };
+  }
+
+  /** Ends the jobs that still run, and starts no more. */
+  stop(signal: StopSignal = 'SIGTERM'): Promise<void> {
+    this.#batch.stop(signal);
+    return this.#done;
+  }
+
+  #unsent(): RunReport {
+    return refusalReport(new MeshError('cancelled', 'the run has ended before this part began'), this.#spec.cwd);
+  }
+}

@@ -1,0 +1,436 @@
+/**
+ * One suite on all capable nodes: the steps before the runner, the listing, the parts, the merge of their coverage, and
+ * the steps after it. A unit is pending, in a part, or judged. If its part is lost, it is pending again.
+ */
+import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { constants, tmpdir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import { err, ok, type Result } from '../../util/result.ts';
+import { formatDuration, MIB, MS_PER_SECOND } from '../../util/units.ts';
+import { joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
+import { ifThere, UNSEEN } from '../../platform/if-there.ts';
+import { within } from '../../platform/pause.ts';
+import type { BatchApi } from '../batch/batch-job.ts';
+import type { Home } from '../home-paths.ts';
+import { REQUIRES_NOTHING } from '../job-spec.ts';
+import { isOutcome, refusalReport, type RunReport } from '../refusal.ts';
+import type { ExplainReport, JobSpec, StopSignal } from '../types.ts';
+import { junitOf } from './junit.ts';
+import { Lanes, nodesOf, type Node, type Part } from './lanes.ts';
+import { suiteOf, type Found } from './offer.ts';
+import { PartJobs, type Order, type PartOutput, type Write } from './part-jobs.ts';
+import { deal, groupsOf, inOrder, nextPart, unitsOf, type Piece } from './plan.ts';
+import { quoted, RunsWhole, type TestCase, type Unit } from './runner.ts';
+import { lineOf } from './own-run.ts';
+import { asTyped, type Step } from './suite.ts';
+import { readSuiteHistory, writeSuiteHistory, type SuiteHistory } from './suite-history.ts';
+import { countsOf, failureOf, judgePart, testsOf, type JudgedCase, type Tests } from './verdict.ts';
+
+/** What a suite that has never run is taken to need. */
+const UNKNOWN_SUITE_MS = 60 * MS_PER_SECOND;
+/** The listing shows what a start of the runner costs, but some runners load all tests for it. */
+const START_MS_MAX = 2.5 * MS_PER_SECOND;
+/** A split must be expected to save this much. */
+const GAIN_MS_MIN = 2 * MS_PER_SECOND;
+/** A node that lacks more gets its files while the suite is built and listed. */
+const EARLY_SYNC_BYTES_MIN = MIB;
+/** A part that has not begun after this time goes to a node that has nothing left to do. */
+const TAKE_BACK_MS = 20 * MS_PER_SECOND;
+const PLAN_AGAIN_MS = 500;
+const SIGNAL_BASE = 128;
+
+export interface SplitAsked {
+  readonly spec: JobSpec;
+  readonly home: Home;
+  /** The absolute path of `--junit`. */
+  readonly junit: string | null;
+  readonly write: Write;
+  readonly onProgress: (line: string) => void;
+}
+
+interface PartReport {
+  readonly node: string;
+  readonly job_id: string | null;
+  readonly units: number;
+  readonly return_code: number | null;
+  readonly duration_ms: number;
+}
+
+/** The run object of the whole. Its `route` is the summary, and its `job_id` that of the batch. */
+export type SplitReport = RunReport & { readonly tests: Tests; readonly parts: readonly PartReport[] };
+
+const exitOf = ({ return_code: code, signal }: RunReport): number =>
+  code ?? SIGNAL_BASE + (Object.entries(constants.signals).find(([name]) => name === signal)?.[1] ?? 0);
+const counted = (count: number, noun: string): string => `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
+
+function attempt<T>(read: () => T): Result<T, string> {
+  try {
+    return ok(read());
+  } catch (error) {
+    return err(messageOf(error));
+  }
+}
+
+export class SplitRun {
+  readonly #api: BatchApi;
+  readonly #asked: SplitAsked;
+  readonly #suite: Found;
+  readonly #explained: ExplainReport;
+  readonly #history: SuiteHistory;
+  readonly #here: string;
+  readonly #jobs: PartJobs;
+  readonly #beganMs = performance.now();
+  readonly #notices = new Set<string>();
+  readonly #runs: RunReport[] = [];
+  readonly #parts: PartReport[] = [];
+  readonly #cases: JudgedCase[] = [];
+  readonly #failedOutputs: PartOutput[] = [];
+  readonly #coverage: Buffer[] = [];
+  #lanes: Lanes;
+  #pending: Piece[] = [];
+  #listed = 0;
+  #judged = 0;
+  #started = 0;
+  #longestMs = 0;
+  #exitCode = 0;
+  /** How the run ends if it is cut short. */
+  #cut: Pick<RunReport, 'reason' | 'error'> | null = null;
+
+  /** Runs nothing. @throws RunsWhole with the reason; MeshError */
+  static async prepare(api: BatchApi, asked: SplitAsked): Promise<SplitRun> {
+    const { spec, home } = asked;
+    const suite = await suiteOf(spec);
+    const [explained, status, history] = await Promise.all([
+      api.call('explain', { spec }),
+      api.call('status', {}),
+      readSuiteHistory(home, spec),
+    ]);
+    const nodes = nodesOf(explained, status, suite.runner, history);
+    if (nodes.length === 0) throw new RunsWhole('no node can take its parts');
+    const here = status.nodes.find(({ id }) => id === status.local_node)?.name ?? '';
+    return new SplitRun(api, asked, { suite, explained, history, nodes, here });
+  }
+
+  private constructor(
+    api: BatchApi,
+    asked: SplitAsked,
+    known: { suite: Found; explained: ExplainReport; history: SuiteHistory; nodes: Node[]; here: string },
+  ) {
+    [this.#api, this.#asked, this.#suite, this.#here] = [api, asked, known.suite, known.here];
+    [this.#explained, this.#history] = [known.explained, known.history];
+    this.#lanes = new Lanes(known.nodes, 0, false);
+    // The time limit holds for the whole, and what is lost is run again by this class.
+    this.#jobs = new PartJobs(api, { ...asked.spec, timeout_ms: null, retries: 0, idempotent: false });
+  }
+
+  cancel(signal: StopSignal): void {
+    this.#stop({ reason: 'cancelled' }, signal);
+  }
+
+  async run(): Promise<SplitReport> {
+    const { timeout_ms: limitMs } = this.#asked.spec;
+    const timer = limitMs === null ? undefined : setTimeout(() => this.#stop({ reason: 'timeout' }), limitMs);
+    const { before, after, step, isReplaced } = this.#suite;
+    if (isReplaced) this.#notices.add(`the lines of [split] in .meshwork.toml ran in the place of \`${step.text}\``);
+    try {
+      for (const node of this.#lanes.all.filter(({ lacksBytes }) => lacksBytes > EARLY_SYNC_BYTES_MIN)) {
+        const order = { what: 'sending files', step: { ...step, setup: [] }, text: 'true', leavesFiles: false };
+        void this.#jobs.start({ ...order, live: null, spec: this.#on(node) }).ended.then((run) => this.#runs.push(run));
+      }
+      for (const one of before) await this.#runStep(one, one.text, 'before the tests');
+      if (this.#isWell) await this.#list();
+      await this.#runParts();
+      for (const output of this.#failedOutputs) await output.print(this.#asked.write);
+      await this.#mergeCoverage();
+      // A step after the runner may read the report.
+      this.#writeJunit();
+      const written = this.#cases.length;
+      for (const one of after) await this.#runStep(one, one.text, 'after the tests');
+      if (this.#cases.length > written) this.#writeJunit();
+      await this.#remember();
+    } finally {
+      clearTimeout(timer);
+      await this.#jobs.stop();
+    }
+    return this.#report();
+  }
+
+  get #isWell(): boolean {
+    return this.#cut === null && this.#cases.every(({ status }) => status !== 'failed');
+  }
+
+  #stop(cut: Pick<RunReport, 'reason' | 'error'>, signal?: StopSignal): void {
+    this.#cut ??= cut;
+    void this.#jobs.stop(signal);
+  }
+
+  #fail(name: string, message: string, exitCode: number): void {
+    this.#cases.push(failureOf('', name, this.#here, message));
+    this.#exitCode ||= exitCode;
+  }
+
+  /** A part goes to its node by name, with the tools of the user's own command, so that it gets the same versions. */
+  #on({ id, isHere }: Node): Partial<JobSpec> {
+    const { sync, requires } = this.#asked.spec;
+    if (isHere && sync?.clean !== true) return {};
+    const { runner } = this.#suite;
+    const capabilities = [...new Set([...requires.capabilities, ...this.#explained.tools.map((tool) => `tool:${tool}`)])];
+    const own = sync === null ? null : { ...sync, exclude: [...sync.exclude, ...(runner.ownFiles ?? [])] };
+    return { target: { kind: 'node', node: id }, sync: own, requires: { ...requires, capabilities } };
+  }
+
+  /** Runs a job here, whatever the parts require. @returns null if it did not run to its end, which ends the run */
+  async #runHere(order: Order): Promise<{ readonly run: RunReport; readonly output: PartOutput } | null> {
+    const { output, ended } = this.#jobs.start({ ...order, spec: { requires: REQUIRES_NOTHING } });
+    const run = await ended;
+    if (isOutcome(run) && run.error === undefined && this.#cut === null) return { run, output };
+    this.#stop(run);
+    return null;
+  }
+
+  async #runStep(step: Step, text: string, what: string, name = text): Promise<void> {
+    if (!this.#isWell) return;
+    const ran = await this.#runHere({ what, step, text, leavesFiles: false, live: this.#asked.write });
+    if (ran !== null && exitOf(ran.run) !== 0) this.#fail(name, `it ended with exit ${exitOf(ran.run)}`, exitOf(ran.run));
+  }
+
+  async #list(): Promise<void> {
+    const { runner, step } = this.#suite;
+    this.#asked.onProgress(`listing the ${runner.noun}s of the suite`);
+    const ran = await this.#runHere({ what: 'listing', step, text: runner.list, leavesFiles: true, live: null });
+    if (ran === null) return;
+    const code = exitOf(ran.run);
+    const listed = attempt(() => runner.units(ran.output.files));
+    if (code === 0 && listed.ok && listed.value.length > 0)
+      return this.#plan([...new Map(listed.value.map((unit) => [unit.id, unit])).values()], ran.run.duration_ms);
+    await ran.output.print(this.#asked.write);
+    const why = code !== 0 ? `it ended with exit ${code}` : listed.ok ? 'it is empty' : `it can't be read: ${listed.error}`;
+    this.#fail(`the list of ${runner.noun}s`, `${why}, so no test ran`, code);
+  }
+
+  /** Gives each unit a cost, and keeps only the best node if a split would not pay. */
+  #plan(units: readonly Unit[], listingMs: number): void {
+    const { runner, step } = this.#suite;
+    const { expected, route } = this.#explained;
+    const known = new Map(this.#history.costs_ms);
+    const measured = units.flatMap(({ id }) => known.get(id) ?? []);
+    const areKnown = 2 * measured.length > units.length;
+    const lastMs = expected?.source === 'history' ? expected.seconds_here * MS_PER_SECOND : null;
+    const meanMs = areKnown ? measured.reduce((sum, ms) => sum + ms) / measured.length : (lastMs ?? UNKNOWN_SUITE_MS) / units.length;
+    // Half of a guessed cost goes by the size of the file, if the unit is one.
+    const sizes = new Map(units.map(({ id }) => [id, (ifThere(() => statSync(resolve(step.directory, id)), UNSEEN)?.size ?? 0) + 1]));
+    const meanSize = [...sizes.values()].reduce((sum, size) => sum + size) / units.length;
+    const costOfUnit = ({ id }: Unit): number =>
+      Math.max(1, (areKnown ? known.get(id) : undefined) ?? (meanMs * (1 + (sizes.get(id) ?? 0) / meanSize)) / 2);
+    const failed = new Set(this.#history.failed);
+    const pieces = groupsOf(units, runner.alsoRuns).map((group) => ({
+      units: group,
+      costMs: group.reduce((sum, unit) => sum + costOfUnit(unit), 0),
+      hasFailed: group.some(({ id }) => failed.has(id)),
+    }));
+    [this.#pending, this.#listed] = [inOrder(pieces), units.length];
+    const lanes = (this.#lanes = new Lanes(this.#lanes.all, Math.min(listingMs, START_MS_MAX), areKnown));
+    const endOn = (nodes: readonly Node[]): number =>
+      deal(this.#pending, nodes.map((node) => lanes.laneOf(node)), lanes.startMs).endMs;
+    const best = lanes.all.reduce((least, node) => (endOn([node]) < endOn([least]) ? node : least));
+    const gainMs = endOn([best]) - Math.max(endOn(lanes.all), areKnown ? this.#history.longest_ms : 0);
+    if (gainMs >= GAIN_MS_MIN) return;
+    lanes.active = [best];
+    const cold = lanes.all.filter((node) => node !== best && lanes.laneOf(node).freeInMs > GAIN_MS_MIN);
+    const reasons: readonly (readonly [boolean, string])[] = [
+      [lanes.all.length === 1, `only one node can take it (${route})`],
+      [pieces.length === 1, units.length === 1 ? `it has one ${runner.noun}` : `its ${runner.noun}s can't run apart`],
+      [cold.length > 0, `${cold.map(({ name }) => name).join(' and ')} would first need the project's files or a free slot`],
+      [true, `it takes about ${formatDuration(endOn([best]))}, which is too short to gain from a split`],
+    ];
+    this.#notices.add(`the suite ran whole on ${best.name}: ${reasons.find(([holds]) => holds)?.[1]}`);
+  }
+
+  async #runParts(): Promise<void> {
+    const lanes = this.#lanes;
+    const busy = (): Node[] => lanes.all.filter(({ part }) => part !== null);
+    while (busy().length > 0 || (this.#pending.length > 0 && this.#cut === null)) {
+      for (const node of lanes.active) if (node.part === null && this.#cut === null) this.#startPart(node);
+      this.#takeBack();
+      this.#asked.onProgress(this.#progress());
+      const ends = busy().flatMap((node) => node.part?.ended.then((run) => ({ node, run })) ?? []);
+      const first = Promise.race(ends);
+      let end = null as Awaited<typeof first> | null;
+      await within(first.then((one) => (end = one)), PLAN_AGAIN_MS);
+      if (end?.node.part != null) await this.#endPart(end.node, end.node.part, end.run);
+    }
+    const why = `it did not run: ${this.#cut?.error?.message ?? `the run was ${this.#cut?.reason === 'timeout' ? 'out of time' : 'cancelled'}`}`;
+    for (const { id } of unitsOf(this.#pending)) this.#cases.push(failureOf(id, '', '', why));
+  }
+
+  #startPart(node: Node): void {
+    const lanes = this.#lanes;
+    const others = lanes.active.filter((other) => other !== node).map((other) => lanes.laneOf(other));
+    const isSure = lanes.areKnown && node.done.length > 0;
+    const pieces = nextPart(this.#pending, lanes.laneOf(node), others, { startMs: lanes.startMs, isSure });
+    if (pieces.length === 0) return;
+    const taken = new Set(pieces);
+    this.#pending = this.#pending.filter((piece) => !taken.has(piece));
+    const { runner, step } = this.#suite;
+    const ids = unitsOf(pieces).map(({ id }) => id);
+    const what = `part ${++this.#started}, ${counted(ids.length, runner.noun)}`;
+    const live = ids.length === this.#listed ? this.#asked.write : null;
+    const started = this.#jobs.start({ what, step, text: runner.run(ids), leavesFiles: true, live, spec: this.#on(node) });
+    node.part = { ...started, pieces, submittedMs: performance.now() };
+  }
+
+  /** Cancels the parts that still wait for their nodes, once another node has nothing left to do. */
+  #takeBack(): void {
+    const { active } = this.#lanes;
+    if (!active.some(({ part, done }) => part === null && done.length > 0)) return;
+    for (const { part } of active) {
+      if (part?.output.job == null || part.output.beganMs !== null || part.isTakenBack === true) continue;
+      if (performance.now() - part.submittedMs < TAKE_BACK_MS) continue;
+      part.isTakenBack = true;
+      // If the job can't be cancelled, it has ended, and its result counts.
+      this.#api.call('cancel', { job: part.output.job }).catch(() => undefined);
+    }
+  }
+
+  async #endPart(node: Node, { pieces, output, isTakenBack }: Part, run: RunReport): Promise<void> {
+    const { runner } = this.#suite;
+    const units = unitsOf(pieces);
+    node.part = null;
+    this.#runs.push(run);
+    const { job_id, return_code, duration_ms } = run;
+    this.#parts.push({ node: node.name, job_id, units: units.length, return_code, duration_ms });
+    if (run.reason === 'cancelled' && isTakenBack !== true) this.#stop({ reason: 'cancelled' });
+    if (!isOutcome(run) || run.error !== undefined || (this.#cut !== null && run.success !== true)) {
+      this.#pending = inOrder([...this.#pending, ...pieces]);
+      if (this.#cut !== null) return void this.#failedOutputs.push(output);
+      return this.#leaveOut(node, counted(units.length, runner.noun), isTakenBack === true ? null : run);
+    }
+    for (const notice of run.notices) this.#notices.add(`${node.name}: ${notice}`);
+    const report = attempt(() => {
+      const coverage = runner.merge === undefined ? null : output.file('coverage');
+      if (coverage !== null) this.#coverage.push(coverage);
+      else if (runner.merge !== undefined && run.success === true) throw new Error('it has no coverage');
+      return runner.read(output.files, units.map(({ id }) => id));
+    });
+    const cases = judgePart({ node: node.name, units, exitCode: exitOf(run), report });
+    for (const one of cases) this.#cases.push(one);
+    this.#judged += units.length;
+    this.#exitCode ||= exitOf(run);
+    if (report.ok) {
+      await output.add('stdout', Buffer.from(report.value.text ?? ''));
+      // A part that has crashed says nothing of how long its units take.
+      if (report.value.ran.size === units.length) this.#lanes.note(node, pieces, duration_ms, report.value.ran);
+      for (const ms of report.value.ran.values()) this.#longestMs = Math.max(this.#longestMs, ms);
+    }
+    if (output.isCut) this.#notices.add(`the output of a part is cut: \`meshwork logs ${job_id}\` shows it`);
+    if (countsOf(cases).failed > 0) this.#failedOutputs.push(output);
+    else await output.print(this.#asked.write);
+  }
+
+  /** Gives a node no more parts. @param run how its part ended; null if it never began */
+  #leaveOut(node: Node, units: string, run: RunReport | null): void {
+    const lanes = this.#lanes;
+    const rest = lanes.active.filter((other) => other !== node);
+    const left = new Set(this.#parts.map((part) => part.node));
+    lanes.active = rest.length > 0 ? rest : lanes.all.filter(({ name }) => !left.has(name)).slice(0, 1);
+    const why = run === null ? 'it was not ready in time' : (run.error?.message ?? `its part is ${run.reason}`);
+    const message = `${node.name} dropped out, and no other node is left: ${why}`;
+    if (lanes.active.length === 0) return this.#stop({ reason: 'lost', error: { code: 'lost', message } });
+    this.#notices.add(`${node.name} dropped out, so its ${units} ran elsewhere: ${why}`);
+  }
+
+  #progress(): string {
+    const { active, startMs, areKnown } = this.#lanes;
+    const lanes = active.map((node) => this.#lanes.laneOf(node));
+    const leftMs = Math.max(deal(this.#pending, lanes, startMs).endMs, ...lanes.map(({ freeInMs }) => freeInMs));
+    const running = active.flatMap(({ name, part }) => (part === null ? [] : `${unitsOf(part.pieces).length} on ${name}`));
+    const { failed } = countsOf(this.#cases);
+    return [
+      `${this.#judged}/${counted(this.#listed, this.#suite.runner.noun)}`,
+      ...(failed > 0 ? [`${failed} failed`] : []),
+      areKnown || this.#judged > 0 ? `about ${formatDuration(leftMs)} left` : 'time left not known yet',
+      ...running,
+    ].join(', ');
+  }
+
+  async #mergeCoverage(): Promise<void> {
+    const { runner, step } = this.#suite;
+    if (runner.merge === undefined || this.#coverage.length === 0 || this.#cut !== null) return;
+    const folder = mkdtempSync(join(tmpdir(), 'meshwork-coverage-'));
+    try {
+      for (const [at, bytes] of this.#coverage.entries()) writeFileSync(join(folder, String(at)), bytes);
+      const text = `parts=${quoted([folder])}; ${runner.merge}`;
+      const ran = await this.#runHere({ what: 'coverage', step, text, leavesFiles: false, live: this.#asked.write });
+      const code = ran === null ? 0 : exitOf(ran.run);
+      if (code !== 0 && this.#isWell) this.#fail('coverage', `its report on the whole ended with exit ${code}`, code);
+    } finally {
+      rmSync(folder, { recursive: true, force: true });
+    }
+  }
+
+  #writeJunit(): void {
+    const { runner, step } = this.#suite;
+    // A report without a failure would read as a pass.
+    if (this.#cut !== null && countsOf(this.#cases).failed === 0) this.#fail('the run', `it ended as ${this.#cut.reason}`, 0);
+    for (const file of [this.#asked.junit ?? [], runner.junit ?? []].flat().map((path) => resolve(step.directory, path))) {
+      try {
+        mkdirSync(dirname(file), { recursive: true });
+        writeFileSync(file, junitOf(this.#cases));
+      } catch (error) {
+        const message = `the tests ran, but ${file} can't be written: ${messageOf(error)}`;
+        this.#cut ??= { reason: 'exited', error: { code: 'io', message } };
+      }
+    }
+  }
+
+  async #remember(): Promise<void> {
+    if (this.#judged === 0) return;
+    const { costs_ms: costs, speeds } = this.#lanes.learned;
+    const failed = [...new Set(this.#cases.filter(({ status }) => status === 'failed').map(({ unit }) => unit))];
+    const kept = costs.length === this.#listed ? [] : this.#history.costs_ms;
+    const history = { costs_ms: [...new Map([...kept, ...costs])], speeds, failed, longest_ms: this.#longestMs };
+    await writeSuiteHistory(this.#asked.home, this.#asked.spec, { ...history, was_hinted: true }).catch((error: unknown) =>
+      this.#notices.add(`the durations of this run can't be kept: ${messageOf(error)}`),
+    );
+  }
+
+  #report(): SplitReport {
+    const { spec } = this.#asked;
+    const { runner, step } = this.#suite;
+    const rerunOf = (test: TestCase): string => (test.unit === '' ? lineOf(spec.command) : asTyped(step, runner.alone(test)));
+    const tests = testsOf(this.#cases, rerunOf);
+    const tookMs = Math.round(performance.now() - this.#beganMs);
+    const used = this.#lanes.all.filter(({ name }) => this.#parts.some((part) => part.node === name && part.return_code !== null));
+    const names = used.map(({ name }) => name);
+    const where = names.length === 0 ? '' : ` on ${new Intl.ListFormat('en-GB').format(names)}`;
+    const counts = (['passed', 'failed', 'skipped'] as const)
+      .filter((status) => status !== 'skipped' || tests.skipped > 0)
+      .map((status) => `${tests[status].toLocaleString('en')} ${status}`);
+    const { costs_ms: costs } = this.#lanes.learned;
+    const aloneMs = costs.reduce((sum, [, ms]) => sum + ms, this.#lanes.startMs);
+    const alone = names.length > 1 && costs.length === this.#listed ? ` (about ${formatDuration(aloneMs)} on ${this.#lanes.all[0]?.name} alone)` : '';
+    const isPassed = this.#isWell && this.#listed > 0 && this.#judged === this.#listed;
+    const { reason = 'exited', error } = this.#cut ?? {};
+    const { error: _none, ...empty } = refusalReport(new MeshError('refused', ''), spec.cwd);
+    const [only] = used.length === 1 ? this.#runs.filter(({ executed_on: node }) => node === names[0]) : [];
+    return {
+      ...empty,
+      notices: [...this.#notices],
+      return_code: reason !== 'exited' ? null : isPassed ? 0 : this.#exitCode || 1,
+      executed_on: names.length === 0 ? null : names.join(', '),
+      changes: this.#runs.reduce((all, { changes }) => joinedChanges(all, changes), NO_CHANGES),
+      success: isPassed,
+      reason,
+      job_id: this.#jobs.id,
+      ...(only === undefined ? {} : { executed_on_id: only.executed_on_id, os: only.os, arch: only.arch }),
+      route: `${counted(this.#listed, runner.noun)}${where}: ${counts.join(', ')}, in ${formatDuration(tookMs)}${alone}`,
+      auto_routed: true,
+      attempts: 1,
+      duration_ms: tookMs,
+      ...(error === undefined ? {} : { error }),
+      tests,
+      parts: this.#parts,
+    };
+  }
+}

@@ -1,0 +1,225 @@
+/** Finds the test runner in a command, through `&&`, package scripts and programs such as `npx`. */
+import { join, relative, resolve } from 'node:path';
+import type { AndOr, Command as ShellCommand } from 'unbash';
+import { z } from 'zod';
+import { SmallFileReader } from '../../platform/small-file-reader.ts';
+import { withParents } from '../../platform/with-parents.ts';
+import { scriptCallOf } from '../../commands/rules/package-runner.ts';
+import { parseShellLine, readWord } from '../../commands/rules/shell-line.ts';
+import type { Command } from '../types.ts';
+import { jest, nodeTest, vitest } from './javascript-runners.ts';
+import { ctest, goTest, ownRunner, pytest, type OwnLines } from './other-runners.ts';
+import { lineOf } from './own-run.ts';
+import { line, quoted, RunsWhole, type Call, type Runner, type Word } from './runner.ts';
+
+const SCRIPT_DEPTH_MAX = 8;
+const PATH = String.raw`(?:\S*/)?`;
+const PYTHON = String.raw`${PATH}python[\d.]*(?: -[BEIsSuO]+| -[WX] ?\S+)* -m `;
+/** Programs that only start the runner. Behind any other program, such as `c8`, the suite runs whole. */
+const STARTERS = String.raw`(?:(?:npx|bunx|pnpm(?: exec)?|yarn|npm exec --|(?:uv|poetry|pipenv|pdm) run)(?: --(?:with|extra|group|python|package) \S+| -\S+)* )?`;
+const NODE = String.raw`(?:node(?: --\S+)* )?${PATH}`;
+
+/** Each runner, by the words up to its name. */
+const RUNNERS: readonly (readonly [string, (call: Call) => Runner | Promise<Runner>])[] = [
+  [String.raw`${NODE}vitest(?:\.mjs)?`, vitest],
+  [String.raw`${NODE}jest(?:\.js)?`, jest],
+  [String.raw`${PATH}(?:node|tsx)(?=(?: \S+)* --test(?: |$))`, nodeTest],
+  [String.raw`(?:(?:${PYTHON}|${PATH})coverage run(?: \S+)*? -m |${PYTHON}|${PATH})(?:pytest(?:-3)?|py\.test)`, pytest],
+  [`${PATH}go test`, goTest],
+  [`${PATH}ctest`, ctest],
+];
+
+/** One of the commands that `&&` joins. */
+export interface Step {
+  readonly text: string;
+  /** Null unless it is a plain command. Variables that it sets for itself are in `setup`. */
+  readonly words: readonly Word[] | null;
+  /** What makes a shell in the job's directory ready for it: `cd`, `export` and the like. */
+  readonly setup: readonly string[];
+  readonly directory: string;
+  /** Of `setup`, what a user has to type, too. */
+  readonly typed: readonly string[];
+  readonly isInScript: boolean;
+  /** It belongs to a script such as `pretest`. */
+  readonly isHook?: boolean;
+}
+
+type Scope = Omit<Step, 'text' | 'words'>;
+
+export interface Suite {
+  readonly runner: Runner;
+  readonly step: Step;
+  /** These run once, here: before the listing, and after all has passed. */
+  readonly before: readonly Step[];
+  readonly after: readonly Step[];
+  /** The lines of `[split]` are not those of the command, and run in its place. */
+  readonly isReplaced: boolean;
+}
+
+const manifestSchema = z.object({
+  name: z.string().default(''),
+  version: z.string().default(''),
+  scripts: z.record(z.string(), z.string()).default({}),
+  config: z.unknown().optional(),
+});
+
+/** The commands of a line; null unless `&&` alone joins them. */
+function commandsOf(text: string): AndOr['commands'] | null {
+  const { commands: [statement, ...more] = [], errors } = parseShellLine(text) ?? {};
+  if (statement === undefined || more.length > 0 || errors !== undefined || statement.background === true) return null;
+  const { command } = statement;
+  if (command.type !== 'AndOr') return [command];
+  return command.operators.every((operator) => operator === '&&') ? command.commands : null;
+}
+
+const within = (scope: Scope, ...lines: readonly string[]): Scope => ({
+  ...scope,
+  setup: [...scope.setup, ...lines],
+  typed: [...scope.typed, ...lines],
+});
+
+/** The words of a command, and the variables that it sets for itself, also by `env` and `cross-env`. */
+function wordsOf({ prefix, name, args }: ShellCommand): { readonly words: Word[]; readonly exports: string[] } {
+  const words = [...(name === undefined ? [] : [name]), ...args].map((word) => {
+    const { text: value, dynamic: isDynamic } = readWord(word);
+    return { text: word.text, value, isDynamic };
+  });
+  const sets = prefix.flatMap((one) => (one.type === 'Assignment' ? [one.text] : []));
+  if (/^(?:cross-)?env$/.test(words[0]?.value ?? '') && /^\w+=/.test(words[1]?.value ?? '')) {
+    const end = words.findIndex(({ value }, at) => at > 0 && !/^\w+=/.test(value));
+    sets.push(...words.splice(0, end).flatMap(({ text }, at) => (at === 0 ? [] : [text])));
+  }
+  return { words, exports: sets.map((set) => `export ${set}`) };
+}
+
+const SETS_UP = /^(?:export|unset|source|\.|set|ulimit|umask)$/;
+
+async function stepsOf(text: string, outer: Scope, files: SmallFileReader, depth: number): Promise<Step[]> {
+  const commands = commandsOf(text);
+  if (commands === null) return [{ ...outer, text, words: null }];
+  const steps: Step[] = [];
+  let scope = outer;
+  for (const command of commands) {
+    const own = text.slice(command.pos, command.end);
+    const isPlain = command.type === 'Command' && command.redirects.every(({ pos, end }) => text.slice(pos, end) === '2>&1');
+    const { words, exports } = isPlain ? wordsOf(command) : { words: null, exports: [] };
+    const [first, second] = words ?? [];
+    const name = command.type === 'Command' ? command.name?.value : '';
+    if (name === 'cd' || name === 'pushd') {
+      if (words?.length !== 2 || second?.isDynamic !== false || /^[-~]/.test(second.text))
+        throw new RunsWhole(`only the shell knows where \`${own}\` leads`);
+      scope = { ...within(scope, own), directory: resolve(scope.directory, second.value) };
+    } else if (name === undefined || SETS_UP.test(name)) scope = within(scope, own);
+    else if (words === null || first === undefined) steps.push({ ...scope, text: own, words: null });
+    else {
+      const inner = within(scope, ...exports);
+      const script = depth < SCRIPT_DEPTH_MAX ? await scriptSteps(words, inner, files, depth) : null;
+      // A build is left to its package manager. The last script may hold the runner of `[split]`.
+      const isOpened = script?.some((step) => runnerIn(step, files) !== null) === true || (depth === 0 && command === commands.at(-1));
+      const whole = { ...inner, text: line(...words.map((word) => word.text)), words };
+      steps.push(...(script !== null && isOpened ? script : [whole]));
+    }
+  }
+  return steps;
+}
+
+/** The steps of the package script that the words call, with its `pre` and `post` scripts; null if they call none. */
+async function scriptSteps(
+  [manager, ...words]: readonly Word[],
+  scope: Scope,
+  files: SmallFileReader,
+  depth: number,
+): Promise<Step[] | null> {
+  const tool = manager?.value ?? '';
+  const args = words.map(({ value, isDynamic }) => ({ text: value, dynamic: isDynamic }));
+  const call = /^(?:npm|pnpm|yarn)$/.test(tool) ? scriptCallOf(tool, args) : null;
+  if (call === null || call.elsewhere) return null;
+  const passed = call.args.flatMap((arg) => words[args.indexOf(arg)] ?? []);
+  const dashes = words.findIndex(({ value }) => value === '--');
+  // npm takes all options before `--` for its own, and some of them change what runs.
+  const ofManager = tool === 'npm' ? words.slice(0, dashes < 0 ? undefined : dashes) : words.filter((word) => !passed.includes(word));
+  if (ofManager.some(({ value }) => /^-(?!-?$|s$|-silent$)/.test(value))) return null;
+  const found = await Promise.all(withParents(scope.directory).map((folder) => files.text(join(folder, 'package.json'))));
+  const at = found.findIndex((text) => text !== null);
+  const manifest = manifestSchema.safeParse(jsonOrNull(found[at] ?? '')).data;
+  const [directory, main] = [withParents(scope.directory)[at], manifest?.scripts[call.name]];
+  if (manifest === undefined || directory === undefined || main === undefined || manifest.config !== undefined) return null;
+  const [pre, post] = [manifest.scripts[`pre${call.name}`], manifest.scripts[`post${call.name}`]];
+  // Whether yarn runs these depends on its version, and with Plug'n'Play only yarn can start a runner.
+  if (tool === 'yarn' && ((pre ?? post) !== undefined || (await files.text(join(directory, 'yarn.lock')))?.includes('__metadata') !== false)) return null;
+  const depthInProject = found.findLastIndex((text) => text !== null) - at;
+  const bins = Array.from({ length: depthInProject + 1 }, (_, up) => `$PWD/${'../'.repeat(up)}node_modules/.bin`);
+  const moved = { ...(at === 0 ? scope : within(scope, `cd ${relative(scope.directory, directory)}`)), directory };
+  const stepsOfScript = (name: string, text: string | undefined): Promise<Step[]> => {
+    const named = { lifecycle_event: name, package_name: manifest.name, package_version: manifest.version };
+    const variables = Object.entries(named).map(([key, value]) => `npm_${key}=${quoted([value])}`);
+    const setup = [...moved.setup, `export PATH="${bins.join(':')}:$PATH" ${variables.join(' ')}`];
+    return text === undefined ? Promise.resolve([]) : stepsOf(text, { ...moved, setup, isInScript: true }, files, depth + 1);
+  };
+  const own = await stepsOfScript(call.name, line(main, ...passed.filter((word) => word !== words[dashes]).map(({ text }) => text)));
+  return [...(await stepsOfScript(`pre${call.name}`, pre)), ...own, ...(await stepsOfScript(`post${call.name}`, post))].map(
+    (step) => (own.includes(step) ? step : { ...step, isHook: true }),
+  );
+}
+
+export function jsonOrNull(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    // Callers treat a damaged file as a missing one.
+    return null;
+  }
+}
+
+function runnerIn(step: Step, files: SmallFileReader): (() => Runner | Promise<Runner>) | null {
+  const words = step.words ?? [];
+  const text = words.map(({ value }) => value.replaceAll(/\s/g, '_') || '_').join(' ');
+  for (const [pattern, make] of RUNNERS) {
+    const count = new RegExp(`^${STARTERS}${pattern}(?= |$)`).exec(text)?.[0].split(' ').length;
+    if (count === undefined) continue;
+    const settings = async (names: readonly string[]): Promise<string> =>
+      (await Promise.all(names.map((name) => files.text(resolve(step.directory, name))))).join('\n');
+    const program = line(...words.slice(0, count).map((word) => word.text));
+    return () => make({ program, words: words.slice(count), settings });
+  }
+  return null;
+}
+
+/**
+ * @param own the lines of `[split]` and the project's root, in which they run
+ * @throws RunsWhole
+ */
+export async function findSuite(
+  command: Command,
+  cwd: string,
+  own: (OwnLines & { readonly root: string }) | null,
+): Promise<Suite> {
+  const files = new SmallFileReader();
+  const start: Scope = { setup: [], typed: [], directory: cwd, isInScript: false };
+  const steps = await stepsOf(lineOf(command), start, files, 0);
+  const around = (step: Step): Pick<Suite, 'before' | 'after'> => {
+    const at = steps.indexOf(step);
+    return { before: steps.slice(0, at), after: steps.slice(at + 1) };
+  };
+  const [first, second] = steps.flatMap((step) => {
+    const make = runnerIn(step, files);
+    return make === null ? [] : [{ step, make }];
+  });
+  if (second !== undefined) throw new RunsWhole('it starts more than one runner: split each by itself');
+  if (first !== undefined) return { runner: await first.make(), step: first.step, ...around(first.step), isReplaced: false };
+  const same = steps.find(({ text }) => text === own?.run.replaceAll(/ *(?:'{}'|"{}"|{})/g, '').trim());
+  const step = same ?? steps.findLast(({ isHook }) => isHook !== true);
+  if (own === null || step === undefined) {
+    const remedy = '[split] in .meshwork.toml can describe another';
+    throw new RunsWhole(`no runner that meshwork knows is in it, alone or after \`&&\`; ${remedy}`);
+  }
+  const up = relative(step.directory, own.root);
+  const inRoot = { ...step, ...(up === '' ? {} : within(step, `cd ${quoted([up])}`)), directory: own.root };
+  return { runner: ownRunner(own), step: inRoot, ...around(step), isReplaced: same === undefined };
+}
+
+/** The line that a user types in the job's directory for a line of the runner. */
+export function asTyped({ typed, isInScript }: Step, text: string): string {
+  const needsNpx = isInScript && /^(?:vitest|jest|tsx) /.test(text);
+  return [...typed, needsNpx ? `npx ${text}` : text].join(' && ');
+}

@@ -1,0 +1,81 @@
+/** A suite passes only if each listed unit is in the report of its own part and of no other, and nothing there failed. */
+import { stripVTControlCharacters } from 'node:util';
+import type { Result } from '../../util/result.ts';
+import type { Report, TestCase, Unit } from './runner.ts';
+
+const FAILURES_MAX = 1000;
+const MESSAGE_CHARS_MAX = 4000;
+const NAMED_MAX = 5;
+
+export interface JudgedCase extends TestCase {
+  readonly node: string;
+}
+
+export interface Failure extends Pick<JudgedCase, 'name' | 'file' | 'node' | 'message'> {
+  /** The line that runs it alone, here. */
+  readonly rerun: string;
+}
+
+/** `tests` of the run object. Beyond FAILURES_MAX, failures are only counted. */
+export interface Tests extends Readonly<Record<TestCase['status'], number>> {
+  readonly failures: readonly Failure[];
+}
+
+/** A failure that no test has reported. @param unit empty if it concerns no single unit */
+export function failureOf(unit: string, name: string, node: string, message: string): JudgedCase {
+  return { unit, file: unit, name, node, message, status: 'failed', ms: 0 };
+}
+
+export function namesOf(ids: readonly string[]): string {
+  const more = ids.length > NAMED_MAX ? ` and ${ids.length - NAMED_MAX} more` : '';
+  return ids.slice(0, NAMED_MAX).join(', ') + more;
+}
+
+export interface EndedPart {
+  readonly node: string;
+  readonly units: readonly Unit[];
+  readonly exitCode: number;
+  /** Or why it can't be read. */
+  readonly report: Result<Report, string>;
+}
+
+/** The tests of a part, and a failure for each thing that its report does not account for. */
+export function judgePart({ node, units, exitCode, report }: EndedPart): JudgedCase[] {
+  const end = `its part ended with exit ${exitCode}`;
+  if (!report.ok) return units.map(({ id }) => failureOf(id, '', node, `no report: ${end}, and ${report.error}`));
+  const { ran, cases } = report.value;
+  const reported = new Map<string, number>();
+  for (const { unit } of cases) reported.set(unit, (reported.get(unit) ?? 0) + 1);
+  const ids = new Set(units.map(({ id }) => id));
+  const missing = units.flatMap(({ id, tests = 0 }) => {
+    const count = reported.get(id) ?? 0;
+    if (!ran.has(id)) return failureOf(id, '', node, `no report: ${end} without one for it`);
+    return count < tests ? failureOf(id, '', node, `only ${count} of its ${tests} tests have a report: ${end}`) : [];
+  });
+  const strays = [...ran.keys()].filter((id) => !ids.has(id));
+  const all = [
+    ...cases.map((one) => ({ ...one, node })),
+    ...missing,
+    ...strays.map((id) => failureOf(id, '', node, 'it ran in a part that was not given it, so maybe twice')),
+  ];
+  if (exitCode === 0 || all.some(({ status }) => status === 'failed')) return all;
+  return [...all, failureOf('', `the part with ${namesOf([...ids])}`, node, `no test failed, but ${end}`)];
+}
+
+export function countsOf(cases: readonly TestCase[]): Record<TestCase['status'], number> {
+  const counts = { passed: 0, failed: 0, skipped: 0 };
+  for (const { status } of cases) counts[status] += 1;
+  return counts;
+}
+
+export function testsOf(cases: readonly JudgedCase[], rerunOf: (test: TestCase) => string): Tests {
+  const failed = cases.filter(({ status }) => status === 'failed').slice(0, FAILURES_MAX);
+  const failures = failed.map((test) => ({
+    name: test.name || test.file,
+    file: test.file,
+    node: test.node,
+    message: stripVTControlCharacters(test.message).trim().slice(0, MESSAGE_CHARS_MAX),
+    rerun: rerunOf(test),
+  }));
+  return { ...countsOf(cases), failures };
+}

@@ -1,0 +1,104 @@
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { vitest } from '../../../../src/client/split/javascript-runners.ts';
+import { Lanes, type Node } from '../../../../src/client/split/lanes.ts';
+import { PartOutput } from '../../../../src/client/split/part-jobs.ts';
+import { groupsOf, inOrder, nextPart, unitsOf, type Piece } from '../../../../src/client/split/plan.ts';
+
+const START_MS = 1000;
+/** 180 files that take a minute together; each tenth is slow. */
+const TIMES = new Map(
+  Array.from({ length: 180 }, (_, at) => [`f${at}`, at % 10 === 0 ? 1000 + 5 * at : 150 + (at % 7) * 20]),
+);
+const WHOLE_MS = [...TIMES.values()].reduce((sum, ms) => sum + ms, START_MS);
+const pieceOf = (id: string, costMs: number, hasFailed = false): Piece => ({ units: [{ id }], costMs, hasFailed });
+
+/** Plays a run on a clock of its own. @returns its time with the listing, as a share of the whole run's */
+function play(
+  speeds: readonly number[],
+  expected: readonly number[],
+  areKnown: boolean,
+): { share: number; parts: number } {
+  const nodes = expected.map((speed, at): Node => {
+    return {
+      id: `${at}`,
+      name: `${at}`,
+      isHere: at === 0,
+      width: 1,
+      expected: speed,
+      readyMs: 0,
+      lacksBytes: 0,
+      part: null,
+      done: [],
+    };
+  });
+  const lanes = new Lanes(nodes, START_MS, areKnown);
+  let pending = inOrder([...TIMES].map(([id, ms]) => pieceOf(id, areKnown ? ms : 333)));
+  const ends = new Map<Node, number>();
+  let parts = 0;
+  for (const beganMs = performance.now(); ; vi.advanceTimersByTime(100)) {
+    const nowMs = performance.now();
+    for (const [at, node] of nodes.entries()) {
+      if (node.part !== null && nowMs >= (ends.get(node) ?? 0)) {
+        lanes.note(node, node.part.pieces, nowMs - node.part.submittedMs, TIMES);
+        node.part = null;
+      }
+      const pieces = node.part === null ? lanes.nextPart(node, pending) : [];
+      if (pieces.length === 0) continue;
+      pending = pending.filter((piece) => !pieces.includes(piece));
+      const output = Object.assign(new PartOutput(null), { beganMs: nowMs });
+      node.part = { pieces, submittedMs: nowMs, output, ended: new Promise(() => undefined) };
+      ends.set(
+        node,
+        nowMs + unitsOf(pieces).reduce((sum, { id }) => sum + (TIMES.get(id) ?? 0), START_MS) / (speeds[at] ?? 1),
+      );
+      parts += 1;
+    }
+    if (pending.length === 0 && nodes.every(({ part }) => part === null))
+      return { share: (nowMs - beganMs + START_MS) / WHOLE_MS, parts };
+  }
+}
+
+describe('a run on two nodes', () => {
+  beforeEach(() => void vi.useFakeTimers({ toFake: ['performance'] }));
+  afterEach(() => void vi.useRealTimers());
+
+  it.each([
+    ['without durations', [1, 1], [1, 1], false, 0.6, 7],
+    ['with durations', [1, 1], [1, 1], true, 0.55, 4],
+    ['with a node that is known to be slow', [1, 0.5], [1, 0.5], true, 0.73, 4],
+    ['with a node that has become slow', [1, 0.5], [1, 1], true, 0.75, 5],
+  ])('%s', (_, speeds, expected, areKnown, shareMax, partsMax) => {
+    const { share, parts } = play(speeds, expected, areKnown);
+    expect(share).toBeLessThanOrEqual(shareMax);
+    expect(parts).toBeLessThanOrEqual(partsMax);
+  });
+});
+
+describe('a part', () => {
+  const idle = { speed: 1, width: 1, freeInMs: 0 };
+  const pieces = inOrder([
+    ...Array.from({ length: 11 }, (_, at) => pieceOf(`f${at}`, 5000)),
+    pieceOf('failed', 10, true),
+  ]);
+  const first = { startMs: START_MS, isSure: false };
+
+  it('begins with what failed last time', () => {
+    expect(nextPart(pieces, idle, [idle], first)[0]?.units).toEqual([{ id: 'failed' }]);
+  });
+
+  it('leaves no rest that would keep most cores idle', () => {
+    expect(nextPart(pieces, { ...idle, width: 8 }, [idle], first)).toHaveLength(6);
+  });
+
+  it('is empty for a node that would be ready too late', () => {
+    expect(nextPart(pieces, { ...idle, freeInMs: 60_000 }, [idle], first)).toEqual([]);
+  });
+
+  it('keeps files together that one filter of vitest selects, and tests that are tied', async () => {
+    const { alsoRuns } = await vitest({ program: 'vitest', words: [], settings: () => Promise.resolve('') });
+    const ids = ['p/a.test.ts', 'p/sub/Data.test.ts', 'q/a.test.ts', 'q/b.test.ts', 'q/b.test.tsx'];
+    const units = [...ids.map((id) => ({ id })), { id: 'one', isTied: true }, { id: 'two', isTied: true }];
+    const groups = groupsOf(units, alsoRuns).map((group) => group.map(({ id }) => id).join(' '));
+    expect(groups).toEqual(['p/a.test.ts p/sub/Data.test.ts', 'q/a.test.ts', 'q/b.test.ts q/b.test.tsx', 'one two']);
+  });
+});
