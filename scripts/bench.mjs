@@ -17,6 +17,7 @@ import { buildRows } from './bench-build.mjs';
 import { growthSection, measureGrowth } from './bench-growth.mjs';
 import { installedRows } from './bench-installed.mjs';
 import { both, ms, table } from './bench-report.mjs';
+import { splitSection } from './bench-split.mjs';
 import { LocalSsh } from './bench-ssh.mjs';
 import { cpuPercent, inTurns, MIB, treeOf } from './bench-stats.mjs';
 import { measureSync, sizesOf, syncSection } from './bench-sync.mjs';
@@ -49,6 +50,7 @@ const PARTS = {
   batch: mapRows,
   view: viewRows,
   build: async () => ({ rows: await buildRows((await threeNodes()).mesh, step, sizes.scale) }),
+  split: () => splitSection({ mesh: newMesh(), environmentOf: programEnvironment, step, scale: sizes.scale }),
   growth: async () => growthSection(await measureGrowth(newMesh(), step, sizes.scale < 1 ? 2 : undefined)),
 };
 

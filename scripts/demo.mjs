@@ -86,6 +86,17 @@ async function runTests(mcp, { cwd, files }) {
   check(failure === undefined, `failed: ${JSON.stringify(failure, null, 2)}`);
 }
 
+async function splitTests(mcp, { cwd, files }) {
+  heading('cluster_bash, split true: the same tests as one suite, as `meshwork run --split -- npm test` runs them');
+  const run = await mcp.call('cluster_bash', { command: 'npm test', cwd, split: true, timeout_s: 240, wait_s: 270 });
+  check(run.return_code === 0 && run.tests.passed === files.length, `the split suite failed: ${JSON.stringify(run)}`);
+  for (const { node, units, duration_ms: ms } of run.parts)
+    console.log(`[${node}] ${units} of ${files.length} files in ${seconds(ms)}`);
+  for (const notice of run.notices) console.log(notice);
+  console.log(run.route);
+  console.log("(these nodes share one machine's cores: on machines of their own, the parts would save time)");
+}
+
 function printTable() {
   heading('What ran where');
   const rows = ran.map(({ tool, label, run }) => [
@@ -140,6 +151,7 @@ try {
   await runBuild(mcp, build);
   await runTests(mcp, tests);
   printTable();
+  await splitTests(mcp, tests);
 } catch (error) {
   failures.push(error.message);
 }

@@ -1,3 +1,5 @@
+import { offerFor } from '../client/split/offer.ts';
+import { MS_PER_SECOND } from '../util/units.ts';
 import { MeshError } from '../util/errors.ts';
 import { isJobId, type JobId, type NodeId } from '../util/ids.ts';
 import { within } from '../platform/pause.ts';
@@ -117,6 +119,13 @@ export class LocalNode {
       settings: () => ({ ...state.settings(), ...startedWith }),
       explain: ({ spec }, _signal, environment, parent) =>
         this.#explainPlacement(newJobId(), this.#cwdHere(parent, spec), environment),
+      split_offer: async ({ spec, took_ms: tookMs }, _signal, environment, parent) => {
+        const here = this.#cwdHere(parent, spec);
+        await history.learn(here.cwd);
+        const lastMs = (history.estimate(here.cwd, here.command) ?? 0) * MS_PER_SECOND;
+        const explain = () => this.#explainPlacement(newJobId(), here, environment);
+        return offerFor(here, tookMs, { home: this.#parts.home, lastMs, explain });
+      },
       classify: ({ spec }, _signal, environment) => {
         const isOverloaded = origin.candidates().some(({ isSelf, load }) => isSelf && load?.overloaded === true);
         return classOf(spec, this.#parts, environment, isOverloaded);

@@ -11,6 +11,8 @@ import type { DaemonApi } from './daemon-connection.ts';
 import { requestedJob, shellLineOf, waitOf, type PlacementArguments, type WaitArguments } from './tool-arguments.ts';
 import { KEPT_BYTES_MAX, OutputCapture } from './output-capture.ts';
 import type { OutputFile } from './output-files.ts';
+import { lineOf } from '../client/split/own-run.ts';
+import { planJob } from './split.ts';
 import type { BatchEntry } from './run-report.ts';
 import { isOutOfTime, type ToolContext, type ToolParts, type ToolResult } from './tool.ts';
 
@@ -76,6 +78,8 @@ export interface CommandsAsked {
   readonly target: Target;
   readonly placement: PlacementArguments & WaitArguments;
   readonly halt: Halt | null;
+  /** Present if the call is for a single command, which may be a suite to split. */
+  readonly one?: { readonly split: boolean | undefined };
 }
 
 export interface CommandsRan {
@@ -97,8 +101,15 @@ export async function runCommands(
   const template = await requestedJob(asked.placement, asked.target, { ...parts, settings });
   const { waitMs, usualS } = waitOf(asked.placement, settings, context.client);
   const openFile = (name: string): OutputFile => parts.files.create(name, settings.output_max_bytes);
-  const batch = new CommandBatch(api, asked, template, { atMs: startedMs + waitMs, waitMs, openFile });
-  const entries = await batch.run(context);
+  const planned =
+    asked.one &&
+    (await planJob(api, parts.program, { ...template, command: shellLineOf(asked.commands[0]) }, asked.one.split));
+  const sent = planned === undefined ? asked : { ...asked, commands: [lineOf(planned.spec.command)] };
+  const batch = new CommandBatch(api, sent, planned?.spec ?? template, { atMs: startedMs + waitMs, waitMs, openFile });
+  const entries = [...(await batch.run(context))];
+  const [first] = entries;
+  if (planned !== undefined && first !== undefined)
+    entries[0] = { ...first, outcome: { ...first.outcome, run: await planned.finish(first.outcome.run) } };
   const jobs = entries.flatMap(({ outcome: { run } }) =>
     run.state === 'finished' || run.job_id === null ? [] : [run.job_id],
   );

@@ -1,11 +1,14 @@
 // The MCP tool `job_output`: reads a piece of a job's output, and says how to read on.
 import { hasCode, MeshError } from '../util/errors.ts';
+import { readPartTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
+import type { OwnProgram } from '../client/split/own-run.ts';
 import { gapText } from '../client/logs.ts';
 import type { JobRecord, LogStream } from '../client/types.ts';
 import type { DaemonApi } from './daemon-connection.ts';
 import { jobFacts, jobNotices } from './job-facts.ts';
 import { RESULT_CHARS_MAX } from './run-report.ts';
 import { bytesOfText, CHARACTER_BYTES_MAX, jsonChars, prefixWithin, shown, textSlice } from './shown-text.ts';
+import { splitReportOf } from './split.ts';
 import type { JsonDocument } from './tool.ts';
 
 /** How long to wait for a job's final state after its output has ended. That state comes by way of the job's origin. */
@@ -22,10 +25,13 @@ export interface OutputWish extends ReadWish {
 }
 
 /** The result of `job_output`: output from an offset on, where to read on, and the job's present state. */
-export async function outputDocument(api: DaemonApi, wish: OutputWish): Promise<JsonDocument> {
+export async function outputDocument(api: DaemonApi, wish: OutputWish, program: OwnProgram): Promise<JsonDocument> {
   const reading = await readOutput(api, wish);
   const record = await recordAfter(api, reading);
-  const facts = jobFacts(record);
+  const { state, batch, command } = record;
+  const isSplit = state === 'finished' && batch !== undefined && readPartTitle(command)?.what === WHOLE_RUN;
+  const split = isSplit ? await splitReportOf(program, batch) : null;
+  const facts = { ...(split === null ? {} : { tests: split.tests }), ...jobFacts(record) };
   const charsLeft = RESULT_CHARS_MAX - jsonChars(facts) - jsonChars(jobNotices(record)) - SLACK_CHARS;
   const piece = reading.piece(wish.bytesMax, charsLeft);
   const next = nextCall(record, piece, wish);

@@ -17,7 +17,7 @@ const CANCEL_WAIT_MS_MAX = 8000;
 
 const NO_JOB = { notices: [], state: null, return_code: null, success: null, reason: null, job_id: null };
 
-export function jobOutput({ connection }: ToolParts): Tool {
+export function jobOutput({ connection, program }: ToolParts): Tool {
   return toolOf({
     name: 'job_output',
     title: 'Output and state of a job',
@@ -45,7 +45,7 @@ When the job has ended, state is "finished" and return_code, success and reason 
           signal,
         };
         try {
-          return { document: await outputDocument(api, wish), isError: false };
+          return { document: await outputDocument(api, wish, program), isError: false };
         } catch (error) {
           return { document: await outputless(api, wish, error), isError: true };
         }

@@ -56,7 +56,13 @@ const runShape = {
   next: text.optional().describe('Of a job that goes on: what to call. Do not start the command again.'),
 };
 
-export const runSchema = jsonSchemaOf(z.looseObject(runShape), 'output');
+const failure = z.looseObject({ name: text, file: text, node: text, message: text, rerun: text });
+const tests = z
+  .looseObject({ passed: count, failed: count, skipped: count, failures: z.array(failure) })
+  .optional()
+  .describe('Of a split suite: its counts, and the first failures. rerun runs one alone, here.');
+
+export const runSchema = jsonSchemaOf(z.looseObject({ ...runShape, tests }), 'output');
 
 const batchEntry = z
   .looseObject(runShape)
@@ -104,6 +110,7 @@ export const jobSchema = jsonSchemaOf(z.looseObject(jobShape), 'output');
 export const jobOutputSchema = jsonSchemaOf(
   z.looseObject({
     ...jobShape,
+    tests,
     offset: count.optional().describe('Of the first byte of output.'),
     next_offset: count.nullable().describe('Read on from here.'),
     at_end: z.boolean().optional().describe('True when all output has been read and the job has ended.'),

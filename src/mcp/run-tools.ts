@@ -25,7 +25,7 @@ export function clusterBash(parts: ToolParts): Tool {
   return toolOf({
     name: 'cluster_bash',
     title: 'Run a command on the best machine',
-    description: `Runs a shell command on the least-loaded capable machine of the user's own mesh, which may be this one. Use it for builds, test suites, compilers, linters, type checks and bulk file work that take more than about 5 seconds. Use the plain shell for git, docker, dev servers, package installs and quick commands.
+    description: `Runs a shell command on the least-loaded capable machine of the user's own mesh, which may be this one. Use it for builds, test suites, compilers, linters, type checks and bulk file work that take more than about 5 seconds. With split true, a long test suite runs on all machines at once. Use the plain shell for git, docker, dev servers, package installs and quick commands.
 
 Commands that act on this machine's state, and quick ones, stay here by themselves. A command leaves only for a machine that has the same platform and the same tool versions; otherwise it runs here and \`route\` says why. Within a project (a git work tree) its files go along as they are now, uncommitted edits included, and what the command changes comes back. Builds stay on the machine that made them if that has another platform or path; of these and of large git-ignored folders, what \`left_there\` names stays there unless \`outputs\` names it.
 
@@ -36,8 +36,8 @@ ${RESULT_HELP} A failure on another machine that is about missing tools, variabl
     outputSchema: runSchema,
     readOnly: false,
     alwaysLoad: true,
-    answer: ({ command, auto_route, ...placement }, context) =>
-      runOne(parts, context, command, { kind: auto_route ? 'bash' : 'local' }, placement),
+    answer: ({ command, auto_route, split, ...placement }, context) =>
+      runOne(parts, context, command, { kind: auto_route ? 'bash' : 'local' }, placement, split),
   });
 }
 
@@ -65,10 +65,11 @@ async function runOne(
   command: string,
   target: Target,
   placement: PlacementArguments & WaitArguments,
+  split?: boolean,
 ): Promise<ToolResult> {
   // Checked first, so that a bad command is refused before any directory is looked at.
   shellLineOf(command);
-  const asked = { commands: [command], target, placement, halt: null };
+  const asked = { commands: [command], target, placement, halt: null, one: { split } };
   return runCommands(parts, context, asked, ({ entries: [entry], waitS }) => {
     assert(entry !== undefined, 'every command has an entry');
     const { run } = entry.outcome;

@@ -49,6 +49,7 @@ export async function runMcpServer(options: McpServerOptions): Promise<number> {
     connection,
     directory,
     files: new OutputFiles(join(options.home.jobs, 'mcp-output')),
+    program: options,
     env: process.env,
     warn,
   };

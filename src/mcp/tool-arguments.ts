@@ -120,7 +120,12 @@ const autoRoute = z
   .default(true)
   .describe('False: run on this machine, whatever the load. True: heavy commands go to the best capable machine.');
 
-export const bashArguments = z.strictObject({ command, ...placementShape, ...waitShape, auto_route: autoRoute });
+const split = z
+  .boolean()
+  .optional()
+  .describe('true: run a test suite in parts on all capable machines; the result has `tests`. false: never split it.');
+
+export const bashArguments = z.strictObject({ command, ...placementShape, ...waitShape, auto_route: autoRoute, split });
 export const offloadArguments = z.strictObject({
   command,
   node_id: z.string().min(1).max(256).describe('The machine to run on: its name, or the start of its id.'),

@@ -1,3 +1,4 @@
+import type { OwnProgram } from '../client/split/own-run.ts';
 import type { DaemonConnection } from './daemon-connection.ts';
 import type { OutputFiles } from './output-files.ts';
 import type { WorkingDirectory } from './working-directory.ts';
@@ -48,6 +49,7 @@ export interface ToolParts {
   readonly connection: DaemonConnection;
   readonly directory: WorkingDirectory;
   readonly files: OutputFiles;
+  readonly program: OwnProgram;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly warn: (text: string) => void;
 }

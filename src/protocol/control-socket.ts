@@ -54,6 +54,8 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('explain', z.object({ spec: jobSpecSchema })),
   /** Asks whether automatic routing keeps a command here without a slot. Looks at no project and no other node. */
   request('classify', z.object({ spec: jobSpecSchema })),
+  /** Asks whether a command is split unasked. With `took_ms` it has just run whole, and may get a hint. */
+  request('split_offer', z.object({ spec: jobSpecSchema, took_ms: z.number().nonnegative().nullable() })),
   request('cancel', z.object({ job: jobName })),
   /** Sent before `cancel`: the signal with which the job's end begins. A daemon of the first release refuses this. */
   request('signal', z.object({ job: jobIdSchema, signal: stopSignalSchema })),
@@ -322,6 +324,11 @@ export interface ExplainReport {
   readonly error?: ApiErrorBody;
 }
 
+export interface SplitOffer {
+  readonly auto: boolean;
+  readonly hint: string | null;
+}
+
 export interface InviteReport {
   readonly token: string;
   readonly expires_in_s: number;
@@ -456,6 +463,7 @@ export interface ApiResults {
   readonly environment: { readonly taken: true };
   readonly submit: RunObject;
   readonly explain: ExplainReport;
+  readonly split_offer: SplitOffer;
   readonly classify: { readonly class: ExplainReport['class']; readonly reason: string; readonly stays: boolean };
   /** `cancelled`: the executor was asked to end the job. `job` is the whole id. */
   readonly cancel: { readonly cancelled: boolean; readonly job: string };

@@ -25,6 +25,9 @@ export const SYNC_SIGN_MS = 2.5 * MS_PER_SECOND;
 /** An origin gives up a transfer of which it hears nothing for so long: 24 signs of life. */
 export const SYNC_SILENCE_MS = 24 * SYNC_SIGN_MS;
 
+/** A suite that takes longer is split under `[split] auto`, or else gets a hint. */
+export const LONG_SUITE_MS = 30 * MS_PER_SECOND;
+
 /** The two waits that people can set; all of `Timings` follows from them. */
 export interface Patience {
   /** `jobs.reconnect_s`: how long a job outlives the loss of its link, and a runner that of its daemon. */

@@ -21,6 +21,8 @@ export interface Row {
   readonly endMs: number | null;
   /** Its place in the queue of its origin, with the nodes that could run it. */
   readonly queue?: { readonly position: number; readonly nodes: readonly string[] };
+  /** It is a job of a split run, whose batch and command these are. */
+  readonly split?: { readonly run: string; readonly command: string };
   /** It has conflicts, or changes that were held back. */
   readonly needsLook?: true;
 }

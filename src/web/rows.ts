@@ -1,5 +1,6 @@
 import { shortened } from '../util/text.ts';
 import { escapeControls } from '../util/escape.ts';
+import { readPartTitle } from '../jobs/rules/part-title.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import type { JobRecord } from '../client/types.ts';
 import type { Result, Row } from './api-types.ts';
@@ -38,9 +39,13 @@ export function rowOf(record: JobRecord, nowMs: number): Row {
   // A clock may be set back while a job runs. Still no job ends before it began.
   const endMs = finishedMs === null ? null : Math.max(submittedMs, finishedMs - (record.trace?.returning_ms ?? 0));
   const hasRun = result === 'running' || (endMs !== null && record.executed_on_id !== null);
+  const title = readPartTitle(record.command);
   return {
     id: record.job,
-    command: brief(record.command),
+    command: brief(title === null ? record.command : `${title.command} (${title.what})`),
+    ...(title === null || record.batch === undefined
+      ? {}
+      : { split: { run: record.batch, command: brief(title.command) } }),
     origin: record.origin_id,
     node: record.executed_on_id,
     nodeName: brief(record.executed_on ?? ''),

@@ -3,9 +3,13 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFailed, onTestFinished } from 'vitest';
 import { readJunit } from '../../src/client/split/junit.ts';
 import type { SplitReport } from '../../src/client/split/split-run.ts';
+import { writeSuiteHistory } from '../../src/client/split/suite-history.ts';
+import { homeAt } from '../../src/settings/home-paths.ts';
+import { McpSession } from '../fixtures/mcp-client.ts';
+import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { startProgram, TestMesh, until, type Ran } from '../fixtures/nodes.ts';
 import { someOf, soak } from '../fixtures/soak.ts';
@@ -78,6 +82,22 @@ if [ $node = there ]; then for i in $(seq 2400); do [ -e "$notes/hold" ] || brea
     return { ...(JSON.parse(ran.stdout.toString()) as SplitReport), code: ran.code };
   }
 
+  /** Has the origin believe that each of these units took so long last time. */
+  remember(line: string, units: readonly string[], ms: number): Promise<void> {
+    const history = {
+      costs_ms: units.map((id): [string, number] => [id, ms]),
+      speeds: {},
+      failed: [],
+      longest_ms: ms,
+      was_hinted: true,
+    };
+    return writeSuiteHistory(
+      homeAt(mesh.node('here').home),
+      { cwd: this.root, command: { kind: 'line', line } },
+      history,
+    );
+  }
+
   /** Runs a line without meshwork. */
   plain(line: string, env: Variables = {}): Promise<Ran> {
     return startProgram('bash', ['-c', line], this.#options({ GOCACHE, ...env })).done;
@@ -117,7 +137,7 @@ describe.each(Object.entries(SUITES))('a suite of %s', { timeout: RUN_MS_MAX }, 
       const project = new Project({ ...suite.files, ...suite.crash });
       const run = await project.split(suite.command);
       expect(run.code).not.toBe(0);
-      expect(run.code).toBe((await project.plain(suite.command)).code);
+      expect(run.code).toBe((await project.plain(`${suite.command}; exit`)).code);
       expect(run.tests.failures.map(({ file }) => file).join()).toMatch(/crash|test_z/);
     },
   );
@@ -144,3 +164,159 @@ describe.each(someOf(Object.entries(SUITES), 1))(
     });
   },
 );
+
+/** A project whose runner is a shell script. The unit `b` fails if FAIL is set, and each unit writes a snapshot. */
+function ownProject(settings = 'junit = "report.xml"'): Project {
+  const script = `#!/bin/sh
+[ $# = 0 ] && set -- a b c d
+echo '<testsuite>' >report.xml
+for unit; do
+  ./hook "$unit"; echo "ran $unit"; echo new >"$unit.snap"
+  [ "$unit" = b ] && [ -n "$FAIL" ] && fault='<failure message="boom"/>' code=3 || fault=
+  [ "$unit" = "$FORGET" ] || echo "<testcase name='t' file='$unit'>$fault</testcase>" >>report.xml
+done
+echo '</testsuite>' >>report.xml; exit \${code:-0}\n`;
+  const toml = `[split]\nlist = "cat units"\nrun = "./test.sh {}"\n${settings}\n`;
+  return new Project({ 'test.sh': script, units: 'a\nb\nc\nd\n', '.meshwork.toml': toml });
+}
+
+describe("a project's own runner", { timeout: RUN_MS_MAX }, () => {
+  it('prints failures last, then the summary, and brings all snapshots home', async () => {
+    const project = ownProject();
+    const { code, stdout, stderr } = await project.cli('--split', '--env', 'FAIL=1', '--', './test.sh');
+    expect(stderr.toString()).toMatch(
+      /^meshwork: failed on t?here: b: t\n {4}boom\n {4}to run it here: \.\/test\.sh b\nmeshwork: 4 units on here and there: 3 passed, 1 failed, in .* on here alone\)\n$/,
+    );
+    expect(code).toBe(3);
+    expect(stdout.toString().trim().split('\n').toSorted()).toEqual(['ran a', 'ran b', 'ran c', 'ran d']);
+    expect(stdout.toString()).toMatch(/ran b\n(ran .\n)?$/);
+    expect(['a', 'b', 'c', 'd'].map((unit) => project.text(`${unit}.snap`))).toEqual(Array(4).fill('new\n'));
+    expect(readJunit(project.text('report.xml'))).toHaveLength(4);
+  });
+
+  it('fails for a unit without a report, and for an empty list', async () => {
+    const project = ownProject();
+    const forgetful = await project.split('./test.sh', '--env', 'FORGET=c');
+    expect(forgetful).toMatchObject({ code: 1, tests: { passed: 3, failures: [{ file: 'c' }] } });
+    project.write({ units: '' });
+    const empty = await project.split('./test.sh');
+    expect(empty).toMatchObject({ code: 1, tests: { failures: [{ message: 'it is empty, so no test ran' }] } });
+  });
+
+  it('judges each unit by its exit code if there is no report', async () => {
+    const project = ownProject('');
+    project.write({ '.meshworkignore': 'report.xml\n' });
+    const run = await project.split('./test.sh', '--env', 'FAIL=1');
+    expect(run).toMatchObject({ code: 1, tests: { passed: 3, failures: [{ file: 'b', message: 'exit 3' }] } });
+  });
+
+  it('ends all parts at Ctrl-C', async () => {
+    const project = ownProject();
+    writeFileSync(join(project.notes, 'hold'), '');
+    const running = mesh.node('here').start(['run', '--split', '--', './test.sh'], { cwd: project.root });
+    await until('a test runs there', () => project.ran.some((line) => line.endsWith('there')));
+    running.child.kill('SIGINT');
+    expect((await running.done).code).toBe(130);
+    expect(
+      (await mesh.node('there').ask((api) => api.call('jobs', { all: false }))).jobs.map(({ state }) => state),
+    ).not.toContain('running');
+  });
+
+  it('gives the counts to cluster_bash, and to job_output if the call has not waited', async () => {
+    const { root } = ownProject();
+    const mcp = await McpSession.start(mesh.node('here').home, root);
+    onTestFinished(() => mcp.close());
+    const asked = { command: './test.sh', split: true, cwd: root, env: { FAIL: '1' } };
+    const tests = { passed: 3, failed: 1, failures: [{ file: 'b', message: 'boom', rerun: './test.sh b' }] };
+    const waited = await mcp.call('cluster_bash', { ...asked, wait_s: 200 });
+    expect(waited.document).toMatchObject({ return_code: 3, tests, stdout: expect.stringContaining('ran a') });
+    const job = String((await mcp.call('cluster_bash', { ...asked, wait_s: 0 })).document['job_id']);
+    expect((await mesh.node('here').run(['wait', job])).code).toBe(3);
+    expect((await mcp.call('job_output', { job_id: job })).document).toMatchObject({ return_code: 3, tests });
+  });
+});
+
+describe('a suite that is not split', { timeout: RUN_MS_MAX }, () => {
+  it('runs whole, with the reason', async () => {
+    const run = await new Project({}).split('echo whole');
+    expect(run).toMatchObject({
+      code: 0,
+      stdout: 'whole\n',
+      notices: [expect.stringContaining('runs whole: no runner')],
+    });
+  });
+
+  it('runs as one part if it is known to be short', async () => {
+    const project = ownProject();
+    await project.remember('./test.sh', ['a', 'b', 'c', 'd'], 100);
+    const run = await project.split('./test.sh');
+    expect(run).toMatchObject({ code: 0, parts: [{ units: 4 }], notices: [expect.stringContaining('too short')] });
+  });
+
+  it('gets one hint if it is long, and is split unasked under [split] auto', async () => {
+    const project = new Project(SUITES.node.files);
+    const spec = lineSpec('npm test', { cwd: project.root, target: { kind: 'bash' }, sync: SHIPPED });
+    const offer = () => mesh.node('here').ask((api) => api.call('split_offer', { spec, took_ms: 31_000 }));
+    expect((await offer()).hint).toMatch(/run --split .*-- 'npm test'/);
+    expect((await offer()).hint).toBeNull();
+    await project.remember(
+      'npm test',
+      NAMES.map((name) => `test/${name}.test.js`),
+      10_000,
+    );
+    project.write({ '.meshwork.toml': '[split]\nauto = true\n' });
+    const { code, stderr } = await project.cli('--auto', '--shim', '--', 'npm', 'test');
+    expect([code, stderr.toString()]).toEqual([
+      0,
+      expect.stringContaining('5 files on here and there: 6 passed, 0 failed, 1 skipped'),
+    ]);
+  });
+});
+
+describe('coverage is judged on the whole', { timeout: RUN_MS_MAX }, () => {
+  const HALVES = ['one', 'two'];
+
+  it('with vitest', async () => {
+    const project = new Project({
+      'node_modules/.bin/vitest': SUITES.vitest.files['node_modules/.bin/vitest'] ?? '',
+      'package.json': '{ "type": "module", "scripts": { "test": "vitest run --globals --coverage" } }',
+      'vitest.config.js': 'export default { test: { coverage: { reporter: ["text"], thresholds: { 100: true } } } };',
+      'lib.js': HALVES.map((name) => `export function ${name}() {\n  return 1;\n}\n`).join(''),
+      ...Object.fromEntries(
+        HALVES.map((name) => [`${name}.test.js`, `import { ${name} } from './lib.js';\ntest('t', () => ${name}());`]),
+      ),
+    });
+    const run = await project.split('npm test');
+    expect([run.code, nodesOf(run)]).toEqual([0, ['here', 'there']]);
+    if (!soak) return;
+    project.write({ 'lib.js': `${project.text('lib.js')}export function three() {\n  return 1;\n}\n` });
+    expect(await project.split('npm test')).toMatchObject({
+      code: 1,
+      tests: { passed: 2, failures: [{ name: 'coverage' }] },
+    });
+  });
+
+  it.skipIf(SUITES.pytest.isLacking).each([
+    ['/usr/bin/python3 -m pytest --cov=lib --cov-fail-under=100', 0, ''],
+    ['/usr/bin/python3 -m pytest --cov=lib --cov-fail-under=100 -v', 1, 'def three():\n    return 1\n'],
+    [
+      '/usr/bin/python3 -m coverage run -m pytest && /usr/bin/python3 -m coverage report --include=lib.py --fail-under=100',
+      0,
+      '',
+    ],
+  ])('with %s', async (command, code, unused) => {
+    const project = new Project({
+      'lib.py': HALVES.map((name) => `def ${name}():\n    return 1\n`).join('') + unused,
+      ...Object.fromEntries(HALVES.map((name) => [`test_${name}.py`, `import lib\ndef test_it(): lib.${name}()`])),
+    });
+    const run = await project.split(command);
+    expect([run.code, run.tests.passed, nodesOf(run)]).toEqual([code, 2, ['here', 'there']]);
+  });
+
+  it.skipIf(SUITES.go.isLacking || !soak)('with go', async () => {
+    const library = Object.fromEntries(UNITS.map((at) => [`p${at}/p.go`, 'package p\nfunc F() int { return 1 }\n']));
+    const project = new Project({ ...SUITES.go.files, ...library });
+    expect((await project.split('go test -vet=off -coverprofile=c.out ./...')).code).toBe(0);
+    expect(project.text('c.out')).toMatch(/^mode: set\n(example\.invalid.*\n){5}$/);
+  });
+});

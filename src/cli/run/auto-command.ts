@@ -6,6 +6,7 @@ import { isatty } from 'node:tty';
 import { withoutShims } from '../../util/paths.ts';
 import { hasCode, MeshError, messageOf } from '../../util/errors.ts';
 import type { ApiClient, JobHandle } from '../../client/api-client.ts';
+import { askSplitOffer, splitWords } from '../../client/split/own-run.ts';
 import type { JobSpec } from '../../client/types.ts';
 import { MS_PER_SECOND } from '../../util/units.ts';
 import { fitLimits } from '../../util/ulimits.ts';
@@ -13,10 +14,11 @@ import { withoutJobServer, withoutWrappers } from '../../protocol/inherited-vari
 import { callersLimits, ownLimits } from '../../platform/system/limits.ts';
 import { deadline } from '../../platform/pause.ts';
 import { printAside } from './changes-view.ts';
-import { withApi, type Connect } from '../connect.ts';
+import { withApi, type CliContext, type Connect } from '../connect.ts';
 import { onSignal, signalExitCode } from './exit-code.ts';
 import { droppedByShell, shellStart } from '../../util/shell-start.ts';
 import { jobSpecOf, type JobOptions } from '../job-options.ts';
+import { terminalSize } from './terminal.ts';
 import { inOneLine } from './one-line.ts';
 
 /** How long a busy daemon may take to answer. It is busy when the limit on heavy commands matters most. */
@@ -63,6 +65,23 @@ export async function whyInPlace(
   } finally {
     clearTimeout(timer);
   }
+}
+
+/**
+ * Runs a long suite split, if its project asks for that. A child does it, since the build for quick commands lacks the
+ * code. @returns the exit code; null if the command is to run whole
+ */
+export async function runSplitUnasked(
+  context: CliContext,
+  words: readonly string[],
+  options: JobOptions,
+): Promise<number | null> {
+  if ([options.tty, options.trace, options.live].includes(true)) return null;
+  const spec = { ...jobSpecOf(words, options, false), terminal: isatty(0) ? terminalSize() : null };
+  if (!(await withApi(context.connect, (api) => askSplitOffer(api, spec, null))).auto) return null;
+  const timeout = options.timeout === undefined ? [] : [`--timeout=${options.timeout}`];
+  const argv = splitWords(spec, context, ['--no-notify', ...timeout, ...(context.json ? ['--json'] : [])]);
+  return runInPlace({ ...spec, command: { kind: 'argv', argv } }, options, '');
 }
 
 async function needsNoSlot(api: ApiClient, spec: JobSpec): Promise<boolean> {

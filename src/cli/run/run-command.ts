@@ -2,11 +2,11 @@ import { fstatSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { MeshError } from '../../util/errors.ts';
 import { ownCommand } from '../../util/meshwork-command.ts';
-import { asOwnJob } from '../../client/split/own-run.ts';
+import { asOwnJob, withSplitNotices } from '../../client/split/own-run.ts';
 import type { JobSpec, RunObject } from '../../client/types.ts';
 import { shownFolder } from '../../platform/current-folder.ts';
 import { isStdinNull } from '../../platform/shared-streams.ts';
-import { mayRunInPlace, refusalOf, runInPlace, whyInPlace } from './auto-command.ts';
+import { mayRunInPlace, refusalOf, runInPlace, runSplitUnasked, whyInPlace } from './auto-command.ts';
 import { withApi, type CliContext, type Connect } from '../connect.ts';
 import { endAsInterrupted, exitCodeOf, onSignal, signalExitCode } from './exit-code.ts';
 import { addChanges, folderInProject, leftLines, NOTHING_SEEN, printChanges } from './changes-view.ts';
@@ -48,6 +48,8 @@ export async function runCommand(context: CliContext, words: readonly string[], 
     }
     const inPlace = mayRunInPlace(options) && !json;
     const why = inPlace ? await whyInPlace(connect, words, options) : null;
+    const split = why === null && options.auto === true ? await runSplitUnasked(context, words, options) : null;
+    if (split !== null) return split;
     const terminal = why === null && getsTerminal(options, json) ? LentTerminal.open(options) : null;
     const code = await (why === null
       ? runJob(connect, words, options, json, terminal)
@@ -156,8 +158,7 @@ async function runJob(
       const unread = stdin === null || terminal !== null ? null : begun;
       return await tracedInPlace(options, () => runInPlace(spec, options, refusal, unread));
     }
-    const ended = await job.result;
-    const result = { ...ended, notices: [...notices, ...ended.notices] };
+    const result = await withSplitNotices(api, spec, await job.result, notices);
     endControl();
     waitLine.clear();
     if (terminal !== null && result.state !== 'finished') return reportLeft(result.job_id);

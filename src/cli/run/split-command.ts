@@ -34,7 +34,7 @@ export function splitCommand(
     bar?.clear();
     isInLine = bytes.at(-1) !== '\n'.charCodeAt(0);
     // Without a reader the verdict still counts. Other faults of the output are reported when this process ends.
-    await writeTo(process[stream], bytes).catch(() => undefined);
+    await Promise.allSettled([writeTo(process[stream], bytes)]);
   };
   const onProgress = (line: string): void => void (isInLine || bar?.show(() => line, null, false));
   const junit = options.junit === undefined ? null : resolve(options.junit);

@@ -80,7 +80,7 @@ export class Batch<T, O extends JobOutput> {
     const { width, groups = false, halt } = plan;
     this.#dispatch = new Dispatch(api, { width, groups, halts: halt !== null, onCapacity: () => this.#startMore() });
     const batch = makeJobId(Date.now(), randomBytes(16));
-    this.#plan = plan.areAlone === true ? plan : { ...plan, specOf: (item) => ({ ...plan.specOf(item), batch }) };
+    this.#plan = plan.areAlone === true ? plan : { ...plan, specOf: (item) => ({ batch, ...plan.specOf(item) }) };
   }
 
   /** Resolves when every started job has ended and was printed. @throws what the items, `onEnd` or `print` threw */

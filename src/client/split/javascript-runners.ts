@@ -60,6 +60,7 @@ function readJestReport({ report, relative }: LeftFiles, skipped: readonly strin
   return { ran: new Map(testResults.map((one) => [relative(one.name), one.endTime - one.startTime])), cases };
 }
 
+const BY_NAME = '-t --testNamePattern';
 const asPaths = (ids: readonly string[]): string => quoted(ids.map((id) => (id.startsWith('-') ? `./${id}` : id)));
 const named = (option: string, name: string): string =>
   name === '' ? '' : `${option}${quoted([`^${literalPattern(name)}$`])}`;
@@ -90,7 +91,9 @@ export async function vitest({ program, words, settings }: Call): Promise<Runner
   const reporters = args.values('--reporter');
   const [junit] = reporters.includes('junit') ? args.values('--outputFile --outputFile.junit') : [];
   const shown = reporters.filter((name) => name !== 'junit' || junit === undefined);
-  const unmerged = shown.find((name) => !/^(?:default|basic|verbose|dot|tree|agent|minimal|github-actions)$/.test(name));
+  const unmerged = shown.find(
+    (name) => !/^(?:default|basic|verbose|dot|tree|agent|minimal|github-actions)$/.test(name),
+  );
   if (unmerged !== undefined) throw new RunsWhole(`the reports of --reporter=${unmerged} can't be merged`);
   const config = await settings([...args.values('-c --config'), ...configFiles('vitest', 'vite')]);
   const isOn = args.has('--coverage --coverage.enabled') || /coverage:\s*{[^}]*enabled:\s*true/.test(config);
@@ -113,7 +116,14 @@ export async function vitest({ program, words, settings }: Call): Promise<Runner
       (covers ? ` ${coverage}` : ''),
     read: (files) => readJestReport(files, ['skipped', 'todo'], covers),
     alone: ({ unit, name }) =>
-      line(program, 'run', asPaths([unit]), args.only('-c --config -r --root --mode --project'), named('-t ', name)),
+      line(
+        program,
+        'run',
+        asPaths([unit]),
+        args.without(`${FILTERS} ${reports} --coverage* ${BY_NAME}`),
+        named('-t ', name),
+      ),
+    watchesAtTerminal: first !== 'run' && !args.has('--run --no-watch') && !args.values('--watch').includes('false'),
     alsoRuns: isMatchedByVitest,
     junit,
     merge: covers
@@ -136,7 +146,7 @@ export async function jest({ program, words, settings }: Call): Promise<Runner> 
     throw new RunsWhole("jest can't merge the coverage of parts");
   if (/reporters"?:[^;]*jest-junit/.test(config))
     throw new RunsWhole("the reports of jest-junit can't be merged: --junit FILE writes one instead");
-  const common = args.without(`${FILTERS} ${selecting} --changedSince --testPathPattern*`);
+  const selection = `${FILTERS} ${selecting} --changedSince --testPathPattern*`;
   return {
     noun: 'file',
     isParallel: !args.has('-i --runInBand'),
@@ -146,10 +156,11 @@ export async function jest({ program, words, settings }: Call): Promise<Runner> 
         .array(z.string())
         .parse(JSON.parse(report()))
         .map((path) => ({ id: relative(path) })),
-    run: (ids) => line(program, asPaths(ids), common, `--runTestsByPath --json --outputFile=${REPORT}`),
+    run: (ids) =>
+      line(program, asPaths(ids), args.without(selection), `--runTestsByPath --json --outputFile=${REPORT}`),
     read: (files) => readJestReport(files, ['pending', 'skipped', 'todo', 'disabled'], false),
     alone: ({ unit, name }) =>
-      line(program, '--runTestsByPath', asPaths([unit]), args.only('-c --config --rootDir --env'), named('-t ', name)),
+      line(program, '--runTestsByPath', asPaths([unit]), args.without(`${selection} ${BY_NAME}`), named('-t ', name)),
   };
 }
 
@@ -191,7 +202,7 @@ const nodeEvent = z.object({
 
 export function nodeTest({ program, words }: Call): Runner {
   const args = new Arguments(words, {
-    flags: `--test --test-only --test-force-exit --test-update-snapshots --no-* --enable-source-maps --expose-gc
+    flags: `--test --test-only --test-force-exit --test-update-snapshots --no-* --enable-source-maps --expose-*
       --trace-* --experimental-strip-types --experimental-transform-types --experimental-vm-modules
       --experimental-test-module-mocks --experimental-test-snapshots`,
     valued: `-r --require --import --loader --experimental-loader -C --conditions --env-file --test-reporter*

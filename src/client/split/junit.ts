@@ -53,7 +53,8 @@ function caseXml({ name, file, ms, status, message }: JudgedCase): string {
 /** One JUnit document, with a suite for each unit. `hostname` is the node that ran it. */
 export function junitOf(cases: readonly JudgedCase[]): string {
   const byUnit = new Map<string, JudgedCase[]>();
-  for (const one of cases) byUnit.get(one.unit)?.push(one) ?? byUnit.set(one.unit, [one]);
+  for (const { unit } of cases) byUnit.set(unit, []);
+  for (const one of cases) byUnit.get(one.unit)?.push(one);
   const suites = [...byUnit].flatMap(([unit, own]) => [
     `  <testsuite name="${escaped(unit)}" hostname="${escaped(own[0]?.node ?? '')}" ${totalsOf(own)}>`,
     ...own.map(caseXml),

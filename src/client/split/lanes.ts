@@ -2,7 +2,7 @@
 import { MS_PER_SECOND } from '../../util/units.ts';
 import type { ExplainReport, StatusReport } from '../types.ts';
 import type { Started } from './part-jobs.ts';
-import { costOf, sharesOfTime, unitsOf, type Lane, type Piece } from './plan.ts';
+import { costOf, nextPart, sharesOfTime, unitsOf, type Lane, type Piece } from './plan.ts';
 import type { Runner } from './runner.ts';
 import type { SuiteHistory } from './suite-history.ts';
 
@@ -12,6 +12,7 @@ const OVERDUE_SHARE = 0.5;
 const WORK_SHARE_MIN = 0.2;
 /** With guessed costs, fewer units say more about themselves than about their node. */
 const TELLING_UNITS_MIN = 8;
+const SLOW_SHARE = 0.7;
 
 export interface Part extends Started {
   readonly pieces: readonly Piece[];
@@ -69,7 +70,9 @@ export class Lanes {
     const isTelling = this.areKnown || sumOf(done, ({ times }) => times.size) >= TELLING_UNITS_MIN;
     if (isTelling && done.length > 0) return sumOf(done, ({ costMs }) => costMs) / sumOf(done, ({ workMs }) => workMs);
     const workMs = sumOf(this.all, (node) => node.expected * sumOf(node.done, (part) => part.workMs));
-    return workMs === 0 ? expected : (expected * sumOf(this.all, (node) => sumOf(node.done, (part) => part.costMs))) / workMs;
+    return workMs === 0
+      ? expected
+      : (expected * sumOf(this.all, (node) => sumOf(node.done, (part) => part.costMs))) / workMs;
   }
 
   laneOf(node: Node): Lane {
@@ -84,11 +87,23 @@ export class Lanes {
     return { speed: costOf(part.pieces) / ranMs, width, freeInMs: -leftMs * OVERDUE_SHARE };
   }
 
+  nextPart(node: Node, pending: readonly Piece[]): Piece[] {
+    const others = this.active.filter((other) => other !== node).map((other) => this.laneOf(other));
+    // A start costs most on a slow node, so one that is known to be slow gets all of its share at once.
+    const isSlow = this.active.some(({ expected }) => node.expected < SLOW_SHARE * expected);
+    const isSure = this.areKnown && (node.done.length > 0 || isSlow);
+    return nextPart(pending, this.laneOf(node), others, { startMs: this.startMs, isSure });
+  }
+
   /** Notes a part that ran to its end. @param ran the time of each unit, as the runner reports it */
   note(node: Node, pieces: readonly Piece[], tookMs: number, ran: ReadonlyMap<string, number>): void {
     const workMs = Math.max(1, tookMs - this.startMs, tookMs * WORK_SHARE_MIN);
     const ids = unitsOf(pieces).map(({ id }) => id);
-    const shares = sharesOfTime(ids.map((id) => Math.max(0, ran.get(id) ?? 0)), workMs, node.width);
+    const shares = sharesOfTime(
+      ids.map((id) => Math.max(0, ran.get(id) ?? 0)),
+      workMs,
+      node.width,
+    );
     node.done.push({ costMs: costOf(pieces), workMs, times: new Map(ids.map((id, at) => [id, shares[at] ?? 0])) });
   }
 
@@ -97,7 +112,9 @@ export class Lanes {
     const [first] = this.all;
     const speedOf = (node: Node): number => this.#speedOf(node) / this.#speedOf(first ?? node);
     const costs = this.all.flatMap((node) =>
-      node.done.flatMap(({ times }) => [...times].map(([id, ms]): [string, number] => [id, Math.ceil(ms * speedOf(node))])),
+      node.done.flatMap(({ times }) =>
+        [...times].map(([id, ms]): [string, number] => [id, Math.ceil(ms * speedOf(node))]),
+      ),
     );
     return { costs_ms: costs, speeds: Object.fromEntries(this.all.map((node) => [node.id, speedOf(node)])) };
   }

@@ -29,8 +29,8 @@ export async function suiteOf({ command, cwd, sync }: JobSpec): Promise<Found> {
 /** What the daemon knows of a command. */
 export interface Known {
   readonly home: Home;
-  /** What it took when it last ran whole; null if that is not known. */
-  readonly lastMs: number | null;
+  /** What it took when it last ran whole; 0 if that is not known. */
+  readonly lastMs: number;
   readonly explain: () => Promise<ExplainReport>;
 }
 
@@ -38,11 +38,15 @@ export interface Known {
  * Whether a command is split without being asked. With `tookMs` it has just run whole, and may get its one hint instead.
  * Most commands are known to be short, and for them only one file is looked for.
  */
-export async function offerFor(spec: JobSpec, tookMs: number | null, { home, lastMs, explain }: Known): Promise<SplitOffer> {
+export async function offerFor(
+  spec: JobSpec,
+  tookMs: number | null,
+  { home, lastMs, explain }: Known,
+): Promise<SplitOffer> {
   const none = { auto: false, hint: null };
   const history = await readSuiteHistory(home, spec);
   const splitMs = history.costs_ms.reduce((sum, [, ms]) => sum + ms, 0);
-  if ((tookMs ?? Math.max(lastMs ?? 0, splitMs)) <= LONG_SUITE_MS || (tookMs !== null && history.was_hinted)) return none;
+  if ((tookMs ?? Math.max(lastMs, splitMs)) <= LONG_SUITE_MS || (tookMs !== null && history.was_hinted)) return none;
   const suite = await suiteOf(spec).catch((error: unknown) => {
     // The job itself says what is wrong with the settings.
     if (error instanceof RunsWhole || error instanceof MeshError) return null;
@@ -50,12 +54,16 @@ export async function offerFor(spec: JobSpec, tookMs: number | null, { home, las
   });
   // The lines of [split] stand for another command only if the user says so.
   if (suite === null || suite.isReplaced || (tookMs === null && !suite.isAuto)) return none;
+  if (suite.runner.watchesAtTerminal === true && spec.terminal !== null) return none;
   const { length: nodes } = (await explain()).candidates;
   if (nodes < 2 || tookMs === null || suite.isAuto) return { ...none, auto: nodes >= 2 && tookMs === null };
   await writeSuiteHistory(home, spec, { ...history, was_hinted: true });
   const words = quoted(spec.command.kind === 'line' ? [spec.command.line] : spec.command.argv);
   const how = `\`${ownCommand(`run --split -- ${words}`)}\`, or \`split: true\` of cluster_bash`;
-  return { ...none, hint: `${nodes} nodes could share this suite: ${how}. [split] auto = true in .meshwork.toml makes that the rule` };
+  return {
+    ...none,
+    hint: `${nodes} nodes could share this suite: ${how}. [split] auto = true in .meshwork.toml makes that the rule`,
+  };
 }
 
 async function rootOf(cwd: string): Promise<string> {

@@ -179,7 +179,14 @@ export function goTest({ program, words }: Call): Runner {
     units: ({ report }) => linesOf(report()).map((id) => ({ id })),
     // Options that go does not know belong to the tests, and must follow the packages.
     run: (ids) =>
-      line(program, '-json', profile === undefined ? '' : `-coverprofile=${COVERAGE}`, quoted(ids), common, `>${REPORT}`),
+      line(
+        program,
+        '-json',
+        profile === undefined ? '' : `-coverprofile=${COVERAGE}`,
+        quoted(ids),
+        common,
+        `>${REPORT}`,
+      ),
     read: ({ report }) => ({
       ...readGoEvents(report(), args.has('-v')),
       ...(args.has('-json') ? { text: report() } : {}),
@@ -286,7 +293,9 @@ export function ownRunner({ list, run, junit }: OwnLines): Runner {
     read: ({ report, relative }, ids) => {
       const stem = (id: string): string => id.replace(/\.\w+$/, '');
       const forms = [(id: string) => basename(stem(id)), basename, (id: string) => stem(id).replaceAll('/', '.'), stem];
-      const names = [...forms, (id: string) => id].flatMap((form) => ids.map((id) => [form(relative(id)), id] as const));
+      const names = [...forms, (id: string) => id].flatMap((form) =>
+        ids.map((id) => [form(relative(id)), id] as const),
+      );
       const units = new Map(names);
       const cases = report().split('\0').slice(0, -1).flatMap(readJunit);
       return reportOfCases(

@@ -14,6 +14,7 @@ import { partTitle, WHOLE_RUN } from '../../jobs/rules/part-title.ts';
 import type { ApiClient } from '../api-client.ts';
 import type { Home } from '../home-paths.ts';
 import { REQUIRES_NOTHING } from '../job-spec.ts';
+import type { RunReport } from '../refusal.ts';
 import type { Command, JobSpec } from '../types.ts';
 
 export interface OwnProgram {
@@ -60,7 +61,11 @@ export function splitWords(spec: JobSpec, { home, cliPath }: OwnProgram, more: r
 }
 
 /** The job that runs this job split. It shares its batch with the parts. */
-export function asOwnJob(spec: JobSpec, program: OwnProgram, more: readonly string[] = []): JobSpec & { batch: string } {
+export function asOwnJob(
+  spec: JobSpec,
+  program: OwnProgram,
+  more: readonly string[] = [],
+): JobSpec & { batch: string } {
   const batch = makeJobId(Date.now(), randomBytes(16));
   const words = splitWords(spec, program, [...more, '--no-notify', `--split-id=${batch}`]).map(quoteWord);
   const line = `${partTitle(lineOf(spec.command), WHOLE_RUN)}\nexec ${words.join(' ')}`;
@@ -72,8 +77,23 @@ export function asOwnJob(spec: JobSpec, program: OwnProgram, more: readonly stri
  * Asks the daemon whether to split a command unasked, or with `tookMs` for the hint after it has run whole. Neither
  * matters enough to fail the command, and a daemon of an earlier release does not know the question.
  */
-export async function askSplitOffer(api: Pick<ApiClient, 'call'>, spec: JobSpec, tookMs: number | null): Promise<SplitOffer> {
+export async function askSplitOffer(
+  api: Pick<ApiClient, 'call'>,
+  spec: JobSpec,
+  tookMs: number | null,
+): Promise<SplitOffer> {
   const none = { auto: false, hint: null };
   if (tookMs === null ? spec.target.kind !== 'bash' : tookMs <= LONG_SUITE_MS) return none;
   return api.call('split_offer', { spec, took_ms: tookMs }).catch(() => none);
+}
+
+/** Adds to the result of a command that ran whole why it did so, or else its hint if it gets one. */
+export async function withSplitNotices<R extends RunReport>(
+  api: Pick<ApiClient, 'call'>,
+  spec: JobSpec,
+  run: R,
+  why: readonly string[],
+): Promise<R> {
+  const { hint } = await askSplitOffer(api, spec, run.reason === 'exited' ? run.duration_ms : 0);
+  return { ...run, notices: [...why, ...run.notices, ...(hint === null ? [] : [hint])] };
 }

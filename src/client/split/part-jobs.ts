@@ -81,9 +81,13 @@ export class PartOutput implements JobOutput {
 
   /** A file of "$mw/out"; null if the line left none. @throws if it has not arrived whole */
   file(name: string): Buffer | null {
-    const sections = Buffer.concat(this.#packed ?? []).toString('latin1').split('#');
+    const sections = Buffer.concat(this.#packed ?? [])
+      .toString('latin1')
+      .split('#');
     const section = sections.find((one) => one.startsWith(`${name}\n`))?.slice(name.length);
-    return section === undefined ? null : gunzipSync(Buffer.from(section, 'base64'), { maxOutputLength: FILES_BYTES_MAX });
+    return section === undefined
+      ? null
+      : gunzipSync(Buffer.from(section, 'base64'), { maxOutputLength: FILES_BYTES_MAX });
   }
 
   get files(): LeftFiles {
@@ -157,7 +161,6 @@ export class PartJobs {
       cwd: spec.cwd,
       estimates: false,
       width: JOBS_MAX,
-      areAlone: true,
       halt: null,
       onHalt: () => undefined,
       onEnd: ({ item }, run) => item.end(run),

@@ -50,6 +50,8 @@ export interface Runner {
   readonly alone: (test: TestCase) => string;
   /** Whether asking for the first unit also runs the second. */
   readonly alsoRuns?: (asked: string, other: string) => boolean;
+  /** At a terminal, the command would not end after one run. */
+  readonly watchesAtTerminal?: boolean;
   /** The JUnit file that the command asks for. */
   readonly junit?: string | undefined;
   /** The line that joins the parts' coverage, which is all that "$parts" holds, and judges it. Absent without coverage. */

@@ -12,6 +12,7 @@ import { joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
 import { within } from '../../platform/pause.ts';
 import type { BatchApi } from '../batch/batch-job.ts';
+import { mayFail } from '../connection.ts';
 import type { Home } from '../home-paths.ts';
 import { REQUIRES_NOTHING } from '../job-spec.ts';
 import { isOutcome, refusalReport, type RunReport } from '../refusal.ts';
@@ -20,7 +21,7 @@ import { junitOf } from './junit.ts';
 import { Lanes, nodesOf, type Node, type Part } from './lanes.ts';
 import { suiteOf, type Found } from './offer.ts';
 import { PartJobs, type Order, type PartOutput, type Write } from './part-jobs.ts';
-import { deal, groupsOf, inOrder, nextPart, unitsOf, type Piece } from './plan.ts';
+import { deal, groupsOf, inOrder, unitsOf, type Piece } from './plan.ts';
 import { quoted, RunsWhole, type TestCase, type Unit } from './runner.ts';
 import { lineOf } from './own-run.ts';
 import { asTyped, type Step } from './suite.ts';
@@ -62,7 +63,8 @@ export type SplitReport = RunReport & { readonly tests: Tests; readonly parts: r
 
 const exitOf = ({ return_code: code, signal }: RunReport): number =>
   code ?? SIGNAL_BASE + (Object.entries(constants.signals).find(([name]) => name === signal)?.[1] ?? 0);
-const counted = (count: number, noun: string): string => `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
+const counted = (count: number, noun: string): string =>
+  `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 
 function attempt<T>(read: () => T): Result<T, string> {
   try {
@@ -175,7 +177,9 @@ export class SplitRun {
     const { sync, requires } = this.#asked.spec;
     if (isHere && sync?.clean !== true) return {};
     const { runner } = this.#suite;
-    const capabilities = [...new Set([...requires.capabilities, ...this.#explained.tools.map((tool) => `tool:${tool}`)])];
+    const capabilities = [
+      ...new Set([...requires.capabilities, ...this.#explained.tools.map((tool) => `tool:${tool}`)]),
+    ];
     const own = sync === null ? null : { ...sync, exclude: [...sync.exclude, ...(runner.ownFiles ?? [])] };
     return { target: { kind: 'node', node: id }, sync: own, requires: { ...requires, capabilities } };
   }
@@ -192,7 +196,8 @@ export class SplitRun {
   async #runStep(step: Step, text: string, what: string, name = text): Promise<void> {
     if (!this.#isWell) return;
     const ran = await this.#runHere({ what, step, text, leavesFiles: false, live: this.#asked.write });
-    if (ran !== null && exitOf(ran.run) !== 0) this.#fail(name, `it ended with exit ${exitOf(ran.run)}`, exitOf(ran.run));
+    if (ran !== null && exitOf(ran.run) !== 0)
+      this.#fail(name, `it ended with exit ${exitOf(ran.run)}`, exitOf(ran.run));
   }
 
   async #list(): Promise<void> {
@@ -205,7 +210,8 @@ export class SplitRun {
     if (code === 0 && listed.ok && listed.value.length > 0)
       return this.#plan([...new Map(listed.value.map((unit) => [unit.id, unit])).values()], ran.run.duration_ms);
     await ran.output.print(this.#asked.write);
-    const why = code !== 0 ? `it ended with exit ${code}` : listed.ok ? 'it is empty' : `it can't be read: ${listed.error}`;
+    const why =
+      code !== 0 ? `it ended with exit ${code}` : listed.ok ? 'it is empty' : `it can't be read: ${listed.error}`;
     this.#fail(`the list of ${runner.noun}s`, `${why}, so no test ran`, code);
   }
 
@@ -217,9 +223,13 @@ export class SplitRun {
     const measured = units.flatMap(({ id }) => known.get(id) ?? []);
     const areKnown = 2 * measured.length > units.length;
     const lastMs = expected?.source === 'history' ? expected.seconds_here * MS_PER_SECOND : null;
-    const meanMs = areKnown ? measured.reduce((sum, ms) => sum + ms) / measured.length : (lastMs ?? UNKNOWN_SUITE_MS) / units.length;
+    const meanMs = areKnown
+      ? measured.reduce((sum, ms) => sum + ms) / measured.length
+      : (lastMs ?? UNKNOWN_SUITE_MS) / units.length;
     // Half of a guessed cost goes by the size of the file, if the unit is one.
-    const sizes = new Map(units.map(({ id }) => [id, (ifThere(() => statSync(resolve(step.directory, id)), UNSEEN)?.size ?? 0) + 1]));
+    const sizes = new Map(
+      units.map(({ id }) => [id, (ifThere(() => statSync(resolve(step.directory, id)), UNSEEN)?.size ?? 0) + 1]),
+    );
     const meanSize = [...sizes.values()].reduce((sum, size) => sum + size) / units.length;
     const costOfUnit = ({ id }: Unit): number =>
       Math.max(1, (areKnown ? known.get(id) : undefined) ?? (meanMs * (1 + (sizes.get(id) ?? 0) / meanSize)) / 2);
@@ -232,7 +242,11 @@ export class SplitRun {
     [this.#pending, this.#listed] = [inOrder(pieces), units.length];
     const lanes = (this.#lanes = new Lanes(this.#lanes.all, Math.min(listingMs, START_MS_MAX), areKnown));
     const endOn = (nodes: readonly Node[]): number =>
-      deal(this.#pending, nodes.map((node) => lanes.laneOf(node)), lanes.startMs).endMs;
+      deal(
+        this.#pending,
+        nodes.map((node) => lanes.laneOf(node)),
+        lanes.startMs,
+      ).endMs;
     const best = lanes.all.reduce((least, node) => (endOn([node]) < endOn([least]) ? node : least));
     const gainMs = endOn([best]) - Math.max(endOn(lanes.all), areKnown ? this.#history.longest_ms : 0);
     if (gainMs >= GAIN_MS_MIN) return;
@@ -241,7 +255,10 @@ export class SplitRun {
     const reasons: readonly (readonly [boolean, string])[] = [
       [lanes.all.length === 1, `only one node can take it (${route})`],
       [pieces.length === 1, units.length === 1 ? `it has one ${runner.noun}` : `its ${runner.noun}s can't run apart`],
-      [cold.length > 0, `${cold.map(({ name }) => name).join(' and ')} would first need the project's files or a free slot`],
+      [
+        cold.length > 0,
+        `${cold.map(({ name }) => name).join(' and ')} would first need the project's files or a free slot`,
+      ],
       [true, `it takes about ${formatDuration(endOn([best]))}, which is too short to gain from a split`],
     ];
     this.#notices.add(`the suite ran whole on ${best.name}: ${reasons.find(([holds]) => holds)?.[1]}`);
@@ -257,7 +274,10 @@ export class SplitRun {
       const ends = busy().flatMap((node) => node.part?.ended.then((run) => ({ node, run })) ?? []);
       const first = Promise.race(ends);
       let end = null as Awaited<typeof first> | null;
-      await within(first.then((one) => (end = one)), PLAN_AGAIN_MS);
+      await within(
+        first.then((one) => (end = one)),
+        PLAN_AGAIN_MS,
+      );
       if (end?.node.part != null) await this.#endPart(end.node, end.node.part, end.run);
     }
     const why = `it did not run: ${this.#cut?.error?.message ?? `the run was ${this.#cut?.reason === 'timeout' ? 'out of time' : 'cancelled'}`}`;
@@ -265,10 +285,7 @@ export class SplitRun {
   }
 
   #startPart(node: Node): void {
-    const lanes = this.#lanes;
-    const others = lanes.active.filter((other) => other !== node).map((other) => lanes.laneOf(other));
-    const isSure = lanes.areKnown && node.done.length > 0;
-    const pieces = nextPart(this.#pending, lanes.laneOf(node), others, { startMs: lanes.startMs, isSure });
+    const pieces = this.#lanes.nextPart(node, this.#pending);
     if (pieces.length === 0) return;
     const taken = new Set(pieces);
     this.#pending = this.#pending.filter((piece) => !taken.has(piece));
@@ -276,7 +293,14 @@ export class SplitRun {
     const ids = unitsOf(pieces).map(({ id }) => id);
     const what = `part ${++this.#started}, ${counted(ids.length, runner.noun)}`;
     const live = ids.length === this.#listed ? this.#asked.write : null;
-    const started = this.#jobs.start({ what, step, text: runner.run(ids), leavesFiles: true, live, spec: this.#on(node) });
+    const started = this.#jobs.start({
+      what,
+      step,
+      text: runner.run(ids),
+      leavesFiles: true,
+      live,
+      spec: this.#on(node),
+    });
     node.part = { ...started, pieces, submittedMs: performance.now() };
   }
 
@@ -289,7 +313,7 @@ export class SplitRun {
       if (performance.now() - part.submittedMs < TAKE_BACK_MS) continue;
       part.isTakenBack = true;
       // If the job can't be cancelled, it has ended, and its result counts.
-      this.#api.call('cancel', { job: part.output.job }).catch(() => undefined);
+      mayFail(this.#api.call('cancel', { job: part.output.job }));
     }
   }
 
@@ -311,7 +335,10 @@ export class SplitRun {
       const coverage = runner.merge === undefined ? null : output.file('coverage');
       if (coverage !== null) this.#coverage.push(coverage);
       else if (runner.merge !== undefined && run.success === true) throw new Error('it has no coverage');
-      return runner.read(output.files, units.map(({ id }) => id));
+      return runner.read(
+        output.files,
+        units.map(({ id }) => id),
+      );
     });
     const cases = judgePart({ node: node.name, units, exitCode: exitOf(run), report });
     for (const one of cases) this.#cases.push(one);
@@ -344,7 +371,9 @@ export class SplitRun {
     const { active, startMs, areKnown } = this.#lanes;
     const lanes = active.map((node) => this.#lanes.laneOf(node));
     const leftMs = Math.max(deal(this.#pending, lanes, startMs).endMs, ...lanes.map(({ freeInMs }) => freeInMs));
-    const running = active.flatMap(({ name, part }) => (part === null ? [] : `${unitsOf(part.pieces).length} on ${name}`));
+    const running = active.flatMap(({ name, part }) =>
+      part === null ? [] : `${unitsOf(part.pieces).length} on ${name}`,
+    );
     const { failed } = countsOf(this.#cases);
     return [
       `${this.#judged}/${counted(this.#listed, this.#suite.runner.noun)}`,
@@ -372,8 +401,11 @@ export class SplitRun {
   #writeJunit(): void {
     const { runner, step } = this.#suite;
     // A report without a failure would read as a pass.
-    if (this.#cut !== null && countsOf(this.#cases).failed === 0) this.#fail('the run', `it ended as ${this.#cut.reason}`, 0);
-    for (const file of [this.#asked.junit ?? [], runner.junit ?? []].flat().map((path) => resolve(step.directory, path))) {
+    if (this.#cut !== null && countsOf(this.#cases).failed === 0)
+      this.#fail('the run', `it ended as ${this.#cut.reason}`, 0);
+    for (const file of [this.#asked.junit ?? [], runner.junit ?? []]
+      .flat()
+      .map((path) => resolve(step.directory, path))) {
       try {
         mkdirSync(dirname(file), { recursive: true });
         writeFileSync(file, junitOf(this.#cases));
@@ -390,18 +422,21 @@ export class SplitRun {
     const failed = [...new Set(this.#cases.filter(({ status }) => status === 'failed').map(({ unit }) => unit))];
     const kept = costs.length === this.#listed ? [] : this.#history.costs_ms;
     const history = { costs_ms: [...new Map([...kept, ...costs])], speeds, failed, longest_ms: this.#longestMs };
-    await writeSuiteHistory(this.#asked.home, this.#asked.spec, { ...history, was_hinted: true }).catch((error: unknown) =>
-      this.#notices.add(`the durations of this run can't be kept: ${messageOf(error)}`),
+    await writeSuiteHistory(this.#asked.home, this.#asked.spec, { ...history, was_hinted: true }).catch(
+      (error: unknown) => this.#notices.add(`the durations of this run can't be kept: ${messageOf(error)}`),
     );
   }
 
   #report(): SplitReport {
     const { spec } = this.#asked;
     const { runner, step } = this.#suite;
-    const rerunOf = (test: TestCase): string => (test.unit === '' ? lineOf(spec.command) : asTyped(step, runner.alone(test)));
+    const rerunOf = (test: TestCase): string =>
+      test.unit === '' ? lineOf(spec.command) : asTyped(step, runner.alone(test));
     const tests = testsOf(this.#cases, rerunOf);
     const tookMs = Math.round(performance.now() - this.#beganMs);
-    const used = this.#lanes.all.filter(({ name }) => this.#parts.some((part) => part.node === name && part.return_code !== null));
+    const used = this.#lanes.all.filter(({ name }) =>
+      this.#parts.some((part) => part.node === name && part.return_code !== null),
+    );
     const names = used.map(({ name }) => name);
     const where = names.length === 0 ? '' : ` on ${new Intl.ListFormat('en-GB').format(names)}`;
     const counts = (['passed', 'failed', 'skipped'] as const)
@@ -409,7 +444,10 @@ export class SplitRun {
       .map((status) => `${tests[status].toLocaleString('en')} ${status}`);
     const { costs_ms: costs } = this.#lanes.learned;
     const aloneMs = costs.reduce((sum, [, ms]) => sum + ms, this.#lanes.startMs);
-    const alone = names.length > 1 && costs.length === this.#listed ? ` (about ${formatDuration(aloneMs)} on ${this.#lanes.all[0]?.name} alone)` : '';
+    const alone =
+      names.length > 1 && costs.length === this.#listed
+        ? ` (about ${formatDuration(aloneMs)} on ${this.#lanes.all[0]?.name} alone)`
+        : '';
     const isPassed = this.#isWell && this.#listed > 0 && this.#judged === this.#listed;
     const { reason = 'exited', error } = this.#cut ?? {};
     const { error: _none, ...empty } = refusalReport(new MeshError('refused', ''), spec.cwd);

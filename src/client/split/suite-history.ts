@@ -27,7 +27,12 @@ export type SuiteHistory = z.infer<typeof historySchema>;
 type Named = Pick<JobSpec, 'cwd' | 'command'>;
 
 const fileOf = (home: Home, { cwd, command }: Named): string =>
-  join(home.suites, `${createHash('sha256').update(`${cwd}\0${lineOf(command)}`).digest('hex')}.json`);
+  join(
+    home.suites,
+    `${createHash('sha256')
+      .update(`${cwd}\0${lineOf(command)}`)
+      .digest('hex')}.json`,
+  );
 
 export async function readSuiteHistory(home: Home, suite: Named): Promise<SuiteHistory> {
   const text = await whenThere(readFile(fileOf(home, suite), 'utf8'), UNREADABLE);
@@ -40,6 +45,8 @@ export async function writeSuiteHistory(home: Home, suite: Named, history: Suite
   replaceFile(fileOf(home, suite), JSON.stringify(history));
   const files = (await readdir(home.suites)).map((name) => join(home.suites, name));
   if (files.length <= SUITES_MAX) return;
-  const aged = await Promise.all(files.map(async (file) => ({ file, ms: (await whenThere(stat(file)))?.mtimeMs ?? 0 })));
+  const aged = await Promise.all(
+    files.map(async (file) => ({ file, ms: (await whenThere(stat(file)))?.mtimeMs ?? 0 })),
+  );
   for (const { file } of aged.toSorted((a, b) => b.ms - a.ms).slice(SUITES_MAX)) await rm(file, { force: true });
 }

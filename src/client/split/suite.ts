@@ -1,6 +1,5 @@
 /** Finds the test runner in a command, through `&&`, package scripts and programs such as `npx`. */
 import { join, relative, resolve } from 'node:path';
-import type { AndOr, Command as ShellCommand } from 'unbash';
 import { z } from 'zod';
 import { SmallFileReader } from '../../platform/small-file-reader.ts';
 import { withParents } from '../../platform/with-parents.ts';
@@ -44,6 +43,7 @@ export interface Step {
   readonly isHook?: boolean;
 }
 
+type ShellNode = NonNullable<ReturnType<typeof parseShellLine>>['commands'][number]['command'];
 type Scope = Omit<Step, 'text' | 'words'>;
 
 export interface Suite {
@@ -64,7 +64,7 @@ const manifestSchema = z.object({
 });
 
 /** The commands of a line; null unless `&&` alone joins them. */
-function commandsOf(text: string): AndOr['commands'] | null {
+function commandsOf(text: string): readonly ShellNode[] | null {
   const { commands: [statement, ...more] = [], errors } = parseShellLine(text) ?? {};
   if (statement === undefined || more.length > 0 || errors !== undefined || statement.background === true) return null;
   const { command } = statement;
@@ -79,10 +79,14 @@ const within = (scope: Scope, ...lines: readonly string[]): Scope => ({
 });
 
 /** The words of a command, and the variables that it sets for itself, also by `env` and `cross-env`. */
-function wordsOf({ prefix, name, args }: ShellCommand): { readonly words: Word[]; readonly exports: string[] } {
+function wordsOf({ prefix, name, args }: Extract<ShellNode, { type: 'Command' }>): {
+  readonly words: Word[];
+  readonly exports: string[];
+} {
   const words = [...(name === undefined ? [] : [name]), ...args].map((word) => {
-    const { text: value, dynamic: isDynamic } = readWord(word);
-    return { text: word.text, value, isDynamic };
+    const { text: value, dynamic } = readWord(word);
+    // What a glob stands for are files, so it is a filter like any other.
+    return { text: word.text, value, isDynamic: dynamic && /[$`]/.test(word.text) };
   });
   const sets = prefix.flatMap((one) => (one.type === 'Assignment' ? [one.text] : []));
   if (/^(?:cross-)?env$/.test(words[0]?.value ?? '') && /^\w+=/.test(words[1]?.value ?? '')) {
@@ -101,7 +105,8 @@ async function stepsOf(text: string, outer: Scope, files: SmallFileReader, depth
   let scope = outer;
   for (const command of commands) {
     const own = text.slice(command.pos, command.end);
-    const isPlain = command.type === 'Command' && command.redirects.every(({ pos, end }) => text.slice(pos, end) === '2>&1');
+    const isPlain =
+      command.type === 'Command' && command.redirects.every(({ pos, end }) => text.slice(pos, end) === '2>&1');
     const { words, exports } = isPlain ? wordsOf(command) : { words: null, exports: [] };
     const [first, second] = words ?? [];
     const name = command.type === 'Command' ? command.name?.value : '';
@@ -115,7 +120,8 @@ async function stepsOf(text: string, outer: Scope, files: SmallFileReader, depth
       const inner = within(scope, ...exports);
       const script = depth < SCRIPT_DEPTH_MAX ? await scriptSteps(words, inner, files, depth) : null;
       // A build is left to its package manager. The last script may hold the runner of `[split]`.
-      const isOpened = script?.some((step) => runnerIn(step, files) !== null) === true || (depth === 0 && command === commands.at(-1));
+      const isOpened =
+        script?.some((step) => runnerIn(step, files) !== null) === true || (depth === 0 && command === commands.at(-1));
       const whole = { ...inner, text: line(...words.map((word) => word.text)), words };
       steps.push(...(script !== null && isOpened ? script : [whole]));
     }
@@ -137,16 +143,24 @@ async function scriptSteps(
   const passed = call.args.flatMap((arg) => words[args.indexOf(arg)] ?? []);
   const dashes = words.findIndex(({ value }) => value === '--');
   // npm takes all options before `--` for its own, and some of them change what runs.
-  const ofManager = tool === 'npm' ? words.slice(0, dashes < 0 ? undefined : dashes) : words.filter((word) => !passed.includes(word));
+  const ofManager =
+    tool === 'npm' ? words.slice(0, dashes < 0 ? undefined : dashes) : words.filter((word) => !passed.includes(word));
   if (ofManager.some(({ value }) => /^-(?!-?$|s$|-silent$)/.test(value))) return null;
-  const found = await Promise.all(withParents(scope.directory).map((folder) => files.text(join(folder, 'package.json'))));
+  const found = await Promise.all(
+    withParents(scope.directory).map((folder) => files.text(join(folder, 'package.json'))),
+  );
   const at = found.findIndex((text) => text !== null);
   const manifest = manifestSchema.safeParse(jsonOrNull(found[at] ?? '')).data;
   const [directory, main] = [withParents(scope.directory)[at], manifest?.scripts[call.name]];
-  if (manifest === undefined || directory === undefined || main === undefined || manifest.config !== undefined) return null;
+  if (manifest === undefined || directory === undefined || main === undefined || manifest.config !== undefined)
+    return null;
   const [pre, post] = [manifest.scripts[`pre${call.name}`], manifest.scripts[`post${call.name}`]];
   // Whether yarn runs these depends on its version, and with Plug'n'Play only yarn can start a runner.
-  if (tool === 'yarn' && ((pre ?? post) !== undefined || (await files.text(join(directory, 'yarn.lock')))?.includes('__metadata') !== false)) return null;
+  if (
+    tool === 'yarn' &&
+    ((pre ?? post) !== undefined || (await files.text(join(directory, 'yarn.lock')))?.includes('__metadata') !== false)
+  )
+    return null;
   const depthInProject = found.findLastIndex((text) => text !== null) - at;
   const bins = Array.from({ length: depthInProject + 1 }, (_, up) => `$PWD/${'../'.repeat(up)}node_modules/.bin`);
   const moved = { ...(at === 0 ? scope : within(scope, `cd ${relative(scope.directory, directory)}`)), directory };
@@ -154,12 +168,19 @@ async function scriptSteps(
     const named = { lifecycle_event: name, package_name: manifest.name, package_version: manifest.version };
     const variables = Object.entries(named).map(([key, value]) => `npm_${key}=${quoted([value])}`);
     const setup = [...moved.setup, `export PATH="${bins.join(':')}:$PATH" ${variables.join(' ')}`];
-    return text === undefined ? Promise.resolve([]) : stepsOf(text, { ...moved, setup, isInScript: true }, files, depth + 1);
+    return text === undefined
+      ? Promise.resolve([])
+      : stepsOf(text, { ...moved, setup, isInScript: true }, files, depth + 1);
   };
-  const own = await stepsOfScript(call.name, line(main, ...passed.filter((word) => word !== words[dashes]).map(({ text }) => text)));
-  return [...(await stepsOfScript(`pre${call.name}`, pre)), ...own, ...(await stepsOfScript(`post${call.name}`, post))].map(
-    (step) => (own.includes(step) ? step : { ...step, isHook: true }),
+  const own = await stepsOfScript(
+    call.name,
+    line(main, ...passed.filter((word) => word !== words[dashes]).map(({ text }) => text)),
   );
+  return [
+    ...(await stepsOfScript(`pre${call.name}`, pre)),
+    ...own,
+    ...(await stepsOfScript(`post${call.name}`, post)),
+  ].map((step) => (own.includes(step) ? step : { ...step, isHook: true }));
 }
 
 export function jsonOrNull(text: string): unknown {
@@ -206,7 +227,8 @@ export async function findSuite(
     return make === null ? [] : [{ step, make }];
   });
   if (second !== undefined) throw new RunsWhole('it starts more than one runner: split each by itself');
-  if (first !== undefined) return { runner: await first.make(), step: first.step, ...around(first.step), isReplaced: false };
+  if (first !== undefined)
+    return { runner: await first.make(), step: first.step, ...around(first.step), isReplaced: false };
   const same = steps.find(({ text }) => text === own?.run.replaceAll(/ *(?:'{}'|"{}"|{})/g, '').trim());
   const step = same ?? steps.findLast(({ isHook }) => isHook !== true);
   if (own === null || step === undefined) {

@@ -355,6 +355,7 @@ export function refusalInsideJob(request: ApiRequest, parent: string | null, nes
     case 'environment':
     case 'explain':
     case 'classify':
+    case 'split_offer':
     case 'estimate':
       return null;
     case 'submit': {

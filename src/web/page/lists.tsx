@@ -17,6 +17,7 @@ import {
   Sign,
   tookText,
 } from './parts.tsx';
+import { withSplitRuns, type ListedRow } from './split-rows.ts';
 import { ask, useRepeated } from './server.tsx';
 
 /** The parts of the page that are lists: the queue, all jobs, the work done elsewhere, and health. */
@@ -104,6 +105,44 @@ function useScrolling(rows: readonly Row[]) {
   return { first, handlers: { ref, onScroll, onKeyDown } };
 }
 
+function JobRow({
+  row,
+  nowMs,
+  onOpen,
+}: {
+  readonly row: ListedRow;
+  readonly nowMs: number;
+  readonly onOpen: () => void;
+}): JSX.Element {
+  const open = (event: Event): void => {
+    event.preventDefault();
+    onOpen();
+  };
+  return (
+    <a
+      class={`job-row ${row.result}`}
+      href={linkTo(row)}
+      tabIndex={-1}
+      aria-expanded={row.isOpen}
+      onClick={row.isOpen === undefined ? undefined : open}
+    >
+      <Sign result={row.result} />
+      <code>
+        {row.mark}
+        {row.command}
+      </code>
+      <span class="end">
+        {row.endMs === null ? row.result : row.text}
+        {row.needsLook === true && ', changes wait'}
+      </span>
+      <span class="where">{row.nodeName}</span>
+      <span class="project dim">{nameOfFolder(row.project)}</span>
+      <span class="took dim">{tookText(row, nowMs)}</span>
+      <span class="when dim">{clockText(row.submittedMs, nowMs)}</span>
+    </a>
+  );
+}
+
 export function Jobs({
   mesh,
   filter,
@@ -113,10 +152,17 @@ export function Jobs({
   readonly filter: Filter;
   readonly setFilter: (filter: Filter) => void;
 }): JSX.Element {
+  const [open, setOpen] = useState<ReadonlySet<string>>(new Set());
   const found = useMemo(() => {
     const words = filter.text.toLowerCase().split(/\s+/).filter(Boolean);
-    return mesh.rows.filter((row) => filter.only?.has(row.id) !== false && (words.length === 0 || matches(row, words)));
-  }, [mesh.rows, filter]);
+    const rows = mesh.rows.filter(
+      (row) => filter.only?.has(row.id) !== false && (words.length === 0 || matches(row, words)),
+    );
+    // The row of a split run tells of all its jobs, so a search lists those that fit by themselves.
+    return rows.length === mesh.rows.length ? withSplitRuns(rows, open) : rows;
+  }, [mesh.rows, filter, open]);
+  const toggle = (id: string): void =>
+    setOpen(new Set(open.has(id) ? [...open].filter((one) => one !== id) : [...open, id]));
   const { first, handlers } = useScrolling(found);
   const from = Math.max(0, Math.min(first, found.length - ROWS_IN_SIGHT) - ROWS_AROUND);
   const tools = (
@@ -153,18 +199,7 @@ export function Jobs({
         )}
         <div style={inPixels({ height: found.length * ROW_PX, paddingTop: from * ROW_PX })}>
           {found.slice(from, from + ROWS_IN_SIGHT + 2 * ROWS_AROUND).map((row) => (
-            <a key={row.id} class={`job-row ${row.result}`} href={linkTo(row)} tabIndex={-1}>
-              <Sign result={row.result} />
-              <code>{row.command}</code>
-              <span class="end">
-                {row.endMs === null ? row.result : row.text}
-                {row.needsLook === true && ', changes wait'}
-              </span>
-              <span class="where">{row.nodeName}</span>
-              <span class="project dim">{nameOfFolder(row.project)}</span>
-              <span class="took dim">{tookText(row, mesh.nowMs)}</span>
-              <span class="when dim">{clockText(row.submittedMs, mesh.nowMs)}</span>
-            </a>
+            <JobRow key={row.id} row={row} nowMs={mesh.nowMs} onOpen={() => toggle(row.id)} />
           ))}
         </div>
       </div>

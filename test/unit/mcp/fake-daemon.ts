@@ -2,6 +2,7 @@ import { MeshError } from '../../../src/util/errors.ts';
 import { DaemonConnection, type DaemonApi } from '../../../src/mcp/daemon-connection.ts';
 import { OutputFiles } from '../../../src/mcp/output-files.ts';
 import type { ToolContext, ToolParts } from '../../../src/mcp/tool.ts';
+import { homeAt } from '../../../src/settings/home-paths.ts';
 import { WorkingDirectory } from '../../../src/mcp/working-directory.ts';
 import type { JobHandle, JobIo, LogsIo, LogsRequest } from '../../../src/client/api-client.ts';
 import type { ApiResults, JobRecord, JobSpec, RunObject } from '../../../src/client/types.ts';
@@ -156,6 +157,7 @@ export function partsOf(open: () => Promise<DaemonApi>): ToolParts {
     connection: new DaemonConnection(open),
     directory: new WorkingDirectory(OUTSIDE_GIT, '/nobody'),
     files: new OutputFiles('/nonexistent/never'),
+    program: { home: homeAt('/nonexistent/never'), cliPath: '/nonexistent/cli.js' },
     env: {},
     warn: () => undefined,
   };
