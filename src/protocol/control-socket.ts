@@ -448,6 +448,8 @@ export interface DiffFile {
 
 export interface DiffReport {
   readonly job: string;
+  /** The project's folder, in which the paths lie. Absent if nothing of the job is kept, or the daemon is older. */
+  readonly root?: string;
   readonly notices: readonly string[];
   /** Lines for people about branches and stashes. */
   readonly git: readonly string[];

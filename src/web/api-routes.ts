@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
 import { MeshError } from '../util/errors.ts';
+import { withoutShims } from '../util/paths.ts';
 import { namesOf } from '../util/text.ts';
 import { KIB } from '../util/units.ts';
 import type { ApiClient } from '../client/api-client.ts';
@@ -26,12 +27,17 @@ export type Answer = (question: unknown) => Promise<object>;
 /** A job's id is not checked here. A user may type any into the address, and the daemon says what is wrong with it. */
 const job = z.string();
 
-const actSchema = z.object({ job, action: z.enum(['cancel', 'again', 'apply', 'undo']), seen: z.string() });
+const actSchema = z.object({
+  job,
+  action: z.enum(['cancel', 'again', 'apply', 'undo']),
+  seen: z.string(),
+  path: z.string().optional(),
+});
 
 /** Hashes all that "Run again" would run, so that the server can check that the page has shown the same. */
 const digestOf = ({ command, again }: JobRecord): string =>
   createHash('sha256')
-    .update(JSON.stringify([command, again?.cwd, again?.node, again?.timeout_ms]))
+    .update(JSON.stringify([command, again?.cwd, again?.node, again?.timeout_ms, again?.activated]))
     .digest('hex');
 
 const checked =
@@ -99,13 +105,15 @@ async function readOutput(api: ApiClient, id: string, asked: number | undefined)
   };
 }
 
-async function act(api: ApiClient, { job: id, action, seen }: Requests['act'][0]): Promise<Requests['act'][1]> {
+async function act(api: ApiClient, { job: id, action, seen, path }: Requests['act'][0]): Promise<Requests['act'][1]> {
   switch (action) {
     case 'cancel':
       await api.call('cancel', { job: id });
       return { job: id, lines: ['The job is being ended.'] };
-    case 'apply':
-      return { job: id, lines: linesOf(await api.call('apply', { job: id }), 'Applied', 'In conflict') };
+    case 'apply': {
+      const paths = path === undefined ? {} : { paths: [path] };
+      return { job: id, lines: linesOf(await api.call('apply', { job: id, ...paths }), 'Applied', 'In conflict') };
+    }
     case 'undo':
       return { job: id, lines: linesOf(await api.call('undo', { job: id, cwd: '/' }), 'Taken back', 'Not taken back') };
     case 'again':
@@ -122,6 +130,13 @@ function linesOf({ changes, notices }: ApplyReport, done: string, failed: string
     ...notices,
   ];
   return lines.length === 0 ? ['No file was changed.'] : lines;
+}
+
+/** The variables that activating a virtual environment sets. */
+function variablesOf(activated: NonNullable<JobRecord['again']>['activated']): Record<string, string> {
+  if (activated === undefined) return {};
+  const { variable, folder } = activated;
+  return { [variable]: folder, PATH: `${folder}/bin:${withoutShims(process.env)['PATH'] ?? '/usr/bin:/bin'}` };
 }
 
 /**
@@ -146,6 +161,6 @@ async function runAgain(api: ApiClient, id: string, seen: string): Promise<strin
   const asked = { cwd: again.cwd, submitter: 'page', target, timeout_ms: again.timeout_ms, durable: true };
   const template = jobTemplateOf({ ...asked, ...environmentOf([], process.env, ''), requires: {}, sync: {} });
   const ignore = (): void => undefined;
-  const io = { stdin: null, onStdout: ignore, onStderr: ignore };
+  const io = { stdin: null, onStdout: ignore, onStderr: ignore, variables: variablesOf(again.activated) };
   return (await api.submit({ ...template, command: { kind: 'line', line: command } }, io).result).job_id;
 }

@@ -25,6 +25,8 @@ export interface Row {
   readonly split?: { readonly run: string; readonly command: string };
   /** It has conflicts, or changes that were held back. */
   readonly needsLook?: true;
+  /** It has failed, and not by a mistyped name or because its user ended it. */
+  readonly isFailure?: true;
 }
 
 export type Machine = NodeReport & { readonly isOnBattery: boolean };
@@ -64,9 +66,14 @@ export interface Requests {
   /** Without `offset`, the end of the output so far. */
   readonly output: [{ readonly job: string; readonly offset?: number }, Output];
   readonly diff: [{ readonly job: string }, DiffReport];
-  /** `seen` is the `digest` of the job as the page shows it. */
+  /** `seen` is the `digest` of the job as the page shows it. `path` is absolute, and limits `apply` to one file. */
   readonly act: [
-    { readonly job: string; readonly action: 'cancel' | 'again' | 'apply' | 'undo'; readonly seen: string },
+    {
+      readonly job: string;
+      readonly action: 'cancel' | 'again' | 'apply' | 'undo';
+      readonly seen: string;
+      readonly path?: string;
+    },
     { readonly lines: readonly string[]; readonly job: string },
   ];
   readonly invite: [object, { readonly token: string; readonly seconds: number; readonly notices: readonly string[] }];

@@ -9,9 +9,19 @@ const TEXT_CHARS_MAX = 300;
 
 const brief = (text: string): string => escapeControls(shortened(text, TEXT_CHARS_MAX), '\n\t');
 
+/** Exit codes after Ctrl-C, and after the reader of the output has gone, as with `| head`. */
+const ENDED_BY_USER: ReadonlySet<number | null> = new Set([130, 141]);
+const NO_SUCH_COMMAND = 127;
+const NO_SUCH_NAME: ReadonlySet<string> = new Set(['unknown_node', 'ambiguous_node', 'no_capable_node', 'cwd_missing']);
+
+/** A shell's exit code is only that of its last command, which its user has seen. */
+const isHarmless = ({ return_code: code, error, command }: JobRecord): boolean =>
+  error === null ? code === NO_SUCH_COMMAND || command === 'shell' : NO_SUCH_NAME.has(error.code);
+
 function resultOf(record: JobRecord): Result {
   if (record.state !== 'finished') return record.state === 'running' || record.duration_ms > 0 ? 'running' : 'waiting';
-  return hasSucceeded(record) ? 'ok' : record.reason === 'cancelled' ? 'cancelled' : 'failed';
+  const isCancelled = record.reason === 'cancelled' || (record.error === null && ENDED_BY_USER.has(record.return_code));
+  return hasSucceeded(record) ? 'ok' : isCancelled ? 'cancelled' : 'failed';
 }
 
 function textOf({ reason, return_code: code, signal, error, detail, state }: JobRecord): string {
@@ -55,6 +65,7 @@ export function rowOf(record: JobRecord, nowMs: number): Row {
     submittedMs,
     startMs: hasRun ? Math.max(submittedMs, (endMs ?? nowMs) - durationMs) : null,
     endMs,
+    ...(result === 'failed' && !isHarmless(record) ? { isFailure: true } : {}),
     ...(position === null ? {} : { queue: { position, nodes: record.waits_at ?? [] } }),
     ...(changes !== null && changes.conflicts.length + changes.held_back.length > 0 ? { needsLook: true } : {}),
   };

@@ -12,7 +12,8 @@ import { endAsInterrupted, exitCodeOf, onSignal, signalExitCode } from './exit-c
 import { addChanges, folderInProject, leftLines, NOTHING_SEEN, printChanges } from './changes-view.ts';
 import { jobSpecOf, type JobOptions } from '../job-options.ts';
 import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
-import { JsonOutput, printDimError, printError, printJson, printLine, withOutput, writeTo } from '../output.ts';
+import { JsonOutput, printDimError, printError, printJson, printLine, withOutput } from '../output.ts';
+import { writeJobOutput } from './live-notices.ts';
 import { checkRunsHere, namedOpenFiles, openFilesRefusal, openFilesText } from './open-files.ts';
 import { saysOneLine } from './one-line.ts';
 import {
@@ -169,9 +170,8 @@ async function runJob(
     }
     const isTraced = options.trace === true;
     const isOwnEnd = interrupted() !== null || output.isReaderGone || terminal?.hasEndedJob === true;
-    const untold = { ...result, notices: result.notices.filter((notice) => !waitLine.announced.has(notice)) };
     if (json) printJson({ ...withOutput(result, stdout, stderr), ...(isTraced ? await traceOf(api, result) : {}) });
-    else await reportToPeople(untold, spec, { isOwnEnd, ownName, isOneLine: saysOneLine(options) });
+    else await reportToPeople(result, spec, { isOwnEnd, ownName, isOneLine: saysOneLine(options) });
     if (!json && isTraced) await printTrace(api, result);
     // A job may end well before it learns that its reader has gone. The real program would have failed at that write.
     const isCutShort = result.reason === 'cancelled' || (options.shim === true && exitCodeOf(result) === 0);
@@ -226,7 +226,7 @@ class OutputWriter {
       if (this.#closed.has(stream.fd)) return this.onReaderGone(stream.fd);
       this.#beforeOutput(bytes);
       try {
-        await writeTo(stream, bytes.slice());
+        await writeJobOutput(stream, bytes);
       } catch {
         // The reader has gone, as in `run … | head`.
         this.#closed.add(stream.fd);

@@ -40,7 +40,14 @@ export async function diffOf(store: ProjectStore, job: string, offset: number): 
     git.push(...lines.map((line) => (isApplied ? line : `not in effect here: ${line}`)));
   }
   const more = Math.max(0, all.length - offset - files.length);
-  return { job, notices: noticesOf(job, sets), git: git.slice(0, GIT_LINES_MAX), files, more };
+  return {
+    job,
+    root: store.project.root,
+    notices: noticesOf(job, sets),
+    git: git.slice(0, GIT_LINES_MAX),
+    files,
+    more,
+  };
 }
 
 /** Reads the file here. A held change to an ignored file is compared with that, since its old content is not stored. */

@@ -8,6 +8,9 @@ import { ask } from './server.tsx';
 
 type Action = Requests['act'][0]['action'];
 
+/** When one of these is taken, the next conflict gets its button. */
+const LOSERS_SHOWN_MAX = 10;
+
 /** A button may give way to another one between the two clicks of a double click, so only the first one counts. */
 const onFirstClick =
   (act: () => unknown) =>
@@ -24,6 +27,12 @@ function Question({ record, run }: { readonly record: JobRecord; readonly run: (
         This runs in the background, in <code>{again?.cwd}</code> with the files as they are now,{' '}
         {again?.node === null ? 'on a machine that meshwork chooses' : `on ${node ?? again?.node}`}. It gets no input,
         and the variables of the shell that runs <code>meshwork ui</code>, which may differ from those of the first run.
+        {again?.activated && (
+          <>
+            {' '}
+            The virtual environment <code>{again.activated.folder}</code> is active, as it was then.
+          </>
+        )}
       </p>
       <button onClick={onFirstClick(run)}>Run it</button>
     </div>
@@ -42,13 +51,15 @@ export function Buttons({ info: { record, digest }, diff, isOwn, onDone }: Butto
   // Null while the server is at work.
   const [said, setSaid] = useState<readonly string[] | null>([]);
   const [isAsking, setAsking] = useState(false);
-  const act = async (action: Action): Promise<void> => {
+  const act = async (action: Action, more: { readonly path?: string } = {}): Promise<void> => {
     setSaid(null);
     setAsking(false);
-    const { job, lines } = await ask('act', { job: record.job, action, seen: digest }).catch((error: unknown) => ({
-      job: record.job,
-      lines: [messageOf(error)],
-    }));
+    const { job, lines } = await ask('act', { job: record.job, action, seen: digest, ...more }).catch(
+      (error: unknown) => ({
+        job: record.job,
+        lines: [messageOf(error)],
+      }),
+    );
     setSaid(lines);
     if (job === record.job) onDone();
     else location.hash = linkTo({ id: job });
@@ -56,6 +67,7 @@ export function Buttons({ info: { record, digest }, diff, isOwn, onDone }: Butto
   const has = (...states: DiffFile['state'][]): boolean =>
     diff?.files.some(({ state }) => states.includes(state)) === true;
   const isFinished = record.state === 'finished';
+  const losers = new Set(diff?.files.flatMap(({ state, path }) => (state === 'conflict' ? [path] : [])));
   const offered = [
     ['cancel', 'Cancel', !isFinished, 'Ends its processes.'],
     ['again', 'Run again…', isFinished && isOwn && record.again !== undefined, 'Shows what would run, and where.'],
@@ -79,6 +91,17 @@ export function Buttons({ info: { record, digest }, diff, isOwn, onDone }: Butto
             ),
         )}
       </div>
+      {[...losers].slice(0, LOSERS_SHOWN_MAX).map((path) => (
+        <p key={path}>
+          <button
+            disabled={said === null}
+            onClick={onFirstClick(() => act('apply', { path: `${diff?.root}/${path}` }))}
+          >
+            Take the version that lost
+          </button>{' '}
+          <code>{path}</code>
+        </p>
+      ))}
       {isAsking && <Question record={record} run={() => act('again')} />}
       <div role="status">
         {said?.map((line) => (

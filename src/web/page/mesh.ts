@@ -57,7 +57,7 @@ export const isWork = ({ command }: Row): boolean => command !== 'shell';
 /** The last failure of each command in each project, unless it has succeeded there since. The latest comes first. */
 export function failuresOf(rows: readonly Row[], sinceMs: number): Row[] {
   const ended = rows
-    .filter(({ result, endMs }) => (result === 'failed' || result === 'ok') && (endMs ?? 0) > sinceMs)
+    .filter(({ result, isFailure, endMs }) => (isFailure === true || result === 'ok') && (endMs ?? 0) > sinceMs)
     .sort((a, b) => (a.endMs ?? 0) - (b.endMs ?? 0));
   const last = new Map(ended.map((row) => [JSON.stringify([row.origin, row.project, row.command]), row]));
   return [...last.values()].filter((row) => row.result !== 'ok').sort((a, b) => (b.endMs ?? 0) - (a.endMs ?? 0));
