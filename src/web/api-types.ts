@@ -72,7 +72,7 @@ export interface Requests {
       readonly job: string;
       readonly action: 'cancel' | 'again' | 'apply' | 'undo';
       readonly seen: string;
-      readonly path?: string;
+      readonly path?: string | undefined;
     },
     { readonly lines: readonly string[]; readonly job: string },
   ];
