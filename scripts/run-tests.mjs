@@ -32,6 +32,8 @@ const NODE_ARM64 = '20.20.2';
 const PNPM = '10.33.0';
 /** From version 12 on, npm skips install scripts that nobody has approved. */
 const NPM = '12.2.3';
+/** One of the runners whose suites are split. */
+const JEST = '30.5.2';
 /** Build tools from conda-forge, by the folder that test/fixtures/real-tools.ts looks into. */
 const CONDA_TOOLS = {
   tools: ['uv=0.12.21', 'sccache=0.11.0', 'git-lfs=3.7.1', 'go-nocgo=1.26.3', 'mise=2026.4.3'],
@@ -162,7 +164,7 @@ async function newestNode() {
 async function installTools() {
   const root = join(work, 'installed');
   environment.TEST_TOOLS = root;
-  await Promise.all([installed('pnpm', PNPM), installed('npm', NPM), installFromConda(root)]);
+  await Promise.all([installed('pnpm', PNPM), installed('npm', NPM), installed('jest', JEST), installFromConda(root)]);
 }
 
 async function installFromConda(root) {

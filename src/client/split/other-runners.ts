@@ -66,7 +66,7 @@ export async function pytest({ program, words, settings }: Call): Promise<Runner
   const junit = '--junitxml --junit-xml';
   const args = new Arguments(words, {
     flags: '',
-    valued: `${junit} -c -o -p -k -m --rootdir`,
+    valued: `${junit} -c -o -p -k -m --rootdir --cov-report --cov-fail-under`,
     whole: `-f --looponfail --pdb --trace --co --collect-only --lf --last-failed --sw --stepwise --splits --shard-id
       --html --json-report --report-log --cov-append --testmon --fixtures --markers --setup-only --setup-plan`,
     keepsFilters: true,
@@ -80,7 +80,7 @@ export async function pytest({ program, words, settings }: Call): Promise<Runner
     line(
       writing('meshwork_split.py', PYTEST_PLUGIN),
       `PYTHONPATH="$mw\${PYTHONPATH:+:$PYTHONPATH}" COVERAGE_FILE="$mw/${data}"`,
-      line(program, '-p meshwork_split', args.without(`${junit} --cov-report=* --cov-fail-under=*`)),
+      line(program, '-p meshwork_split', args.without(`${junit} --cov-report --cov-fail-under`)),
     );
   const gather = 'rm -f .coverage && for f in "$parts"/*; do cp "$f" ".coverage.part${f##*/}"; done &&';
   // Without tests, pytest-cov only combines, reports and judges, as its options and settings say.
@@ -99,7 +99,7 @@ export async function pytest({ program, words, settings }: Call): Promise<Runner
     run: (ids) =>
       `printf %s ${quoted([ids.join('\n')])} >"$mw/part" && (${line(
         start(hasPlugin ? 'out/coverage' : 'data'),
-        hasPlugin ? '--cov-fail-under=0' : '',
+        hasPlugin ? '--cov-report= --cov-fail-under=0' : '',
         UNLESS_NO_TESTS,
       )})${coverage === undefined ? '' : joined}`,
     read: ({ report }) => reportOfCases(pytestCases(report())),

@@ -13,7 +13,7 @@ import { line, quoted, RunsWhole, type Call, type Runner, type Word } from './ru
 
 const SCRIPT_DEPTH_MAX = 8;
 const PATH = String.raw`(?:\S*/)?`;
-const PYTHON = String.raw`${PATH}python[\d.]*(?: -[BEIsSuO]+| -[WX] ?\S+)* -m `;
+const PYTHON = String.raw`${PATH}python[\d.]*(?: -[BsuO]+| -[WX] ?\S+)* -m `;
 /** Programs that only start the runner. Behind any other program, such as `c8`, the suite runs whole. */
 const STARTERS = String.raw`(?:(?:npx|bunx|pnpm(?: exec)?|yarn|npm exec --|(?:uv|poetry|pipenv|pdm) run)(?: --(?:with|extra|group|python|package) \S+| -\S+)* )?`;
 const NODE = String.raw`(?:node(?: --\S+)* )?${PATH}`;
