@@ -47,6 +47,7 @@ export interface JobOptions extends SyncOptions {
   readonly splitId?: string;
   /** Set by `meshwork shell`. */
   readonly isShell?: boolean;
+  readonly record?: boolean;
 }
 
 /** Adds the options that `run`, `map` and `explain` share, and for `run` those that `map` lacks. */
@@ -126,6 +127,7 @@ export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: 
       sync: syncSpecOf(options, cwd, options.local === true),
       ...(options.ports === false ? { ports: 'none' } : {}),
       ...(options.isShell === true ? { shell: true } : {}),
+      ...(options.record === false ? { unrecorded: true } : {}),
     }),
   };
 }

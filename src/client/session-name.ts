@@ -7,11 +7,16 @@ const AGENT_SESSIONS = [
   ['claude', 'CLAUDE_CODE_SESSION_ID'],
 ] as const;
 
+type Variables = Readonly<Record<string, string | undefined>>;
+
 /** Names the submitter, for fair turns in the queue: by a coding agent's session, or else by the terminal. */
-export function sessionOf(env: Readonly<Record<string, string | undefined>>, otherwise: string): string {
+export const sessionOf = (env: Variables, otherwise: string): string =>
+  agentSessionOf(env) ?? terminalOf() ?? otherwise;
+
+export function agentSessionOf(env: Variables): string | null {
   for (const [agent, variable] of AGENT_SESSIONS) {
     const id = env[variable];
     if (id !== undefined && id !== '') return `${agent}:${id}`.slice(0, SUBMITTER_CHARS_MAX);
   }
-  return terminalOf() ?? otherwise;
+  return null;
 }

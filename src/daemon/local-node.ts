@@ -159,7 +159,7 @@ export class LocalNode {
         originJobs.attach(job, streams, { stdout, stderr }, onEvent, environment),
       clientGone: (job) => {
         // A client of a daemon that is restarted comes back to the next one.
-        if (!this.#restarting) originJobs.cancel(job);
+        if (!this.#restarting) originJobs.clientGone(job);
       },
       detach: async ({ job }) => ({ detached: await originJobs.detach(job) }),
       signal: ({ job, signal }) => ({ noted: originJobs.setStopSignal(job, signal) }),

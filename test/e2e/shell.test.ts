@@ -17,7 +17,7 @@ it.each([
   const root = peer.project({ 'src/note.txt': 'first\n' });
   const tmux = await Tmux.open((line) => peer.type('desk', join(root, 'src'), line), columns);
   tmux.enter('meshwork shell');
-  await tmux.shows(/opening a shell on tower\n[^]*there\$$/);
+  await tmux.shows(/opening a shell on tower;[^]*there\$$/);
   tmux.press('C-c', 'C-c', 'C-c');
   await tmux.shows(/\^C\nthere\$$/);
   tmux.enter('top');

@@ -83,6 +83,12 @@ describe.runIf(hasCommit(THIRD_RELEASE))('nodes and homes of the third release',
       changes: { held_back: ['.mcp.json'], conflicts: [] },
     });
     holding = next.job_id;
+    if (name !== 'desk' || step !== 1) return;
+    const unrecorded = await desk.run(['shell', 'tower', '--no-record'], { cwd: project, input: 'true\n' });
+    expect([unrecorded.code, unrecorded.stderr.toString()]).toEqual([
+      125,
+      expect.stringContaining('records every shell'),
+    ]);
   });
 
   it('leaves a repository of which `git gc` has nothing to say', () => {

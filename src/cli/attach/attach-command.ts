@@ -160,7 +160,7 @@ async function follow(
       onBytes: async (bytes) => {
         // After leaving, this process still sends the last keys, but the terminal is the user's again.
         if (hasLeft) return;
-        terminal?.onOutput(bytes);
+        await terminal?.onOutput(bytes);
         await writeJobOutput(process.stdout, bytes);
       },
       onGap: (from, to) => printError(gapText('merged', from, to)),

@@ -25,6 +25,8 @@ export function addShellCommand(program: Command, { context, act }: Wiring): voi
         'set a variable; without a value, to the one it has here; may be repeated',
         repeat,
       )
+      .option('--need <capability>', 'as for `run`; with tool:sudo the shell can use sudo; may be repeated', repeat)
+      .option('--no-record', 'keep none of its output; otherwise every node of the mesh can read it with `logs`')
       .option('--no-ports', 'open none of its TCP ports here, and lead none of this machine to it')
       .option('--no-sync', 'send no files, and open the shell in the home of that node')
       .allowExcessArguments(),
@@ -45,7 +47,12 @@ async function shellCommand(context: CliContext, node: string | undefined, given
   if (node === '') throw new MeshError('bad_argument', 'the name of the node is empty; no shell was opened');
   const words = ['sh', '-c', shellLine(process.env['SHELL'])];
   const options = { ...given, isShell: true, ...(given.sync === false ? { cwd: homedir() } : {}) };
-  const on = node ?? (await withApi(context.connect, (api) => bestOtherNode(api, words, options)));
+  const { id: on, name } =
+    node !== undefined
+      ? { id: node, name: node }
+      : await withApi(context.connect, (api) => bestOtherNode(api, words, options));
+  const recorded = given.record === false ? '' : '; it is recorded, and every node can read that (see --no-record)';
+  if (node === undefined || process.stderr.isTTY) printError(`opening a shell on ${name}${recorded}`);
   return runCommand(context, words, { ...options, on });
 }
 
@@ -57,7 +64,11 @@ function shellLine(shellHere = ''): string {
 }
 
 /** Names the best other node for the shell: one of this platform before others, then the idlest. */
-async function bestOtherNode(api: ApiClient, words: readonly string[], options: JobOptions): Promise<string> {
+async function bestOtherNode(
+  api: ApiClient,
+  words: readonly string[],
+  options: JobOptions,
+): Promise<Pick<NodeReport, 'id' | 'name'>> {
   const { nodes, local_node: self } = await api.call('status', {});
   const here = nodes.find(({ id }) => id === self);
   const unlike = ({ os, arch }: NodeReport): number => Number(os !== here?.os || arch !== here.arch);
@@ -71,10 +82,7 @@ async function bestOtherNode(api: ApiClient, words: readonly string[], options: 
   const refusals: string[] = [];
   for (const { id, name } of others) {
     const report = await api.call('explain', { spec: jobSpecOf(words, { ...options, on: id }, true) });
-    if (report.would_run_on_id === id) {
-      printError(`opening a shell on ${name}`);
-      return id;
-    }
+    if (report.would_run_on_id === id) return { id, name };
     const reasons = report.rejected.find((one) => one.id === id)?.reasons.map(({ text }) => text);
     refusals.push(`  ${name}: ${reasons?.join('; ') ?? report.error?.message ?? report.route}`);
   }

@@ -47,13 +47,20 @@ function closeStdio(): void {
   for (const fd of [0, 1, 2]) ifThere(() => closeSync(fd), ['EBADF']);
 }
 
-/** Has `act` handle the first signal. A second one ends this process at once, and the daemon then ends its jobs. */
-export function onSignal(act: (signal: StopSignal) => void, ignoresHangup = false): () => StopSignal | null {
+/**
+ * Has `act` handle the first signal. A second one ends this process at once, and the daemon then ends its jobs.
+ * @param isTaken may handle a signal itself, which then does not count
+ */
+export function onSignal(
+  act: (signal: StopSignal) => void,
+  ignoresHangup = false,
+  isTaken?: (signal: StopSignal) => boolean,
+): () => StopSignal | null {
   let first: StopSignal | null = null;
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.on(signal, () => {
       if (signal === 'SIGHUP') process.once('exit', closeStdio);
-      if (signal === 'SIGHUP' && ignoresHangup) return;
+      if ((signal === 'SIGHUP' && ignoresHangup) || isTaken?.(signal) === true) return;
       if (first !== null) process.exit(signalExitCode(signal));
       first = signal;
       act(signal);

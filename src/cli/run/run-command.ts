@@ -27,7 +27,7 @@ import {
 import { controlJob, reportLeft } from '../attach/job-control.ts';
 import { WaitLine } from '../progress-bar.ts';
 import { printTrace, traceOf, tracedInPlace } from './trace-view.ts';
-import { getsTerminal, LentTerminal, terminalSize } from './terminal.ts';
+import { getsTerminal, isTyped, LentTerminal, withTerminal } from './terminal.ts';
 
 /** `run`: passes on output and exit code. Ctrl-C goes to the command's terminal; without one it ends the job. */
 export async function runCommand(context: CliContext, words: readonly string[], options: JobOptions): Promise<number> {
@@ -96,7 +96,8 @@ async function runWithOpenFiles(
 /** Submits a job and prints its id. Its stdin is empty, or with `--tty` a terminal that waits for `attach`. */
 async function runInBackground(context: CliContext, words: readonly string[], options: JobOptions): Promise<number> {
   const { connect, json } = context;
-  const asked = { ...jobSpecOf(words, options, false), terminal: options.tty === true ? terminalSize() : null };
+  const plain = jobSpecOf(words, options, false);
+  const asked = options.tty === true ? withTerminal(plain) : plain;
   const junit = options.junit === undefined ? [] : [`--junit=${resolve(options.junit)}`];
   const spec = options.split === true ? asOwnJob(asked, context, junit) : asked;
   return withApi(connect, async (api) => {
@@ -111,6 +112,12 @@ async function runInBackground(context: CliContext, words: readonly string[], op
   });
 }
 
+const inForeground = (spec: JobSpec, { shim }: JobOptions, terminal: LentTerminal | null): JobSpec => ({
+  ...(terminal === null ? spec : withTerminal(spec, terminal.stty)),
+  ...(isTyped() ? { typed: true } : {}),
+  ...(shim === true && terminal === null && hasOneOutput() ? { merge: true } : {}),
+});
+
 /** Runs a job and reports its end. @param terminal null if the command gets pipes */
 async function runJob(
   connect: Connect,
@@ -121,17 +128,13 @@ async function runJob(
   notices: readonly string[] = [],
 ): Promise<number> {
   const stdin = terminal !== null ? terminal.keys : options.n === true ? null : stdinToPassOn(options);
-  const spec: JobSpec = {
-    ...jobSpecOf(words, options, stdin !== null),
-    terminal: terminal === null ? null : terminalSize(),
-    ...(options.shim === true && terminal === null && hasOneOutput() ? { merge: true } : {}),
-  };
+  const spec = inForeground(jobSpecOf(words, options, stdin !== null), options, terminal);
   const api = await connect();
   const stdout = new JsonOutput();
   const stderr = new JsonOutput();
   const output = new OutputWriter((bytes) => {
     waitLine.clear();
-    terminal?.onOutput(bytes);
+    return terminal?.onOutput(bytes) ?? bytes;
   });
   const job = api.submit(spec, {
     stdin,
@@ -144,8 +147,10 @@ async function runJob(
     },
   });
   // The command learns by SIGPIPE that its reader has gone, as it would here, so its changes come home.
-  output.onReaderGone = (fd) => job.closeOutput(fd === 1 ? 'stdout' : 'stderr');
-  const interrupted = onSignal((signal) => job.cancel(signal), options.nohup);
+  output.onReaderGone = (fd) => {
+    if (terminal?.takesSignal('SIGHUP') !== true) job.closeOutput(fd === 1 ? 'stdout' : 'stderr');
+  };
+  const interrupted = onSignal((signal) => job.cancel(signal), options.nohup, terminal?.takesSignal);
   // Opening stdout and stderr takes milliseconds, so it is left until here, when the job has been sent.
   const waitLine = new WaitLine(process.stderr, printError);
   const endControl = controlJob(job, terminal, options);
@@ -205,13 +210,16 @@ async function reportToPeople(result: RunObject, { cwd, sync }: JobSpec, telling
   printChanges(seen, cwd, root);
 }
 
+/** Gives the bytes to show in place of these. */
+type BeforeOutput = (bytes: Uint8Array) => Uint8Array | Promise<Uint8Array>;
+
 /** Writes the command's output to stdout and stderr, and notices when their reader has gone. */
 class OutputWriter {
   onReaderGone: (fd: number) => void = () => undefined;
   readonly #closed = new Set<number>();
-  readonly #beforeOutput: (bytes: Uint8Array) => void;
+  readonly #beforeOutput: BeforeOutput;
 
-  constructor(beforeOutput: (bytes: Uint8Array) => void) {
+  constructor(beforeOutput: BeforeOutput) {
     this.#beforeOutput = beforeOutput;
   }
 
@@ -220,11 +228,11 @@ class OutputWriter {
   }
 
   writer(name: 'stdout' | 'stderr'): (bytes: Uint8Array) => Promise<void> {
-    return async (bytes) => {
+    return async (written) => {
       const stream = process[name];
       // A restarted daemon does not know that this output is closed, so it is told again.
       if (this.#closed.has(stream.fd)) return this.onReaderGone(stream.fd);
-      this.#beforeOutput(bytes);
+      const bytes = await this.#beforeOutput(written);
       try {
         await writeJobOutput(stream, bytes);
       } catch {

@@ -1,18 +1,25 @@
 import { spawnSync } from 'node:child_process';
 import { PassThrough } from 'node:stream';
+import { isatty } from 'node:tty';
 import { MeshError } from '../../util/errors.ts';
 import { TerminalModes } from '../../util/terminal-modes.ts';
 import { isStdinNull } from '../../platform/shared-streams.ts';
 import { system } from '../../platform/system/this-system.ts';
-import type { JobEvent, TerminalSize } from '../../client/types.ts';
+import { isIdInUse } from '../../platform/signals.ts';
+import type { JobEvent, JobSpec, StopSignal, TerminalSize } from '../../client/types.ts';
+import { agentSessionOf } from '../../client/session-name.ts';
 import type { JobOptions } from '../job-options.ts';
 import { noteRawTerminal, printText } from '../output.ts';
 import { LeaveKeys } from '../attach/leave-keys.ts';
 import { type Steer, steerOrTell, Suspension } from '../attach/suspension.ts';
+import { signalExitCode } from './exit-code.ts';
+import { KeyDemand } from './key-demand.ts';
+import { ownSttyWords } from './terminal-settings.ts';
 
 const CELLS_MAX = 10_000;
 const CTRL_C = 3;
 const CTRL_Z = 0x1a;
+const CTRL_BACKSLASH = 0x1c;
 const FOREGROUND_POLL_MS = 200;
 /** So many Ctrl-C within this time end the job, whatever its command does with them. */
 const ENDING_COUNT = 3;
@@ -25,10 +32,19 @@ export function getsTerminal({ tty, n: isWithoutStdin }: JobOptions, json: boole
   return process.stdin.isTTY && process.stdout.isTTY && process.stderr.isTTY && system.isInForeground();
 }
 
+/** Whether a person has typed the command: it runs in the foreground of a terminal, and not for a coding agent. */
+export const isTyped = (): boolean =>
+  (isatty(0) || isatty(2)) && agentSessionOf(process.env) === null && system.isInForeground();
+
 export const terminalSize = (): TerminalSize => ({
   columns: cells(process.stdout.columns, 80),
   rows: cells(process.stdout.rows, 24),
 });
+
+/** Gives a job a terminal with the size and the settings of this one. */
+export function withTerminal(spec: JobSpec, stty: string[] = ownSttyWords()): JobSpec {
+  return { ...spec, terminal: terminalSize(), ...(stty.length === 0 ? {} : { context: { ...spec.context, stty } }) };
+}
 
 /** What the terminal needs from the job that it is lent to. */
 export interface Borrower {
@@ -41,15 +57,22 @@ export interface Borrower {
 }
 
 /**
- * The terminal that is lent to a job. While the command waits for a node, Ctrl-C ends the wait. Once it runs, the
- * terminal is in raw mode, so that the command gets every key, Ctrl-C too. In the end that mode is always reset. While
- * this process is stopped or in the background, the terminal is the shell's.
+ * The terminal that is lent to a job. While the command waits for a node, Ctrl-C ends the wait. Once it runs and
+ * wants keys (see KeyDemand), the terminal is in raw mode, so that the command gets every key, Ctrl-C too. In the end
+ * that mode is always reset. While this process is stopped or in the background, the terminal is the shell's.
  */
 export class LentTerminal {
   hasEndedJob = false;
   /** What is typed for the job. */
   readonly keys = new PassThrough();
+  readonly stty = ownSttyWords();
   readonly #isShell: boolean;
+  /** Whether keys are left unread until the command wants some. */
+  readonly #sparesKeys: boolean;
+  /** Null once keys are read. */
+  #demand: KeyDemand | null = null;
+  #isRunning = false;
+  #lastShown = '';
   #job: Borrower | null = null;
   #suspension: Suspension | null = null;
   #leaveKeys: LeaveKeys | null = null;
@@ -60,21 +83,25 @@ export class LentTerminal {
   #pollAgain: NodeJS.Timeout | undefined;
   #interruptsMs: readonly number[] = [];
 
-  private constructor(isShell: boolean) {
-    this.#isShell = isShell;
+  private constructor({ isShell, tty, shim }: JobOptions) {
+    this.#isShell = isShell === true;
+    // Unread, Ctrl-C is a signal to the whole process group. A script that calls `run` is promised that it gets none.
+    const maySignal = shim === true || isIdInUse(-process.pid);
+    const hasUsualSignals = !this.stty.includes('intr') && !this.stty.includes('quit');
+    this.#sparesKeys = !this.#isShell && tty !== true && maySignal && hasUsualSignals;
   }
 
   /** @throws MeshError `bad_argument` if stdin or stdout is no terminal */
-  static open({ isShell }: JobOptions): LentTerminal {
+  static open(options: JobOptions): LentTerminal {
     const missing = [...(process.stdin.isTTY ? [] : ['stdin']), ...(process.stdout.isTTY ? [] : ['stdout'])];
-    if (missing.length === 0) return new LentTerminal(isShell === true);
+    if (missing.length === 0) return new LentTerminal(options);
     const text = `--tty needs a terminal, and ${missing.join(' and ')} here ${missing.length === 1 ? 'is none' : 'are none'}; nothing was run: leave --tty out`;
     throw new MeshError('bad_argument', text);
   }
 
   /** Whether Ctrl-C went to the command as a key, so that no process here got a SIGINT. */
   get hasKeptInterrupt(): boolean {
-    return this.#interruptsMs.length > 0;
+    return this.#demand === null && this.#interruptsMs.length > 0;
   }
 
   /** Call this before the job runs. The job then gets each new size of the terminal, and is stopped at Ctrl-Z. */
@@ -83,7 +110,10 @@ export class LentTerminal {
     this.#suspension = new Suspension(job.steer, this);
     this.#leaveKeys = job.leave === null ? null : new LeaveKeys(this.#pass, job.leave, !this.#isShell);
     this.keys.on('drain', this.#read);
-    process.stdin.on('data', this.#onTyped).on('end', this.#endKeys).on('error', this.#endKeys);
+    if (this.#sparesKeys && job.leave === null) this.#demand = new KeyDemand(job.steer, () => this.#takeKeys());
+    if (this.#demand !== null) process.stdin.pause();
+    process.stdin.on('data', this.#onTyped).on('end', this.#onClosed).on('error', this.#onClosed);
+    process.on('SIGQUIT', this.#onQuit);
     process.stdout.on('resize', this.#onResize);
     process.on('SIGCONT', this.onContinue);
     process.on('exit', this.#restore);
@@ -99,16 +129,31 @@ export class LentTerminal {
 
   /** Sends keys to the command only while it runs: before and after that, Ctrl-C may end the job. */
   onEvent(event: JobEvent): void {
-    if (event.kind === 'state') this.#setRaw(event.state === 'running' && event.node !== null);
+    if (event.kind === 'state') this.#setRunning(event.state === 'running' && event.node !== null);
   }
+
+  /** Handles a signal that stands for a key or for a closed window. @returns false if it is to end the job */
+  readonly takesSignal = (signal: StopSignal): boolean => {
+    if (signal !== 'SIGHUP' || !this.#isShell) return signal === 'SIGINT' && this.#typeSignalKey(CTRL_C);
+    this.#onClosed();
+    return true;
+  };
 
   /**
    * Must be called before output is shown. An editor's first bytes may ask the terminal something, and the answer must
    * reach the editor. They may come before the event that the command runs.
+   * @returns the bytes to show
    */
-  onOutput(bytes: Uint8Array): void {
-    this.#setRaw(true);
-    this.#modes.read(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1'));
+  async onOutput(bytes: Uint8Array): Promise<Uint8Array> {
+    const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
+    this.#setRunning(true);
+    this.#modes.read(text);
+    // Only a raw terminal can show a line feed without a carriage return.
+    if (this.#demand !== null && /[^\r]\n/.test(this.#lastShown + text)) this.#takeKeys();
+    this.#lastShown = text.slice(-1);
+    await this.#demand?.beforeOutput(text);
+    // Unless it is raw, this terminal adds the carriage returns again.
+    return Buffer.from(this.#demand === null ? text : text.replaceAll('\r\n', '\n'), 'latin1');
   }
 
   /** Gives the terminal to the user's shell, as it was before the program changed it. */
@@ -149,13 +194,42 @@ export class LentTerminal {
     this.#restore();
     this.#job = null;
     this.#suspension?.close();
+    this.#demand?.stop();
+    process.off('SIGQUIT', this.#onQuit);
     clearTimeout(this.#pollAgain);
-    process.stdin.off('data', this.#onTyped).off('end', this.#endKeys).off('error', this.#endKeys).pause();
+    process.stdin.off('data', this.#onTyped).off('end', this.#onClosed).off('error', this.#onClosed).pause();
     process.stdout.off('resize', this.#onResize);
     process.off('SIGCONT', this.onContinue);
     process.off('exit', this.#restore);
-    this.#endKeys();
+    this.keys.end();
   }
+
+  #setRunning(isRunning: boolean): void {
+    this.#isRunning = isRunning;
+    if (isRunning) this.#demand?.start();
+    this.#setRaw(isRunning);
+  }
+
+  #takeKeys(): void {
+    this.#demand?.stop();
+    this.#demand = null;
+    this.#setRaw(this.#isRunning);
+    this.#read();
+  }
+
+  /** Passes on the key of which this terminal has made a signal. @returns false if the signal stands for no key */
+  #typeSignalKey(key: number): boolean {
+    if (this.#demand === null || this.#job === null || !this.#isRunning || this.hasEndedJob) return false;
+    // The job's terminal echoes the key, too. Its echo overwrites the one here.
+    printText('\b\b');
+    this.#pass(Uint8Array.of(key));
+    this.#countInterrupts(Uint8Array.of(key));
+    return true;
+  }
+
+  readonly #onQuit = (): void => {
+    if (!this.#typeSignalKey(CTRL_BACKSLASH)) process.exit(signalExitCode('SIGQUIT'));
+  };
 
   #showProgram(): void {
     printText(this.#modes.setting);
@@ -165,7 +239,7 @@ export class LentTerminal {
   }
 
   #setRaw(raw: boolean): void {
-    this.#wantsRaw = raw && this.#job !== null && !this.hasEndedJob;
+    this.#wantsRaw = raw && this.#job !== null && this.#demand === null && !this.hasEndedJob;
     this.#switchMode(this.#wantsRaw && !this.#isGivenBack);
   }
 
@@ -207,10 +281,15 @@ export class LentTerminal {
 
   /** Reads keys only in the foreground, since the system stops a process that reads its terminal in the background. */
   readonly #read = (): void => {
-    if (this.#job !== null && !this.#isGivenBack) process.stdin.resume();
+    if (this.#job !== null && this.#demand === null && !this.#isGivenBack) process.stdin.resume();
   };
 
-  readonly #endKeys = (): void => void this.keys.end();
+  /** A shell must not see the end of its input. The daemon keeps it for `attach` once this process is gone. */
+  readonly #onClosed = (): void => {
+    if (!this.#isShell) return void this.keys.end();
+    process.removeAllListeners('SIGHUP');
+    process.kill(process.pid, 'SIGHUP');
+  };
 
   readonly #onResize = (): void => this.#job?.resize(terminalSize());
 

@@ -222,18 +222,21 @@ test('a peer that goes takes its leases with it, and its running commands end', 
 });
 
 test.each([
-  ['fell silent', 0, 60_000],
-  ['was closed', 14_000, 75_000],
-])('a command whose link %s ends a minute after that', (_, heardAtMs, endsAtMs) => {
+  ['fell silent', 0, undefined, 60_000],
+  ['was closed', 14_000, undefined, 75_000],
+  ['fell silent', 0, 43_200_000, 43_200_000],
+])('a command whose link %s ends after a minute, or the time that it asks for', (_, heardAtMs, askedMs, endsAtMs) => {
   const world = new World(1, 60_000);
   world.reserve(A, 1);
   const { job, attempt, command } = world.message(1);
   const lease = base32(Uint8Array.of(1, 0, 0, 0, 0, 0, 0, 0, 0)) as LeaseId;
-  const spec = { command, env: {}, umask: 18, timeout_ms: null, stdin: false, ...PLAIN_ATTEMPT };
+  const spec = { command, env: {}, umask: 18, timeout_ms: null, stdin: false, ...PLAIN_ATTEMPT, reconnect_ms: askedMs };
   const streams = { stdin: null, stdout: 1, stderr: 2 };
   const message = { t: 'job.start', job, attempt, lease, spec, cwd: '/', streams, window_bytes: 1 } as const;
   world.step({ kind: 'message', from: A, message });
   world.nowMs = 15_000;
   world.step({ kind: 'link_down', peer: A, heardAtMs });
   expect(world.executor.nextDeadlineMs()).toBe(endsAtMs);
+  world.nowMs = endsAtMs;
+  expect(world.step({ kind: 'timer' })).toMatchObject([{ kind: 'kill', awayMs: askedMs ?? 60_000 }]);
 });

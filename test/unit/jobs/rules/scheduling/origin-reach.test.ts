@@ -7,18 +7,20 @@ import { jobId, one, OriginWorld, slotless } from './origin-world.ts';
 
 interface Setting {
   readonly reconnectMs?: number;
+  readonly longWaitMs?: number;
   readonly isBackground?: boolean;
   readonly terms?: Partial<JobTerms>;
   readonly beta?: Overrides;
 }
 
 /** A job that has run on `beta` for ten seconds, over a link that answers each probe unless it is cut. */
-function running({ reconnectMs = 60_000, isBackground = false, terms = {}, beta = {} }: Setting = {}) {
+function running({ reconnectMs = 60_000, longWaitMs, isBackground = false, terms = {}, beta = {} }: Setting = {}) {
   const link = { heardAtMs: 0 as number | null, isCut: false };
   const world = new OriginWorld([slotless, one('beta', beta)], {
     timings: timingsOf({ ...DEFAULT_PATIENCE, reconnectMs }),
     heardAtMs: () => link.heardAtMs,
     endsWithClient: () => !isBackground,
+    longWaitMs: () => longWaitMs,
   });
   const job = world.submit(1, terms);
   world.run('beta', job);
@@ -48,6 +50,7 @@ function running({ reconnectMs = 60_000, isBackground = false, terms = {}, beta 
 describe('a node with a job that falls silent', () => {
   test.each([
     ['in the foreground', {}, 'ends', 60_000],
+    ['typed at a terminal', { longWaitMs: 100_000 }, 'ends', 100_000],
     ['in the background', { isBackground: true }, 'unknown', 60_000],
     ['with less patience than a link has', { reconnectMs: 5000 }, 'ends', 20_000],
     ['with a time limit', { terms: { timeoutMs: 30_000 } }, 'given_up', 32_000],

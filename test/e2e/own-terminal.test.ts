@@ -1,0 +1,116 @@
+/** The terminal stays the user's: keys typed ahead, its settings, a closed window, and what is recorded. */
+import { spawnSync } from 'node:child_process';
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { Tmux } from '../fixtures/tmux.ts';
+
+const POLL = { timeout: 60_000, interval: 100 };
+let mesh: TestMesh;
+let cwd: string;
+
+beforeAll(async () => {
+  mesh = await TestMesh.start(['desk', 'tower']);
+  cwd = mesh.folder('work');
+  writeFileSync(join(cwd, 'mw'), `#!/bin/sh\nexec '${process.execPath}' '${CLI}' "$@"\n`, { mode: 0o755 });
+  writeFileSync(join(cwd, 'Makefile'), 'test:\n\t@echo begun; until [ -e gate ]; do sleep 0.05; done; echo over\n');
+});
+afterAll(() => mesh.stop());
+
+const terminal = (): Promise<Tmux> =>
+  Tmux.open((line) => startProgram('sh', ['-c', line], { cwd, env: { MESHWORK_HOME: mesh.node('desk').home } }).done);
+const shells = async () =>
+  (await mesh.node('desk').ask((api) => api.call('jobs', { all: false }))).jobs.filter(
+    ({ command, state }) => command === 'shell' && state !== 'finished',
+  );
+
+async function openShell(flags = ''): Promise<Tmux> {
+  const tmux = await terminal();
+  tmux.enter(`./mw shell tower ${flags}`);
+  tmux.enter(`unset HISTFILE; PS1='there$ '; kept=$((6 * 7))`);
+  await tmux.shows(/there\$$/);
+  return tmux;
+}
+
+// Only Linux shows what a process waits for.
+describe.runIf(process.platform === 'linux')('keys', () => {
+  it.each(['desk', 'tower'])("a line typed ahead of a job on %s is run by the user's shell", async (node) => {
+    rmSync(join(cwd, 'gate'), { force: true });
+    const tmux = await terminal();
+    tmux.enter(`./mw run --on ${node} -- make -j2 test`);
+    await tmux.shows(/begun/);
+    tmux.enter('echo ahead $((6 * 7))');
+    await tmux.shows(/begun\necho ahead/);
+    writeFileSync(join(cwd, 'gate'), '');
+    await tmux.shows(/\nover\n[^]*ahead 42/);
+  });
+
+  it('reach a command that asks late, and its password is not shown', async () => {
+    rmSync(join(cwd, 'gate'), { force: true });
+    const tmux = await terminal();
+    tmux.enter(`./mw run --on tower -- 'make; read a; stty -echo; printf word:; read b; echo "$a \${#b}"'`);
+    await tmux.shows(/begun/);
+    tmux.enter('early');
+    writeFileSync(join(cwd, 'gate'), '');
+    await tmux.shows(/\nword:$/);
+    tmux.enter('secret');
+    await tmux.shows(/word:early 6/);
+  });
+
+  it('Ctrl-C reaches a command that reads nothing, and its own exit code counts', async () => {
+    const tmux = await terminal();
+    tmux.enter(`./mw run --on tower -- 'trap "exit 7" INT; echo ready; while :; do sleep 0.05; done'; echo code $?`);
+    await tmux.shows(/\nready$/);
+    tmux.press('C-c');
+    await tmux.shows(/code 7/);
+  });
+});
+
+it("a job's terminal has the settings of the user's", async () => {
+  const tmux = await terminal();
+  tmux.enter(`stty iutf8 erase ^H; ./mw run --tty --on tower -- 'echo ready; head -n 1 | od -An -tx1'`);
+  await tmux.shows(/\nready$/);
+  tmux.press('-H', 'c3', 'a9', '08', '65', '0d');
+  await tmux.shows(/\n +65 +0a\n/);
+});
+
+describe('a shell', () => {
+  it('says that it is recorded, outlasts its window, is named by the next one, and is what `attach` takes', async () => {
+    const first = await openShell();
+    expect(first.screen).toMatch(/meshwork: opening a shell on tower; .*recorded.*--no-record/);
+    first.closeWindow();
+    await expect.poll(shells, POLL).toMatchObject([{ background: true, state: 'running' }]);
+    const server = (await mesh.node('desk').must(['run', '--background', '--', 'sleep 600'], { cwd })).trim();
+
+    const second = await openShell();
+    expect(second.screen).toMatch(/an earlier shell of yours still runs on tower: .*attach \w+/);
+    second.enter('exit');
+    await second.shows(/\nhere\$$/);
+    second.enter('./mw attach');
+    await second.shows(/\(shell\)/);
+    second.enter('echo kept $kept; exit');
+    await second.shows(/kept 42[^]*\nhere\$$/);
+    await mesh.node('desk').must(['cancel', server]);
+  });
+
+  it('with --no-record leaves its output on no disk and gives it to no reader, but can be attached to', async () => {
+    const tmux = await openShell('--no-record --need tool:sh');
+    expect(tmux.screen).not.toContain('recorded');
+    tmux.enter('echo private$kept');
+    await tmux.shows(/private42/);
+    const [{ job } = { job: '' }] = await shells();
+    for (const node of mesh.nodes) {
+      const { stdout, stderr } = await node.run(['logs', job]);
+      expect([stdout.toString(), stderr.toString()]).toEqual(['', expect.stringContaining('--no-record')]);
+    }
+    tmux.press('C-p', 'C-q');
+    await tmux.shows(/goes on.*\nhere\$$/);
+    tmux.enter('./mw attach; echo code $?');
+    await tmux.shows(/\(shell\)/);
+    tmux.press('C-u');
+    tmux.enter('echo private$kept again; exit 3');
+    await tmux.shows(/private42 again[^]*code 3/);
+    expect(spawnSync('grep', ['-rlD', 'skip', 'private42', mesh.root], { encoding: 'utf8' }).stdout).toBe('');
+  });
+});

@@ -1,0 +1,133 @@
+/** The origin is frozen and cut off, as a laptop with a closed lid. Under --soak for five minutes, with Vite and a browser. */
+import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { CHROMIUM, startBrowser } from '../fixtures/browser.ts';
+import { ForeignPeer } from '../fixtures/foreign-peer.ts';
+import { lasted } from '../fixtures/lan-pair.ts';
+import { until } from '../fixtures/nodes.ts';
+import { npmSettings } from '../fixtures/npm-settings.ts';
+import { sized, soak } from '../fixtures/soak.ts';
+import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
+import { Tmux, VIM } from '../fixtures/tmux.ts';
+
+const CLOSED_MS = sized(300_000, 0);
+const POLL = { timeout: 90_000, interval: 200 };
+const SERVER = `import { createServer } from 'node:http'; import { readFileSync } from 'node:fs';
+  createServer((_, answer) => answer.end(readFileSync('main.js'))).listen(5173);`;
+const source = (word: string): string => `document.body.textContent = '${word}';\n`;
+
+const peer = new ForeignPeer({ hasLan: true });
+
+/** Stops all processes of the desk. Neither tmux nor bash may see its child stop, so they stop first and go on last. */
+function freezeDesk(): () => void {
+  const listed = execFileSync('ip', ['netns', 'pids', peer.lan.host(0).namespace], { encoding: 'utf8' });
+  const rows = execFileSync('ps', ['-o', 'pid=,comm=', '-p', listed.trim().split('\n').join(',')], {
+    encoding: 'utf8',
+  });
+  const rank = (row: string): number => (row.includes('tmux') ? 0 : row.includes('bash') ? 1 : 2);
+  const sorted = rows
+    .trim()
+    .split('\n')
+    .toSorted((one, other) => rank(one) - rank(other));
+  const pids = sorted.map((row) => row.trim().split(' ')[0] ?? '');
+  // Short-lived processes may be gone by now.
+  const signal = (name: string, some: string[]): void =>
+    void execFileSync('sh', ['-c', `for pid; do kill -${name} $pid 2>/dev/null; done; true`, 'sh', ...some]);
+  signal('STOP', pids);
+  return () => signal('CONT', pids.toReversed());
+}
+
+/** Opens the server's page at the desk. @returns what reads the page's text */
+async function openPage(root: string): Promise<() => Promise<string | null>> {
+  const fetched = `node -e 'fetch("http://localhost:5173").then((answer) => answer.text()).then(console.log)'`;
+  if (!soak) return async () => (await peer.type('desk', root, fetched)).stdout;
+  const executablePath = join(peer.homes.desk, 'browser');
+  writeScript(executablePath, `exec nsenter -t ${peer.node('desk').pid} --net ${CHROMIUM} "$@"`);
+  const browser = await startBrowser(executablePath);
+  onTestFinished(() => browser.close());
+  const page = await browser.newPage();
+  await page.goto('http://localhost:5173', { timeout: 0 });
+  return () => page.textContent('body');
+}
+
+function newProject(): string {
+  const { version } = JSON.parse(readFileSync('node_modules/vite/package.json', 'utf8'));
+  const root = peer.project({
+    '.gitignore': 'node_modules\n',
+    'package.json': JSON.stringify({ name: 'app', type: 'module', devDependencies: soak ? { vite: version } : {} }),
+    'index.html': '<body></body><script type="module" src="/main.js"></script>',
+    'main.js': source('first'),
+    'server.js': SERVER,
+    'note.txt': 'before\n',
+  });
+  const install = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'];
+  if (soak) execFileSync('npm', install, { cwd: root, env: { ...process.env, ...npmSettings } });
+  return root;
+}
+
+it(
+  "vim, a dev server, ports and files go on after sleep, while a script's command ends and says why",
+  async () => {
+    const tower = peer.node('tower');
+    if (!soak) {
+      await tower.down();
+      writeFileSync(join(tower.home, 'config.toml'), '[jobs]\nreconnect_s = 1\n');
+      await tower.up();
+      await peer.linked();
+    }
+    writeTree(peer.homes.tower, { '.bashrc': "PS1='there$ '\n" });
+    const root = newProject();
+    const open = () => Tmux.open((line) => peer.type('desk', root, line));
+    const [editor, server] = [await open(), await open()];
+    server.enter(`meshwork run --on tower --live -- ${soak ? 'npx vite' : 'node server.js'}`);
+    const ports = async () => (await peer.node('desk').ask((api) => api.call('ports', {}))).ports;
+    await expect.poll(ports, POLL).toMatchObject([{ port: 5173 }]);
+    editor.enter('meshwork shell tower');
+    await editor.shows(/there\$$/);
+    editor.enter(`${VIM} note.txt`);
+    await editor.shows(/^before\n~/);
+    editor.enter(':s/before/unsaved/');
+    await editor.shows(/^unsaved\n~/);
+    const pageText = await openPage(root);
+    await expect.poll(pageText, POLL).toContain('first');
+    const line = "exec meshwork run --on tower --no-sync -- 'echo begun; exec sleep 900'";
+    const script = peer.start('desk', peer.homes.desk, line, { timeoutMs: CLOSED_MS + 240_000 });
+    await until('the script has begun', () => script.stdoutSoFar().includes('begun'));
+
+    const closedAtMs = performance.now();
+    const thaw = freezeDesk();
+    try {
+      peer.lan.partition([peer.lan.host(0)]);
+      // The tower would otherwise take 20 s to notice the silence.
+      if (!soak) peer.lan.resetConnections(peer.lan.host(1));
+      const listed = async () => (await tower.ask((api) => api.call('jobs', { all: true }))).jobs;
+      await expect
+        .poll(async () => (await listed()).map(({ command, state }) => `${state} ${command}`).toSorted(), POLL)
+        .toEqual([
+          'finished echo begun; exec sleep 900',
+          `running ${soak ? 'npx vite' : 'node server.js'}`,
+          'running shell',
+        ]);
+      if (soak) await lasted(closedAtMs, CLOSED_MS);
+    } finally {
+      peer.lan.heal();
+      if (!soak) peer.lan.resetConnections(peer.lan.host(0));
+      thaw();
+    }
+
+    editor.enter(':s/$/ and after/ | w');
+    await expect.poll(() => readFileSync(join(root, 'note.txt'), 'utf8'), POLL).toBe('unsaved and after\n');
+    await editor.shows(/^unsaved and after\n~/);
+    expect(editor.screen).not.toContain('meshwork:');
+    writeFileSync(join(root, 'main.js'), source('second'));
+    await expect.poll(pageText, POLL).toContain('second');
+    const ended = await script.done;
+    expect(ended.code).toBe(125);
+    expect(ended.stderr.toString()).toMatch(
+      /desk was away for more than \d+ s, so tower ended the command.* jobs\.reconnect_s .*--background/,
+    );
+  },
+  CLOSED_MS + 300_000,
+);
