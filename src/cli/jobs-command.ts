@@ -1,8 +1,9 @@
 import { MeshError } from '../util/errors.ts';
 import { escapeControls } from '../util/escape.ts';
 import type { ApiClient } from '../client/api-client.ts';
+import { nodeNamed } from '../client/nodes.ts';
 import { runObjectOf } from '../jobs/rules/run-object.ts';
-import type { JobRecord, RunObject } from '../client/types.ts';
+import type { JobRecord, JobsReport, RunObject } from '../client/types.ts';
 import { addChanges, NOTHING_SEEN, printChanges } from './run/changes-view.ts';
 import { shownFolder } from '../platform/current-folder.ts';
 import { withApi, type Connect } from './connect.ts';
@@ -12,15 +13,31 @@ import { colourWanted, JsonOutput, printError, printJson, printLine, terminalCol
 import { tellingNews } from './reach-line.ts';
 import { reportCancellation, reportEnd } from './run/run-report.ts';
 
+const ENDED_SHOWN_MAX = 20;
+
+export interface JobsOptions {
+  readonly all?: boolean;
+  readonly on?: string;
+}
+
 /** `jobs`: lists the unfinished jobs of the whole mesh, and the last few ended ones or all that are stored. */
-export async function jobsCommand(connect: Connect, all: boolean, json: boolean): Promise<number> {
+export async function jobsCommand(connect: Connect, { all = false, on }: JobsOptions, json: boolean): Promise<number> {
   return withApi(connect, async (api) => {
-    const report = await api.call('jobs', { all });
+    const report = on === undefined ? await api.call('jobs', { all }) : await jobsOn(api, on, all);
     const facts = report.jobs.map(({ job, ...rest }) => ({ job_id: job, ...rest, mesh: undefined }));
     if (json) printJson({ ...report, jobs: facts });
     else printLine(jobsView(report, Date.now(), terminalColumns(), colourWanted()));
     return 0;
   });
+}
+
+/** The jobs that run or ran on a node, or wait for it. Its last ended ones may be older than those of the whole mesh. */
+async function jobsOn(api: ApiClient, typed: string, all: boolean): Promise<JobsReport> {
+  const { id } = nodeNamed(typed, await api.call('status', {}));
+  const report = await api.call('jobs', { all: true });
+  const its = report.jobs.filter((job) => job.executed_on_id === id || job.waits_at?.some((node) => node === id));
+  const older = new Set(all ? [] : its.filter(({ state }) => state === 'finished').slice(ENDED_SHOWN_MAX));
+  return { ...report, jobs: its.filter((job) => !older.has(job)), more: all ? report.more : older.size };
 }
 
 /** `wait`: waits until the job has ended, and exits as `run` would have. Ctrl-C leaves the job alone. */

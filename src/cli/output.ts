@@ -4,6 +4,7 @@ import { Socket } from 'node:net';
 import { messageOf, systemCodeOf } from '../util/errors.ts';
 import { escapeControls } from '../util/escape.ts';
 import { HeadAndTail } from '../util/head-and-tail.ts';
+import { withShortIds } from '../util/meshwork-command.ts';
 import { MIB } from '../util/units.ts';
 import type { RunReport } from '../client/refusal.ts';
 
@@ -71,12 +72,12 @@ export function jsonText(document: unknown, indent: number): string {
 
 /** Prints `meshwork: ` and the text on stderr. Parts of the text may come from another node. */
 export function printError(text: string): void {
-  printErrorLines(`meshwork: ${escapeControls(text, '\n\t')}\n`);
+  printErrorLines(`meshwork: ${escapeControls(withShortIds(text), '\n\t')}\n`);
 }
 
 /** Prints one line as `printError` does, but dim on a terminal. */
 export function printDimError(text: string): void {
-  const line = `meshwork: ${escapeControls(text)}`;
+  const line = `meshwork: ${escapeControls(withShortIds(text))}`;
   printErrorLines(stderrColourWanted() ? `\u001B[2m${line}\u001B[0m\n` : `${line}\n`);
 }
 

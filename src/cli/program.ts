@@ -13,9 +13,9 @@ import { EXIT_MESHWORK } from './run/exit-code.ts';
 import { explainCommand } from './explain-command.ts';
 import { firstWord, QUICK } from './first-word.ts';
 import { HELP } from './help/help-groups.ts';
-import { usageFault } from './help/usage-fault.ts';
+import { DAILY_HELP, usageFault } from './help/usage-fault.ts';
 import { addJobOptions, type JobOptions } from './job-options.ts';
-import { cancelCommand, jobsCommand, waitCommand } from './jobs-command.ts';
+import { cancelCommand, jobsCommand, type JobsOptions, waitCommand } from './jobs-command.ts';
 import { logsCommand, type LogsOptions } from './logs-command.ts';
 import type { MapOptions } from './map/map-command.ts';
 import { printError, printText } from './output.ts';
@@ -100,10 +100,14 @@ function optionsOf(own: readonly string[]): readonly string[] {
 
 /** Reports a wrong command line, or shows the help if no command was given. @returns the exit code */
 function usageEnd(error: CommanderError, json: boolean, program: Command, command: Command | undefined): number {
-  if (error.exitCode === 0) return 0;
+  const [first, topic] = program.args;
+  // After `help`, commander ends with whatever process.exitCode was before.
+  const wasHelpAsked =
+    first === 'help' && (topic === undefined || program.commands.some((one) => one.name() === topic));
+  if (error.exitCode === 0 || (wasHelpAsked && error.code === 'commander.help')) return 0;
   if (error.code === 'commander.help') {
     if (json) return reportFailure(new MeshError('bad_argument', 'no command was given; see `meshwork --help`'), true);
-    process.stderr.write(program.helpInformation());
+    process.stderr.write(program.args.length === 0 ? DAILY_HELP : (command ?? program).helpInformation());
     return EXIT_MESHWORK;
   }
   const where = ['meshwork', ...(command === undefined ? [] : [command.name()]), '--help'].join(' ');
@@ -119,19 +123,20 @@ interface StatusOptions {
   readonly short?: boolean;
 }
 
-const showStatus = (context: CliContext, { watch, short }: StatusOptions): Promise<number> =>
-  short === true ? shortStatusCommand(context) : statusCommand(context, watch === true);
+const showStatus = (context: CliContext, node: string | undefined, { watch, short }: StatusOptions): Promise<number> =>
+  short === true ? shortStatusCommand(context, node) : statusCommand(context, watch === true, node);
 
 function addStatusCommand(program: Command, { context, act }: Wiring): void {
   example(
     program
       .command('status')
       .alias('ls')
+      .argument('[node]', 'show only this node and its jobs')
       .description('show every node with its load, and machines nearby that have not joined; also `ls`')
       .option('--watch', 'show it again every second until you press q')
       .option('--short', 'print only the slots in use, in one line, such as for the status line of an editor'),
     'meshwork status --watch',
-  ).action(act((options: StatusOptions) => showStatus(context(), options)));
+  ).action(act((node: string | undefined, options: StatusOptions) => showStatus(context(), node, options)));
 }
 
 /** Adds the commands for jobs that were submitted before, on any node of the mesh. */
@@ -142,9 +147,10 @@ function addJobRecordCommands(program: Command, { context, act, open }: Wiring):
       .command('jobs')
       .alias('ps')
       .description('list jobs of the whole mesh: those that have not ended, and the last few that have; also `ps`')
-      .option('-a, --all', 'list all jobs that are kept'),
+      .option('-a, --all', 'list all jobs that are kept')
+      .option('--on <node>', 'list only jobs that run or ran on this node, or wait for it'),
     'meshwork jobs --all',
-  ).action(act((options: { all?: boolean }) => jobsCommand(open, options.all === true, context().json)));
+  ).action(act((options: JobsOptions) => jobsCommand(open, options, context().json)));
   example(
     program
       .command('logs')
@@ -167,9 +173,9 @@ function addJobRecordCommands(program: Command, { context, act, open }: Wiring):
   example(
     program
       .command('cancel')
-      .alias('stop')
+      .aliases(['stop', 'kill'])
       .argument('<job>', jobId, givenJobId)
-      .description('end a job; returns once its process tree is gone; also `stop`'),
+      .description('end a job; returns once its process tree is gone; also `stop` and `kill`'),
     'meshwork cancel 01JD8Z3K',
   ).action(act((job: string) => cancelCommand(open, job, context().json)));
 }

@@ -2,6 +2,7 @@
 import { hasCode, MeshError } from '../util/errors.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import type { ApiClient } from '../client/api-client.ts';
+import { nodeNamed } from '../client/nodes.ts';
 import type { JobRecord, StatusReport } from '../client/types.ts';
 import { pause } from '../platform/pause.ts';
 import { withApi, type CliContext } from './connect.ts';
@@ -14,15 +15,16 @@ const HOME = '\u001B[H';
 const END_OF_LINE = '\u001B[K';
 const REST_OF_SCREEN = '\u001B[J';
 
-export async function statusCommand(context: CliContext, watch: boolean): Promise<number> {
+/** @param node if given, only this node and its jobs are shown */
+export async function statusCommand(context: CliContext, watch: boolean, node?: string): Promise<number> {
   const isScreen = watch && process.stdout.isTTY && !context.json;
   if (!watch) {
-    await withApi(context.connect, (api) => showOnce(api, context.json, 2, isScreen));
+    await withApi(context.connect, (api) => showOnce(api, context.json, 2, isScreen, node));
     return 0;
   }
   const keys = isScreen && process.stdin.isTTY ? new QuitKeys() : null;
   try {
-    await watchStatus(context, isScreen, keys?.pressed ?? null);
+    await watchStatus(context, isScreen, keys?.pressed ?? null, node);
   } finally {
     keys?.release();
   }
@@ -30,13 +32,18 @@ export async function statusCommand(context: CliContext, watch: boolean): Promis
 }
 
 /** Shows the status every second until `q` is pressed or stdout has no reader. Waits for a daemon that restarts. */
-async function watchStatus({ connect, json }: CliContext, isScreen: boolean, quit: AbortSignal | null): Promise<void> {
+async function watchStatus(
+  { connect, json }: CliContext,
+  isScreen: boolean,
+  quit: AbortSignal | null,
+  node?: string,
+): Promise<void> {
   let api: ApiClient | null = await connect();
   try {
     for (;;) {
       try {
         api ??= await connect();
-        if (!(await showOnce(api, json, 0, isScreen))) return;
+        if (!(await showOnce(api, json, 0, isScreen, node))) return;
       } catch (error) {
         if (!isDaemonGone(error)) throw error;
         if (api !== null)
@@ -56,9 +63,19 @@ const isDaemonGone = (error: unknown): boolean =>
   error instanceof MeshError && (error.code === 'lost' || error.code === 'daemon_not_running');
 
 /** @returns false if stdout has no reader any more */
-async function showOnce(api: ApiClient, json: boolean, indent: number, isScreen: boolean): Promise<boolean> {
-  const status = await api.call('status', {});
-  return json ? printJson(status, indent) : show(status, await jobsToShow(api, status), isScreen);
+async function showOnce(
+  api: ApiClient,
+  json: boolean,
+  indent: number,
+  isScreen: boolean,
+  node?: string,
+): Promise<boolean> {
+  const mesh = await api.call('status', {});
+  const only = node === undefined ? null : nodeNamed(node, mesh);
+  const status = only === null ? mesh : { ...mesh, nodes: [only], nearby: [] };
+  if (json) return printJson(status, indent);
+  const jobs = (await jobsToShow(api, status)).filter((job) => only === null || job.executed_on_id === only.id);
+  return show(status, jobs, isScreen);
 }
 
 /** Jobs of the whole mesh, queued and ended ones too. Empty, without asking, if no node runs any. */

@@ -320,7 +320,7 @@ describe('options', () => {
         [['statsu'], /statsu.*status/s],
         [[], /Usage|usage|command/],
         [['status', '--no-such'], /no-such/],
-        [['status', 'word'], /argument/],
+        [['status', 'a', 'b'], /argument/],
         [['join'], /token/],
         [['join', 'a', 'b'], /argument/],
         [['invite', '--ttl', 'banana'], /banana/],

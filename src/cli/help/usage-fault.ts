@@ -2,9 +2,33 @@ import type { Command, CommanderError } from 'commander';
 
 /** People follow a suggestion without thinking, so nothing is suggested that is hard to undo or skips a question. */
 const NEVER_SUGGESTED: ReadonlySet<string> = new Set(
-  `revoke leave down cancel stop undo apply rm uninstall close promote
+  `revoke leave down cancel stop kill undo apply rm uninstall close promote
   --purge --force --remove --clean --yes`.split(/\s+/),
 );
+
+/** Commands of other tools that people try, with what does the same here. */
+const KNOWN_ELSEWHERE: ReadonlyMap<string, string> = new Map([
+  ['ssh', 'shell NODE'],
+  ['exec', 'run --on NODE -- COMMAND'],
+  ['scp', 'cp NODE:PATH .'],
+]);
+
+/** What `meshwork` alone prints. */
+export const DAILY_HELP = `Usage: meshwork COMMAND
+
+  run -- COMMAND    run a command on the best node, in this project
+  shell [NODE]      open your shell on another node
+  status [NODE]     show the nodes and their load
+  jobs              list the jobs of all nodes
+  logs [JOB]        print the output of a job
+  attach [JOB]      join a running job
+  cancel JOB        end a job
+  ports             list, open or close ports that lead to other nodes
+  cp NODE:PATH .    copy files from or to another node
+  undo              take back what the last job changed
+
+\`meshwork up\` starts this node, and \`meshwork --help\` lists all commands.
+`;
 
 const isHarmless = (word: string): boolean => !NEVER_SUGGESTED.has(word);
 
@@ -19,6 +43,7 @@ export function usageFault({ code, message }: CommanderError, command: Command |
   if (code === 'commander.excessArguments' && command?.name() === 'rename')
     return '`rename` takes only the new name: run it on the machine that is to get it';
   const [, fault = message, similar] = /^([^]*)\n\(Did you mean (?:one of )?(.*)\?\)$/.exec(message) ?? [];
-  const meant = similar?.split(', ').filter(isHarmless) ?? [];
+  const known = KNOWN_ELSEWHERE.get(/unknown command '(.*)'/.exec(fault)?.[1] ?? '');
+  const meant = known === undefined ? (similar?.split(', ').filter(isHarmless) ?? []) : [`\`meshwork ${known}\``];
   return `${fault.replaceAll(/^error: |\.$/g, '')}${meant.length === 0 ? '' : ` (Did you mean ${meant.join(' or ')}?)`}`;
 }
