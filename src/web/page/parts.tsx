@@ -1,5 +1,6 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { withShortIds } from '../../util/meshwork-command.ts';
 import { formatDuration } from '../../util/units.ts';
 import type { Result, Row } from '../api-types.ts';
 
@@ -73,7 +74,11 @@ export const Section = ({ id, title, tools, children }: SectionProps): JSX.Eleme
 
 /** A message of meshwork, whose commands stand in backquotes. */
 export const Message = ({ text }: { readonly text: string }): JSX.Element => (
-  <>{text.split('`').map((part, at) => (at % 2 === 0 ? part : <code>{part}</code>))}</>
+  <>
+    {withShortIds(text)
+      .split('`')
+      .map((part, at) => (at % 2 === 0 ? part : <code>{part}</code>))}
+  </>
 );
 
 export function Copyable({ text }: { readonly text: string }): JSX.Element {
