@@ -1,3 +1,7 @@
+// Takes a job from its lease to its start: scans the project, asks the executor for a tree (`ws.tree`, answered by
+// `ws.taken`), fills the tree by a round (`ws.filled`), and waits while the executor "prepares" it, that is, installs
+// the dependencies that were not sent (`ws.ready`). A job's `terms` say which tree its rounds sync, and by which rules.
+// A "private" tree serves one job alone, as with `--clean`; all other jobs of a project share one tree on each node.
 import { basename } from 'node:path';
 import { hashOf } from '../files/file-content.ts';
 import { unreachable } from '../../util/assert.ts';
@@ -231,7 +235,10 @@ export class JobStarts {
     });
   }
 
-  /** Sets the terms of the job's rounds and its preparation. @returns null after failing the start for lack of a recipe */
+  /**
+   * Sets the terms of the job's rounds and its install steps.
+   * @returns null after failing the start for lack of steps
+   */
   #termsOf(start: Start, project: JobProject, tree: string, isOwnPath: boolean, to: Receiver | null): TreeTerms | null {
     const { node, name, spec } = start;
     const { names, staying, prepare } = dependenciesTo(to, project);

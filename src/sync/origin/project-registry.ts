@@ -1,3 +1,5 @@
+// What placement remembers about each project: which nodes have a tree of it (are `warm`), which node has its newest
+// products or container images, and which nodes have installed its dependencies (`prepared`).
 import { z } from 'zod';
 import { messageOf } from '../../util/errors.ts';
 import type { NodeId } from '../../util/ids.ts';

@@ -9,10 +9,11 @@ export const DROPPED_MAX = 10_000;
 
 export interface AttemptFacts extends GivenAttempt {
   readonly from: NodeId;
-  /** The mesh in which the job was submitted. Undefined for attempts of the first release, until `assignMissingMesh` sets it. */
+  /** The mesh in which the job was submitted. The first release stored none; see `assignMissingMesh`. */
   readonly mesh?: MeshId | undefined;
   readonly cwd: string;
   readonly command: string;
+  /** The id of the runner process that got the attempt. */
   readonly instance: string;
   readonly unrecorded?: boolean | undefined;
   /** This node's wall clock. */
@@ -44,7 +45,10 @@ export interface Restored {
   readonly strangers: readonly KeptAttempt[];
 }
 
-/** The executor's in-memory copy of its journal: all running attempts, and ended ones within `KeepBounds`. */
+/**
+ * The executor's in-memory copy of its journal: all running attempts, and ended ones within `KeepBounds`. Beyond those
+ * they are "dropped": only their ids are kept, so that they never start again.
+ */
 export class AttemptRecords {
   readonly #bounds: KeepBounds;
   readonly #running = new Map<string, AttemptFacts>();

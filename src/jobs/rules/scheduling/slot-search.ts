@@ -1,3 +1,7 @@
+// No node knows all free slots, so an origin asks: it sends `job.reserve` to the best node, and after a refusal to the
+// next. A full node sends `job.slot_free` later. A refusal is "passing" if waiting may help, and otherwise final. Jobs
+// with one `signature` are placed alike. A "nested" job was submitted by another job, and may borrow that parent's
+// slot.
 import { assert } from '../../../util/assert.ts';
 import { GROUP_MS_MAX } from '../../../protocol/groups.ts';
 import type { JobId, NodeId } from '../../../util/ids.ts';
