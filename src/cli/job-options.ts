@@ -7,7 +7,7 @@ import { MIB, parseDuration, parseSize } from '../util/units.ts';
 import { currentFolder, directoryAsShown } from '../platform/current-folder.ts';
 import type { Command, JobSpec, Requirements, SyncSpec, Target } from '../client/types.ts';
 import { exportedFunctions } from '../protocol/inherited-variables.ts';
-import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
+import { environmentOf, jobTemplateOf, locksAsked } from '../client/job-spec.ts';
 import { sessionOf } from '../client/session-name.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX, PRIORITY_MAX, RETRIES_MAX } from '../protocol/limits.ts';
 import { isUtf8, quote, wellFormed } from './argument-bytes.ts';
@@ -20,6 +20,7 @@ export interface JobOptions extends SyncOptions {
   readonly os?: string;
   readonly arch?: string;
   readonly need?: readonly string[];
+  readonly lock?: readonly string[];
   readonly cpus?: string;
   readonly mem?: string;
   readonly timeout?: string;
@@ -57,6 +58,7 @@ export function addJobOptions(program: Program, kind: 'run' | 'map'): Program {
     .option('--os <os>', 'linux, darwin (macos) or any; default: like this machine')
     .option('--arch <arch>', 'x64 (x86_64, amd64), arm64 (aarch64) or any; default: like this machine')
     .option('--need <capability>', 'require tool:NAME, gpu or label:KEY=VALUE; may be repeated', repeat)
+    .option('--lock <name>', 'hold this name: on each node one job does at a time; may be repeated', repeat)
     .option('--cpus <n>', 'reserve this many cores on its node while it runs')
     .option('--mem <size>', 'reserve this much memory on its node while it runs, such as 512M or 2G')
     .option('--timeout <duration>', 'end the command after it has run for this time, such as 90s or 1h30m')
@@ -125,6 +127,7 @@ export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: 
       idempotent: options.idempotent === true,
       priority: wholeNumber('--priority', options.priority, -PRIORITY_MAX, PRIORITY_MAX),
       sync: syncSpecOf(options, cwd, options.local === true),
+      ...locksAsked(options.lock, '--lock'),
       ...(options.ports === false ? { ports: 'none' } : {}),
       ...(options.isShell === true ? { shell: true } : {}),
       ...(options.record === false ? { unrecorded: true } : {}),

@@ -8,6 +8,7 @@ import {
   variableNameFault,
   withoutJobServer,
 } from '../protocol/inherited-variables.ts';
+import { LOCK_NAME, LOCK_NAME_TEXT, LOCKS_MAX } from '../protocol/limits.ts';
 import { callersLimits } from '../platform/system/limits.ts';
 import type { JobSpec, Requirements, SyncSpec } from './types.ts';
 
@@ -71,4 +72,13 @@ export function environmentOf(
   }
   const sent = withoutJobServer(withoutShims(env), availableParallelism);
   return names.size === 0 ? { env: sent } : { env: sent, named_env: [...names] };
+}
+
+/** The locks that a user names. @param option the option's name, with which a refusal begins */
+export function locksAsked(names: readonly string[] = [], option: string): Pick<JobSpec, 'locks'> {
+  const odd = names.find((name) => !LOCK_NAME.test(name));
+  const fault = odd === undefined ? `: give at most ${LOCKS_MAX}` : ` ${JSON.stringify(odd)}: give ${LOCK_NAME_TEXT}`;
+  if (odd !== undefined || names.length > LOCKS_MAX)
+    throw new MeshError('bad_argument', `${option}${fault}; nothing was run`);
+  return names.length === 0 ? {} : { locks: [...names] };
 }

@@ -94,7 +94,7 @@ export const LATER_FIELDS: LaterFields = {
     'ws.gone': ['for_good'],
   },
   4: {
-    'job.reserve': ['context.stty'],
+    'job.reserve': ['context.stty', 'locks', 'ancestors'],
     'job.start': ['spec.odd_env', 'spec.context.stty', 'spec.reconnect_ms', 'spec.shell', 'spec.unrecorded'],
     'job.ended': ['origin_away_ms'],
     'query.ask': ['question.steering.asks_reading'],

@@ -64,6 +64,10 @@ describe.runIf(hasCommit(THIRD_RELEASE))('nodes and homes of the third release',
     node.install(isUpdate ? null : released);
     await (node === desk ? node.up() : node.must(['restart']));
     await mesh.linked();
+    if (node === desk && isUpdate && step === 1) {
+      const { stderr } = await desk.run(['run', '--on', 'tower', '--lock', 'db', '--', 'true'], { cwd: project });
+      expect(stderr.toString()).toContain('has an earlier release, which knows no locks');
+    }
     const daemon = processesAt(node.home).find(({ args }) => args.includes('--detached-child'));
     expect(daemon?.args).toContain(isUpdate ? CLI : released);
     writeFileSync(gate, '');

@@ -17,6 +17,7 @@ import { quoted } from '../../util/shell-text.ts';
 import { isShimFolder, SHIM_FOLDER_PREFIX } from '../../util/paths.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { ifThere, UNREADABLE } from '../../platform/if-there.ts';
+import { shownFolder } from '../../platform/current-folder.ts';
 import { ensureHome, type Home } from '../../client/home-paths.ts';
 import type { ShimParts } from './rules.ts';
 import type { Shims } from './shell-code.ts';
@@ -43,6 +44,15 @@ const USUAL_PATHS = ['./gradlew', './mvnw', './configure', '.venv/bin/pytest', '
 const isProgram = (path: string): boolean =>
   ifThere(() => statSync(path).isFile() && accessSync(path, constants.X_OK) === undefined, UNREADABLE) === true;
 
+/** The programs with which the patterns in `[locks]` of the project around a folder begin. They get shims, too. */
+function lockedPrograms(folder: string): string[] {
+  const text = ifThere(() => readFileSync(join(folder, '.meshwork.toml'), 'utf8'), UNREADABLE);
+  if (text === null)
+    return folder === dirname(folder) || existsSync(join(folder, '.git')) ? [] : lockedPrograms(dirname(folder));
+  const [, section = ''] = /^\[locks\]([^]*?)(?=^\[|(?![^]))/m.exec(text) ?? [];
+  return [...section.matchAll(/[[,]\s*["']((?:\.\/)?\w[\w./+-]*)[ "']/g)].flatMap(([, path]) => path ?? []);
+}
+
 /** Writes a file unless it has this text. Several shells may do so at once, while others read it. */
 function place(path: string, text: string): void {
   if (ifThere(() => readFileSync(path, 'utf8')) === text) return;
@@ -58,6 +68,8 @@ function place(path: string, text: string): void {
 export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): Shims {
   const parts = JSON.parse(readFileSync(join(dirname(cliPath), 'shims.json'), 'utf8')) as ShimParts;
   const rules = new Map(Object.entries(parts.rules));
+  const locked = lockedPrograms(shownFolder());
+  for (const name of locked.map((path) => canonicalName(basename(path)))) rules.set(name, rules.get(name) ?? 'false');
   const programsIn = (folder: string): string[] =>
     (ifThere(() => readdirSync(folder), UNREADABLE) ?? []).filter(
       (name) => rules.has(canonicalName(name)) && isProgram(join(folder, name)),
@@ -67,7 +79,9 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
   const entries = [...new Set(env['PATH']?.split(':'))].filter((entry) => isAbsolute(entry) && !isShimFolder(entry));
   const names = [...new Set(entries.flatMap(programsIn))].toSorted();
   const inProject = PROJECT_FOLDERS.flatMap((own) => programsIn(own).map((name) => `${own}/${name}`));
-  const paths = [...USUAL_PATHS, ...inProject].flatMap((path) => (path.startsWith('./') ? path : [path, `./${path}`]));
+  const paths = [...USUAL_PATHS, ...inProject, ...locked.filter((path) => path.includes('/'))].flatMap((path) =>
+    path.startsWith('./') ? path : [path, `./${path}`],
+  );
 
   if (!existsSync(home.shims)) ensureHome(home);
   for (const name of new Set([...names, ...paths.map((path) => basename(path)), 'bash']))

@@ -123,10 +123,30 @@ mw_names_one() {
   return 1
 }
 
+# This succeeds if a pattern in the project's [locks] may begin with one of the words. The daemon then judges the call.
+mw_may_lock() {
+  mw_entry=$PWD mw_locks=''
+  until [ -f "$mw_entry/.meshwork.toml" ]; do
+    case $mw_entry in /*/*) [ ! -e "$mw_entry/.git" ] || return ;; *) return 1 ;; esac
+    mw_entry=${mw_entry%/*}
+  done
+  while read -r mw_word || [ "$mw_word" ]; do
+    case $mw_locks$mw_word in *locks*) mw_locks=$mw_locks$mw_word ;; esac
+  done 2>/dev/null <"$mw_entry/.meshwork.toml"
+  set -f
+  IFS=' ;&|()"'\'
+  for mw_word in $*; do
+    mw_word=${mw_word##*/}
+    case $mw_word in @versioned@) mw_word=${mw_word%%[0-9-]*} ;; esac
+    case $mw_locks in *[\"\'/]"${mw_word:-/}"[\ \"\'0-9]*) return 0 ;; esac
+  done
+  return 1
+}
+
 # The rule succeeds if the class lists may call these words heavy, and the daemon then judges the call. Each program has
 # its own file, since reading the rules of all programs would take half a millisecond.
 mw_rule=$mw_home/shims/rules/${mw_program##*/}
-[ -f "$mw_rule" ] && . "$mw_rule" || mw_run_real "$@"
+[ -f "$mw_rule" ] && . "$mw_rule" || mw_may_lock "$mw_program" "$@" || mw_run_real "$@"
 
 # A job would not have a further open file, as in `make 3>log`. Shells and editors keep their own files above 9.
 for mw_file in 3 4 5 6 7 8 9; do

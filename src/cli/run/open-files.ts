@@ -14,6 +14,7 @@ const NAMED = /(?:\/dev\/fd\/|\/proc\/self\/fd\/|[<>]&\s*|\bread\s+(?:-\w+\s+)*-
 const NEEDING_JOB = {
   background: '--background',
   timeout: '--timeout',
+  lock: '--lock',
   cpus: '--cpus',
   mem: '--mem',
   need: '--need',

@@ -35,6 +35,7 @@ export function splitWords(spec: JobSpec, { home, cliPath }: OwnProgram, more: r
     os: requires.os,
     arch: requires.arch,
     need: requires.capabilities,
+    lock: spec.locks,
     cpus: requires.cpus,
     mem: requires.memory_bytes === null ? null : `${Math.ceil(requires.memory_bytes / KIB)}K`,
     priority: spec.priority,
@@ -69,7 +70,13 @@ export function asOwnJob(
   const batch = makeJobId(Date.now(), randomBytes(16));
   const words = splitWords(spec, program, [...more, '--no-notify', `--split-id=${batch}`]).map(quoteWord);
   const line = `${partTitle(lineOf(spec.command), WHOLE_RUN)}\nexec ${words.join(' ')}`;
-  const here = { target: { kind: 'local' }, sync: null, requires: REQUIRES_NOTHING, retries: 0 } as const;
+  const here = {
+    target: { kind: 'local' },
+    sync: null,
+    requires: REQUIRES_NOTHING,
+    retries: 0,
+    locks: undefined,
+  } as const;
   return { ...spec, ...here, command: { kind: 'line', line }, batch };
 }
 

@@ -3,12 +3,13 @@ import { z } from 'zod';
 import { MeshError } from '../../util/errors.ts';
 import { SYNC_GLOBS_MAX } from '../../protocol/job-spec.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
-import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/limits.ts';
+import { patternFaults } from '../../settings/rules/command-pattern.ts';
+import { GLOB_CHARS_MAX, LOCK_NAME, LOCK_NAME_TEXT, LOCKS_MAX, OUTPUT_GLOBS_MAX } from '../../protocol/limits.ts';
 import { PREPARE_INPUTS_MAX } from '../../protocol/sync/tree-session.ts';
 import { faultIn, type KnownSettings, readUserSettingsFile, shownValue } from '../../settings/toml-file.ts';
 
 /** The settings file in a project's root. It travels with the project. Only `meshwork apply` brings changes back. */
-const PROJECT_SETTINGS_NAME = '.meshwork.toml';
+export const PROJECT_SETTINGS_NAME = '.meshwork.toml';
 /** This bounds all lines of `prepare.run` together, because they are one step. */
 const RUN_CHARS_MAX = 8000;
 const RUN_LINES_MAX = 32;
@@ -65,6 +66,17 @@ const run = z
 const splitLine = (text: string, schema: z.ZodType<string> = line) =>
   schema.nullable().default(null).register(accepts, { text });
 
+const locks = z
+  .record(
+    z.string().regex(LOCK_NAME),
+    z.array(z.string()).refine((patterns) => patternFaults(patterns).length === 0),
+  )
+  .refine((table) => Object.keys(table).length <= LOCKS_MAX)
+  .default({})
+  .register(accepts, {
+    text: `a table of at most ${LOCKS_MAX} lines such as db = ["npm test"], each with ${LOCK_NAME_TEXT}`,
+  });
+
 const sections = {
   prepare: { run, inputs: paths, makes: paths },
   route: { os: z.enum(['same', 'any']).default('same').register(accepts, { text: '"same" or "any"' }) },
@@ -81,7 +93,7 @@ const sections = {
     git: z.boolean().default(true).register(accepts, { text: 'true or false' }),
   },
 };
-const topLevel = { outputs: globListSchema(OUTPUT_GLOBS_MAX) };
+const topLevel = { outputs: globListSchema(OUTPUT_GLOBS_MAX), locks };
 
 const projectSettingsSchema = z.strictObject({
   ...topLevel,
