@@ -140,6 +140,8 @@ export const jobRecordSchema = z.object({
   project: z.string().max(PATH_CHARS_MAX).optional(),
   /** The nodes that could run a job that waits. */
   waits_at: z.array(nodeIdSchema).max(WAITS_AT_MAX).optional(),
+  /** An unfinished job that takes no slot, so that none waits for it. */
+  slotless: z.literal(true).optional(),
   /** Why a job that its node has started still waits in that node's cluster. Only that node knows it. */
   cluster_wait: text.optional(),
   /** The mesh in which it was submitted. Absent in answers of the first release, and where it is not known. */

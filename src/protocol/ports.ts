@@ -16,15 +16,21 @@ const tunnelId = z.string().min(1).max(64);
 export const tunnelMessageSchema = z.discriminatedUnion('t', [
   /**
    * Origin → executor, repeatedly: asks for the ports of these attempts. `back` lists those that may still lead back.
+   * `forward` is a port of the executor that the user has asked for with `ports open`, whoever listens on it.
    */
   z.object({
     t: z.literal('port.ask'),
-    jobs: z.array(z.object({ ...attemptShape, back: ports })).max(JOBS_ASKED_MAX),
+    jobs: z.array(z.object({ ...attemptShape, back: ports, forward: portSchema.optional() })).max(JOBS_ASKED_MAX),
   }),
-  /** Executor → origin: the ports on which each attempt listens, and those that lead back for it. */
+  /**
+   * Executor → origin: the ports on which each attempt listens, and those that lead back for it. `listens` has an
+   * accepted `forward`, too. `unlisted` is the lowest port for which it had no room.
+   */
   z.object({
     t: z.literal('port.list'),
-    jobs: z.array(z.object({ ...attemptShape, listens: ports, back: ports })).max(JOBS_ASKED_MAX),
+    jobs: z
+      .array(z.object({ ...attemptShape, listens: ports, back: ports, unlisted: portSchema.optional() }))
+      .max(JOBS_ASKED_MAX),
   }),
   /** Sent by the node that has accepted a connection, and again over each later link. The other node dials the port. */
   z.object({

@@ -94,11 +94,13 @@ export const LATER_FIELDS: LaterFields = {
     'ws.gone': ['for_good'],
   },
   4: {
+    'port.ask': ['jobs.forward'],
+    'port.list': ['jobs.unlisted'],
     'job.reserve': ['context.stty', 'locks', 'ancestors'],
     'job.start': ['spec.odd_env', 'spec.context.stty', 'spec.reconnect_ms', 'spec.shell', 'spec.unrecorded'],
     'job.ended': ['origin_away_ms'],
     'query.ask': ['question.steering.asks_reading'],
-    'query.answer': ['answer.records.again.activated'],
+    'query.answer': ['answer.records.again.activated', 'answer.records.slotless'],
   },
 };
 

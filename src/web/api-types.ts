@@ -19,6 +19,8 @@ export interface Row {
   /** When the command itself began; null if it has not. */
   readonly startMs: number | null;
   readonly endMs: number | null;
+  /** It takes no slot, so no job waits for it. */
+  readonly slotless?: true;
   /** Its place in the queue of its origin, with the nodes that could run it. */
   readonly queue?: { readonly position: number; readonly nodes: readonly string[] };
   /** It is a job of a split run, whose batch and command these are. */

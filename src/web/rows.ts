@@ -66,6 +66,7 @@ export function rowOf(record: JobRecord, nowMs: number): Row {
     startMs: hasRun ? Math.max(submittedMs, (endMs ?? nowMs) - durationMs) : null,
     endMs,
     ...(result === 'failed' && !isHarmless(record) ? { isFailure: true } : {}),
+    ...(record.slotless === true ? { slotless: true } : {}),
     ...(position === null ? {} : { queue: { position, nodes: record.waits_at ?? [] } }),
     ...(changes !== null && changes.conflicts.length + changes.held_back.length > 0 ? { needsLook: true } : {}),
   };

@@ -117,6 +117,7 @@ export function liveRecordOf(
     sync_ms: Math.round(view.syncMs),
     duration_ms: view.startedAtMs === null ? 0 : Math.round(Math.max(0, nowMs - view.startedAtMs)),
     waits_at: view.queuePosition === null ? undefined : view.waitsAt?.slice(0, WAITS_AT_MAX),
+    slotless: view.slotless,
   };
 }
 

@@ -6,7 +6,9 @@ const WAITS_FOR_MAX = 16;
 /** Adds what each queued job waits for: the job before it or, for the first, jobs on the nodes that could run it. */
 export function withWaits(records: readonly JobRecord[]): ListedJob[] {
   const oldestFirst = records.toSorted((a, b) => (a.job < b.job ? -1 : 1));
-  const holding = oldestFirst.filter(({ state }) => state !== 'queued' && state !== 'finished');
+  const holding = oldestFirst.filter(
+    ({ state, slotless }) => state !== 'queued' && state !== 'finished' && slotless !== true,
+  );
   return records.map((record) => {
     const { queue_position: position, origin_id: origin, waits_at: nodes = [] } = record;
     if (position === null) return record;

@@ -36,7 +36,7 @@ function Summary({
     <>
       <p class="summary">
         {counted(machines.length, 'machine')}
-        {away > 0 && ` (${away} away)`} · {running} running · {work.length - running} waiting
+        {away > 0 && ` (${away} unreachable)`} · {running} running · {work.length - running} waiting
         {work.length < unfinished.length && ` · ${counted(unfinished.length - work.length, 'shell')}`}
         {busy.length > 0 && ` · busy: ${namesOf(busy, busy.length, BUSY_SHOWN_MAX)}`}
       </p>

@@ -48,7 +48,9 @@ export function blockersOf({ queue, origin }: Row, unfinished: readonly Row[]): 
   const before = unfinished.filter((other) => other.origin === origin && other.queue?.position === queue.position - 1);
   return before.length > 0
     ? before
-    : unfinished.filter(({ node, queue: its }) => its === undefined && queue.nodes.includes(node ?? ''));
+    : unfinished.filter(
+        ({ node, queue: its, slotless }) => its === undefined && slotless !== true && queue.nodes.includes(node ?? ''),
+      );
 }
 
 /** A shell mostly waits for its user, and nothing tells how much of its time was work. */

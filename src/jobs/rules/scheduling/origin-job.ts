@@ -244,4 +244,5 @@ export interface JobView {
   readonly automatic: boolean;
   readonly reruns: readonly string[];
   readonly waitsAt?: readonly NodeId[];
+  readonly slotless?: true | undefined;
 }

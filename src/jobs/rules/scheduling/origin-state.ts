@@ -164,6 +164,7 @@ export class OriginState {
       route: job.route,
       automatic: job.automatic,
       reruns: job.reruns,
+      slotless: job.submission.placement.slotless,
       waitsAt: state.kind === 'queued' ? (this.#why.get(job.signature)?.nodes ?? []) : [],
     };
   }

@@ -22,6 +22,7 @@ test('each job that waits tells which one it waits for', () => {
     queued('6', 1, { origin_id: B }),
     job('3', { executed_on_id: B }),
     job('2', { executed_on_id: A, state: 'syncing' }),
+    job('dev server', { executed_on_id: A, slotless: true }),
     job('1', { executed_on_id: C }),
     job('0', { executed_on_id: A, ...ended }),
   ];
@@ -32,6 +33,7 @@ test('each job that waits tells which one it waits for', () => {
     ['6', ['2', '3']],
     ['3', undefined],
     ['2', undefined],
+    ['dev server', undefined],
     ['1', undefined],
     ['0', undefined],
   ]);
