@@ -29,18 +29,22 @@ export async function suspendKeyOf(leaderPid: number, device: string): Promise<S
     readFile(`/proc/${leaderPid}/status`, 'latin1'),
   ]);
   const foreground = Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[5]);
-  if (foreground !== leaderPid || hasStopSignal(status, 'SigIgn')) return 'is_its_own';
+  if (foreground !== leaderPid || hasSignal(status, 'SigIgn', 'SIGTSTP')) return 'is_its_own';
   if (isSignal) return 'stops';
-  return hasStopSignal(status, 'SigCgt') ? 'is_read' : 'is_its_own';
+  return hasSignal(status, 'SigCgt', 'SIGTSTP') ? 'is_read' : 'is_its_own';
 }
 
 /** The output of `stty -a` for a terminal. */
 export const settingsOf = (device: string): Promise<string> =>
   outputOf('stty', [system.hasProc ? '-F' : '-f', device, '-a']);
 
-function hasStopSignal(status: string, mask: 'SigIgn' | 'SigCgt'): boolean {
+/** @throws if the process has ended, or there is no /proc */
+export const ignoresInterrupt = async (pid: number): Promise<boolean> =>
+  hasSignal(await readFile(`/proc/${pid}/status`, 'latin1'), 'SigIgn', 'SIGINT');
+
+function hasSignal(status: string, mask: 'SigIgn' | 'SigCgt', signal: NodeJS.Signals): boolean {
   const bits = BigInt(`0x${new RegExp(`^${mask}:\\s*(\\w+)`, 'm').exec(status)?.[1] ?? '0'}`);
-  return ((bits >> BigInt(constants.signals.SIGTSTP - 1)) & 1n) === 1n;
+  return ((bits >> BigInt(constants.signals[signal] - 1)) & 1n) === 1n;
 }
 
 async function outputOf(file: string, args: readonly string[]): Promise<string> {

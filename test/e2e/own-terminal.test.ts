@@ -58,12 +58,16 @@ describe.runIf(process.platform === 'linux')('keys', () => {
     await tmux.shows(/word:early 6/);
   });
 
-  it('Ctrl-C reaches a command that reads nothing, and its own exit code counts', async () => {
+  it('Ctrl-C reaches a command that reads nothing, whose own exit code counts, and three end the job', async () => {
     const tmux = await terminal();
     tmux.enter(`./mw run --on tower -- 'trap "exit 7" INT; echo ready; while :; do sleep 0.05; done'; echo code $?`);
     await tmux.shows(/\nready$/);
     tmux.press('C-c');
     await tmux.shows(/code 7/);
+    tmux.enter(`./mw run --on tower -- 'trap "" INT; echo deaf; sleep 600'; echo code $?`);
+    await tmux.shows(/\ndeaf$/);
+    tmux.press('C-c', 'C-c', 'C-c');
+    await tmux.shows(/code 130/);
   });
 });
 

@@ -1,5 +1,5 @@
 import type { Spawned } from '../spawn.ts';
-import { suspendKeyOf } from '../suspend-key.ts';
+import { ignoresInterrupt, suspendKeyOf } from '../suspend-key.ts';
 import { isTerminalRead } from '../terminal-readers.ts';
 import type { ProcessTree } from '../process-tree.ts';
 import { unreachable } from '../../util/assert.ts';
@@ -93,7 +93,8 @@ export class CommandSteering {
     const { pid, device } = this.#command;
     try {
       const pids = (await this.#processTree.scan()).map((row) => row.pid);
-      return device === undefined || (await isTerminalRead(device, pids));
+      // Only three Ctrl-C end a command that ignores one. Unread, they would be signals, and quick signals merge.
+      return device === undefined || (await isTerminalRead(device, pids)) || (await ignoresInterrupt(pid));
     } catch (error) {
       this.#log.debug('cannot tell whether a command reads its terminal', { pid, error: messageOf(error) });
       // The terminal of a command that has just ended is gone.
