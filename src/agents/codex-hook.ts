@@ -2,11 +2,14 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ifThere, UNSEEN } from '../platform/if-there.ts';
 import { withParents } from '../platform/with-parents.ts';
+import { resolveHome } from '../client/home-paths.ts';
 import { readSessionShell } from './claude-settings.ts';
 import { allowChanged } from './hook-answer.ts';
 import { rewriteLine } from './rewrite-line.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;
+
+const OFF = 'MESHWORK=off ';
 
 export const codexHome = (env: Environment): string => env['CODEX_HOME'] || join(env['HOME'] ?? '/', '.codex');
 
@@ -22,7 +25,10 @@ export function answerCodex(event: unknown, env: Environment, onUnknown: (field:
     return '';
   }
   const home = codexHome(env);
-  const line = rewriteLine(command, () => readSessionShell(join(home, 'shell_snapshots'), env['SHELL'] ?? ''));
+  const off = command.startsWith(OFF) && hasFailedThere(command.slice(OFF.length), env) ? OFF : '';
+  const line = rewriteLine(command.slice(off.length), () =>
+    readSessionShell(join(home, 'shell_snapshots'), env['SHELL'] ?? ''),
+  );
   if (
     line === null ||
     hasUserRule(line.call.names, [home, ...withParents(cwd).map((folder) => join(folder, '.codex'))])
@@ -33,7 +39,13 @@ export function answerCodex(event: unknown, env: Environment, onUnknown: (field:
   if (typeof record !== 'string') return '';
   const isFree = hasFullAccess(record);
   if (isFree === null) onUnknown('transcript_path');
-  return isFree === true ? allowChanged({ command: line.command }) : '';
+  return isFree === true ? allowChanged({ command: off + line.command }) : '';
+}
+
+/** Whether the daemon waits to learn if this line, which has failed on another node, passes here. */
+function hasFailedThere(line: string, env: Environment): boolean {
+  const failed = ifThere(() => readFileSync(join(resolveHome(undefined, env).shims, 'failed'), 'utf8'), UNSEEN);
+  return failed?.includes(` ${line}\n`) === true;
 }
 
 /** Whether a rule of the user is for one of these programs. Codex would not find the program in a changed command. */

@@ -20,7 +20,7 @@ import { addMemberCommands } from './mesh/member-commands.ts';
 import { addAttachCommand } from './attach/attach-command.ts';
 import { addShellCommand } from './attach/shell-command.ts';
 import { addPortsCommand } from './ports-command.ts';
-import { removeWorkspacesCommand, secretsCommand, workspacesCommand } from './project-commands.ts';
+import { removeWorkspacesCommand, secretsCommand, unmarkCommand, workspacesCommand } from './project-commands.ts';
 import { restartCommand } from './mesh/restart-command.ts';
 import { addServiceCommand } from './mesh/service-command.ts';
 import { addSetupCommand } from './setup-command.ts';
@@ -143,6 +143,13 @@ function addProjectCommands(program: Command, { context, act, open }: Wiring): v
       ),
     'meshwork workspaces rm',
   ).action(act((names: string[]) => removeWorkspacesCommand(open, names, context().json)));
+  example(
+    program
+      .command('unmark')
+      .argument('<id>', 'the mark, as `explain` names it')
+      .description('let a command leave again that stays here since it failed, or left processes, on another node'),
+    'meshwork unmark 3f9c0a17d2b4e865',
+  ).action(act((id: string) => unmarkCommand(open, id, context().json)));
   const secrets = example(
     program
       .command('secrets')

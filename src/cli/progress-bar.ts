@@ -78,6 +78,7 @@ function leftOf({ remainingMs: left, complete, finished, arguments: total }: Pro
 
 const QUIET_MS = 300;
 const PLAIN_QUIET_MS = 10 * MS_PER_SECOND;
+const SLOT_QUIET_MS = 3 * MS_PER_SECOND;
 const SYNC_REDRAW_MS = 250;
 
 /** Shows why a job does not run yet: in a line that is redrawn, or without a terminal in one that is printed once. */
@@ -90,6 +91,7 @@ export class WaitLine {
     showNotice(line, printDimError);
   });
   #text = '';
+  #hasSaidWait = false;
   #preparingSinceMs: number | null = null;
   #timer: NodeJS.Timeout | null = null;
 
@@ -108,6 +110,18 @@ export class WaitLine {
     this.#text = waitText(event);
     this.#preparingSinceMs = event.state === 'preparing' ? (this.#preparingSinceMs ?? performance.now()) : null;
     this.#timer ??= setTimeout(this.#draw, this.#bar === null ? PLAIN_QUIET_MS : QUIET_MS).unref();
+  }
+
+  /** For a command that says little: one line, and only if it waits for its turn. Agents take silence for slowness. */
+  onEventBriefly(event: JobEvent): void {
+    if (event.kind !== 'state' || this.#hasSaidWait) return;
+    if (event.state !== 'queued') return this.clear();
+    if (!event.detail.startsWith('waits ')) return;
+    this.#text = waitText(event);
+    this.#timer ??= setTimeout(() => {
+      this.#hasSaidWait = true;
+      this.#print(this.#text);
+    }, SLOT_QUIET_MS).unref();
   }
 
   /** Prints a notice that must not wait for the job's end, and that stays on the screen. */

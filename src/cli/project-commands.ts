@@ -59,6 +59,13 @@ export async function secretsCommand(
   });
 }
 
+export async function unmarkCommand(connect: Connect, id: string, json: boolean): Promise<number> {
+  const report = await withApi(connect, (api) => api.call('unmark', { id }));
+  if (json) printJson(report);
+  else printLine('the command may run on other nodes again');
+  return 0;
+}
+
 function refuseEmptyNameOrTooMany(names: readonly string[], noun: string): void {
   if (names.includes('')) throw new MeshError('bad_argument', `a ${noun}'s name is empty; nothing was changed`);
   if (names.length > NAMES_MAX) {

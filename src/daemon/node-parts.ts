@@ -25,6 +25,7 @@ import { LocalProjects } from './local-projects.ts';
 import { JoinAndLeave, type MeshSeed } from '../mesh/join-and-leave.ts';
 import { Mesh, type MeshOptions } from '../mesh/mesh.ts';
 import { nodeViews, unheardMembers } from './node-views.ts';
+import { CommandMarks } from '../jobs/origin/command-marks.ts';
 import { EnvironmentPassing } from '../jobs/origin/sent-environment.ts';
 import { JobStore } from '../jobs/origin/job-store.ts';
 import { prepareJob, type PreparationContext } from '../jobs/origin/job-preparation.ts';
@@ -80,6 +81,7 @@ export interface NodeParts extends NodeSetup, Omit<ThisNode, 'audit'> {
   views: PathViews;
   projects: LocalProjects;
   environments: EnvironmentPassing;
+  marks: CommandMarks;
   ports: PortService;
   /** The pure scheduler, and the service that carries out what it decides. */
   origin: Origin;
@@ -132,6 +134,7 @@ export function joinParts(setup: NodeSetup, daemon: NodeParts['daemon']): NodePa
   parts.projects = new LocalProjects(parts);
   const { service: projects, secrets } = parts.projects;
   parts.environments = new EnvironmentPassing({ ...parts, projects, secrets });
+  parts.marks = new CommandMarks({ ...parts, projects });
   parts.ports = new PortService({ ...parts, running: () => parts.executorJobs.trees });
   const basis = { rules: TOOL_RULES, random, historyOf: history.of };
   parts.origin = newOrigin(parts, basis);

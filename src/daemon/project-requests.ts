@@ -6,7 +6,7 @@ import type { JobId } from '../util/ids.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import { UNREADABLE, whenThere } from '../platform/if-there.ts';
 import { userFiles, whenAnswering } from '../platform/user-files.ts';
-import { describesMachine, looksSecret } from '../commands/rules/environment/variable-tables.ts';
+import { describesMachine, isAgentCredential, looksSecret } from '../commands/rules/environment/variable-tables.ts';
 import type { SecretDecision } from '../commands/rules/secret-files.ts';
 import type { ProjectFiles, ShelvedJob, Taken, TakeRequest } from '../sync/thread/origin-interface.ts';
 import type { Project, ExecutorFiles } from '../sync/thread/executor-interface.ts';
@@ -18,20 +18,22 @@ import { changeCounts } from '../client/changes.ts';
 import type { LocalProjects } from './local-projects.ts';
 import { settingsOf } from '../sync/origin/project-parts.ts';
 import { variableKey } from '../sync/origin/secret-decisions.ts';
+import type { CommandMarks } from '../jobs/origin/command-marks.ts';
 import type { OriginService } from '../jobs/origin/origin-service.ts';
 import type { ThisNode } from '../mesh/this-node.ts';
 
 export interface ProjectRequestsOptions extends ThisNode {
   readonly files: ProjectFiles & Pick<ExecutorFiles, 'list' | 'remove'>;
   readonly projects: LocalProjects;
-  readonly originJobs: Pick<OriginService, 'find' | 'noteApplied'>;
+  readonly marks: CommandMarks;
+  readonly originJobs: Pick<OriginService, 'find' | 'noteApplied' | 'records'>;
 }
 
 type Taking = Omit<TakeRequest, 'scan' | 'paths'>;
 
 const namesNothing = (error: unknown): boolean => hasCode(error, 'nothing_to_apply') || hasCode(error, 'bad_argument');
 
-/** Carries out `apply`, `undo`, `diff`, `workspaces` and `secrets` for clients. */
+/** Carries out `apply`, `undo`, `diff`, `workspaces`, `secrets` and `unmark` for clients. */
 export class ProjectRequests {
   readonly #options: ProjectRequestsOptions;
 
@@ -39,13 +41,25 @@ export class ProjectRequests {
     this.#options = options;
   }
 
-  readonly handlers: Pick<ApiHandlers, 'apply' | 'undo' | 'diff' | 'workspaces' | 'workspaces_rm' | 'secrets'> = {
+  readonly handlers: Pick<
+    ApiHandlers,
+    'apply' | 'undo' | 'diff' | 'workspaces' | 'workspaces_rm' | 'secrets' | 'run_in_place' | 'unmark'
+  > = {
     apply: (params, signal) => this.apply(params, signal),
     undo: (params) => this.undo(params),
     diff: (params) => this.diff(params),
     workspaces: () => this.workspaces(),
     workspaces_rm: (params) => this.remove(params),
     secrets: (params, _signal, environment) => this.secrets(params, environment),
+    run_in_place: async ({ spec, exit_code: code }) => {
+      if (code !== null) return { notices: this.#options.marks.onEnded(spec, code === 0) };
+      await this.#options.marks.onBeginsHere(spec);
+      return { notices: [] };
+    },
+    unmark: ({ id }) => {
+      this.#options.marks.unmark(id);
+      return { unmarked: id };
+    },
   };
 
   /** Applies changes of a job that were held back to its project here, after the round that the job may still lack. */
@@ -86,7 +100,7 @@ export class ProjectRequests {
     const job = await this.#jobOf(name ?? (await this.#lastJobAround(cwd)));
     const taken = await this.#take({ job, direction: 'undo' }, paths);
     if (taken === null) throw new MeshError('nothing_to_apply', `${this.#whyNotShelved(job)}; nothing was changed`);
-    return { job, ...taken };
+    return { job: this.#loneJobOf(job), ...taken };
   }
 
   async diff({ job: name, cwd, offset = 0 }: ApiParams<'diff'>): Promise<ApiResults['diff']> {
@@ -103,7 +117,17 @@ export class ProjectRequests {
       shelved === undefined
         ? { job, notices: [this.#whyNotShelved(job)], git: [], files: [], more: 0 }
         : await files.diff(shelved, offset);
-    return typeof late === 'string' ? { ...report, notices: [late, ...report.notices] } : report;
+    return {
+      ...report,
+      job: this.#loneJobOf(report.job),
+      notices: [...(typeof late === 'string' ? [late] : []), ...report.notices],
+    };
+  }
+
+  /** Each call of an MCP tool is a batch. If that has a single command, its caller knows only the id of that job. */
+  #loneJobOf(id: string): string {
+    const [first, second] = this.#options.originJobs.records(({ batch }) => batch === id);
+    return first === undefined || second !== undefined ? id : first.job;
   }
 
   #isUnfinished(job: JobId): boolean {
@@ -248,6 +272,7 @@ export class ProjectRequests {
       ENV_NAME.test(name) &&
       looksSecret(name, environment[name] ?? '') &&
       !describesMachine(name) &&
+      !isAgentCredential(name, environment) &&
       login.env[name] !== environment[name];
     const names = new Set([...Object.keys(decided), ...Object.keys(environment).filter(isSecret)]);
     return [...names].toSorted().map((name) => ({ name, decision: decided[name] ?? null }));

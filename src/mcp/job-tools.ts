@@ -1,5 +1,5 @@
 // The MCP tools and resources for jobs that were submitted earlier.
-import { MeshError } from '../util/errors.ts';
+import { hasCode, MeshError } from '../util/errors.ts';
 import { MS_PER_SECOND } from '../util/units.ts';
 import type { JobRecord } from '../client/types.ts';
 import { endJob } from '../client/batch/halt.ts';
@@ -21,11 +21,7 @@ export function jobOutput({ connection, program }: ToolParts): Tool {
   return toolOf({
     name: 'job_output',
     title: 'Output and state of a job',
-    description: `Reads the output of a job that was started by cluster_bash, offload_to or parallel_execute on any machine of the user's own mesh, and says how the job stands. Use it with the job_id of a result whose state is not "finished", instead of starting the command again, and for the rest of an output that was cut.
-
-It returns \`output\` from byte \`offset\` on, \`next_offset\` to read on from, and \`at_end\`: true when all output has been read and the job has ended. Without a stream, stdout and stderr come in the order in which they were written, and offsets count both; a stream counts its own. With wait_s it waits for new output or for the end.
-
-When the job has ended, state is "finished" and return_code, success and reason say how; \`next\` says what to call while there is more. It changes nothing and can be called again.`,
+    description: `Reads a job's output from offset on, and says how the job stands. Use it for a job that goes on, instead of starting it again, and for output that was cut. \`next\` says how to read on.`,
     arguments: jobOutputArguments,
     outputSchema: jobOutputSchema,
     readOnly: true,
@@ -47,6 +43,8 @@ When the job has ended, state is "finished" and return_code, success and reason 
         try {
           return { document: await outputDocument(api, wish, program), isError: false };
         } catch (error) {
+          const ofBatch = hasCode(error, 'job_unknown') ? await batchDocument(api, wish.job) : null;
+          if (ofBatch !== null) return { document: ofBatch, isError: false };
           return { document: await outputless(api, wish, error), isError: true };
         }
       });
@@ -54,11 +52,22 @@ When the job has ended, state is "finished" and return_code, success and reason 
   });
 }
 
+/** `job_diff` and `job_undo` may name a whole batch, whose output is that of its jobs. @returns null if it is none */
+async function batchDocument(api: DaemonApi, name: string): Promise<JsonDocument | null> {
+  const { jobs } = await api.call('jobs', { all: true });
+  const items = jobs.filter(({ batch }) => name !== '' && batch?.startsWith(name.toUpperCase()) === true);
+  if (new Set(items.map(({ batch }) => batch)).size !== 1) return null;
+  const state = items.every((item) => item.state === 'finished') ? 'finished' : 'running';
+  const notices = [`this is a batch of ${items.length} commands: call job_output with a job_id from \`jobs\``];
+  const facts = { ...NO_JOB, notices, state, job_id: items[0]?.batch, next_offset: null, output: '' };
+  return asManyAsFit(items, (some) => ({ ...facts, jobs: some.map(listedJob) }));
+}
+
 export function jobCancel({ connection }: ToolParts): Tool {
   return toolOf({
     name: 'job_cancel',
     title: 'End a job',
-    description: `Ends a job that runs or waits anywhere in the user's own mesh, with all the processes it started, and returns how it ended. Output that it wrote until then stays readable by job_output. A job that has finished already is an error that says how it ended.`,
+    description: `Ends a job that runs or waits on any machine, with all its processes, and says how it ended. Its output stays readable.`,
     arguments: jobCancelArguments,
     outputSchema: jobSchema,
     readOnly: false,
@@ -88,21 +97,21 @@ export function jobList({ connection }: ToolParts): Tool {
   return toolOf({
     name: 'job_list',
     title: 'Jobs of the mesh',
-    description: `Lists the jobs of the user's own mesh: those that wait or run first, then those that ended, newest first, each with its job_id, state, command, where it was submitted and where it runs, and how it ended. Use it to find a job whose id was lost; then use job_output to read it or job_cancel to end it.`,
+    description: `Lists the jobs of all machines: those that wait or run, then those that ended, newest first. Use it to find a job_id.`,
     arguments: jobListArguments,
     outputSchema: jobListSchema,
     readOnly: true,
     alwaysLoad: false,
     none: { notices: [], jobs: [], jobs_left_out: 0 },
-    answer: (args) =>
+    answer: ({ all, limit }) =>
       connection.ask(async ({ api }) => {
-        const { notices, jobs, more } = await api.call('jobs', args);
+        const { notices, jobs, more } = await api.call('jobs', { all });
         const document = (some: readonly JobRecord[]): JsonDocument => ({
           notices: briefNotices(notices),
           jobs: some.map(listedJob),
           jobs_left_out: more + jobs.length - some.length,
         });
-        return { document: asManyAsFit(jobs, document), isError: false };
+        return { document: asManyAsFit(jobs.slice(0, limit), document), isError: false };
       }),
   });
 }

@@ -14,7 +14,7 @@ export function clusterStatus({ connection }: ToolParts): Tool {
   return toolOf({
     name: 'cluster_status',
     title: 'Machines of the mesh and their load',
-    description: `Lists the machines of the user's own mesh, this one included (local_node): name, whether it is reachable, platform, cores, free slots, running and queued jobs, CPU, memory, load, and what it can do (tools with versions, GPU, labels). Use it to see why something runs where it does, or which name to give offload_to. You need not call it before cluster_bash: that chooses by itself.`,
+    description: `Lists the user's machines with their platform, load, free slots and tools. cluster_bash chooses without it.`,
     arguments: noArguments,
     outputSchema: statusSchema,
     readOnly: true,
@@ -32,7 +32,7 @@ export function explainRoute(parts: ToolParts): Tool {
   return toolOf({
     name: 'explain_route',
     title: 'Where would this command run, and why',
-    description: `Says where cluster_bash would run a command, without running it: its class (bound: stays here; light; heavy: goes to the best machine; other), the score of every machine that could take it, and every reason against each other machine. Takes the same arguments as cluster_bash.`,
+    description: `Says where cluster_bash would run a command with these arguments, and why not on each other machine. Runs nothing.`,
     arguments: bashArguments,
     outputSchema: explainSchema,
     readOnly: true,

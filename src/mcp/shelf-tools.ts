@@ -18,9 +18,7 @@ export function jobDiff({ connection, directory }: ToolParts): Tool {
   return toolOf({
     name: 'job_diff',
     title: 'What a job changed in the project',
-    description: `Shows what a job on another machine did to the project's sources, as a unified diff for each file, and to its branches and stashes. Use it to check what a formatter, a generator or a fixer changed, and before job_undo. Without job_id it shows the last job that changed sources of the project.
-
-A file's state is "applied" (the change is here), "held" (it waits for \`meshwork apply JOB\`), "conflict" (it lost against another change; \`meshwork apply JOB PATH\` brings it) or "undone". If not all files fit, \`next\` says what to call. It changes nothing.`,
+    description: `Shows what a job on another machine did to the project's sources and branches, as a diff for each file. A file that is "held" or a "conflict" waits for \`meshwork apply JOB PATH\`.`,
     arguments: jobDiffArguments,
     outputSchema: jobDiffSchema,
     readOnly: true,
@@ -54,7 +52,7 @@ export function jobUndo({ connection, directory }: ToolParts): Tool {
   return toolOf({
     name: 'job_undo',
     title: "Take back a job's changes",
-    description: `Takes back what a job on another machine did to the project's sources and branches: changed and deleted files are put back, new ones are removed. What was changed here since then stays, and \`changes.conflicts\` names the files that could not be taken back for that. Without job_id it takes back the last job that changed sources of the project, or its whole batch, which may be another session's: look at job_diff first, and pass its job_id. Git-ignored files that it made stay; those of the user that it replaced are put back. \`meshwork apply JOB\` makes the changes again.`,
+    description: `Takes back what a job on another machine did to the project's sources and branches. Later edits stay. The last job may be another session's: look at job_diff first, and pass its job_id.`,
     arguments: jobUndoArguments,
     outputSchema: jobUndoSchema,
     readOnly: false,

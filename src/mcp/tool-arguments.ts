@@ -22,6 +22,7 @@ const ISSUES_SHOWN_MAX = 5;
 const JOB_ID_CHARS_MAX = 200;
 /** More than a result can show. Clients may ask for more than they get. */
 const READ_BYTES_MAX = MIB;
+const DEFAULT_LISTED_JOBS = 10;
 const DEFAULT_READ_BYTES = 32 * KIB;
 
 /** One of the aliases, in any case: agents write "macOS" and "Linux". */
@@ -31,72 +32,37 @@ const aliasOf = <T extends object>(aliases: T) =>
     z.enum(Object.keys(aliases) as [keyof T & string, ...(keyof T & string)[]]),
   );
 
-const command = z
-  .string()
-  .describe('A shell line, run by bash (else sh): pipes, &&, redirections and several lines work.');
+const command = z.string().describe('A bash line.');
 
 const placementShape = {
-  cwd: z
-    .string()
-    .min(1)
-    .max(PATH_CHARS_MAX)
-    .optional()
-    .describe('Absolute directory to run in, inside the project. Default: the project directory.'),
+  cwd: z.string().min(1).max(PATH_CHARS_MAX).optional().describe('Absolute, inside the project.'),
   env: z
-    .union(
-      [
-        z.record(z.string(), z.string()),
-        z.array(z.string()).max(VARIABLES_MAX).describe('NAME (its value here is passed on) or NAME=VALUE'),
-      ],
-      { error: 'give {"NAME": "value"} or a list of NAME and NAME=VALUE' },
-    )
+    .union([z.record(z.string(), z.string()), z.array(z.string()).max(VARIABLES_MAX).describe('NAME or NAME=VALUE')], {
+      error: 'give {"NAME": "value"} or a list of NAME and NAME=VALUE',
+    })
     .optional()
-    .describe('Variables for the command, over the environment of this server: {"NAME": "value"}, or a list.'),
-  timeout_s: z
-    .number()
-    .positive()
-    .max(TIMEOUT_S_MAX)
-    .optional()
-    .describe('Seconds that the command itself may run; waiting for a free slot does not count. Default 3600.'),
-  requires_os: aliasOf(OS_ALIASES)
-    .optional()
-    .describe(
-      'Operating system it must run on. Default: the same as this machine; "any" accepts every one. Another one than here also sends docker and other commands that would stay here.',
-    ),
-  requires_arch: aliasOf(ARCH_ALIASES)
-    .optional()
-    .describe(
-      'Processor architecture it must run on, with any operating system. Default: the same as this machine; "any" accepts every one.',
-    ),
+    .describe('More variables.'),
+  timeout_s: z.number().positive().max(TIMEOUT_S_MAX).optional().describe('Limit of the run itself. Default 3600.'),
+  requires_os: aliasOf(OS_ALIASES).optional().describe('Default: as this machine.'),
+  requires_arch: aliasOf(ARCH_ALIASES).optional().describe('Default: as this machine.'),
   requires: z
     .array(z.string().min(1).max(CAPABILITY_CHARS_MAX))
     .max(CAPABILITIES_MAX)
     .optional()
-    .describe('Capabilities that the node must have, such as "tool:docker", "gpu" or "label:KEY=VALUE".'),
+    .describe('Such as "tool:docker", "gpu", "label:KEY=VALUE".'),
   outputs: z
     .array(z.string().min(1).max(GLOB_CHARS_MAX))
     .max(OUTPUT_GLOBS_MAX)
     .optional()
-    .describe(
-      'Globs, relative to cwd, of git-ignored files to bring back whatever their size or platform, such as ["dist/**"]. Other changes return by themselves.',
-    ),
+    .describe('Globs of git-ignored files to bring back whatever their size.'),
 };
 export type PlacementArguments = z.infer<z.ZodObject<typeof placementShape>>;
 
 const seconds = z.number().min(0).max(TIMEOUT_S_MAX);
 
 const waitShape = {
-  wait_s: seconds
-    .optional()
-    .describe(
-      'Seconds that this call waits. Then it returns what there is, with the job id, and the command goes on. Default 110 or 45, by client.',
-    ),
-  background: z
-    .boolean()
-    .default(false)
-    .describe(
-      'True: return the job id at once; the command goes on also when this client ends. Read it by job_output.',
-    ),
+  wait_s: seconds.optional().describe('Then the call returns, and the command goes on.'),
+  background: z.boolean().default(false).describe('Return the job id at once.'),
 };
 export type WaitArguments = Partial<z.infer<z.ZodObject<typeof waitShape>>>;
 
@@ -115,10 +81,7 @@ export function waitOf(
   return { waitMs: background === true ? 0 : (wait_s ?? usualS) * MS_PER_SECOND, usualS };
 }
 
-const autoRoute = z
-  .boolean()
-  .default(true)
-  .describe('False: run on this machine, whatever the load. True: heavy commands go to the best capable machine.');
+const autoRoute = z.boolean().default(true).describe('False: run on this machine.');
 
 const split = z
   .boolean()
@@ -128,7 +91,7 @@ const split = z
 export const bashArguments = z.strictObject({ command, ...placementShape, ...waitShape, auto_route: autoRoute, split });
 export const offloadArguments = z.strictObject({
   command,
-  node_id: z.string().min(1).max(256).describe('The machine to run on: its name, or the start of its id.'),
+  node_id: z.string().min(1).max(256).describe('Name, or start of the id.'),
   ...placementShape,
   ...waitShape,
 });
@@ -141,50 +104,36 @@ export const batchArguments = z.strictObject({
     // The schema shows strings but accepts anything, so that a wrong value makes only its own entry fail.
     .array(z.unknown().meta({ type: 'string' }))
     .min(1)
-    .max(COMMANDS_MAX)
-    .describe(`Independent shell lines, at most ${COMMANDS_MAX}; they run in no particular order.`),
+    .max(COMMANDS_MAX),
   ...placementShape,
   ...waitShape,
   halt: z
     .string()
     .regex(HALT, { error: 'give "now,fail=N" or "soon,fail=N"' })
     .optional()
-    .describe('"now,fail=1": at the first failure end all the others. "soon,fail=N": after N failures start no more.'),
+    .describe('"now,fail=N": after N failures end the rest. "soon,fail=N": start no more.'),
 });
 
-const jobId = z
-  .string()
-  .min(1)
-  .max(JOB_ID_CHARS_MAX)
-  .describe('The job_id of a result, its first characters where they tell it apart, or its meshwork://jobs/ address.');
+const jobId = z.string().min(1).max(JOB_ID_CHARS_MAX).describe('The id, or its start.');
 
 export const jobOutputArguments = z.strictObject({
   job_id: jobId,
-  offset: z.int().default(0).describe('Byte to read from: the next_offset of the answer before. Default 0.'),
-  stream: z
-    .enum(['stdout', 'stderr', 'merged'])
-    .default('merged')
-    .describe('Offsets count within this stream. merged (the default): both, in the order they were written.'),
-  wait_s: seconds
-    .default(0)
-    .describe('Seconds to wait for new output or for the end, where there is nothing new. Default 0.'),
-  max_bytes: z
-    .int()
-    .min(1)
-    .max(READ_BYTES_MAX)
-    .default(DEFAULT_READ_BYTES)
-    .describe(`Bytes of output at most; a result holds about 40,000 characters. Default ${DEFAULT_READ_BYTES}.`),
+  offset: z.int().default(0).describe('The last next_offset.'),
+  stream: z.enum(['stdout', 'stderr', 'merged']).default('merged').describe('Offsets count within it.'),
+  wait_s: seconds.default(0).describe('How long to wait for output or the end.'),
+  max_bytes: z.int().min(1).max(READ_BYTES_MAX).default(DEFAULT_READ_BYTES),
 });
 export const jobCancelArguments = z.strictObject({ job_id: jobId });
 export const jobUndoArguments = z.strictObject({
-  job_id: jobId.optional().describe(`${jobId.description} Default: the last job that changed sources of the project.`),
-  cwd: placementShape.cwd.describe('Absolute directory inside the project. Default: the project directory.'),
+  job_id: jobId.optional().describe('Default: the last job that changed sources.'),
+  cwd: placementShape.cwd.describe('Absolute, inside the project.'),
 });
 export const jobDiffArguments = jobUndoArguments.extend({
-  offset: z.int().min(0).default(0).describe('File to begin with: the next_offset of the answer before. Default 0.'),
+  offset: z.int().min(0).default(0).describe('The last next_offset.'),
 });
 export const jobListArguments = z.strictObject({
-  all: z.boolean().default(false).describe('True: also jobs that ended a while ago.'),
+  all: z.boolean().default(false).describe('Also older jobs.'),
+  limit: z.int().min(1).default(DEFAULT_LISTED_JOBS),
 });
 export const noArguments = z.strictObject({});
 

@@ -16,11 +16,28 @@ const REMEDIES: Readonly<Record<string, string>> = {
   EIO: 'its disk has a fault',
 };
 
+const IN_CLAUDE =
+  'Claude Code\'s sandbox keeps this command from meshwork. Use its MCP tools, such as cluster_bash and job_list. For commands to share slots, the user can name them in settings.json, which takes them out of the sandbox: "sandbox": {"excludedCommands": ["meshwork *", "make *"]}';
+const IN_CODEX =
+  'Codex\'s sandbox keeps this command from meshwork. Use its MCP tools, such as cluster_bash and job_list. For commands to share slots, the user can turn the sandbox off in config.toml: sandbox_mode = "danger-full-access"';
+const IN_SANDBOX =
+  'a sandbox keeps this command from meshwork. Use its MCP tools, such as cluster_bash and job_list. Commands share slots only outside of the sandbox: see sandbox.excludedCommands of Claude Code, sandbox_mode of Codex';
+
+/** What to say if a coding agent's sandbox has refused a call; else null. File modes never give EPERM for a socket. */
+function sandboxText(error: Error, code: string, env = process.env): string | null {
+  if (!['EPERM', 'EACCES', 'EROFS'].includes(code)) return null;
+  if (env['CODEX_SANDBOX'] || env['CODEX_SANDBOX_NETWORK_DISABLED']) return IN_CODEX;
+  if (env['SANDBOX_RUNTIME']) return IN_CLAUDE;
+  return code === 'EPERM' && 'syscall' in error && error.syscall === 'connect' ? IN_SANDBOX : null;
+}
+
 /** Turns a file system error into a message with the file (`place` if none), cause and remedy; null if unknown. */
 export function fileFault(error: unknown, place: string): MeshError | null {
   const code = systemCodeOf(error);
   const remedy = REMEDIES[code];
   if (!(error instanceof Error) || error instanceof MeshError || remedy === undefined) return null;
+  const ofSandbox = sandboxText(error, code);
+  if (ofSandbox !== null) return new MeshError('io', `${ofSandbox} (${code})`, error);
   const path = 'path' in error && typeof error.path === 'string' ? error.path : place;
   const closed = code === 'EACCES' ? closedToOwner(path) : null;
   const own = `a file mode keeps this account out of what it owns: \`chmod u+rwX '${closed}'\` lets it in`;

@@ -56,6 +56,10 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('classify', z.object({ spec: jobSpecSchema })),
   /** Asks whether a command is split unasked. With `took_ms` it has just run whole, and may get a hint. */
   request('split_offer', z.object({ spec: jobSpecSchema, took_ms: z.number().nonnegative().nullable() })),
+  /** A command with MESHWORK=off is about to run here without a job (no exit code), or has ended. */
+  request('run_in_place', z.object({ spec: jobSpecSchema, exit_code: z.int().nullable() })),
+  /** Lets automatic routing send a command again that a mark keeps here. */
+  request('unmark', z.object({ id: z.string().max(64) })),
   request('cancel', z.object({ job: jobName })),
   /** Sent before `cancel`: the signal with which the job's end begins. A daemon of the first release refuses this. */
   request('signal', z.object({ job: jobIdSchema, signal: stopSignalSchema })),
@@ -469,6 +473,8 @@ export interface ApiResults {
   readonly classify: { readonly class: ExplainReport['class']; readonly reason: string; readonly stays: boolean };
   /** `cancelled`: the executor was asked to end the job. `job` is the whole id. */
   readonly cancel: { readonly cancelled: boolean; readonly job: string };
+  readonly run_in_place: { readonly notices: readonly string[] };
+  readonly unmark: { readonly unmarked: string };
   readonly attach: RunObject;
   readonly detach: { readonly detached: boolean };
   readonly signal: { readonly noted: boolean };

@@ -202,6 +202,8 @@ export const jobSpecSchema = z.object({
    * the home directory.
    */
   shell: z.boolean().optional(),
+  /** The command was typed without meshwork. What it leaves running here stays; if it leaves some elsewhere, it is marked. */
+  keeps_leftovers: z.boolean().optional(),
   /** A person typed the command at a terminal, so it waits for its origin as long as a shell does. */
   typed: z.boolean().optional(),
   /** `shell --no-record`: the output is passed on to the origin, and written to no disk. */

@@ -33,6 +33,8 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
     log_bytes_max: z.int().nonnegative(),
     /** Whether the attempt gets a control group, if the runner can make one. */
     contain: z.boolean(),
+    /** Processes that the command leaves running go on. A runner of an earlier release ends them. */
+    keeps_leftovers: z.boolean().optional(),
     user: z.object({ uid: userId, gid: userId, groups: z.array(userId).max(1024) }).nullable(),
     /**
      * The items of a group, which run in place of `command`. A runner of an earlier release runs `command`, which does

@@ -1,4 +1,5 @@
 import { chmodSync, cpSync, existsSync, readFileSync, rmSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { AgentMachine } from '../fixtures/agent-machine.ts';
@@ -170,7 +171,33 @@ it('a failure says what it says without meshwork, and one line of ours at most',
   const [here] = await call(['make broken 2>&1'], { permissions, isPluginGiven: false });
   const [there] = await call(['make broken 2>&1'], { permissions });
   expect(here?.text).toMatch(/^Exit code 2\nbroken on desk\nwhy\n/);
-  expect(there?.text.replace(/\nmeshwork: .*$/, '')).toBe(here?.text.replace('on desk', 'on tower'));
+  // The session has ANTHROPIC_API_KEY, which the line must not blame.
+  const line = 'meshwork: this failed on tower, not on this machine; `MESHWORK=off make broken` runs it here';
+  expect(there?.text).toBe(`${here?.text.replace('on desk', 'on tower')}\n${line}`);
+});
+
+it('the model reads that a command stays here from now on, and why', async () => {
+  const cwd = join(machine.home, 'needs-desk');
+  const tell = 'echo on $${MESHWORK_HOME##*/}';
+  const Makefile = `check:\n\t@${tell} | grep desk\nmock:\n\t@${tell}; nohup sleep 5 >/dev/null 2>&1 &\n`;
+  writeTree(cwd, { '.meshwork.toml': '', Makefile });
+  const lines = ['make check', 'MESHWORK=off make check', 'make check', 'make mock', 'make mock'];
+  const results = await call(lines, { permissions: { allow: ['Bash'] }, cwd });
+  expect(results.slice(1).map(({ text }) => text)).toEqual([
+    'on desk\nmeshwork: it failed on tower and passed here on the same files, so it stays here from now on',
+    'on desk',
+    'on tower\nmeshwork: 1 process that the command left running was ended; it leaves processes running, which end on tower, so it stays here from now on',
+    'on desk',
+  ]);
+});
+
+it('the model reads what a command waits for', async () => {
+  const cwd = join(machine.home, 'queue');
+  // An undecided secret keeps the commands here. The first one has all of this machine until the second has spoken.
+  writeTree(cwd, { '.meshwork.toml': '', '.env': 'A=1', Makefile: 'all:\n\t@true\n' });
+  const full = `for slot in $(seq ${availableParallelism()}); do meshwork run --local --background -- 'make; until [ -s said ]; do sleep 0.1; done' >/dev/null; done`;
+  const [ran] = await call([`${full}; make 2>&1 | tee said`], { permissions: { allow: ['Bash'] }, cwd });
+  expect(ran?.text).toMatch(/^meshwork: waits for a slot: .*(?:\nmeshwork: ran here: .*)?$/);
 });
 
 it('`git status` is the real git, and makes no job', async () => {

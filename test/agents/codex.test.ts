@@ -1,6 +1,7 @@
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { AgentMachine } from '../fixtures/agent-machine.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /** The real Codex, installed by `scripts/test --agents`. */
 const CODEX = process.env['MESHWORK_CODEX'] ?? '';
@@ -54,6 +55,25 @@ needsLinux(
     expect(await call('make check', trusting)).toMatch(/in job {2}of desk/);
   },
 );
+
+needsLinux('the model reads where a command failed, and that it stays here once it has passed here', async () => {
+  await machine.setup('codex');
+  onTestFinished(() => machine.setup('codex', '--remove'));
+  writeTree(machine.project, { 'desk/Makefile': 'all:\n\t@echo on $${MESHWORK_HOME##*/} | grep desk\n' });
+  const options = [...FULL_ACCESS, '--dangerously-bypass-hook-trust', '--cd', join(machine.project, 'desk')];
+  expect(await call('make', options)).toMatch(
+    /Error 1\nmeshwork: this failed on tower, not on this machine; `MESHWORK=off make` runs it here\n$/,
+  );
+  expect(await call('MESHWORK=off make', options)).toMatch(
+    /\non desk\nmeshwork: it failed on tower and passed here on the same files, so it stays here from now on\n$/,
+  );
+});
+
+needsLinux('in the sandbox, the model reads of the sandbox and of the MCP tools', async () => {
+  expect(await call('meshwork jobs', ['--sandbox', 'workspace-write'])).toContain(
+    `meshwork: Codex's sandbox keeps this command from meshwork. Use its MCP tools, such as cluster_bash and job_list. For commands to share slots, the user can turn the sandbox off in config.toml: sandbox_mode = "danger-full-access" (EPERM) [io]\n`,
+  );
+});
 
 needsLinux('Codex connects to the MCP server, and offers its tools (in a namespace of Linux)', async () => {
   await machine.setup('codex');

@@ -15,7 +15,7 @@ const ARGUMENTS: Record<string, { readonly all: readonly string[]; readonly requ
   parallel_execute: { all: ['commands', 'halt', ...PLACEMENT, ...WAIT], required: ['commands'] },
   job_output: { all: ['job_id', 'max_bytes', 'offset', 'stream', 'wait_s'], required: ['job_id'] },
   job_cancel: { all: ['job_id'], required: ['job_id'] },
-  job_list: { all: ['all'], required: [] },
+  job_list: { all: ['all', 'limit'], required: [] },
   job_diff: { all: ['cwd', 'job_id', 'offset'], required: [] },
   job_undo: { all: ['cwd', 'job_id'], required: [] },
   explain_route: { all: ['auto_route', 'command', ...PLACEMENT, ...WAIT], required: ['command'] },

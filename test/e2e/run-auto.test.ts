@@ -45,7 +45,10 @@ describe('a heavy command', () => {
     expect(ran).toMatchObject({ code: 0, out: expect.stringMatching(/^made in job \w{26}\ngiven$/) });
     expect(ran.said).toBe('');
     const failed = told(await auto('make', { cwd: project('failing', 'all:\n\t@exit 3\n') }));
-    expect(failed).toMatchObject({ code: 2, said: expect.stringMatching(/^make: .*Error 3\n$/) });
+    expect(failed).toMatchObject({
+      code: 2,
+      said: expect.stringMatching(/^make: .*Error 3\n(?:meshwork: this failed on tower.*\n)?$/),
+    });
   });
 
   it('tells a pipe of conflicts and held changes in one line, which says where to read all', async () => {

@@ -6,7 +6,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   'Machines:':
     'up down restart service add invite join rename promote leave revoke drain undrain doctor audit link'.split(' '),
   'Files:': ['diff', 'undo', 'apply', 'secrets', 'workspaces'],
-  'Agents:': ['setup', 'shims', 'mcp', 'hook'],
+  'Agents:': ['setup', 'shims', 'unmark', 'mcp', 'hook'],
 };
 const REST = 'Other:';
 

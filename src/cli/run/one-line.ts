@@ -2,10 +2,12 @@
 // would take the place of one of that command's, so outside of a terminal there is at most one.
 import { escapeControls } from '../../util/escape.ts';
 import { changeCounts } from '../../client/changes.ts';
-import type { RunObject } from '../../client/types.ts';
+import type { JobSpec, RunObject } from '../../client/types.ts';
 import type { JobOptions } from '../job-options.ts';
+import { commandText } from '../map/map-arguments.ts';
 
 const LINE_CHARS_MAX = 150;
+const COMMAND_CHARS_MAX = 200;
 
 export const saysOneLine = (options: JobOptions): boolean =>
   options.auto === true && options.trace !== true && !process.stderr.isTTY;
@@ -22,6 +24,14 @@ function wholeClauses(text: string, lengthMax: number): string {
   const masked = text.replaceAll(/`[^`]*`/g, (command) => '`'.repeat(command.length)).slice(0, lengthMax + 1);
   const [kept] = /^.+(?=[,;:.] )/.exec(masked) ?? /^.+(?= )/.exec(masked) ?? [];
   return text.slice(0, kept?.length ?? lengthMax);
+}
+
+/** Says that a command failed on a node that nobody had asked for, since the cause may lie in that machine. */
+export function failedThereText(node: string, command: JobSpec['command']): string {
+  const line = command.kind === 'line' ? command.line : commandText(command.argv);
+  const fits = line.length <= COMMAND_CHARS_MAX && escapeControls(line) === line && !line.includes('`');
+  const remedy = fits ? `\`MESHWORK=off ${line}\`` : '`MESHWORK=off` before the command';
+  return `this failed on ${escapeControls(node)}, not on this machine; ${remedy} runs it here`;
 }
 
 /** The line for the end of a job; null if there is nothing to remark. Conflicts and held changes are never cut off. */

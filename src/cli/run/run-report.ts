@@ -7,7 +7,7 @@ import { adviceOf } from '../../jobs/rules/node-away-text.ts';
 import { refusalReport } from '../../client/refusal.ts';
 import type { RunObject } from '../../client/types.ts';
 import { printAside } from './changes-view.ts';
-import { EXIT_MESHWORK } from './exit-code.ts';
+import { EXIT_MESHWORK, signalExitCode } from './exit-code.ts';
 import { printWaitingNotices, wasShown } from './live-notices.ts';
 import { endLine } from './one-line.ts';
 import { outputFault, printError, printJson } from '../output.ts';
@@ -46,11 +46,16 @@ function cancellationOf({ error, reason, executed_on: node }: RunObject): string
   return [`the job was cancelled${node === null ? ' before it ran' : ` on ${node}`}`];
 }
 
-/** Reports the end of a job in at most one line. @param isOwnEnd whether this process has ended the job */
-export function reportInOneLine(result: RunObject, isOwnEnd: boolean, left: readonly string[]): void {
+/** Reports the end of a job in at most one line. @param isOwnEnd whether this process has ended the job @param last is never cut */
+export function reportInOneLine(
+  result: RunObject,
+  isOwnEnd: boolean,
+  left: readonly string[],
+  last: string | null = null,
+): void {
   const remarks = [...failureOf(result), ...(isOwnEnd ? [] : cancellationOf(result)), ...otherNotices(result), ...left];
-  const line = endLine(result, remarks);
-  if (line !== null) printError(line);
+  const line = [endLine(result, remarks), last].filter((part) => part !== null).join('; ');
+  if (line !== '') printError(line);
 }
 
 /** Reports why nothing was run. With `--json` that is a run object, too, so that scripts read a single shape. */
@@ -90,6 +95,13 @@ export async function ownNameOf(api: ApiClient): Promise<string | null> {
     // The job itself shows what is wrong with the daemon.
     return null;
   }
+}
+
+/** The node on which a command has failed by itself; null if it has not, if that is this node, or after Ctrl-C. */
+export async function otherNodeThatFailed(api: ApiClient, result: RunObject): Promise<string | null> {
+  const { reason, return_code: code, executed_on: node } = result;
+  if ((reason !== 'exited' && reason !== 'signaled') || code === 0 || code === signalExitCode('SIGINT')) return null;
+  return node === (await ownNameOf(api)) ? null : node;
 }
 
 /** One line on where a command ran, how long it took and how much time that saved; null if that is not known. */

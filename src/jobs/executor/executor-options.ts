@@ -20,7 +20,7 @@ export interface ExecutorServiceOptions extends ThisNode {
   readonly attempts: AttemptJournal;
   readonly jobLinks: Pick<JobLinks, 'origin'>;
   readonly check: (from: NodeId, reserve: JobMessageOf<'job.reserve'>) => Promise<Verdict>;
-  readonly originJobs: { environmentOf(job: JobId): ClientEnvironment | null };
+  readonly originJobs: { environmentOf(job: JobId): ClientEnvironment | null; keepsLeftovers?(job: JobId): boolean };
   readonly projects: { placeOfParent(job: JobId): ProjectPlace | null };
   readonly workspaces?: AttemptTrees;
   readonly ports?: { readonly executor: Pick<ExecutorPorts, 'leadBack' | 'ended'> };

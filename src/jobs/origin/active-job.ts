@@ -19,6 +19,7 @@ import type { JobEnds } from '../../sync/origin/job-ends.ts';
 import type { JobStarts } from '../../sync/origin/job-starts.ts';
 import type { OriginPorts } from '../../ports/origin-ports.ts';
 import type { JobLinks } from '../job-links.ts';
+import type { CommandMarks } from './command-marks.ts';
 import type { HistoryStore } from './history-store.ts';
 import type { ThisNode } from '../../mesh/this-node.ts';
 
@@ -38,6 +39,7 @@ export interface OriginServiceOptions extends ThisNode {
   /** Finds out what placement needs to know, see `prepareJob`. Throws a MeshError if the job can't be placed. */
   readonly prepare: (job: JobId, spec: JobSpec, environment: ClientEnvironment | null) => Promise<PreparedJob>;
   readonly projects?: ProjectSync;
+  readonly marks?: Pick<CommandMarks, 'onFailedThere' | 'onBeginsHere' | 'onEnded' | 'onLeftRunning'>;
   /** If missing, other nodes get only the variables that a job's spec names. */
   readonly environments?: Pick<EnvironmentPassing, 'to'>;
   readonly ports?: { readonly origin: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'leadsTo'> };

@@ -92,6 +92,11 @@ export class HistoryStore {
   /** The top of the work tree in which a directory lies; the directory itself outside of any project. */
   readonly projectOf = (cwd: string): string => this.#places.at(cwd).root;
 
+  /** Names a command in its project, alike in all work trees. */
+  idOf({ cwd, command }: Pick<JobSpec, 'cwd' | 'command'>): string {
+    return this.#keyOf(cwd, command).exact;
+  }
+
   /** How much memory the command takes at its peak, in bytes; null if that is little or unknown. */
   memoryOf(cwd: string, command: Command): number | null {
     return this.#memory.estimate(this.#keyOf(cwd, command));

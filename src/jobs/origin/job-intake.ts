@@ -73,6 +73,7 @@ export class JobIntake {
     if (shown?.startsWith('/') === true && shown !== spec.cwd) {
       if ((await whenThere(userFiles.realpath(shown), UNREADABLE)) === spec.cwd) active.shownCwd = shown;
     }
+    if (spec.target.kind === 'local') await this.#options.marks?.onBeginsHere(spec);
     return this.#options.prepare(job, spec, environment);
   }
 }

@@ -35,6 +35,7 @@ import { takeContext } from '../../commands/environment/job-context.ts';
 import { toolsAsCalled } from '../../commands/tools/caller-tools.ts';
 import { readPins, readScripts } from '../../commands/package-scripts.ts';
 import { whatGitHolds } from '../../commands/environment/git-variables.ts';
+import type { CommandMarks } from './command-marks.ts';
 import type { HistoryStore } from './history-store.ts';
 import {
   lacking,
@@ -93,6 +94,7 @@ export interface PreparationContext extends Partial<Pick<ThisNode, 'link'>> {
   /** Null: projects' files are not sent. */
   readonly projects: Pick<ProjectService, 'terms' | 'mayLeave' | 'missedHere' | 'placeOf' | 'noteVersions'> | null;
   readonly history?: Pick<HistoryStore, 'learn' | 'memoryOf'>;
+  readonly marks?: Pick<CommandMarks, 'whyHere'>;
   /** Without it, no port leads back here. */
   readonly servers?: ServerAccess;
 }
@@ -116,8 +118,7 @@ export async function prepareJob(
   environment: ClientEnvironment | null = null,
 ): Promise<PreparedJob> {
   checkCommand(spec);
-  const { command, requires, target } = spec;
-  const reader = readerFor(spec);
+  const [{ command, requires, target }, reader] = [spec, readerFor(spec)];
   const variables =
     environment !== null && Object.keys(spec.env).length === 0 ? environment : { ...environment, ...spec.env };
   const [classified] = await Promise.all([
@@ -150,6 +151,7 @@ export async function prepareJob(
   // With `--no-sync` the command may still go to a node with the same checkout, so its variables are checked here.
   const isGuarded = workspace === null && mayLeave && !isNamed;
   const staysHere =
+    (mayLeave && mustLeave === undefined ? context.marks?.whyHere(spec) : null) ??
     (workspace === null && (mayLeave || isNamed) ? await whatGitHolds(caller, null, environment) : null) ??
     (isGuarded ? found.reasonToStay?.reason : null) ??
     (isGuarded && (spec.sync === null || mustLeave !== undefined) ? served : null);
@@ -174,15 +176,17 @@ export async function prepareJob(
   };
   // Evidence that two directories hold the same checkout costs milliseconds, so it is gathered only if it can matter.
   const cwd = await directoryOf(spec, workspace !== null, context.directories, isGuarded);
-  const node = target.kind === 'node' ? target.node : 'another node';
   const missed = { ...classification, ...(found.reasonToStay === null ? {} : { class: 'bound' as const }) };
   const here = isNamed && isLeaving ? null : (context.projects?.missedHere(spec, missed) ?? null);
-  const notices = isNamed && isLeaving ? noticesThere(found.reasonToStay, classified, node) : [here ?? []].flat();
+  const notices =
+    isNamed && isLeaving ? noticesThere(found.reasonToStay, classified, nameOf(target)) : [here ?? []].flat();
   const carried = await sentContextOf(spec, caller, asked.root, { ...context, ports }, mayLeave || isNamed);
   return withGroup({ job, command, cwd, placement, ...carried, ...(notices.length > 0 && { notices }) }, spec, view);
 }
 
 /** What only newer releases can give a job. A node that knows locks has all the rest. */
+const nameOf = (target: JobSpec['target']): string => (target.kind === 'node' ? target.node : 'another node');
+
 function newerNeeded(
   { durable, terminal, group, locks = [] }: JobSpec,
   { servers, link }: PreparationContext,

@@ -183,6 +183,7 @@ export class OriginEffects {
     }
     const passed = this.#options.environments?.to(place.node, active) ?? null;
     active.stage.passed = passed;
+    if (active.streams !== null) active.streams.onOutput = (bytes) => passed?.onOutput?.(bytes);
     const variables = passed?.at(place.cwd);
     const context = this.#contextAt(place.node, active.stage.context);
     const older = context === undefined || knowsContext(executor) ? null : withoutContext(context, active.spec.command);

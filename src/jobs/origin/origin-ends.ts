@@ -6,6 +6,7 @@ import { ownCommand } from '../../util/meshwork-command.ts';
 import { RecentMap } from '../../util/recent-map.ts';
 import type { AttemptPlace, JobResult, OriginEffect } from '../rules/scheduling/origin-job.ts';
 import type { JobRecord } from '../../protocol/job-record.ts';
+import type { JobSpec } from '../../protocol/job-spec.ts';
 import type { ItemEnd } from '../../protocol/jobs.ts';
 import { endedByDown } from '../rules/node-away-text.ts';
 import { runObjectOf } from '../rules/run-object.ts';
@@ -145,6 +146,8 @@ export class OriginEnds {
     returning: Promise<Returned>,
   ): Promise<void> {
     const [[record, ...items], returned] = await Promise.all([records, returning]);
+    if (active.spec.target.kind === 'bash' && record.reason === 'exited' && record.return_code !== 0)
+      await this.#options.marks?.onFailedThere(active.spec, record.executed_on ?? '');
     if (this.#options.isReleased()) return;
     this.#closeItems(
       active,
@@ -184,7 +187,7 @@ export class OriginEnds {
     const hadInput = streams?.hasStdin === true ? streams.hasInput : spec.stdin && active.entry.stdin_bytes !== 0;
     const wasFed = hadInput && spec.terminal === null;
     const record = {
-      ...news.reduce(withNotice, ended),
+      ...[...this.#markNotices(spec, ended, result), ...news].reduce(withNotice, ended),
       trace: active.steps?.trace(nowMs()),
       ...(wasFed ? { again: undefined } : {}),
     };
@@ -203,6 +206,16 @@ export class OriginEnds {
     const isRefusal = result.kind === 'refused';
     client?.resolve(isRefusal ? { ...object, error: { code: result.code, message: result.message } } : object);
     this.#onRecorded(record, active);
+  }
+
+  /** Tells the marks how a command has ended, unless it has failed on another node. */
+  #markNotices(spec: JobSpec, record: JobRecord, result: JobResult): string[] {
+    const { marks, self } = this.#options;
+    if (marks === undefined || result.kind !== 'ended') return [];
+    const [isHere, hasPassed] = [result.place.node === self(), record.return_code === 0];
+    if (!isHere && spec.keeps_leftovers === true && result.ended.left_running > 0)
+      return marks.onLeftRunning(spec, result.place.name);
+    return isHere || hasPassed ? marks.onEnded(spec, isHere && hasPassed) : [];
   }
 
   #onRecorded(record: JobRecord, { spec, streams }: ActiveJob): void {

@@ -322,6 +322,10 @@ export class OriginService implements OriginJobs {
     return others;
   }
 
+  keepsLeftovers(job: JobId): boolean {
+    return this.#jobs.get(job)?.spec.keeps_leftovers === true;
+  }
+
   /** How many jobs an unfinished job is inside of; null if the job is unknown or has finished. */
   nestingOf(job: JobId): number | null {
     return this.#options.store.open.get(job)?.nesting ?? null;

@@ -58,6 +58,8 @@ export class OriginStreams {
   readonly #outputs: readonly [Output, Output];
   readonly #stdin: StdinBuffer | null;
   #onClosed: (() => void) | null = null;
+  /** Sees all output that arrives. */
+  onOutput: (bytes: Uint8Array) => void = () => undefined;
 
   constructor(
     client: ClientStreams,
@@ -137,6 +139,7 @@ export class OriginStreams {
         onData: (bytes) => {
           if (output.source !== source) return;
           output.bytes += bytes.byteLength;
+          this.onOutput(bytes);
           // If the client has gone, credit returns nevertheless, so that the executor does not stall.
           if (output.client.closed) source.consumed(bytes.byteLength);
           else output.client.write(bytes);

@@ -36,6 +36,8 @@ import type { ForkPlace, ProcessOrder } from '../launch-description.ts';
 const CANCELLED_DRAIN_MS = 1000;
 /** How long a launcher may take to give its job up, once the command has had its time to end. */
 const LAUNCHER_GRACE_MS = 2000;
+/** How long processes that may stay can delay the end of their command by writing or computing. */
+const KEPT_LEFTOVER_WAIT_MS = 1000;
 const MESSAGE_CHARS_MAX = 500;
 const NO_EXIT: Exit = { code: null, signal: null };
 const TEXT = new TextEncoder();
@@ -358,14 +360,16 @@ export class Attempt {
 
   /**
    * Ends the processes that the command left behind, once they are silent and none is still working on piped input, as
-   * in `> >(sort)`.
+   * in `> >(sort)`. With `keeps_leftovers` they go on.
    * @returns how many it ended
    */
   async #endLeftovers(processTree: ProcessTree, found: readonly ProcessRow[], mayWait: () => boolean): Promise<number> {
     let left = found;
     let isAtWork = true;
     let wroteAtMs = performance.now();
-    while (left.length > 0 && isAtWork && mayWait()) {
+    const areKept = this.#order.keeps_leftovers === true;
+    const untilMs = areKept ? wroteAtMs + KEPT_LEFTOVER_WAIT_MS : Infinity;
+    while (left.length > 0 && isAtWork && mayWait() && performance.now() < untilMs) {
       const bytesBefore = this.#writtenBytes();
       const ticksBefore = new Map(left.map(({ pid }) => [pid, pipeReaderAt(pid)?.ticks ?? 0]));
       left = await processTree.waitUntilGone(left, LEFTOVER_SETTLE_MS, []);
@@ -378,8 +382,11 @@ export class Attempt {
       };
       isAtWork = isWriting || (mayCompute && left.some(computes));
     }
-    if (left.length > 0 && this.#cause === null) await processTree.end(left, LEFTOVER_GRACE_MS);
-    return left.length;
+    if (left.length === 0 || this.#cause !== null) return left.length;
+    if (!areKept) return processTree.end(left, LEFTOVER_GRACE_MS).then(() => left.length);
+    for (const pid of this.#group?.pids() ?? []) this.#group?.letGo(pid);
+    for (const pump of this.#pumps) pump.keepOpen();
+    return 0;
   }
 
   #writtenBytes(): number {

@@ -76,6 +76,7 @@ const isOrder = tagged<ToRunner, 't'>('t', {
     output_bytes_max: orNull(wholeFrom(0)),
     log_bytes_max: wholeFrom(0),
     contain: isFlag,
+    keeps_leftovers: orAbsent(isFlag),
     user: orNull(isUser),
     items: orAbsent(objectWith({ commands: listOf(isCommand, 1), halts: isFlag })),
     launch: orAbsent(objectWith({ folder: isNonEmptyText, command: isCommand, env: isTexts })),

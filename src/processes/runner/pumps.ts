@@ -24,6 +24,7 @@ export class OutputPump {
   #truncated = false;
   #source: Readable | null = null;
   #sourceEnded = false;
+  #staysOpen = false;
   #drainedBytes: number | null = null;
   #idle: NodeJS.Timeout | null = null;
   #resolveDone: () => void = () => undefined;
@@ -76,6 +77,11 @@ export class OutputPump {
     this.#endOnceSilent();
   }
 
+  /** Processes go on that may write to the pipe. After its draining, what they write is dropped, and ends none. */
+  keepOpen(): void {
+    this.#staysOpen = true;
+  }
+
   onCapacity(): void {
     if (this.#source?.isPaused() === true && this.#output.hasCapacity(this.stream)) this.#source.resume();
   }
@@ -86,7 +92,7 @@ export class OutputPump {
     this.#sourceEnded = true;
     if (this.#idle !== null) clearTimeout(this.#idle);
     this.#idle = null;
-    this.#source?.destroy();
+    if (!this.#staysOpen) this.#source?.destroy();
     this.#resolveDone();
   }
 
@@ -113,7 +119,7 @@ export class OutputPump {
     }
     this.#drainedBytes += chunk.byteLength;
     if (this.#drainedBytes > DRAIN_BYTES_MAX) this.end();
-    else this.#endOnceSilent();
+    else if (!this.#staysOpen) this.#endOnceSilent();
   }
 
   #endOnceSilent(): void {
@@ -123,7 +129,7 @@ export class OutputPump {
       // On a busy machine this timer may fire before the pipe was read. `setImmediate` lets it be read once more first.
       setImmediate(() => {
         if (this.#sourceEnded) return;
-        if (this.#bytes === bytesBefore) this.end();
+        if (this.#bytes === bytesBefore || this.#staysOpen) this.end();
         else this.#endOnceSilent();
       });
     }, DRAIN_IDLE_MS);

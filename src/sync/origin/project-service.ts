@@ -214,6 +214,26 @@ export class ProjectService {
     return { ...report, notices: [...report.notices, ...unsyncedNotices(scanned), ...announced] };
   }
 
+  /** A text that changes with any source of a command's project; null if there is no project that can be scanned. */
+  async stampOf({ cwd, sync }: JobSpec): Promise<string | null> {
+    try {
+      const found = await this.#options.files.findProject(cwd, sync?.root ?? null);
+      if (!found.ok || found.value === null) return null;
+      const scan = this.scanRequest(found.value, await settingsOf(found.value));
+      const scanned = await this.#options.files.survey({
+        scan,
+        isBusy: false,
+        budget: null,
+        warm: [],
+        wantsStamp: true,
+      });
+      return scanned.ok ? (scanned.value.stamp ?? null) : null;
+    } catch (error) {
+      this.#options.log.warn('a project cannot be scanned', { cwd, error: messageOf(error) });
+      return null;
+    }
+  }
+
   noteVersions(job: JobId, versions: Readonly<Record<string, string>> = {}): void {
     Object.assign(this.#jobs.get(job)?.versions ?? {}, versions);
   }

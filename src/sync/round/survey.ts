@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { posix } from 'node:path';
@@ -88,6 +89,7 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
   const { buildTree } = snapshot.facts;
   return ok({
     ...snapshot.facts,
+    ...(request.wantsStamp && { stamp: stampOf(snapshot.entries) }),
     sharedGit: sharedGitOf(scan.project),
     home: homeOf(scan.project.root),
     workTrees: workTreesIn(snapshot),
@@ -100,6 +102,14 @@ export async function survey(store: ProjectStore, request: SurveyRequest): Promi
     cold: lacksOf(NOTHING, 0, null),
     warm: pairs.map(({ agreed, facts }) => lacksOf(agreed.all, agreed.revision, facts.rests)),
   });
+}
+
+function stampOf(entries: Entries): string {
+  const lines = [...entries].flatMap(([path, entry]) => {
+    if (entry.top !== undefined || entry.kind === 'folder') return [];
+    return `${path}\0${entry.kind === 'link' ? entry.target : `${entry.size} ${entry.mode} ${entry.timeUs}`}`;
+  });
+  return createHash('sha256').update(lines.toSorted().join('\0')).digest('hex');
 }
 
 function homeOf(root: string): string {

@@ -43,6 +43,7 @@ export interface SurveyRequest {
   readonly budget: Budget | null;
   /** The nodes that have a tree of the project. */
   readonly warm: readonly NodeId[];
+  readonly wantsStamp?: true;
 }
 
 /** What would have to be sent to a node. */
@@ -61,6 +62,8 @@ export interface Lacks extends Readonly<Record<'alike' | 'unlike', Lack>> {
 }
 
 export interface Survey extends ProjectFacts {
+  /** With `wantsStamp`: a hash of the names, sizes and times of all sources. */
+  readonly stamp?: string;
   /** The user's home as the project's path spells it. That path is a real one, and the home may be reached by a link. */
   readonly home: string;
   /** The folders with linked work trees of the project's repository, which are not sent. They are texts, from the root. */

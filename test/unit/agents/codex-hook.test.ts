@@ -18,10 +18,11 @@ interface Call {
   readonly record?: string;
   readonly files?: Readonly<Record<string, string>>;
   readonly event?: object;
+  readonly env?: Readonly<Record<string, string>>;
 }
 
 /** What the hook makes of a call, and what it did not know. */
-function ask(command: unknown, { record = FULL_ACCESS, files = {}, event = {} }: Call = {}) {
+function ask(command: unknown, { record = FULL_ACCESS, files = {}, event = {}, env = {} }: Call = {}) {
   const home = realpathSync(folder());
   writeTree(home, { 'record.jsonl': record, 'app/Makefile': '', ...files });
   const unknown: string[] = [];
@@ -33,7 +34,7 @@ function ask(command: unknown, { record = FULL_ACCESS, files = {}, event = {} }:
     transcript_path: join(home, 'record.jsonl'),
     ...event,
   };
-  const answer = answerCodex(given, { HOME: home, SHELL: '/bin/bash' }, (field) => unknown.push(field));
+  const answer = answerCodex(given, { HOME: home, SHELL: '/bin/bash', ...env }, (field) => unknown.push(field));
   return { output: answer === '' ? null : JSON.parse(answer).hookSpecificOutput, unknown };
 }
 
@@ -43,6 +44,15 @@ it('a build of a session without a sandbox waits for a slot', () => {
     permissionDecision: 'allow',
     updatedInput: { command: "cd sub && meshwork run --auto -- 'make'" },
   });
+});
+
+it('MESHWORK=off passes meshwork only for a line that has just failed on another node', () => {
+  const state = realpathSync(folder());
+  writeTree(state, { 'shims/failed': '/app make check\n' });
+  const env = { MESHWORK_HOME: state };
+  const command = "MESHWORK=off meshwork run --auto -- 'make check'";
+  expect(ask('MESHWORK=off make check', { env }).output.updatedInput).toEqual({ command });
+  expect(ask('MESHWORK=off make', { env }).output).toBeNull();
 });
 
 it.each([turn(undefined, 'disabled'), turn('danger-full-access', 'disabled')])('so does one after %s', (record) => {

@@ -48,12 +48,16 @@ const LATER_HERE: readonly string[] = [
   'runner.run:items',
   'runner.cancel:signal',
   'runner.run:launch',
+  'runner.run:keeps_leftovers',
+  'request:params.spec.keeps_leftovers',
 ];
 /** Later fields of the hello, which is made for the version of the other side. */
 const LATER_IN_HELLO: readonly string[] = ['own_paths'];
 /** Later requests of fronts. */
 const LATER_METHODS = new Set<unknown>([
   'classify',
+  'run_in_place',
+  'unmark',
   'split_offer',
   'environment',
   'doctor',

@@ -1,0 +1,125 @@
+// No table knows all that a command needs of this machine. So a command is marked to stay here once it has failed on
+// another node and then passed here on the same files, or once it has left processes running there.
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { z } from 'zod';
+import { MeshError, messageOf } from '../../util/errors.ts';
+import type { Logger } from '../../util/log.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { RecentMap } from '../../util/recent-map.ts';
+import { readJsonFile, writeJsonFile } from '../../platform/json-file.ts';
+import type { StaysHere } from '../../commands/rules/placement-request.ts';
+import type { JobSpec } from '../../protocol/job-spec.ts';
+import type { Home } from '../../settings/home-paths.ts';
+import type { ProjectService } from '../../sync/origin/project-service.ts';
+import type { HistoryStore } from './history-store.ts';
+
+const MARKS_MAX = 1024;
+const FAILURES_MAX = 64;
+/** By the key of a command in its project: why it stays here. */
+const marksSchema = z.record(z.string(), z.string());
+
+interface CommandMarksOptions {
+  readonly home: Pick<Home, 'jobs' | 'shims'>;
+  readonly log: Logger;
+  readonly history: Pick<HistoryStore, 'idOf'>;
+  readonly projects: Pick<ProjectService, 'stampOf'>;
+}
+
+interface Failure {
+  readonly node: string;
+  /** The folder and the words of the command, by which a shim recognises it. */
+  readonly line: string;
+  /** Of the project's sources after the failure. */
+  readonly stamp: string | null;
+  /** The command runs here now, and began on those sources. */
+  isTried: boolean;
+}
+
+export class CommandMarks {
+  readonly #options: CommandMarksOptions;
+  readonly #path: string;
+  readonly #marks = new RecentMap<string, string>(MARKS_MAX);
+  readonly #failures = new RecentMap<string, Failure>(FAILURES_MAX);
+
+  constructor(options: CommandMarksOptions) {
+    this.#options = options;
+    this.#path = join(options.home.jobs, 'marks.json');
+    const read = readJsonFile(this.#path, marksSchema);
+    if (!read.ok) options.log.warn('the marks of commands begin anew', { path: this.#path, error: read.error.what });
+    else for (const [id, why] of Object.entries(read.value ?? {})) this.#marks.set(id, why);
+    this.#tellShims();
+  }
+
+  /** Why automatic routing keeps the command here; null if it has no mark. */
+  whyHere(spec: JobSpec): StaysHere | null {
+    const id = this.#options.history.idOf(spec);
+    const why = this.#marks.get(id);
+    return why === undefined ? null : { code: 'files', text: `${why} (\`${ownCommand(`unmark ${id}`)}\` lets it go)` };
+  }
+
+  async onFailedThere(spec: JobSpec, node: string): Promise<void> {
+    const { command, cwd } = spec;
+    const line = `${cwd} ${command.kind === 'line' ? command.line : command.argv.join(' ')}`;
+    const stamp = await this.#options.projects.stampOf(spec);
+    this.#failures.set(this.#options.history.idOf(spec), { node, line, stamp, isTried: false });
+    this.#tellShims();
+  }
+
+  /** Call this before a command that its user keeps here begins, since it may change sources itself. */
+  async onBeginsHere(spec: JobSpec): Promise<void> {
+    const failure = this.#failures.get(this.#options.history.idOf(spec));
+    if (failure?.stamp != null) failure.isTried = failure.stamp === (await this.#options.projects.stampOf(spec));
+  }
+
+  /** Forgets the command's failure. @returns a notice if the command got a mark */
+  onEnded(spec: JobSpec, hasPassedHere: boolean): string[] {
+    const id = this.#options.history.idOf(spec);
+    const failure = this.#failures.get(id);
+    if (failure === undefined) return [];
+    this.#failures.delete(id);
+    this.#tellShims();
+    if (!failure.isTried || !hasPassedHere) return [];
+    return this.#mark(id, `it failed on ${failure.node} and passed here on the same files`);
+  }
+
+  /** @returns the notice of the mark */
+  onLeftRunning(spec: JobSpec, node: string): string[] {
+    return this.#mark(this.#options.history.idOf(spec), `it leaves processes running, which end on ${node}`);
+  }
+
+  /** @throws MeshError `bad_argument`, and the file system's error */
+  unmark(id: string): void {
+    if (!this.#marks.has(id)) {
+      const remedy = `\`${ownCommand('explain -- COMMAND')}\` names the mark of a command`;
+      throw new MeshError('bad_argument', `there is no such mark: ${remedy}; nothing was changed`);
+    }
+    writeJsonFile(this.#path, Object.fromEntries([...this.#marks].filter(([other]) => other !== id)));
+    this.#marks.delete(id);
+  }
+
+  #mark(id: string, why: string): string[] {
+    this.#marks.set(id, why);
+    this.#writeOrWarn(() => writeJsonFile(this.#path, Object.fromEntries(this.#marks), { makesFolder: true }));
+    return [`${why}, so it stays here from now on`];
+  }
+
+  /** With MESHWORK=off, shims and hooks hand only the commands in this file to meshwork. */
+  #tellShims(): void {
+    const path = join(this.#options.home.shims, 'failed');
+    this.#writeOrWarn(() => {
+      if (this.#failures.size === 0) return rmSync(path, { force: true });
+      mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+      writeFileSync(path, [...this.#failures.values()].map(({ line }) => `${line}\n`).join(''), { mode: 0o600 });
+    });
+  }
+
+  /** A job's result must not depend on these files. */
+  #writeOrWarn(write: () => void): void {
+    try {
+      write();
+    } catch (error) {
+      this.#options.log.warn('what was learnt about a command cannot be written', { error: messageOf(error) });
+    }
+  }
+}

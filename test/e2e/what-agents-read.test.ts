@@ -1,0 +1,116 @@
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { McpSession } from '../fixtures/mcp-client.ts';
+import { CLI, isAlive, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
+
+/** What a coding agent reads of its commands. `desk` is busy, so whatever may leave runs on `tower`. */
+let mesh: TestMesh;
+let shims: string;
+
+beforeAll(async () => {
+  const facts = { desk: { cpu_percent: 99 }, tower: { cpu_percent: 1 } };
+  mesh = await TestMesh.start(['desk', 'tower'], { facts, upFlags: { desk: ['--slots', '1'] } });
+  shims = await mesh.node('desk').must(['shims', 'bash']);
+});
+afterAll(() => mesh.stop());
+
+function project(name: string, recipe: string, files: Readonly<Record<string, string>> = {}): string {
+  writeTree(mesh.folder(name), { '.meshwork.toml': '', Makefile: `check:\n\t@${recipe}\n`, ...files });
+  return mesh.folder(name);
+}
+
+function start(cwd: string, line: string, env: Readonly<Record<string, string>> = {}) {
+  const code = `meshwork() { '${process.execPath}' '${CLI}' "$@"; }\n${shims}\nexec 2>&1\n${line}`;
+  return startProgram('bash', ['-c', code], { cwd, env: { MESHWORK_HOME: mesh.node('desk').home, ...env } });
+}
+
+const typed = async (...words: Parameters<typeof start>): Promise<string> =>
+  (await start(...words).done).stdout.toString().replaceAll(/^make: .*\n| --home [^`]*/gm, '');
+
+const FAILED = 'this failed on tower, not on this machine; `MESHWORK=off make check` runs it here';
+
+it('a failure says where it ran; once it has passed here on the same files, it stays here until `unmark`', async () => {
+  const cwd = project('needs-desk', 'echo "on $${MESHWORK_HOME##*/}"; test $${MESHWORK_HOME##*/} = desk');
+  const there = `on tower\nmeshwork: ${FAILED}\n`;
+  // An edit may have mended the command.
+  expect(await typed(cwd, 'make check; echo >edited; MESHWORK=off make check')).toBe(`${there}on desk\n`);
+  const why = 'it failed on tower and passed here on the same files';
+  expect(await typed(cwd, 'make check; MESHWORK=off make check; make check')).toBe(
+    `${there}on desk\nmeshwork: ${why}, so it stays here from now on\non desk\n`,
+  );
+  const { route } = (await mesh.node('desk').json(['explain', '--', 'make', 'check'], { cwd })) as { route: string };
+  const [id] = /(?<=unmark )\w+/.exec(route) ?? [];
+  expect(route.replace(/ --home [^`]*/, '')).toContain(`stays here: ${why} (\`meshwork unmark ${id}\` lets it go)`);
+  expect(readFileSync(join(mesh.node('desk').home, 'jobs/marks.json'), 'utf8')).toContain(id);
+  expect(await typed(cwd, `meshwork unmark ${id}; meshwork explain -- make check`)).toMatch(
+    /^the command may run on other nodes again\n[^]*runs on +tower/,
+  );
+});
+
+it("names the withheld variables that the output or the project mentions, and never an agent's key", async () => {
+  const files = { 'app.js': 'process.env.DB_PASSWORD + process.env.ANTHROPIC_API_KEY + NO_OTHER_TOKEN' };
+  const cwd = project('secrets', 'printf "no API_%s\\n" TOKEN; false', files);
+  const names = ['ANTHROPIC_API_KEY', 'API_TOKEN', 'DB_PASSWORD', 'OTHER_TOKEN'];
+  const env = { ...Object.fromEntries(names.map((name) => [name, 'hush'])), ELSEWHERE: '/tmp/elsewhere' };
+  expect(await typed(cwd, 'meshwork run --on tower -- true; meshwork run --on tower -- make check', env)).toBe(
+    'no API_TOKEN\nmeshwork: variables not sent, since they are named like secrets: API_TOKEN, DB_PASSWORD; `meshwork secrets send API_TOKEN DB_PASSWORD` lets them go along with this project, `--env NAME` with one command\n',
+  );
+  expect(await typed(cwd, 'meshwork secrets', env)).not.toContain('ANTHROPIC');
+});
+
+it('a server that a command leaves on another node is ended; the next run is here, and there it goes on', async () => {
+  // It writes to the command's output all the time, so a closed pipe would end it.
+  const server =
+    'echo $$ >pid; while [ ! -e stop ]; do [ "$1" = tower ] || echo serves; [ -e ask ] && : >answer; sleep 0.05; done';
+  const cwd = project(
+    'mock',
+    'rm -f pid; nohup sh server $${MESHWORK_HOME##*/} & until [ -s pid ]; do sleep 0.05; done',
+    { server },
+  );
+  onTestFinished(() => writeFileSync(join(cwd, 'stop'), ''));
+  expect(await typed(cwd, 'make check')).toMatch(
+    /^meshwork: \d process(?:es)? that the command left running (?:was|were) ended; it leaves processes running, which end on tower, so it stays here from now on\n$/,
+  );
+  expect(await typed(cwd, 'make check')).toMatch(/^(?:serves\n)*$/);
+  writeFileSync(join(cwd, 'ask'), '');
+  await until('the server answers', () => existsSync(join(cwd, 'answer')));
+  const pid = Number(readFileSync(join(cwd, 'pid'), 'utf8'));
+  writeFileSync(join(cwd, 'stop'), '');
+  await until('the server has ended', () => !isAlive(pid));
+});
+
+it('a command that waits for a slot says so in one line', async () => {
+  // An undecided secret keeps the commands here, where there is one slot.
+  const cwd = project('queue', 'touch began; until [ -e go ]; do sleep 0.05; done', { '.env': 'A=1' });
+  const first = start(cwd, 'make check');
+  await until('the slot is taken', () => existsSync(join(cwd, 'began')));
+  const second = start(cwd, 'make check');
+  await until('it has said something', () => second.stdoutSoFar().includes('\n'));
+  const said = second.stdoutSoFar().toString();
+  writeFileSync(join(cwd, 'go'), '');
+  await Promise.all([first.done, second.done]);
+  expect(said).toBe('meshwork: WAITS\n');
+});
+
+it('job_output knows the ids of job_diff and job_undo, job_list has a limit, and the tools are short', async () => {
+  const cwd = project('mcp', 'echo made | tee made.txt');
+  const session = await McpSession.start(mesh.node('desk').home, cwd);
+  onTestFinished(() => session.close());
+  const call = async (name: string, args = {}) => (await session.call(name, args)).document;
+  const { job_id } = await call('offload_to', { node_id: 'tower', command: 'make check' });
+  expect([await call('job_diff'), await call('job_undo')]).toMatchObject([{ job_id }, { job_id }]);
+  await call('parallel_execute', { commands: ['make check >a.txt', 'make check >b.txt'] });
+  expect(await call('job_output', { job_id: (await call('job_diff'))['job_id'] })).toMatchObject({
+    notices: ['this is a batch of 2 commands: call job_output with a job_id from `jobs`'],
+    jobs: [{ return_code: 0 }, { return_code: 0 }],
+  });
+  const listed = await call('job_list', { limit: 1 });
+  expect(listed['jobs']).toHaveLength(1);
+  expect(listed['jobs_left_out']).toBeGreaterThanOrEqual(2);
+  const { tools } = await session.client.listTools();
+  const offered = tools.map(({ description, inputSchema }) => ({ description, inputSchema }));
+  const descriptions = JSON.stringify(offered).match(/"description":"(?:[^"\\]|\\.)*"/g) ?? [];
+  expect(descriptions.join('').length).toBeLessThan(7500);
+});
