@@ -52,5 +52,7 @@ export async function main(words: readonly string[], cliPath: string): Promise<n
   // An agent waits for its hook at every call, so the usual forms are answered without loading the parser.
   const [command = '', agent = '', ...others] = words;
   if (command === 'hook' && others.length === 0 && (agent === 'claude' || agent === 'codex')) return answerHook(agent);
+  // Only the plugin for Claude Code calls this.
+  if (command === 'claude-news') return (await import('./agents/job-news.ts')).tellJobNews(process.env);
   return (await import('./cli/program.ts')).runCli(words, partsOf(cliPath));
 }

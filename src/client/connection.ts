@@ -76,6 +76,8 @@ export class ApiConnection {
     more?: ClientEnvironment,
   ): Promise<unknown> {
     if (!this.#state.knowsRounds && needsRounds(method, params)) return Promise.reject(olderDaemonError(this.daemon));
+    if (!this.#state.knowsLocks && method === 'submit' && (params as ApiParams<'submit'>).spec.locks !== undefined)
+      return Promise.reject(olderDaemonError(this.daemon));
     if ((!this.#isEnvironmentSent || more !== undefined) && NEEDS_ENVIRONMENT.has(method)) {
       const variables = ownEnvironment();
       if (variables === null) return Promise.reject(environmentTooLarge());
@@ -188,6 +190,7 @@ class SocketState {
   readonly closed: Promise<string>;
   mayComeBack = true;
   knowsRounds = false;
+  knowsLocks = false;
   /** Requests with a higher id came too late for a daemon that was restarted. */
   #lastTaken = Infinity;
   #settleClosed: (reason: string) => void = () => undefined;
@@ -257,6 +260,7 @@ export function openConnection(controlSocket: string, client: ApiHello['client']
         return;
       }
       state.knowsRounds = hello.rounds === true;
+      state.knowsLocks = hello.locks === true;
       resolve(new ApiConnection(channel, state, { pid: hello.pid, version: hello.version }));
     };
     const parentJob = process.env['MESHWORK_JOB_ID'] ?? null;

@@ -22,11 +22,14 @@ const WITHOUT_OUTPUT: ReadonlySet<string> = new Set(['job_unknown', 'job_expired
 export interface OutputWish extends ReadWish {
   /** The `wait_s` to suggest for the next call, in seconds. */
   readonly usualS: number;
+  /** Whether to wait for the job's end, and not only for new output. */
+  readonly isUntilEnd: boolean;
 }
 
 /** The result of `job_output`: output from an offset on, where to read on, and the job's present state. */
 export async function outputDocument(api: DaemonApi, wish: OutputWish, program: OwnProgram): Promise<JsonDocument> {
-  const reading = await readOutput(api, wish);
+  if (wish.isUntilEnd) await waitForEnd(api, wish);
+  const reading = await readOutput(api, wish.isUntilEnd ? { ...wish, waitMs: 0 } : wish);
   const record = await recordAfter(api, reading);
   const { state, batch, command } = record;
   const isSplit = state === 'finished' && batch !== undefined && readPartTitle(command)?.what === WHOLE_RUN;
@@ -45,6 +48,14 @@ export async function outputDocument(api: DaemonApi, wish: OutputWish, program: 
     ...facts,
     ...(next === null ? {} : { next }),
   };
+}
+
+/** Waits in short steps, since a request to the daemon can't be aborted. */
+async function waitForEnd(api: DaemonApi, { job, waitMs, signal }: OutputWish): Promise<void> {
+  const endMs = performance.now() + waitMs;
+  for (let leftMs = waitMs; leftMs > 0 && !signal.aborted; leftMs = endMs - performance.now())
+    if ((await api.call('wait', { job, wait_ms: Math.ceil(Math.min(RECHECK_MS, leftMs)) })).state === 'finished')
+      return;
 }
 
 /** The result of `job_output` if output can't be read, as `why` says. Throws `why` if the job is unknown, too. */
@@ -89,7 +100,7 @@ function nextCall(record: JobRecord, piece: Piece, wish: OutputWish): string | n
   const offset = piece.runAgain === null ? piece.nextOffset : 0;
   const call = `job_output with job_id "${record.job}", stream "${wish.stream}", offset ${offset}`;
   if (record.state !== 'finished') {
-    return `It goes on; do not start it again. ${call} and wait_s ${wish.usualS} for what follows and for its end.`;
+    return `It goes on; do not start it again. ${call}, until "end" and wait_s ${wish.usualS} for what follows and for its end.`;
   }
   return piece.isEnd || record.attempts === 0 ? null : `There is more output: ${call}.`;
 }

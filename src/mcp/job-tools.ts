@@ -27,7 +27,7 @@ export function jobOutput({ connection, program }: ToolParts): Tool {
     readOnly: true,
     alwaysLoad: true,
     none: { ...NO_JOB, next_offset: null, output: '' },
-    answer: ({ job_id, offset, stream, wait_s, max_bytes }, { signal, progress, client }) => {
+    answer: ({ job_id, offset, stream, wait_s, until, max_bytes }, { signal, progress, client }) => {
       progress(() => `waiting for output of job ${job_id}`);
       return connection.ask(async ({ api, settings }) => {
         const { usualS } = waitOf({}, settings, client);
@@ -35,7 +35,8 @@ export function jobOutput({ connection, program }: ToolParts): Tool {
           job: jobNameOf(job_id),
           offset,
           stream,
-          waitMs: wait_s * MS_PER_SECOND,
+          waitMs: (wait_s ?? (until === 'end' ? usualS : 0)) * MS_PER_SECOND,
+          isUntilEnd: until === 'end',
           bytesMax: max_bytes,
           usualS,
           signal,

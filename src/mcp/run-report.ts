@@ -115,7 +115,7 @@ function nextStep(outcome: JobOutcome, waitS: number): string | null {
   const [stdout, stderr] = [outcome.stdout.totalBytes, outcome.stderr.totalBytes];
   const from =
     stdout + stderr === 0 ? 'offset 0' : `stream "stdout", offset ${stdout} (stderr goes on at its offset ${stderr})`;
-  return `The command goes on in the background; do not start it again. Call job_output with job_id "${job_id}", ${from} and wait_s ${waitS} for what follows and for its end; job_cancel ends it.`;
+  return `The command goes on in the background; do not start it again. Call job_output with job_id "${job_id}", ${from}, until "end" and wait_s ${waitS} for what follows and for its end; job_cancel ends it.`;
 }
 
 function cutNotice(stream: 'stdout' | 'stderr', outcome: JobOutcome, headChars: number): string {

@@ -3,12 +3,15 @@ import { join } from 'node:path';
 import { MeshError, messageOf } from '../util/errors.ts';
 import { shownFolder } from '../platform/current-folder.ts';
 import { ensureDaemon, nodeElsewhere, type Home } from '../client/daemon-control.ts';
+import { SeenEnds } from '../client/seen-ends.ts';
+import { sessionOf } from '../client/session-name.ts';
 import { answerClaude } from '../agents/claude-hook.ts';
 import { noteUnknown } from '../agents/unknown-shape.ts';
 import { DaemonConnection } from './daemon-connection.ts';
 import { JobResources } from './job-tools.ts';
 import { jobCancel, jobList, jobOutput } from './job-tools.ts';
 import { clusterStatus, explainRoute } from './mesh-tools.ts';
+import { notingEnds } from './noting-ends.ts';
 import { OutputFiles } from './output-files.ts';
 import { clusterBash, offloadTo, parallelExecute } from './run-tools.ts';
 import { serveTools } from './sdk-server.ts';
@@ -53,6 +56,8 @@ export async function runMcpServer(options: McpServerOptions): Promise<number> {
     env: process.env,
     warn,
   };
+  const seen = process.env['CLAUDE_CODE_SESSION_ID'] ? new SeenEnds(options.home, sessionOf(process.env, '')) : null;
+  seen?.sweep();
   const served = await serveTools(
     [
       clusterBash(parts),
@@ -65,7 +70,7 @@ export async function runMcpServer(options: McpServerOptions): Promise<number> {
       jobDiff(parts),
       jobUndo(parts),
       explainRoute(parts),
-    ],
+    ].map((tool) => (seen === null ? tool : notingEnds(tool, seen))),
     {
       version: options.version,
       resources: new JobResources(parts),

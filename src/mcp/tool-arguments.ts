@@ -5,7 +5,7 @@ import { ARCH_ALIASES, OS_ALIASES } from '../util/platform-alias.ts';
 import { err, ok, type Result } from '../util/result.ts';
 import { DURATION_MS_MAX, KIB, MIB, MS_PER_SECOND } from '../util/units.ts';
 import type { Command, Target } from '../client/types.ts';
-import { environmentOf, type JobTemplate, jobTemplateOf } from '../client/job-spec.ts';
+import { environmentOf, type JobTemplate, jobTemplateOf, locksAsked } from '../client/job-spec.ts';
 import { sessionOf } from '../client/session-name.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../protocol/limits.ts';
 import { CAPABILITIES_MAX, PATH_CHARS_MAX } from '../protocol/job-spec.ts';
@@ -50,6 +50,7 @@ const placementShape = {
     .max(CAPABILITIES_MAX)
     .optional()
     .describe('Such as "tool:docker", "gpu", "label:KEY=VALUE".'),
+  lock: z.string().optional().describe('A name, such as "db", that one job per machine holds at a time. Others wait.'),
   outputs: z
     .array(z.string().min(1).max(GLOB_CHARS_MAX))
     .max(OUTPUT_GLOBS_MAX)
@@ -120,7 +121,8 @@ export const jobOutputArguments = z.strictObject({
   job_id: jobId,
   offset: z.int().default(0).describe('The last next_offset.'),
   stream: z.enum(['stdout', 'stderr', 'merged']).default('merged').describe('Offsets count within it.'),
-  wait_s: seconds.default(0).describe('How long to wait for output or the end.'),
+  until: z.enum(['output', 'end']).optional().describe('"end": wait for the end, not just for new output.'),
+  wait_s: seconds.optional().describe('How long to wait for output or the end.'),
   max_bytes: z.int().min(1).max(READ_BYTES_MAX).default(DEFAULT_READ_BYTES),
 });
 export const jobCancelArguments = z.strictObject({ job_id: jobId });
@@ -211,6 +213,7 @@ export async function requestedJob(
   return jobTemplateOf({
     cwd: cwd.value,
     ...variables,
+    ...locksAsked(args.lock === undefined ? [] : [args.lock], 'lock'),
     submitter: sessionOf(from.env, `mcp:${process.pid}`),
     target,
     requires: {

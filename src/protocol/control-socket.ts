@@ -187,6 +187,8 @@ export type ApiDaemonMessage =
       readonly protocol: number;
       readonly pid: number;
       readonly version: string;
+      /** It obeys `locks` of a job. */
+      readonly locks?: true;
       readonly rounds?: true;
     }
   | { readonly t: 'event'; readonly id: number; readonly event: JobEvent | GroupEvent }
@@ -470,7 +472,14 @@ export interface ApiResults {
   readonly submit: RunObject;
   readonly explain: ExplainReport;
   readonly split_offer: SplitOffer;
-  readonly classify: { readonly class: ExplainReport['class']; readonly reason: string; readonly stays: boolean };
+  readonly classify: {
+    readonly class: ExplainReport['class'];
+    readonly reason: string;
+    readonly stays: boolean;
+    /** The command is a known server or watcher. */
+    readonly serves?: true;
+    readonly locks?: readonly string[];
+  };
   /** `cancelled`: the executor was asked to end the job. `job` is the whole id. */
   readonly cancel: { readonly cancelled: boolean; readonly job: string };
   readonly run_in_place: { readonly notices: readonly string[] };

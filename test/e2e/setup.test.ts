@@ -115,7 +115,11 @@ it('the link of an earlier release needs no new setup, and its one hook runs whe
   const link = join(home, '.claude/skills/meshwork');
   mkdirSync(join(home, '.claude/skills'), { recursive: true });
   symlinkSync(resolve('integrations/claude'), link);
-  expect(Object.keys(JSON.parse(readFileSync(join(link, 'hooks/hooks.json'), 'utf8')).hooks)).toEqual(['SessionStart']);
+  expect(Object.keys(JSON.parse(readFileSync(join(link, 'hooks/hooks.json'), 'utf8')).hooks)).toEqual([
+    'SessionStart',
+    'PostToolUse',
+    'Stop',
+  ]);
   const { stdout } = await run(join(home, 'node'), ['doctor', '--json'], { env });
   expect(JSON.parse(stdout.toString()).checks).toContainEqual(
     expect.objectContaining({ name: 'Claude Code', ok: true }),

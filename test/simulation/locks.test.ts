@@ -79,7 +79,7 @@ test.each(Object.entries(ENDS))('a lock holds over a restart, and ends when its 
   expect(world.ledger.alive.map(({ job }) => job)).toEqual([holder]);
   expect(hasRun(waiter)).toBe(false);
   end(world, holder);
-  pass(LONG_MS / 2);
+  world.clock.run(world.clock.nowMs + LONG_MS / 2, () => hasRun(waiter));
   expect(hasRun(waiter)).toBe(true);
   expect(world.ledger.violations).toEqual([]);
 });

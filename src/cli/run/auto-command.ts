@@ -94,6 +94,17 @@ async function needsNoSlot(api: ApiClient, spec: JobSpec): Promise<boolean> {
   }
 }
 
+/** The locks of a command, with those that its project gives it; undefined if it has none. */
+export async function allLocks(api: ApiClient, spec: JobSpec): Promise<JobSpec['locks']> {
+  try {
+    return (await api.call('classify', { spec })).locks?.slice();
+  } catch (error) {
+    // The daemon is older, or the project's settings are wrong. The job itself says so.
+    if (error instanceof MeshError) return spec.locks;
+    throw error;
+  }
+}
+
 /** Codes with which a daemon refuses a job before anything runs. */
 const REFUSALS: readonly string[] = [
   'refused',

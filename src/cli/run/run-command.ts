@@ -6,7 +6,7 @@ import { asOwnJob, withSplitNotices } from '../../client/split/own-run.ts';
 import type { JobSpec, RunObject } from '../../client/types.ts';
 import { shownFolder } from '../../platform/current-folder.ts';
 import { isStdinNull } from '../../platform/shared-streams.ts';
-import { mayRunInPlace, refusalOf, runInPlace, runSplitUnasked, whyInPlace } from './auto-command.ts';
+import { allLocks, mayRunInPlace, refusalOf, runInPlace, runSplitUnasked, whyInPlace } from './auto-command.ts';
 import { withApi, type CliContext, type Connect } from '../connect.ts';
 import { endAsInterrupted, exitCodeOf, onSignal, signalExitCode } from './exit-code.ts';
 import { addChanges, folderInProject, leftLines, NOTHING_SEEN, printChanges } from './changes-view.ts';
@@ -157,7 +157,8 @@ async function runJob(
   const ownName = json || !process.stderr.isTTY ? null : ownNameOf(api);
   try {
     const refusal = mayRunInPlace(options) && !json ? await refusalOf(job.result) : null;
-    const begun = refusal === null ? null : job.unusedInput();
+    // Only a job can hold a lock.
+    const begun = refusal === null || (await allLocks(api, spec)) !== undefined ? null : job.unusedInput();
     if (refusal !== null && begun !== null) {
       endControl();
       waitLine.clear();

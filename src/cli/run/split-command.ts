@@ -10,6 +10,7 @@ import { withApi, type CliContext } from '../connect.ts';
 import { jobSpecOf, type JobOptions } from '../job-options.ts';
 import { JsonOutput, printError, printJson, withOutput, writeTo } from '../output.ts';
 import { ProgressBar } from '../progress-bar.ts';
+import { allLocks } from './auto-command.ts';
 import { addChanges, NOTHING_SEEN, printChanges } from './changes-view.ts';
 import { exitCodeOf, onSignal, signalExitCode } from './exit-code.ts';
 
@@ -41,7 +42,9 @@ export function splitCommand(
   return withApi(connect, async (api) => {
     let run: SplitRun;
     try {
-      run = await SplitRun.prepare(api, { spec, home, junit, write, onProgress });
+      // The parts are other commands, which the project's patterns may not match.
+      const locks = await allLocks(api, spec);
+      run = await SplitRun.prepare(api, { spec: { ...spec, locks }, home, junit, write, onProgress });
     } catch (error) {
       if (!(error instanceof RunsWhole)) throw error;
       return `the suite runs whole${junit === null ? '' : `, and ${junit} is not written`}: ${error.message}`;

@@ -164,7 +164,14 @@ class ControlSession {
       },
     });
     this.#helloTimer = deadline(() => this.#channel.close('no hello'), HELLO_TIMEOUT_MS);
-    this.#send({ t: 'hello', protocol: PROTOCOL_VERSION, pid: process.pid, version: node.version, rounds: true });
+    this.#send({
+      t: 'hello',
+      protocol: PROTOCOL_VERSION,
+      pid: process.pid,
+      version: node.version,
+      rounds: true,
+      locks: true,
+    });
   }
 
   /** Says goodbye, and closes the connection half a second later at the latest. */

@@ -27,6 +27,7 @@ import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/job-
 import type { ViewNeeds } from '../../protocol/sync/tree-session.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { ThisNode } from '../../mesh/this-node.ts';
+import { locksOf } from './job-locks.ts';
 import { requiredTools, toolsHere } from '../executor/job-check.ts';
 import type { ProjectService } from '../../sync/origin/project-service.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
@@ -170,7 +171,7 @@ export async function prepareJob(
     ...(classified.containers === null ? {} : { usesContainers: true as const }),
     ...(memoryPeakBytes == null ? {} : { memoryPeakBytes }),
     ...(spec.avoid.length > 0 ? { avoid: spec.avoid } : {}),
-    ...newerNeeded(spec, context),
+    ...newerNeeded({ ...spec, locks: await locksOf(spec, reader, classifierOf(spec, context, environment)) }, context),
     ...(workspace === null ? {} : { workspace }),
     ...(staysHere === null ? {} : { staysHere }),
   };
@@ -183,6 +184,11 @@ export async function prepareJob(
   const carried = await sentContextOf(spec, caller, asked.root, { ...context, ports }, mayLeave || isNamed);
   return withGroup({ job, command, cwd, placement, ...carried, ...(notices.length > 0 && { notices }) }, spec, view);
 }
+
+const classifierOf =
+  (spec: JobSpec, { lists }: PreparationContext, environment: ClientEnvironment | null) =>
+  (command: JobSpec['command']): Promise<Classification> =>
+    classifyInProject({ ...spec, command }, lists, environment);
 
 /** What only newer releases can give a job. A node that knows locks has all the rest. */
 const nameOf = (target: JobSpec['target']): string => (target.kind === 'node' ? target.node : 'another node');

@@ -1,0 +1,59 @@
+import { existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { DAY_MS } from '../util/units.ts';
+import { ifThere, UNSEEN } from '../platform/if-there.ts';
+import type { Home } from './home-paths.ts';
+
+/** Marks are deleted after this time, so the end of a job that is older is no news either. */
+export const SEEN_KEPT_MS = 7 * DAY_MS;
+const READING = 'reading';
+const NOT_MADE = [...UNSEEN, 'EEXIST', 'ENOSPC', 'EDQUOT', 'EROFS'];
+
+/** Marks, by empty files that the MCP server and the hooks share, which ends of jobs an agent's session has seen. */
+export class SeenEnds {
+  readonly #folder: string;
+  readonly #session: string;
+  #readers = 0;
+
+  constructor(home: Pick<Home, 'jobs'>, session: string) {
+    this.#folder = join(home.jobs, 'seen');
+    this.#session = encodeURIComponent(session);
+  }
+
+  /** @returns false if the end was marked already, or can't be: news that is not marked would come again and again */
+  mark(job: string): boolean {
+    ifThere(() => mkdirSync(this.#folder, { mode: 0o700 }), NOT_MADE);
+    return ifThere(() => writeFileSync(this.#fileOf(job), '', { flag: 'wx' }), NOT_MADE) !== null;
+  }
+
+  has(job: string): boolean {
+    return existsSync(this.#fileOf(job));
+  }
+
+  /** Whether a tool call is under way that may be about to show an end. */
+  get isReading(): boolean {
+    return this.has(READING);
+  }
+
+  async whileReading<T>(read: () => Promise<T>): Promise<T> {
+    this.mark(READING);
+    this.#readers += 1;
+    try {
+      return await read();
+    } finally {
+      if (--this.#readers === 0) rmSync(this.#fileOf(READING), { force: true });
+    }
+  }
+
+  /** Deletes the old marks of all sessions. */
+  sweep(): void {
+    for (const name of ifThere(() => readdirSync(this.#folder), UNSEEN) ?? []) {
+      const madeMs = statSync(join(this.#folder, name), { throwIfNoEntry: false })?.mtimeMs ?? 0;
+      if (Date.now() - madeMs > SEEN_KEPT_MS) rmSync(join(this.#folder, name), { force: true });
+    }
+  }
+
+  #fileOf(job: string): string {
+    return join(this.#folder, `${this.#session}.${job}`);
+  }
+}
