@@ -1,3 +1,5 @@
+// Builds the order by which the runner starts an attempt. If the job runs in a tree (`isShipped`), or is submitted by
+// one that does, its `place` wraps the command so that it enters the view and sees the project at the origin's path.
 import { MS_PER_SECOND } from '../../util/units.ts';
 import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
 import { type Command, executionOf } from '../../protocol/job-spec.ts';

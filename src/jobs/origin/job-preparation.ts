@@ -1,3 +1,7 @@
+// Examines a submitted job before it is placed: classifies the command, finds the tools and versions that it needs, has
+// the project scanned, and looks for reasons to stay on this machine, such as a file outside of the project. The
+// `caller` is the submitter's environment with the programs that the command calls. `workspace` is what placement needs
+// to know of the project's files, or null if none are sent. `mustLeave` says why this machine can't run the job.
 import { homedir } from 'node:os';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';

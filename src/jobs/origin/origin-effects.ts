@@ -1,3 +1,7 @@
+// The origin's I/O. The pure scheduler returns effects such as `start` or `attach`; this class writes them to the
+// journal, sends the messages and tells the client. A `place` is the node and lease of an attempt. An "unresolved"
+// attempt was given up with an unknown outcome, and may still run. A `durable` job runs in the background. A "way back"
+// is a tunnel by which the command reaches a server on this machine.
 import { unreachable } from '../../util/assert.ts';
 import { messageOf } from '../../util/errors.ts';
 import type { AttemptKey, JobId, NodeId } from '../../util/ids.ts';

@@ -1,3 +1,6 @@
+// An executor keeps an attempt's result until the origin acknowledges it. So a job ends in this order: its changes come
+// home, its record is written, and only then the end is acknowledged. If the outcome is unknown, the journal keeps the
+// attempt as `loose` (unresolved), since its end may still come late. A `durable` job runs in the background.
 import { messageOf } from '../../util/errors.ts';
 import type { JobId, NodeId, AttemptKey } from '../../util/ids.ts';
 import { nowMs } from '../../platform/machine-loop.ts';

@@ -1,3 +1,7 @@
+// Answers, for each submitted job, what its files mean for placement (its `terms`): how many bytes each node lacks, and
+// what keeps the job here, such as undecided secrets. The answers come from a "survey", a summary of one scan.
+// "Preparation" is a node's own install of the dependencies that are not sent. The `budget` limits the ignored files
+// that are sent.
 import { join, posix, relative, resolve } from 'node:path';
 import { namesOf } from '../../util/text.ts';
 import { bytesOfText, textOfBytes } from '../../util/byte-text.ts';

@@ -128,7 +128,7 @@ export interface TreeTerms {
   readonly isOtherPlatform?: boolean;
   /** With null no ignored file travels, and `overwrite` removes all of them there. */
   readonly budget: Budget | null;
-  /** The paths that preparation makes there, as bytes. */
+  /** The dependencies that the node installs itself, as bytes. */
   readonly prepared: readonly string[];
   /** Folders of dependencies with these names travel, unless they are `prepared`. Absent: none do. */
   readonly installed?: readonly string[] | undefined;
@@ -165,7 +165,7 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
   /** `apply` asks for what an earlier round postponed. The cause may be gone, so git is tried even if it just failed. */
   readonly isRetry?: boolean;
   readonly jobs: readonly RoundJob[];
-  /** A preparation has run in the tree. The sources that it has changed are made like those here again. */
+  /** Dependencies were installed in the tree. Sources that the install has changed are made like those here again. */
   readonly followsInstall?: boolean;
   /** The jobs that start after it. */
   readonly starting: readonly JobId[];
@@ -192,7 +192,7 @@ export interface RoundOutcome {
   readonly advice?: readonly string[];
   /** Notices for starting jobs, about what they do not get. */
   readonly startNotices: readonly string[];
-  /** Build folders here that the tree lacks, or has in an older version, since they are bound to this place. */
+  /** Build folders here that the tree lacks, or has in an older version, since they would not work there. */
   readonly boundHere: readonly string[];
   /** Changes that can't be placed here, for people; null if there are none. */
   readonly missing: string | null;

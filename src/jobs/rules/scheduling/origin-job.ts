@@ -39,6 +39,7 @@ export interface AttemptPlace {
   readonly node: NodeId;
   readonly name: string;
   readonly lease: LeaseId;
+  /** The id of the node's runner process. If it has changed, the attempt was lost with the old runner. */
   readonly instance: string;
   readonly cwd: string;
   /** Nothing proves that `cwd` has the same files as the job's directory here. */
@@ -191,7 +192,7 @@ export type OriginEffect =
   | (SyncKey & { readonly kind: 'sync_abort'; readonly node: NodeId })
   /** Journal it, open the streams and send `job.start`. */
   | { readonly kind: 'start'; readonly job: JobId; readonly attempt: number; readonly place: AttemptPlace }
-  /** Send `job.attach`: with streams if a client reads the job, without them for a loose attempt or a durable job. */
+  /** Send `job.attach`: with streams if a client reads the job, without them for an unresolved or durable one. */
   | {
       readonly kind: 'attach';
       readonly job: JobId;
@@ -215,11 +216,11 @@ export type OriginEffect =
       readonly over: boolean;
       readonly text: string;
     }
-  /** The outcome of a loose attempt came late. Journal it, then acknowledge it. */
+  /** The outcome of an unresolved attempt came late. Journal it, then acknowledge it. */
   | { readonly kind: 'late'; readonly unresolved: UnresolvedAttempt; readonly ended: Ended }
-  /** A loose attempt was known to be running, but its node is out of reach again. */
+  /** An unresolved attempt was known to be running, but its node is out of reach again. */
   | { readonly kind: 'lost_again'; readonly unresolved: UnresolvedAttempt }
-  /** The outcome of a loose attempt will never be known. Journal it. */
+  /** The outcome of an unresolved attempt will never be known. Journal it. */
   | { readonly kind: 'given_up'; readonly unresolved: UnresolvedAttempt }
   | {
       readonly kind: 'state';
