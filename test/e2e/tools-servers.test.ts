@@ -227,6 +227,10 @@ describe('a program that needs other accounts', () => {
       stderr: expect.stringContaining('--need tool:sudo'),
     });
     await said(root, 'node a.js', ['--on', 'peer', '--need', 'tool:sudo']);
+    const inShell = (...flags: string[]) =>
+      mesh.node('here').run(['shell', 'peer', ...flags], { cwd: root, input: `sudo ${COPY}\n` });
+    expect((await inShell()).stderr.toString()).toContain('shell the option --need tool:sudo');
+    expect((await inShell('--need', 'tool:sudo')).code).toBe(0);
   });
 });
 
