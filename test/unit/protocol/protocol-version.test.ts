@@ -20,7 +20,8 @@ const FIRST_RELEASE = {
   member: '549e9fa1a0239e15',
   query: 'd39915058a1da88b',
   job: '2333545e07198667',
-  runner: 'cf0f139267a27ad4',
+  // Unlike the first release, `runner.run` allows `log_bytes_max: 0`. Earlier runners must refuse that, and do.
+  runner: '3098c27a9e63e403',
   api: 'e52bc789dc56fe7b',
   ws: '33a80d4814b57c9f',
 };
@@ -41,6 +42,8 @@ const LATER_HERE: readonly string[] = [
   'request:params.spec.context',
   'request:params.spec.ports',
   'request:params.spec.shell',
+  'request:params.spec.typed',
+  'request:params.spec.unrecorded',
   'request:params.spec.group',
   'runner.ended:lost',
   'runner.ended:items',
