@@ -15,8 +15,10 @@ import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
 import { JsonOutput, printDimError, printError, printJson, printLine, withOutput } from '../output.ts';
 import { writeJobOutput } from './live-notices.ts';
 import { checkRunsHere, namedOpenFiles, openFilesRefusal, openFilesText } from './open-files.ts';
-import { saysOneLine } from './one-line.ts';
+import { failedThereText, saysOneLine } from './one-line.ts';
+import { watchedByDaemon } from './rerun-here.ts';
 import {
+  otherNodeThatFailed,
   ownNameOf,
   printSummary,
   reportCancellation,
@@ -54,13 +56,16 @@ export async function runCommand(context: CliContext, words: readonly string[], 
     const terminal = why === null && getsTerminal(options, json) ? LentTerminal.open(options) : null;
     const code = await (why === null
       ? runJob(connect, words, options, json, terminal)
-      : tracedInPlace(options, () => runInPlace(jobSpecOf(words, options, false), options, why)));
+      : runWithoutJob(connect, jobSpecOf(words, options, false), options, why));
     if (options.shim === true) endAsInterrupted(code, terminal?.hasKeptInterrupt === true);
     return code;
   } catch (error) {
     return reportRefusal(error, json, options.cwd ?? shownFolder());
   }
 }
+
+const runWithoutJob = (connect: Connect, spec: JobSpec, options: JobOptions, why: string): Promise<number> =>
+  watchedByDaemon(connect, spec, () => tracedInPlace(options, () => runInPlace(spec, options, why)));
 
 function checkCombination(options: JobOptions, json: boolean): void {
   if (options.trace === true && options.background === true) {
@@ -116,6 +121,7 @@ const inForeground = (spec: JobSpec, { shim }: JobOptions, terminal: LentTermina
   ...(terminal === null ? spec : withTerminal(spec, terminal.stty)),
   ...(isTyped() ? { typed: true } : {}),
   ...(shim === true && terminal === null && hasOneOutput() ? { merge: true } : {}),
+  ...(options.auto === true ? { keeps_leftovers: true } : {}),
 });
 
 /** Runs a job and reports its end. @param terminal null if the command gets pipes */
@@ -143,7 +149,7 @@ async function runJob(
     onEvent: (event) => {
       terminal?.onEvent(event);
       if (event.kind === 'state' && event.notice !== undefined) waitLine.announce(event.notice);
-      else if (!json && !saysOneLine(options)) waitLine.onEvent(event);
+      else if (!json) waitLine[saysOneLine(options) ? 'onEventBriefly' : 'onEvent'](event);
     },
   });
   // The command learns by SIGPIPE that its reader has gone, as it would here, so its changes come home.
@@ -176,8 +182,10 @@ async function runJob(
     }
     const isTraced = options.trace === true;
     const isOwnEnd = interrupted() !== null || output.isReaderGone || terminal?.hasEndedJob === true;
+    const failedOn = options.auto === true && !json && !isOwnEnd ? await otherNodeThatFailed(api, result) : null;
+    const last = failedOn === null ? null : failedThereText(failedOn, spec.command);
     if (json) printJson({ ...withOutput(result, stdout, stderr), ...(isTraced ? await traceOf(api, result) : {}) });
-    else await reportToPeople(result, spec, { isOwnEnd, ownName, isOneLine: saysOneLine(options) });
+    else await reportToPeople(result, spec, { isOwnEnd, ownName, isOneLine: saysOneLine(options), last });
     if (!json && isTraced) await printTrace(api, result);
     // A job may end well before it learns that its reader has gone. The real program would have failed at that write.
     const isCutShort = result.reason === 'cancelled' || (options.shim === true && exitCodeOf(result) === 0);
@@ -196,6 +204,8 @@ interface Telling {
   /** Null if the summary of where the command ran is not shown. */
   readonly ownName: Promise<string | null> | null;
   readonly isOneLine: boolean;
+  /** What is said at the very end. */
+  readonly last: string | null;
 }
 
 async function reportToPeople(result: RunObject, { cwd, sync }: JobSpec, telling: Telling): Promise<void> {
@@ -203,12 +213,13 @@ async function reportToPeople(result: RunObject, { cwd, sync }: JobSpec, telling
   const seen = addChanges(NOTHING_SEEN, result.changes, result.executed_on, result.notices);
   // A refusal is printed with all its reasons, since there is no output of the command that they could displace.
   if (telling.isOneLine && result.reason !== 'refused') {
-    return reportInOneLine(result, telling.isOwnEnd, leftLines(seen, folderInProject(cwd, root)));
+    return reportInOneLine(result, telling.isOwnEnd, leftLines(seen, folderInProject(cwd, root)), telling.last);
   }
   reportEnd(result);
   if (!telling.isOwnEnd) reportCancellation(result);
   if (telling.ownName !== null) printSummary(result, await telling.ownName);
   printChanges(seen, cwd, root);
+  if (telling.last !== null) printError(telling.last);
 }
 
 /** Gives the bytes to show in place of these. */
