@@ -38,7 +38,7 @@ const MAY_USE: Record<string, RegExp> = {
   jobs: /^zod$/,
   compat: /^zod$/,
   daemon: /^(zod|pino)$/,
-  client: /^zod$/,
+  client: /^(zod|@rgrove\/parse-xml)$/,
   agents: /^(diff|execa|jsonc-parser|smol-toml|zod)$/,
   cli: /^(commander|diff|execa|zod)$/,
   mcp: /^(zod|@modelcontextprotocol\/sdk.*)$/,
