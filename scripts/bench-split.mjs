@@ -11,6 +11,9 @@ import { CHECKOUT, CLI_PATH, runProgram } from './loopback-mesh.mjs';
 /** In each direction, about as over Wi-Fi. */
 const DELAY_MS = 3;
 const RUN_MS_MAX = 20 * 60_000;
+/** The targets hold for suites of this length. On a fast machine, the files are copied until it is reached. */
+const SUITE_MS_MIN = 60_000;
+const COPIES_MAX = 4;
 const TARGETS = { first: 0.65, later: 0.56, halfSpeed: 0.74 };
 /** The package ships neither what these tests import nor the files of its repository. */
 const NEEDS_MORE = /from "(?:@|recheck|ts-morph|esbuild|node:(?:fs|path|url|v8|vm)|path)/;
@@ -42,8 +45,17 @@ async function installSuite(cwd, env, scale) {
     .map((path) => `src/${path}`)
     .filter((path) => path.endsWith('.test.ts') && !NEEDS_MORE.test(readFileSync(join(cwd, path), 'utf8')));
   const files = all.toSorted().filter((_, at) => at % Math.round(1 / scale) === 0);
-  writeFileSync(join(cwd, 'vitest.config.js'), CONFIG.replace('FILES', JSON.stringify(files)));
-  return `${files.length} test files of zod ${zod}, with vitest ${vitest}`;
+  const chosen = [];
+  /** Adds the files to the suite, from the second call on as copies. @returns what the suite is then */
+  return () => {
+    const copy = chosen.length / files.length;
+    for (const file of files) {
+      chosen.push(copy === 0 ? file : file.replace(/\.test\.ts$/, `.${copy}.test.ts`));
+      if (copy > 0) cpSync(join(cwd, file), join(cwd, chosen.at(-1)));
+    }
+    writeFileSync(join(cwd, 'vitest.config.js'), CONFIG.replace('FILES', JSON.stringify(chosen)));
+    return `${files.length} test files of zod ${zod}${copy === 0 ? '' : `, each ${copy + 1} times`}, with vitest ${vitest}`;
+  };
 }
 
 /** Leads connections to a port of this machine, and holds all bytes back for DELAY_MS. */
@@ -101,7 +113,7 @@ export async function splitSection({ mesh, environmentOf, step, scale }) {
   if (cores.length < 2) return { rows: [['a split suite: not measured, since that takes two cores']] };
   const cwd = join(mesh.folder, 'suite');
   step('installing a public suite');
-  const suite = await installSuite(cwd, process.env, scale);
+  const addFiles = await installSuite(cwd, process.env, scale);
   const relay = await startPair(mesh, cores);
   const timed = async (core, ...words) => {
     const began = performance.now();
@@ -111,12 +123,16 @@ export async function splitSection({ mesh, environmentOf, step, scale }) {
   };
   const meshwork = (...words) => timed(cores[0], process.execPath, CLI_PATH, 'run', ...words);
   try {
+    let suite, whole;
+    for (let copies = 0; copies < COPIES_MAX && (whole?.ms ?? 0) < SUITE_MS_MIN * scale; copies++) {
+      suite = addFiles();
+      step(`whole: ${suite}`);
+      whole = await timed(cores[0], 'npm', 'test');
+    }
     step('sending the suite to the other node');
     const sent = await meshwork('--on', 'tower', '--', 'npx', 'vitest', '--version');
     if (sent.code !== 0 || relay.bytes < 1e6)
       throw new Error(`the files did not take the delayed link: ${sent.stderr}`);
-    step('the suite, whole');
-    const whole = await timed(cores[0], 'npm', 'test');
     const passed = Number(/Tests .*?(\d+) passed/.exec(whole.stdout)?.[1]);
     const split = async (title) => {
       step(title);

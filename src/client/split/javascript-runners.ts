@@ -60,6 +60,10 @@ function readJestReport({ report, relative }: LeftFiles, skipped: readonly strin
   return { ran: new Map(testResults.map((one) => [relative(one.name), one.endTime - one.startTime])), cases };
 }
 
+const fileList = z.array(z.union([z.string(), z.object({ file: z.string() }).transform(({ file }) => file)]));
+const listedFiles: Runner['units'] = ({ report, relative }) =>
+  fileList.parse(JSON.parse(report())).map((path) => ({ id: relative(path) }));
+
 const BY_NAME = '-t --testNamePattern';
 const asPaths = (ids: readonly string[]): string => quoted(ids.map((id) => (id.startsWith('-') ? `./${id}` : id)));
 const named = (option: string, name: string): string =>
@@ -106,11 +110,7 @@ export async function vitest({ program, words, settings }: Call): Promise<Runner
     noun: 'file',
     isParallel: true,
     list: line(program, 'list', args.without(`${reports} --coverage*`), `--filesOnly --json=${REPORT}`),
-    units: ({ report, relative }) =>
-      z
-        .array(z.object({ file: z.string() }))
-        .parse(JSON.parse(report()))
-        .map(({ file }) => ({ id: relative(file) })),
+    units: listedFiles,
     run: (ids) =>
       line(program, 'run', asPaths(ids), common, output, `--reporter=json --outputFile.json=${REPORT}`) +
       (covers ? ` ${coverage}` : ''),
@@ -151,11 +151,7 @@ export async function jest({ program, words, settings }: Call): Promise<Runner> 
     noun: 'file',
     isParallel: !args.has('-i --runInBand'),
     list: line(program, args.without(''), `--listTests --json --outputFile=${REPORT} >"$mw/list" &&`, JEST_LIST),
-    units: ({ report, relative }) =>
-      z
-        .array(z.string())
-        .parse(JSON.parse(report()))
-        .map((path) => ({ id: relative(path) })),
+    units: listedFiles,
     run: (ids) =>
       line(program, asPaths(ids), args.without(selection), `--runTestsByPath --json --outputFile=${REPORT}`),
     read: (files) => readJestReport(files, ['pending', 'skipped', 'todo', 'disabled'], false),
@@ -229,11 +225,7 @@ export function nodeTest({ program, words }: Call): Runner {
       writing('list.mjs', NODE_LISTER),
       line(program, '--require "$mw/stop.cjs"', common, '--test-reporter="$mw/list.mjs"', args.only(FILTERS)),
     ),
-    units: ({ report, relative }) =>
-      z
-        .array(z.string())
-        .parse(JSON.parse(report()))
-        .map((path) => ({ id: relative(path) })),
+    units: listedFiles,
     run: (ids) =>
       line(
         writing('report.mjs', NODE_REPORTER),

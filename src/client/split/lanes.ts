@@ -2,7 +2,7 @@
 import { MS_PER_SECOND } from '../../util/units.ts';
 import type { ExplainReport, StatusReport } from '../types.ts';
 import type { Started } from './part-jobs.ts';
-import { costOf, nextPart, sharesOfTime, unitsOf, type Lane, type Piece } from './plan.ts';
+import { costOf, deal, nextPart, sharesOfTime, unitsOf, type Lane, type Piece } from './plan.ts';
 import type { Runner } from './runner.ts';
 import type { SuiteHistory } from './suite-history.ts';
 
@@ -85,6 +85,13 @@ export class Lanes {
     const leftMs = costOf(part.pieces) / speed - ranMs;
     if (leftMs >= 0) return { speed, width, freeInMs: waitMs + leftMs };
     return { speed: costOf(part.pieces) / ranMs, width, freeInMs: -leftMs * OVERDUE_SHARE };
+  }
+
+  /** How long these nodes need for their parts and these pieces. */
+  endMs(nodes: readonly Node[], pending: readonly Piece[]): number {
+    const lanes = nodes.map((node) => this.laneOf(node));
+    const busy = lanes.filter((_, at) => nodes[at]?.part !== null).map(({ freeInMs }) => freeInMs);
+    return Math.max(deal(pending, lanes, this.startMs).endMs, ...busy);
   }
 
   nextPart(node: Node, pending: readonly Piece[]): Piece[] {

@@ -10,7 +10,7 @@ import { err, ok, type Result } from '../../util/result.ts';
 import { formatDuration, MIB, MS_PER_SECOND } from '../../util/units.ts';
 import { joinedChanges, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { ifThere, UNSEEN } from '../../platform/if-there.ts';
-import { within } from '../../platform/pause.ts';
+import { pause } from '../../platform/pause.ts';
 import type { BatchApi } from '../batch/batch-job.ts';
 import { mayFail } from '../connection.ts';
 import type { Home } from '../home-paths.ts';
@@ -21,7 +21,7 @@ import { junitOf } from './junit.ts';
 import { Lanes, nodesOf, type Node, type Part } from './lanes.ts';
 import { suiteOf, type Found } from './offer.ts';
 import { PartJobs, type Order, type PartOutput, type Write } from './part-jobs.ts';
-import { deal, groupsOf, inOrder, unitsOf, type Piece } from './plan.ts';
+import { groupsOf, inOrder, unitsOf, type Piece } from './plan.ts';
 import { quoted, RunsWhole, type TestCase, type Unit } from './runner.ts';
 import { lineOf } from './own-run.ts';
 import { asTyped, type Step } from './suite.ts';
@@ -65,6 +65,8 @@ const exitOf = ({ return_code: code, signal }: RunReport): number =>
   code ?? SIGNAL_BASE + (Object.entries(constants.signals).find(([name]) => name === signal)?.[1] ?? 0);
 const counted = (count: number, noun: string): string =>
   `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
+
+const listOf = (nodes: readonly Node[]): string => new Intl.ListFormat('en-GB').format(nodes.map(({ name }) => name));
 
 function attempt<T>(read: () => T): Result<T, string> {
   try {
@@ -140,7 +142,7 @@ export class SplitRun {
         const order = { what: 'sending files', step: { ...step, setup: [] }, text: 'true', leavesFiles: false };
         void this.#jobs.start({ ...order, live: null, spec: this.#on(node) }).ended.then((run) => this.#runs.push(run));
       }
-      for (const one of before) await this.#runStep(one, one.text, 'before the tests');
+      for (const one of before) await this.#runStep(one, 'before the tests');
       if (this.#isWell) await this.#list();
       await this.#runParts();
       for (const output of this.#failedOutputs) await output.print(this.#asked.write);
@@ -148,7 +150,7 @@ export class SplitRun {
       // A step after the runner may read the report.
       this.#writeJunit();
       const written = this.#cases.length;
-      for (const one of after) await this.#runStep(one, one.text, 'after the tests');
+      for (const one of after) await this.#runStep(one, 'after the tests');
       if (this.#cases.length > written) this.#writeJunit();
       await this.#remember();
     } finally {
@@ -193,11 +195,12 @@ export class SplitRun {
     return null;
   }
 
-  async #runStep(step: Step, text: string, what: string, name = text): Promise<void> {
+  async #runStep(step: Step, what: string): Promise<void> {
     if (!this.#isWell) return;
+    const { text } = step;
     const ran = await this.#runHere({ what, step, text, leavesFiles: false, live: this.#asked.write });
-    if (ran !== null && exitOf(ran.run) !== 0)
-      this.#fail(name, `it ended with exit ${exitOf(ran.run)}`, exitOf(ran.run));
+    const code = ran === null ? 0 : exitOf(ran.run);
+    if (code !== 0) this.#fail(text, `it ended with exit ${code}`, code);
   }
 
   async #list(): Promise<void> {
@@ -241,12 +244,7 @@ export class SplitRun {
     }));
     [this.#pending, this.#listed] = [inOrder(pieces), units.length];
     const lanes = (this.#lanes = new Lanes(this.#lanes.all, Math.min(listingMs, START_MS_MAX), areKnown));
-    const endOn = (nodes: readonly Node[]): number =>
-      deal(
-        this.#pending,
-        nodes.map((node) => lanes.laneOf(node)),
-        lanes.startMs,
-      ).endMs;
+    const endOn = (nodes: readonly Node[]): number => lanes.endMs(nodes, this.#pending);
     const best = lanes.all.reduce((least, node) => (endOn([node]) < endOn([least]) ? node : least));
     const gainMs = endOn([best]) - Math.max(endOn(lanes.all), areKnown ? this.#history.longest_ms : 0);
     if (gainMs >= GAIN_MS_MIN) return;
@@ -255,10 +253,7 @@ export class SplitRun {
     const reasons: readonly (readonly [boolean, string])[] = [
       [lanes.all.length === 1, `only one node can take it (${route})`],
       [pieces.length === 1, units.length === 1 ? `it has one ${runner.noun}` : `its ${runner.noun}s can't run apart`],
-      [
-        cold.length > 0,
-        `${cold.map(({ name }) => name).join(' and ')} would first need the project's files or a free slot`,
-      ],
+      [cold.length > 0, `${listOf(cold)} would first need the project's files or a free slot`],
       [true, `it takes about ${formatDuration(endOn([best]))}, which is too short to gain from a split`],
     ];
     this.#notices.add(`the suite ran whole on ${best.name}: ${reasons.find(([holds]) => holds)?.[1]}`);
@@ -272,15 +267,12 @@ export class SplitRun {
       this.#takeBack();
       this.#asked.onProgress(this.#progress());
       const ends = busy().flatMap((node) => node.part?.ended.then((run) => ({ node, run })) ?? []);
-      const first = Promise.race(ends);
-      let end = null as Awaited<typeof first> | null;
-      await within(
-        first.then((one) => (end = one)),
-        PLAN_AGAIN_MS,
-      );
+      const over = new AbortController();
+      const end = await Promise.race([...ends, pause(PLAN_AGAIN_MS, over.signal).then(() => null)]);
+      over.abort();
       if (end?.node.part != null) await this.#endPart(end.node, end.node.part, end.run);
     }
-    const why = `it did not run: ${this.#cut?.error?.message ?? `the run was ${this.#cut?.reason === 'timeout' ? 'out of time' : 'cancelled'}`}`;
+    const why = `it has no report, since the run was cut short: ${this.#cut?.error?.message ?? this.#cut?.reason}`;
     for (const { id } of unitsOf(this.#pending)) this.#cases.push(failureOf(id, '', '', why));
   }
 
@@ -293,15 +285,8 @@ export class SplitRun {
     const ids = unitsOf(pieces).map(({ id }) => id);
     const what = `part ${++this.#started}, ${counted(ids.length, runner.noun)}`;
     const live = ids.length === this.#listed ? this.#asked.write : null;
-    const started = this.#jobs.start({
-      what,
-      step,
-      text: runner.run(ids),
-      leavesFiles: true,
-      live,
-      spec: this.#on(node),
-    });
-    node.part = { ...started, pieces, submittedMs: performance.now() };
+    const order = { what, step, text: runner.run(ids), leavesFiles: true, live, spec: this.#on(node) };
+    node.part = { ...this.#jobs.start(order), pieces, submittedMs: performance.now() };
   }
 
   /** Cancels the parts that still wait for their nodes, once another node has nothing left to do. */
@@ -320,25 +305,25 @@ export class SplitRun {
   async #endPart(node: Node, { pieces, output, isTakenBack }: Part, run: RunReport): Promise<void> {
     const { runner } = this.#suite;
     const units = unitsOf(pieces);
+    const ids = units.map(({ id }) => id);
     node.part = null;
     this.#runs.push(run);
     const { job_id, return_code, duration_ms } = run;
     this.#parts.push({ node: node.name, job_id, units: units.length, return_code, duration_ms });
     if (run.reason === 'cancelled' && isTakenBack !== true) this.#stop({ reason: 'cancelled' });
-    if (!isOutcome(run) || run.error !== undefined || (this.#cut !== null && run.success !== true)) {
+    // A part whose output or changes are incomplete runs again, unless it has failed: a second try must not hide that.
+    const isIncomplete = run.error !== undefined && exitOf(run) === 0;
+    if (!isOutcome(run) || isIncomplete || (this.#cut !== null && run.success !== true)) {
       this.#pending = inOrder([...this.#pending, ...pieces]);
       if (this.#cut !== null) return void this.#failedOutputs.push(output);
       return this.#leaveOut(node, counted(units.length, runner.noun), isTakenBack === true ? null : run);
     }
-    for (const notice of run.notices) this.#notices.add(`${node.name}: ${notice}`);
+    for (const notice of [run.notices, run.error?.message ?? []].flat()) this.#notices.add(`${node.name}: ${notice}`);
     const report = attempt(() => {
       const coverage = runner.merge === undefined ? null : output.file('coverage');
       if (coverage !== null) this.#coverage.push(coverage);
       else if (runner.merge !== undefined && run.success === true) throw new Error('it has no coverage');
-      return runner.read(
-        output.files,
-        units.map(({ id }) => id),
-      );
+      return runner.read(output.files, ids);
     });
     const cases = judgePart({ node: node.name, units, exitCode: exitOf(run), report });
     for (const one of cases) this.#cases.push(one);
@@ -368,9 +353,8 @@ export class SplitRun {
   }
 
   #progress(): string {
-    const { active, startMs, areKnown } = this.#lanes;
-    const lanes = active.map((node) => this.#lanes.laneOf(node));
-    const leftMs = Math.max(deal(this.#pending, lanes, startMs).endMs, ...lanes.map(({ freeInMs }) => freeInMs));
+    const { active, areKnown } = this.#lanes;
+    const leftMs = this.#lanes.endMs(active, this.#pending);
     const running = active.flatMap(({ name, part }) =>
       part === null ? [] : `${unitsOf(part.pieces).length} on ${name}`,
     );
@@ -403,9 +387,8 @@ export class SplitRun {
     // A report without a failure would read as a pass.
     if (this.#cut !== null && countsOf(this.#cases).failed === 0)
       this.#fail('the run', `it ended as ${this.#cut.reason}`, 0);
-    for (const file of [this.#asked.junit ?? [], runner.junit ?? []]
-      .flat()
-      .map((path) => resolve(step.directory, path))) {
+    const asked = [this.#asked.junit ?? [], runner.junit ?? []].flat();
+    for (const file of asked.map((path) => resolve(step.directory, path))) {
       try {
         mkdirSync(dirname(file), { recursive: true });
         writeFileSync(file, junitOf(this.#cases));
@@ -438,7 +421,7 @@ export class SplitRun {
       this.#parts.some((part) => part.node === name && part.return_code !== null),
     );
     const names = used.map(({ name }) => name);
-    const where = names.length === 0 ? '' : ` on ${new Intl.ListFormat('en-GB').format(names)}`;
+    const where = names.length === 0 ? '' : ` on ${listOf(used)}`;
     const counts = (['passed', 'failed', 'skipped'] as const)
       .filter((status) => status !== 'skipped' || tests.skipped > 0)
       .map((status) => `${tests[status].toLocaleString('en')} ${status}`);
