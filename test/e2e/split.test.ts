@@ -206,8 +206,9 @@ describe("a project's own runner", { timeout: RUN_MS_MAX }, () => {
   it('judges each unit by its exit code if there is no report', async () => {
     const project = ownProject('');
     project.write({ '.meshworkignore': 'report.xml\n' });
-    const run = await project.split('./test.sh', '--env', 'FAIL=1');
+    const run = await project.split('no-such-program', '--env', 'FAIL=1');
     expect(run).toMatchObject({ code: 1, tests: { passed: 3, failures: [{ file: 'b', message: 'exit 3' }] } });
+    expect([nodesOf(run), run.notices]).toEqual([['here', 'there'], [expect.stringContaining('in the place of')]]);
   });
 
   it('ends all parts at Ctrl-C', async () => {

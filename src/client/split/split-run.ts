@@ -105,8 +105,10 @@ export class SplitRun {
   static async prepare(api: BatchApi, asked: SplitAsked): Promise<SplitRun> {
     const { spec, home } = asked;
     const suite = await suiteOf(spec);
+    // Nodes must suit what really runs, which is not the command if the lines of [split] take its place.
+    const line = [...suite.step.setup, suite.runner.alone(failureOf('unit', '', '', ''))].join(' && ');
     const [explained, status, history] = await Promise.all([
-      api.call('explain', { spec }),
+      api.call('explain', { spec: suite.isReplaced ? { ...spec, command: { kind: 'line', line } } : spec }),
       api.call('status', {}),
       readSuiteHistory(home, spec),
     ]);
