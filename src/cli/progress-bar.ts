@@ -83,7 +83,6 @@ const SYNC_REDRAW_MS = 250;
 
 /** Shows why a job does not run yet: in a line that is redrawn, or without a terminal in one that is printed once. */
 export class WaitLine {
-  readonly announced = new Set<string>();
   readonly #bar: ProgressBar | null;
   readonly #print: (line: string) => void;
   readonly #reach = new ReachLine((line) => {
@@ -127,7 +126,6 @@ export class WaitLine {
   /** Prints a notice that must not wait for the job's end, and that stays on the screen. */
   announce(notice: string): void {
     this.#bar?.clear();
-    this.announced.add(notice);
     showNotice(notice);
   }
 

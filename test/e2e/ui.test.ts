@@ -51,8 +51,8 @@ async function serve(node: TestNode, flags = ['--print'], options: RunOptions = 
 
 const run = (on: string, line: string, ...flags: string[]) =>
   desk.run(['run', '--on', on, ...flags, '--', line], { cwd });
-async function begin(on: string, line: string): Promise<string> {
-  const job = (await run(on, line, '--background')).stdout.toString().trim();
+async function begin(on: string, line: string, ...flags: string[]): Promise<string> {
+  const job = (await run(on, line, '--background', ...flags)).stdout.toString().trim();
   onTestFinished(async () => void (await desk.run(['cancel', job])));
   return job;
 }
@@ -206,7 +206,9 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await press('Run again…');
     await press('Run it');
     await reads(job()).toMatch(new RegExp(`failed: exit 3.* Asked by this page.* Machine laptop .* Job (?!${first})`));
-    await reads(page.locator('.failures')).toMatch(/^2 jobs failed in the last hour ✕ printf.* exit 3 on laptop/);
+    await reads(page.locator('.failures')).toMatch(
+      /^1 job failed in the last hour Dismiss ✕ printf.* exit 3 on laptop/,
+    );
   });
 
   it('does not offer to run a job again whose options or input it does not know', async () => {
@@ -296,6 +298,59 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     writeFileSync(gate, '');
     await show(line);
     await reads(job()).toMatch(/a\.txt conflict: this version lost .* -mine \+theirs/);
+  });
+
+  it('shows the conflict of a job that still runs, and takes the version that lost', async () => {
+    const gate = join(mesh.root, 'gate-live');
+    const line = `exec 7>a.txt; echo lost >&7; echo begun; until [ -e ${gate} ]; do sleep 0.1; done; exec 7>&-; sleep 604`;
+    const id = await begin('laptop', line, '--live');
+    await until('it has written', async () => (await desk.run(['logs', id])).stdout.includes('begun'));
+    await show('sleep 604');
+    writeFileSync(join(cwd, 'a.txt'), 'won\n');
+    writeFileSync(gate, '');
+    await reads(job()).toMatch(/running.* a\.txt changed both here and on laptop/);
+    await press('Take the version that lost');
+    await reads(job()).toContain('Applied: a.txt');
+    expect(readFileSync(join(cwd, 'a.txt'), 'utf8')).toBe('lost\n');
+  });
+
+  it('has only real failures in its banner, until they succeed or are dismissed', async () => {
+    const [banner, mended] = [page.locator('.failures'), 'test -e mended'];
+    await banner.getByRole('button', { name: 'Dismiss' }).click();
+    await run('laptop', mended);
+    await Promise.all([run('laptp', 'true'), run('laptop', 'mkae'), run('laptop', 'kill -INT $$')]);
+    await run('laptop', 'exit 9');
+    await reads(banner).toMatch(/^2 jobs failed .* ✕ exit 9 .* ✕ test -e mended [^✕]*$/);
+    writeFileSync(join(cwd, 'mended'), '');
+    await run('laptop', mended);
+    await reads(banner).toMatch(/^1 job failed .* ✕ exit 9 [^✕]*$/);
+    await banner.getByRole('button', { name: 'Dismiss' }).click();
+    await page.reload();
+    await reads(part('Jobs')).toContain('exit 9');
+    expect(await banner.count()).toBe(0);
+  });
+
+  it('lists no job of doctor, and takes no shell for work', async () => {
+    await desk.run(['doctor', '--try']);
+    const shell = desk.start(['shell', 'laptop'], { cwd, input: 'pipe' });
+    onTestFinished(async () => void (shell.child.stdin?.end(), await shell.done));
+    await reads(card('laptop')).toMatch(/^laptop idle .* ▸ shell/);
+    await reads(page.locator('.summary')).toBe('3 machines · 0 running · 0 waiting · 1 shell');
+    await reads(part('Jobs')).not.toContain('doctor');
+    for (const node of mesh.nodes)
+      expect(String((await node.run(['jobs', '--all', '--json'])).stdout)).not.toContain('doctor');
+  });
+
+  it('runs a job again in its virtual environment', async () => {
+    const venv = join(cwd, 'env');
+    writeTree(venv, { 'bin/.keep': '' });
+    writeScript(join(venv, 'bin/only-in-venv'), 'echo "active: $VIRTUAL_ENV"');
+    const env = { VIRTUAL_ENV: venv, PATH: `${venv}/bin:${process.env['PATH']}` };
+    await desk.run(['run', '--on', 'desk', '--', 'only-in-venv'], { cwd, env });
+    await show('only-in-venv');
+    await press('Run again…');
+    await press('Run it');
+    await reads(job()).toMatch(/succeeded.* active: \S+shop\/env .* Asked by this page/);
   });
 
   it('has a lane for each machine, on which a batch is a few bars and its failure stands out', async () => {
@@ -415,9 +470,13 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   });
 
   it('fits a phone, lives through a reload, and gives another browser nothing', async () => {
+    const project = mesh.folder('customer-portal-frontend-v2');
+    writeTree(project, { '.meshwork.toml': '' });
+    await desk.run(['run', '--on', 'laptop', '--', 'true'], { cwd: project });
     await page.setViewportSize({ width: 390, height: 844 });
     await page.reload();
     await reads(card('laptop')).toContain('this machine');
+    await reads(part('What it brings')).toContain('customer-portal');
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(390);
     const other = await browser.newPage();
     expect((await other.goto(page.url()))?.status()).toBe(403);

@@ -169,6 +169,7 @@ export class OriginEnds {
     return recordOf(result, {
       ...factsOfJob(this.#options, entry, spec),
       job,
+      environment: active.environment,
       notices: noticesOf(active),
       staysHere: stage.at === 'scheduled' ? stage.staysHere : null,
       onFailure: stage.at === 'scheduled' ? (stage.passed?.notices(true) ?? []) : [],
