@@ -117,11 +117,11 @@ async function runInBackground(context: CliContext, words: readonly string[], op
   });
 }
 
-const inForeground = (spec: JobSpec, { shim }: JobOptions, terminal: LentTerminal | null): JobSpec => ({
+const inForeground = (spec: JobSpec, { shim, auto }: JobOptions, terminal: LentTerminal | null): JobSpec => ({
   ...(terminal === null ? spec : withTerminal(spec, terminal.stty)),
   ...(isTyped() ? { typed: true } : {}),
   ...(shim === true && terminal === null && hasOneOutput() ? { merge: true } : {}),
-  ...(options.auto === true ? { keeps_leftovers: true } : {}),
+  ...(auto === true ? { keeps_leftovers: true } : {}),
 });
 
 /** Runs a job and reports its end. @param terminal null if the command gets pipes */

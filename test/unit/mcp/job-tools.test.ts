@@ -177,7 +177,10 @@ describe('job_output', () => {
   it.each(['job_unknown', 'job_ambiguous', 'job_expired', 'offset_out_of_range'] as const)(
     'answers %s',
     async (code) => {
-      const daemon = new FakeDaemon(undefined, { job: () => Promise.reject(new MeshError('job_unknown', 'no')) });
+      const daemon = new FakeDaemon(undefined, {
+        job: () => Promise.reject(new MeshError('job_unknown', 'no')),
+        jobs: () => ({ notices: [], jobs: [], more: 0 }),
+      });
       daemon.onLogs = () => Promise.reject(new MeshError(code, 'why, and what to do'));
       expect(await jobOutput(of(daemon)).run({ job_id: 'JJ', offset: -1 }, quiet())).toMatchObject({
         isError: true,
@@ -252,7 +255,8 @@ describe('job_list', () => {
     const daemon = new FakeDaemon(undefined, {
       jobs: () => ({ notices: ['tower did not answer\u001b'], jobs, more: 7 }),
     });
-    const { document } = await jobList(of(daemon)).run({}, quiet());
+    expect((await jobList(of(daemon)).run({}, quiet())).document).toMatchObject({ jobs_left_out: 497 });
+    const { document } = await jobList(of(daemon)).run({ limit: 500 }, quiet());
     expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
     const shown = document['jobs'] as Record<string, unknown>[];
     expect(shown.length).toBeGreaterThan(50);
