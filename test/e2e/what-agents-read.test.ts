@@ -91,7 +91,7 @@ it('a command that waits for a slot says so in one line', async () => {
   const said = second.stdoutSoFar().toString();
   writeFileSync(join(cwd, 'go'), '');
   await Promise.all([first.done, second.done]);
-  expect(said).toBe('meshwork: WAITS\n');
+  expect(said).toMatch(/^meshwork: waits for a slot: 1st of 1(?:; desk has no free slot: 1 of 1 taken)?\n$/);
 });
 
 it('job_output knows the ids of job_diff and job_undo, job_list has a limit, and the tools are short', async () => {
