@@ -118,6 +118,9 @@ describe.each(Object.entries(SUITES))('a suite of %s', { timeout: RUN_MS_MAX }, 
     expect(run.tests).toMatchObject({ passed: 5, failed: 1, skipped: 1 });
     expect(nodesOf(run)).toEqual(['here', 'there']);
     expect(firstWords(project.ran)).toEqual([...UNITS, ...steps]);
+    // What a part leaves on its node must not draw the next run to that node alone.
+    const next = await mesh.node('here').json(['explain', '--', suite.command], { cwd: project.root, env: { PATH } });
+    expect(next).toMatchObject({ candidates: [{}, {}] });
     const [failure] = run.tests.failures;
     expect(failure).toMatchObject({ name: suite.failing, message: expect.stringContaining('boom <&>') });
     expect(nodesOf(run)).toContain(failure?.node);
@@ -201,6 +204,15 @@ describe("a project's own runner", { timeout: RUN_MS_MAX }, () => {
     project.write({ units: '' });
     const empty = await project.split('./test.sh');
     expect(empty).toMatchObject({ code: 1, tests: { failures: [{ message: 'it is empty, so no test ran' }] } });
+  });
+
+  it("neither reads nor removes other files that fit the report's pattern", async () => {
+    const project = ownProject('junit = "*.xml"');
+    const others = { 'pom.xml': '<project/>', 'old.xml': '<testcase name="t" file="c"/>' };
+    project.write(others);
+    const run = await project.split('./test.sh', '--env', 'FORGET=c');
+    expect(run).toMatchObject({ code: 1, tests: { passed: 3, failures: [{ file: 'c' }] } });
+    expect(Object.keys(others).map((name) => project.text(name))).toEqual(Object.values(others));
   });
 
   it('judges each unit by its exit code if there is no report', async () => {

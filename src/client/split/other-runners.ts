@@ -286,10 +286,13 @@ export function ownRunner({ list, run, junit }: OwnLines): Runner {
     };
   }
   const files = junit.replaceAll(/[^*]+/g, (text) => quoted([text]));
+  // Only a report that this run wrote is taken away: an older one is stale, and the pattern may fit the user's files.
+  const isWritten = `[ -f "$f" ] && [ -n "$(find "$f" -newer "$mw/stamp")" ] && grep -qE '<test(suite|case)' "$f"`;
+  const gather = `for f in ./${files}; do ${isWritten} && cat "$f" && printf '\\0' && rm "$f"; done >${REPORT}`;
   return {
     ...common,
-    run: (ids) =>
-      `rm -f ${files}; (${running(quoted(ids))}\n); code=$?; for f in ${files}; do [ -f "$f" ] && cat "$f" && printf '\\0'; done >${REPORT}; rm -f ${files}; exit $code`,
+    // The pause lets the disk's clock move on, so that a report is newer than the stamp however fast it is written.
+    run: (ids) => `: >"$mw/stamp"; sleep 0.02; (${running(quoted(ids))}\n); code=$?; ${gather}; exit $code`,
     read: ({ report, relative }, ids) => {
       const stem = (id: string): string => id.replace(/\.\w+$/, '');
       const forms = [(id: string) => basename(stem(id)), basename, (id: string) => stem(id).replaceAll('/', '.'), stem];
