@@ -41,7 +41,7 @@ export class Linux implements System {
   readonly hasNamespaces = true;
   readonly hasAccountFiles = true;
   readonly foldsNames = false;
-  readonly watchesTrees = false;
+  readonly watchesRecursively = false;
   readonly guardsLocalNetwork = false;
   readonly protectsOwnPrograms = false;
   readonly socketPathBytesMax = 107;

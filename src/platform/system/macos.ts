@@ -36,7 +36,7 @@ export class Macos implements System {
   readonly hasNamespaces = false;
   readonly hasAccountFiles = false;
   readonly foldsNames = true;
-  readonly watchesTrees = true;
+  readonly watchesRecursively = true;
   readonly guardsLocalNetwork = true;
   readonly protectsOwnPrograms = true;
   readonly socketPathBytesMax = 103;

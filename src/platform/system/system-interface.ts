@@ -48,7 +48,7 @@ export interface System {
   /** The usual disk takes names that differ in case for one. */
   readonly foldsNames: boolean;
   /** One watch reports the changes of a whole tree, but late. Else each folder has one, which reports at once. */
-  readonly watchesTrees: boolean;
+  readonly watchesRecursively: boolean;
   /** A program may need the user's permission to reach the local network. */
   readonly guardsLocalNetwork: boolean;
   /** The system's own programs start without DYLD_* variables, and nobody can read their environments. */

@@ -33,7 +33,7 @@ export class FolderWatch {
    * @param isNew another folder may have taken its place @returns true if a new watch began
    */
   add(folder: string, isNew: boolean): boolean {
-    const recursive = system.watchesTrees;
+    const recursive = system.watchesRecursively;
     const before = this.#watchers.get(folder);
     if (this.#isEnded || (recursive && folder !== '') || (before !== undefined && !isNew)) return false;
     try {

@@ -55,7 +55,7 @@ function lastOf<A extends readonly unknown[], R>(make: (...args: A) => R, isSame
   };
 }
 
-/** Adds what only one endpoint's scans have. @param verdictOf classifies any path, whether it exists or not */
+/** Lets the origin add its facts to a scan, or refuse it. @param verdictOf classifies any path, whether it exists or not */
 type Complete<Seen> = (
   scan: Scan,
   classifier: PathClassifier,
@@ -122,8 +122,9 @@ class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
 
   async #scanNow(rules: Rules, depth: ScanDepth): Promise<Result<Seen, ScanRefusal>> {
     const scanRules = this.#scanRulesOf(rules);
-    // The reports of Linux are complete at once. Those of macOS come late.
-    const hasReports = system.watchesTrees ? depth === 'hinted' : depth !== 'thorough';
+    // Linux watches each folder and reports changes at once. The recursive watch of macOS reports late, so there it
+    // serves only a `hinted` scan, which may miss the newest changes. A `thorough` scan asks the disk about every file.
+    const hasReports = system.watchesRecursively ? depth === 'hinted' : depth !== 'thorough';
     if (depth !== 'thorough') this.#watch ??= new FolderWatch(this.#root);
     const watch = this.#watch;
     const taken = (await watch?.take()) ?? new Set<string>();
@@ -134,11 +135,13 @@ class FolderScanner<Rules, Seen extends Scan> implements Scanner<Rules, Seen> {
       return err(gone(this.#root));
     }
     const identity = identityOf(root);
+    // The root's own path, '', stands for "anything may have changed".
     const reported = identity === this.#identity ? taken : new Set(['']);
     this.#identity = identity;
     const trusts = hasReports && !reported.has('') && beganMs < this.#trustedUntilMs;
-    const hasInstalled = watch !== null && !reported.has('') && (!system.watchesTrees || depth !== 'thorough');
-    const trustsInstalled = hasInstalled && beganMs < this.#installedTrustedUntilMs;
+    const mayTrustInstalled =
+      watch !== null && !reported.has('') && (!system.watchesRecursively || depth !== 'thorough');
+    const trustsInstalled = mayTrustInstalled && beganMs < this.#installedTrustedUntilMs;
     const trusted = !trustsInstalled ? 'nowhere' : trusts ? 'everywhere' : 'in dependencies';
     const walked = await this.#walker.walk(scanRules, root, watch, reported, trusted);
     if ('code' in walked) return err(walked);

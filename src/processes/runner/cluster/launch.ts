@@ -64,7 +64,7 @@ export class Launch {
    * @returns false if the command has not begun; it is then kept from ever beginning
    */
   async signal(signal: StopSignal | 'SIGPIPE'): Promise<boolean> {
-    if (!(await this.#preventBegin())) return false;
+    if (!(await this.#hasBegunElsePrevent())) return false;
     await writeFile(this.#path(`${SIGNAL_PREFIX}${signal}`), '').catch((error: unknown) => this.#warn(error));
     return true;
   }
@@ -72,7 +72,7 @@ export class Launch {
   async end(exit: Exit): Promise<LaunchedEnd> {
     const said = await whenThere(readFile(this.#path(LAUNCH_FILES.said), 'utf8'));
     const needed = `${this.#order.cwd} and ${dirname(this.#launched.folder)}`;
-    return launchedEnd({ exit, hasBegun: await this.#preventBegin(), said, needed });
+    return launchedEnd({ exit, hasBegun: await this.#hasBegunElsePrevent(), said, needed });
   }
 
   /** Never rejects. Without the folder, no command can begin any more. */
@@ -84,7 +84,7 @@ export class Launch {
    * Makes the folder BEGUN, so that a script that has not begun yet gives up.
    * @returns true if the script has made the folder first, or may have
    */
-  #preventBegin(): Promise<boolean> {
+  #hasBegunElsePrevent(): Promise<boolean> {
     this.#hasBegun ??= mkdir(this.#path(BEGUN)).then(
       () => false,
       (error: unknown) => {

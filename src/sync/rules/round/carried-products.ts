@@ -63,6 +63,7 @@ export interface Scope extends States {
   readonly overBudget: readonly IgnoredFileSet[];
   /** Paths that do not travel since the other disk ignores case or Unicode form, and has a name that would collide. */
   readonly folded: readonly string[];
+  /** Records in which a build tool notes what it has built. They stay behind if the products that they name do. */
   readonly records: UnsyncedRecords;
 }
 
@@ -77,10 +78,10 @@ export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEnd
   }
   const unignored = rules.isSamePlace || rules.budget === null ? [] : unignoredBuilds(agreed, there.entries);
   const unportable = new Set(rules.isSamePlace ? [] : [...builds, ...unignored]);
-  const isProduct = productsIn(new Set(unignored), agreed, here.entries, there.entries);
+  const isBuildOutput = buildOutputIn(new Set(unignored), agreed, here.entries, there.entries);
   const unportableRootOf: Scope['unportableRootOf'] = (path, { top }) => {
     if (top !== undefined && unportable.has(top)) return top;
-    return top === undefined && !isProduct(path)
+    return top === undefined && !isBuildOutput(path)
       ? undefined
       : foldersAbove(path).find((folder) => unportable.has(folder));
   };
@@ -90,7 +91,7 @@ export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEnd
     const theirs = here.entries.has(path) ? undefined : there.entries.get(path);
     if (isWithin(path, excluded) || (theirs !== undefined && here.leavesOut(path, theirs.kind === 'folder'))) continue;
     if (!rules.isSamePlace && path.endsWith(PNPM_STATE)) continue;
-    if (unportable.size === 0 || !(unportable.has(ignoredRootOf(path) ?? '') || isProduct(path))) changed.add(path);
+    if (unportable.size === 0 || !(unportable.has(ignoredRootOf(path) ?? '') || isBuildOutput(path))) changed.add(path);
   }
   const states = { agreed, here: here.entries, there: there.entries, changed, ignoredRootOf, builds };
   const fileSets = ignoredFileSetsOf(states, changed).filter(({ name }) => !here.isInstalled(name));
@@ -108,17 +109,18 @@ export function scopeOf(agreed: Entries, here: ScannedProject, there: ScannedEnd
   ];
   const unlisted = [here, there].flatMap((side) => pathsWhere(side.excluded, (why) => HIDES_PRODUCTS.has(why)));
   const records = unsyncedRecords(states, [...staying, ...unlisted]);
-  const held = [...changed].filter(records.holds);
-  for (const path of held) changed.delete(path);
+  const keptRecords = [...changed].filter(records.holds);
+  for (const path of keptRecords) changed.delete(path);
   dropHollowFolders(
     states,
     changed,
-    [...excluded, ...staying, ...held],
+    [...excluded, ...staying, ...keptRecords],
     new Set([...here.repositories, ...there.repositories]),
   );
   return { ...states, unportable, unportableRootOf, overBudget, folded, records };
 }
 
+/** A folder that is excluded for one of these reasons may hold products that no scan lists. */
 const HIDES_PRODUCTS: ReadonlySet<ExclusionReason> = new Set(['ignore_file', 'option', 'too_many']);
 
 const CMAKE_CACHE = '/CMakeCache.txt';
@@ -135,9 +137,10 @@ function unignoredBuilds(agreed: Entries, there: Entries): string[] {
 
 /**
  * Tells which paths in the folders of `unignoredBuilds` are build output. A path that was synced before is a source. So
- * is a new one here, unless CMake has worked in that folder here, too, or `--out` has fetched the file.
+ * is a new one here, unless CMake has worked in that folder here, too, or `--out` has fetched the file, which
+ * gives it the oldest possible time.
  */
-function productsIn(folders: ReadonlySet<string>, agreed: Entries, here: Entries, there: Entries) {
+function buildOutputIn(folders: ReadonlySet<string>, agreed: Entries, here: Entries, there: Entries) {
   const builtHere = new Set([...folders].filter((one) => here.has(one + CMAKE_CACHE) || here.has(`${one}/CMakeFiles`)));
   return (path: string): boolean => {
     if (!isWithin(path, folders) || agreed.has(path)) return false;
@@ -147,7 +150,10 @@ function productsIn(folders: ReadonlySet<string>, agreed: Entries, here: Entries
   };
 }
 
-/** Makes `ignoredRootOf`. The rules here say what is ignored; the node's scan counts only in folders new there. */
+/**
+ * Makes `ignoredRootOf`. The origin's rules say what is ignored. Only in a folder that the origin lacks, such as a new
+ * one with its own .gitignore, does the tree's scan count, and not for a path that was last synced as a source.
+ */
 function classifier(agreed: Entries, here: ScannedProject, there: Entries): States['ignoredRootOf'] {
   return (path) => {
     const mine = here.entries.get(path);

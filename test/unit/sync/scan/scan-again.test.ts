@@ -154,7 +154,7 @@ test('a watched look misses nothing after more changes than the system can repor
   for (const { scanner } of [made, other]) scanner.rest();
 });
 
-test.runIf(!system.watchesTrees)(
+test.runIf(!system.watchesRecursively)(
   'dependencies are asked about where the system reports a change, and all now and then',
   async () => {
     const made = new Bench(temporary(), { 'node_modules/a/b/linked.js': '', 'node_modules/a/b/patched.js': '' });
