@@ -2,6 +2,7 @@ import { type Command, Option } from 'commander';
 import { VERSION } from '../client/daemon-control.ts';
 import { addAddCommand } from './mesh/add-command.ts';
 import { addAuditCommand } from './mesh/audit-command.ts';
+import { addCopyCommand } from './transfer/copy-command.ts';
 import { addDoctorCommand } from './mesh/doctor-command.ts';
 import { addCompletionCommands } from './help/completion.ts';
 import { addDrainCommands } from './mesh/drain-command.ts';
@@ -19,7 +20,7 @@ import {
 import { addMemberCommands } from './mesh/member-commands.ts';
 import { addAttachCommand } from './attach/attach-command.ts';
 import { addShellCommand } from './attach/shell-command.ts';
-import { addPortsCommand } from './ports-command.ts';
+import { addPortsCommand } from './transfer/ports-command.ts';
 import { removeWorkspacesCommand, secretsCommand, unmarkCommand, workspacesCommand } from './project-commands.ts';
 import { restartCommand } from './mesh/restart-command.ts';
 import { addServiceCommand } from './mesh/service-command.ts';
@@ -39,6 +40,7 @@ export function addOtherCommands(program: Command, wiring: Wiring, parts: CliPar
   addShellCommand(program, wiring);
   addAttachCommand(program, wiring);
   addPortsCommand(program, wiring);
+  addCopyCommand(program, wiring);
   addProjectCommands(program, wiring);
   addShelfCommands(program, wiring);
   addServiceCommand(program, wiring);

@@ -9,7 +9,7 @@ import { PORTS_MAX } from '../protocol/job-spec.ts';
 import type { TunnelMessageOf } from '../protocol/ports.ts';
 import type { Config } from '../settings/config-schema.ts';
 import { JobListeners } from './job-listeners.ts';
-import { listenOnLoopback, type LoopbackHost } from './loopback.ts';
+import { listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
 import { isOfOwnAccount } from './own-connections.ts';
 import { type Destination, LAST_BYTES_MS, type Tunnels } from './tunnels.ts';
 
@@ -40,6 +40,8 @@ export class ExecutorPorts {
   readonly #back = new Map<number, BackPort>();
   /** The jobs whose ports this daemon has tried to open. A port that was taken then is not tried again. */
   readonly #served = new Set<JobId>();
+  /** The port that each job of `ports open` stands for. */
+  readonly #forwards = new Map<JobId, number>();
   readonly #queue = new KeyedQueue();
   #nextScan: NodeJS.Timeout | undefined;
   #isStopped = false;
@@ -57,9 +59,7 @@ export class ExecutorPorts {
   leadBack(origin: NodeId, job: JobId | null, ports: readonly number[]): Promise<number[]> {
     if (job !== null) this.#served.add(job);
     return this.#queue.take('', async () => {
-      const { config, user } = this.#options;
-      // If commands are restricted, the daemon must not open a port that they might not be allowed to open.
-      if (user !== null || config.exec.mode !== 'shell' || config.exec.deny.length > 0) return [...ports];
+      if (this.#isRestricted) return [...ports];
       // A port that is open here now may be closed during the wait, and is then free again.
       const others = ports.filter((port) => !this.#back.has(port));
       const listening = others.length === 0 ? new Set() : await system.listeningPorts();
@@ -75,7 +75,14 @@ export class ExecutorPorts {
     });
   }
 
+  /** If commands are restricted, the daemon must not open or reach a port for them that they might be denied. */
+  get #isRestricted(): boolean {
+    const { config, user } = this.#options;
+    return user !== null || config.exec.mode !== 'shell' || config.exec.deny.length > 0;
+  }
+
   ended(job: JobId): void {
+    this.#forwards.delete(job);
     if (!this.#served.delete(job)) return;
     const used = [...this.#back].filter(([, { jobs }]) => jobs.delete(job));
     this.#closeUnused();
@@ -85,10 +92,11 @@ export class ExecutorPorts {
     }
   }
 
-  /** An origin may reach only the ports on which its own job listens. */
+  /** An origin may reach only the ports on which its own job listens, or which that job forwards. */
   admit({ node, job, port }: Destination): readonly LoopbackHost[] | null {
     const tree = this.#options.running().find((one) => one.job === job && one.from === node);
-    return tree === undefined ? null : (this.#listeners.of(tree).get(port) ?? null);
+    if (tree === undefined) return null;
+    return this.#forwards.get(job) === port ? LOCALHOST : (this.#listeners.of(tree).get(port) ?? null);
   }
 
   /** Tells an origin the ports of its jobs. Never rejects: the origin asks again if it gets no answer. */
@@ -96,18 +104,16 @@ export class ExecutorPorts {
     try {
       await this.#scan();
       const jobs: TunnelMessageOf<'port.list'>['jobs'] = [];
-      for (const { job, attempt, back: wanted } of asked) {
+      for (const { job, attempt, back: wanted, forward } of asked) {
         if (!this.#options.running().some((one) => one.job === job && one.from === origin)) continue;
+        if (forward !== undefined && !this.#isRestricted) this.#forwards.set(job, forward);
         // An earlier daemon has started this job, and its ports were closed with that daemon.
         if (wanted.length > 0 && !this.#served.has(job)) await this.leadBack(origin, job, wanted);
         for (const [port, { jobs: users }] of this.#back) if (!wanted.includes(port)) users.delete(job);
         const back = wanted.filter((port) => this.#back.get(port)?.jobs.has(job) === true);
-        jobs.push({
-          job,
-          attempt,
-          back,
-          listens: [...this.#listeners.of({ job, attempt }).keys()].slice(0, PORTS_MAX),
-        });
+        const forwarded = this.#forwards.get(job);
+        const all = forwarded === undefined ? [...this.#listeners.of({ job, attempt }).keys()] : [forwarded];
+        jobs.push({ job, attempt, back, listens: all.slice(0, PORTS_MAX), unlisted: all[PORTS_MAX] });
       }
       this.#closeUnused();
       this.#tunnels.linkTo(origin)?.send({ t: 'port.list', jobs });

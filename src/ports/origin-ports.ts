@@ -7,6 +7,7 @@ import { PORT_MAX } from '../util/units.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { ApiResults, ListedPort } from '../protocol/control-socket.ts';
 import type { JobPort } from '../protocol/job-record.ts';
+import { type JobSpec, PORTS_MAX } from '../protocol/job-spec.ts';
 import { JOBS_ASKED_MAX, type TunnelMessageOf } from '../protocol/ports.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
@@ -18,7 +19,7 @@ const ASK_MS_MAX = 1000;
 const AGE_PER_ASK = 20;
 const PORTS_TRIED_MAX = 100;
 const ROOT_PORT_MAX = 1023;
-/** If a port that only root may open is not available, the search goes on this much higher: 80 becomes 8080. */
+/** Ports up to ROOT_PORT_MAX belong to this machine's services. The search begins this much higher: 80 becomes 8080. */
 const ROOT_PORT_SHIFT = 8000;
 /** The system chooses free ports from this number on. Test suites open many, so only a job's first is announced. */
 const CHOSEN_PORT_MIN = 32_768;
@@ -31,6 +32,7 @@ export interface JobThere extends AttemptKey {
   readonly comeHere: boolean;
   /** The ports of this machine that the job may reach. */
   readonly back: readonly number[];
+  readonly forward?: JobSpec['forward'];
   /** Gives a line to the job's client, if it has one. */
   readonly tell: (line: string) => void;
 }
@@ -50,6 +52,8 @@ interface Watched extends JobThere {
   readonly reported: Map<string, number>;
   /** The ports that lead back here for the job, as its node has last reported. */
   leadBack: readonly number[];
+  /** Says which ports its node does not offer, while that is so. */
+  withheld: string | null;
 }
 
 /** The origin's side of ports: asks executors where its jobs listen, and opens these ports on localhost here. */
@@ -71,8 +75,8 @@ export class OriginPorts {
   watch(there: JobThere): void {
     if (this.#jobs.get(there.job)?.attempt === there.attempt) return;
     this.forget(there.job);
-    if (!there.comeHere && there.back.length === 0) return;
-    const fresh = { opened: new Map(), closed: new Set<number>(), reported: new Map(), leadBack: [] };
+    if (!there.comeHere && there.back.length === 0 && there.forward === undefined) return;
+    const fresh = { opened: new Map(), closed: new Set<number>(), reported: new Map(), leadBack: [], withheld: null };
     this.#jobs.set(there.job, { ...there, ...fresh, sinceMs: nowMs() });
     if (this.#timer === null) this.#timer = setTimeout(this.#ask, ASK_MS_MIN).unref();
   }
@@ -99,15 +103,15 @@ export class OriginPorts {
   of(job: JobId): { readonly ports: JobPort[]; readonly notices: string[] } {
     const watched = this.#jobs.get(job);
     if (watched === undefined) return { ports: [], notices: [] };
-    const { name: node, opened, leadBack, reported } = watched;
+    const { name: node, opened, leadBack, reported, withheld } = watched;
     const here = [...opened].flatMap(([there, one]) => (one === null ? [] : { port: one.port, port_there: there }));
-    const lines = [...opened].map(([there, one]) => lineOf(node, there, one));
+    const lines = [...opened].map(([there, one]) => lineOf(watched, there, one));
     return {
       ports: [
         ...here.map((one) => ({ ...one, node, leads: 'there' as const })),
         ...leadBack.map((port) => ({ port, port_there: port, node, leads: 'here' as const })),
       ],
-      notices: lines.filter((line) => reported.has(line)),
+      notices: [...lines.filter((line) => reported.has(line)), ...(withheld === null ? [] : [withheld])],
     };
   }
 
@@ -121,7 +125,10 @@ export class OriginPorts {
   report(close: number | undefined, commandOf: (job: JobId) => string): ApiResults['ports'] {
     const list = (): (ListedPort & { readonly job: JobId })[] =>
       [...this.#jobs.keys()]
-        .flatMap((job) => this.of(job).ports.map((port) => ({ ...port, job, command: commandOf(job) })))
+        .flatMap((job) => {
+          const byHand = this.#jobs.get(job)?.forward === undefined ? {} : { by_hand: true as const };
+          return this.of(job).ports.map((port) => ({ ...port, job, command: commandOf(job), ...byHand }));
+        })
         .toSorted((one, other) => one.port - other.port);
     if (close === undefined) return { ports: list() };
     const closed = list().filter(({ port }) => port === close);
@@ -159,7 +166,11 @@ export class OriginPorts {
       for (const watched of [...this.#jobs.values()].filter((one) => one.node === node)) {
         const reported = jobs.find(({ job, attempt }) => job === watched.job && attempt === watched.attempt);
         watched.leadBack = backOf(watched).filter((port) => reported?.back.includes(port));
-        await this.#follow(watched, watched.comeHere ? (reported?.listens ?? []) : []);
+        const isWanted = (port: number): boolean => watched.comeHere || port === watched.forward?.port_there;
+        await this.#follow(watched, reported?.listens.filter(isWanted) ?? []);
+        const withheld = reported === undefined ? null : withheldLine(watched, reported);
+        if (withheld !== null && watched.withheld === null) watched.tell(withheld);
+        watched.withheld = withheld;
       }
     } catch (error) {
       this.#log.warn('the ports of jobs cannot be opened', { error: messageOf(error) });
@@ -169,7 +180,7 @@ export class OriginPorts {
   }
 
   async #follow(watched: Watched, listens: readonly number[]): Promise<void> {
-    const { job, name, opened, closed, reported } = watched;
+    const { job, opened, closed, reported } = watched;
     for (const [there, one] of opened) {
       if (listens.includes(there)) continue;
       one?.close();
@@ -180,7 +191,7 @@ export class OriginPorts {
       const one = await this.#queue.take('', () => this.#open(watched, there, listens));
       if (this.#jobs.get(job) !== watched) return one?.close();
       opened.set(there, one);
-      const line = lineOf(name, there, one);
+      const line = lineOf(watched, there, one);
       const isOneOfMany = there >= CHOSEN_PORT_MIN && Math.max(...reported.values()) >= CHOSEN_PORT_MIN;
       if (reported.has(line) || reported.size >= LINES_MAX || isOneOfMany) continue;
       reported.set(line, there);
@@ -189,11 +200,13 @@ export class OriginPorts {
   }
 
   /** Opens the same port here, or else the next free port that the job does not listen on itself. */
-  async #open({ node, job }: Watched, there: number, others: readonly number[]): Promise<Opened | null> {
+  async #open({ node, job, forward }: Watched, there: number, others: readonly number[]): Promise<Opened | null> {
     const taken = await system.listeningPorts();
     const first = there > ROOT_PORT_MAX ? there + 1 : there + ROOT_PORT_SHIFT;
     const next = Array.from({ length: PORTS_TRIED_MAX }, (_, at) => first + at);
-    for (const port of [there, ...next.filter((one) => one <= PORT_MAX && !others.includes(one))]) {
+    const same = there > ROOT_PORT_MAX || forward !== undefined ? [there] : [];
+    const free = next.filter((one) => one <= PORT_MAX && !others.includes(one));
+    for (const port of forward?.port === undefined ? [...same, ...free] : [forward.port]) {
       if (taken.has(port)) continue;
       const to = { node, job, port: there };
       const close = await listenOnLoopback(port, (socket) => this.#tunnels.lead(socket, to), this.#log);
@@ -208,7 +221,12 @@ export class OriginPorts {
     const older = all.filter(({ sinceMs }) => nowMs() - sinceMs >= ASK_MS_MIN / 2);
     for (const node of new Set(older.map((one) => one.node))) {
       const asked = all.filter((one) => one.node === node).slice(0, JOBS_ASKED_MAX);
-      const jobs = asked.map((one) => ({ job: one.job, attempt: one.attempt, back: backOf(one) }));
+      const jobs = asked.map((one) => ({
+        job: one.job,
+        attempt: one.attempt,
+        back: backOf(one),
+        forward: one.forward?.port_there,
+      }));
       if (!this.#busy.has(node)) this.#tunnels.linkTo(node)?.send({ t: 'port.ask', jobs });
     }
     const youngest = all.at(-1);
@@ -219,10 +237,25 @@ export class OriginPorts {
 
 const backOf = ({ back, closed }: Watched): number[] => back.filter((port) => !closed.has(port));
 
-function lineOf(node: string, there: number, here: Opened | null): string {
-  if (here === null)
-    return `port ${there} of ${node} is not open here: neither it nor the next ${PORTS_TRIED_MAX} are free`;
-  if (here.port === there) return `localhost:${there} leads to ${node}`;
-  const why = there > ROOT_PORT_MAX ? 'is taken here' : 'is taken here, or only for root';
-  return `localhost:${here.port} leads to ${node}, port ${there}, since ${there} ${why}`;
+function lineOf({ name: node, forward }: JobThere, there: number, here: Opened | null): string {
+  const taken = (port: number): string => `${port} is taken here${port > ROOT_PORT_MAX ? '' : ', or only for root'}`;
+  if (here === null) {
+    const why = forward?.port === undefined ? `none of ${PORTS_TRIED_MAX} ports is free` : taken(forward.port);
+    return `port ${there} of ${node} is not open here: ${why}`;
+  }
+  const isLow = there <= ROOT_PORT_MAX && forward === undefined;
+  const why = isLow ? `no port below ${ROOT_PORT_MAX + 1} is taken unasked` : taken(there);
+  const other = here.port === there ? '' : `, port ${there}${forward?.port === undefined ? `, since ${why}` : ''}`;
+  return `localhost:${here.port} leads to ${node}${other}; \`${ownCommand(`ports close ${here.port}`)}\` frees it`;
+}
+
+function withheldLine(
+  { name, comeHere, forward }: JobThere,
+  { listens, unlisted }: TunnelMessageOf<'port.list'>['jobs'][number],
+): string | null {
+  if (forward !== undefined && !listens.includes(forward.port_there))
+    return `${name} opens no port by hand: it runs an earlier release, or restricts commands (exec.user, exec.mode, exec.deny)`;
+  if (!comeHere || unlisted === undefined) return null;
+  const remedy = `\`${ownCommand(`ports open ${name}:${unlisted}`)}\` opens one more`;
+  return `at most ${PORTS_MAX} ports of a job open here, so those from ${unlisted} on stay closed; ${remedy}`;
 }

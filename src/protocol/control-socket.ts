@@ -243,7 +243,8 @@ export interface RunObject extends Readonly<Pick<JobRecord, Exclude<ResultName, 
   readonly here_ms?: number;
 }
 
-export type ListedPort = JobPort & { readonly job: string; readonly command: string };
+/** `by_hand`: `ports open` has opened the port, and its job does nothing else. */
+export type ListedPort = JobPort & { readonly job: string; readonly command: string; readonly by_hand?: true };
 
 /** `waits_for`: the jobs that must end, or start, before a waiting one gets a slot. */
 export type ListedJob = JobRecord & { readonly waits_for?: readonly string[] };

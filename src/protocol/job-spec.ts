@@ -202,6 +202,12 @@ export const jobSpecSchema = z.object({
    * the home directory.
    */
   shell: z.boolean().optional(),
+  /** If no project is sent, the command starts in the home directory of its node. */
+  in_home: z.literal(true).optional(),
+  /** The meshwork command whose work the job does, such as `cp a tower:`. Lists show it, and the job needs no slot. */
+  serves: z.string().max(COMMAND_CHARS_MAX).optional(),
+  /** `ports open`: while the job runs, `port` here leads to `port_there`. Without `port`, a free one is chosen. */
+  forward: z.object({ port_there: portSchema, port: portSchema.optional() }).optional(),
   /** The command was typed without meshwork. What it leaves running here stays; if it leaves some elsewhere, it is marked. */
   keeps_leftovers: z.boolean().optional(),
   /** A person typed the command at a terminal, so it waits for its origin as long as a shell does. */

@@ -123,7 +123,7 @@ describe.each(someOf(Object.entries(CASES), 2))('%s', (name, { files, prepare, m
     expect(await typed.play(line, ['--local'])).toEqual(alone);
     const there = await typed.play(line, ['--on', 'there']);
     // A server that lives long enough has its port brought here, and meshwork says so.
-    const stderr = there.stderr.replace(/^meshwork: localhost:\d+ leads to there\n/m, '');
+    const stderr = there.stderr.replace(/^meshwork: localhost:\d+ leads to there; .*\n/m, '');
     expect({ ...there, stderr }).toEqual(alone);
   });
 });

@@ -57,7 +57,7 @@ describe('ports', () => {
 
   async function served(port: number, host = '127.0.0.1') {
     const server = keep(`meshwork run --on tower -- node p.mjs serve ${port} ${host}`);
-    await server.says(`meshwork: localhost:${port} leads to tower\n`);
+    await server.says(`meshwork: localhost:${port} leads to tower; `);
     return server;
   }
 
@@ -167,7 +167,7 @@ describe('ports', () => {
     onTestFinished(async () => void (await type(`meshwork cancel ${job}`)));
     await opened(5012);
     expect(await said('meshwork ports')).toMatch(
-      /^PORT +LEADS TO +JOB +COMMAND\nlocalhost:5012 +tower:5012 +\w+ +node p.mjs serve 5012$/,
+      /^PORT +LEADS TO +JOB +COMMAND\nlocalhost:5012 +tower:5012 +\w+ +node p.mjs serve 5012\n`meshwork ports close 5012.*` frees a port$/,
     );
     expect(await said('meshwork jobs')).toContain('is reached from desk at localhost:5012');
     for (const machine of ['desk', 'tower'] as const) {
@@ -189,6 +189,25 @@ describe('ports', () => {
       });
   });
 
+  it('`ports open` leads to a server that is no job, also after restarts, until it is closed', async () => {
+    const serve = `node -e 'net.createServer((c) => c.end("hi")).listen(5020, "127.0.0.1", () => console.log("on"))'`;
+    await keep(serve, { machine: 'tower', cwd: '/' }).says('on');
+    const ask = (): Promise<string> =>
+      said(`node -e 'net.connect(5020).on("error", (e) => console.log(e.code)).pipe(process.stdout)'`);
+    expect(await said('meshwork ports open tower:5020')).toMatch(
+      /^localhost:5020 leads to tower; `meshwork ports close/,
+    );
+    expect(await ask()).toBe('hi');
+    for (const machine of ['desk', 'tower'] as const) {
+      await peer.node(machine).crash();
+      await peer.node(machine).up();
+      await peer.linked();
+      await until('it leads there again', async () => (await ask()) === 'hi');
+    }
+    expect(await said('meshwork ports close 5020')).toBe('closed localhost:5020 → tower:5020');
+    expect(await ask()).toBe('ECONNREFUSED');
+  });
+
   it('an agent finds the ports in the result', async () => {
     const mcp = await McpSession.start(peer.node('desk').home, root());
     onTestFinished(() => mcp.close());
@@ -200,7 +219,7 @@ describe('ports', () => {
     onTestFinished(async () => void (await type(`meshwork cancel ${document['job_id']}`)));
     await opened(5013);
     expect((await mcp.call('job_output', { job_id: document['job_id'], wait_s: 0 })).document).toMatchObject({
-      notices: ['localhost:5013 leads to tower'],
+      notices: [expect.stringContaining('localhost:5013 leads to tower; ')],
       ports: [{ port: 5013, port_there: 5013, node: 'tower', leads: 'there' }],
     });
   });

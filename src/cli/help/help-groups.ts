@@ -5,7 +5,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   'Daily use:': ['run', 'shell', 'map', 'explain', 'status', 'jobs', 'logs', 'attach', 'wait', 'cancel', 'ports', 'ui'],
   'Machines:':
     'up down restart service add invite join rename promote leave revoke drain undrain doctor audit link'.split(' '),
-  'Files:': ['diff', 'undo', 'apply', 'secrets', 'workspaces'],
+  'Files:': ['cp', 'diff', 'undo', 'apply', 'secrets', 'workspaces'],
   'Agents:': ['setup', 'shims', 'unmark', 'mcp', 'hook'],
 };
 const REST = 'Other:';

@@ -1,3 +1,4 @@
+import { homedir } from 'node:os';
 import { NEWLINE } from '../../util/text.ts';
 import { MeshError } from '../../util/errors.ts';
 import { escapeControls } from '../../util/escape.ts';
@@ -48,11 +49,43 @@ export async function runOnEveryNode(
   const spec = jobSpecOf(words, options, false);
   const { nodes, notices } = takersIn(status);
   if (nodes.length === 0) throw new MeshError('no_capable_node', `${notices.join('; ')}; nothing was run`);
-  if (!json) for (const notice of notices) printError(notice);
-  const round = await withApi(connect, (api) => new EveryNodeRun(api, spec, nodes, json).run());
+  const round = await withApi(connect, async (api) => {
+    const lacking = options.cwd === undefined ? await lackingFolder(api, spec, nodes) : [];
+    const names = lacking.map(({ name }) => name).join(', ');
+    if (names !== '')
+      notices.push(
+        `${spec.cwd} is in no project that is sent, and is missing on ${names}: the command runs in the home folder there`,
+      );
+    if (!json) for (const notice of notices) printError(notice);
+    const specOf = (node: NodeReport): JobSpec => ({
+      ...specOn(node, spec),
+      ...(lacking.includes(node) ? { cwd: homedir(), in_home: true, sync: null } : {}),
+    });
+    return new EveryNodeRun(api, { cwd: spec.cwd, specOf }, nodes, json).run();
+  });
   if (json) printJson({ notices, return_code: round.exitCode, runs: round.runs });
   else reportRound(round.runs, spec);
   return round.exitCode;
+}
+
+/** Ports of these jobs are not opened here, since one that runs here may need to listen on the same port. */
+const specOn = ({ id }: NodeReport, spec: JobSpec): JobSpec => ({
+  ports: 'back',
+  ...spec,
+  target: { kind: 'node', node: id },
+});
+
+/** The nodes that would refuse the command because they lack its folder. */
+async function lackingFolder(api: ApiClient, spec: JobSpec, nodes: readonly NodeReport[]): Promise<NodeReport[]> {
+  const asked = nodes.map(async (node) => {
+    if (!node.reachable) return [];
+    const { rejected } = await api.call('explain', { spec: specOn(node, spec) });
+    return rejected.some(({ id, reasons }) => id === node.id && reasons.some(({ code }) => code === 'cwd_missing'))
+      ? [node]
+      : [];
+  });
+  // A job reports any other fault itself, under the name of its node.
+  return (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
 }
 
 /** This node, then the others by name. Those that are out of reach are among them, so that they count as failed. */
@@ -93,14 +126,18 @@ class EveryNodeRun {
   readonly #runs: NodeRun[] = [];
   #signal: string | null = null;
 
-  constructor(api: ApiClient, spec: JobSpec, nodes: readonly NodeReport[], json: boolean) {
+  constructor(
+    api: ApiClient,
+    { cwd, specOf }: { readonly cwd: string; readonly specOf: (node: NodeReport) => JobSpec },
+    nodes: readonly NodeReport[],
+    json: boolean,
+  ) {
     this.#batch = new Batch(api, {
       items: nodes,
       commandOf: () => '',
-      // Ports of these jobs are not opened here, since one that runs here may need to listen on the same port.
-      specOf: ({ id }) => ({ ports: 'back', ...spec, target: { kind: 'node', node: id } }),
+      specOf,
       outputOf: () => new HeldJob(this.#spool, () => undefined, this.#reach),
-      cwd: spec.cwd,
+      cwd,
       estimates: false,
       width: nodes.length,
       areAlone: true,

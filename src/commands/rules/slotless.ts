@@ -10,13 +10,21 @@ const LOOP = /\b(?:while|until|for|select)\b[^]*[;)\n]\s*do\s/;
 const BACKGROUND = /(?<![&|<>])&(?![&>])/;
 
 /**
- * Whether a job runs beside the slots of its node: a light command that soon ends, a shell at a terminal, or a known
- * server or watcher. Items of a batch take slots, and so do jobs that reserve cpus or memory.
+ * Whether a job runs beside the slots of its node: a light command that soon ends, a shell at a terminal, a known
+ * server or watcher, or a job of `cp` or `ports open`. Items of a batch take slots, and so do jobs that reserve
+ * cpus or memory.
  */
 export function isSlotless(
-  { command, terminal, batch, requires }: Pick<JobSpec, 'command' | 'terminal' | 'batch' | 'requires'>,
+  {
+    command,
+    terminal,
+    batch,
+    requires,
+    serves,
+  }: Pick<JobSpec, 'serves' | 'command' | 'terminal' | 'batch' | 'requires'>,
   classified: Pick<Classification, 'class' | 'invocations' | 'servesOrWatches'>,
 ): boolean {
+  if (serves !== undefined) return true;
   if (batch !== undefined || requires.cpus !== null || requires.memory_bytes !== null) return false;
   const { invocations } = classified;
   const text = command.kind === 'line' ? command.line : command.argv.join(' ');

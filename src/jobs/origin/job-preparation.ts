@@ -261,13 +261,13 @@ function withGroup(prepared: PreparedJob, { group }: JobSpec, view: ViewNeeds): 
 
 /** Describes the job's directory to executors. A shell without a project opens in the home of its node. */
 async function directoryOf(
-  { cwd, shell }: JobSpec,
+  { cwd, shell, in_home: inHome }: JobSpec,
   isSent: boolean,
   directories: LocalDirectories,
   git: boolean,
 ): Promise<Submission['cwd']> {
   const evidence = await directories.evidence(cwd, { git });
-  return shell === true && !isSent ? { ...evidence, home_relative: '' } : evidence;
+  return (shell === true || inHome === true) && !isSent ? { ...evidence, home_relative: '' } : evidence;
 }
 
 /** The parts of the submitter's context that are sent with the request for a slot. */

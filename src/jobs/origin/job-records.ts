@@ -206,7 +206,7 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
     job,
     origin_id: origin.id,
     origin: origin.name,
-    command: spec.shell === true ? SHELL_COMMAND : bounded(text, SHOWN_COMMAND_CHARS_MAX),
+    command: spec.shell === true ? SHELL_COMMAND : bounded(spec.serves ?? text, SHOWN_COMMAND_CHARS_MAX),
     background: spec.durable,
     submitted_ms: facts.submittedMs,
     ...NO_RECORD,

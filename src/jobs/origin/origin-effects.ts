@@ -268,6 +268,7 @@ export class OriginEffects {
       node,
       name,
       comeHere: spec.ports === undefined,
+      forward: spec.forward,
       back: mayLeadBack ? (this.#contextAt(node, stage.context)?.ports?.back ?? []) : [],
       tell: (notice) => active.client?.onEvent({ kind: 'state', state: 'running', node: name, detail: notice, notice }),
     });

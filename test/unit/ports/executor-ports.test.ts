@@ -5,6 +5,7 @@ import type { JobId, NodeId } from '../../../src/util/ids.ts';
 import { silentLogger as log } from '../../../src/util/log.ts';
 import { system } from '../../../src/platform/system/this-system.ts';
 import { ExecutorPorts } from '../../../src/ports/executor-ports.ts';
+import type { StreamMux } from '../../../src/protocol/stream-mux.ts';
 import { Tunnels } from '../../../src/ports/tunnels.ts';
 
 it('admits no connection to a port that the job has closed, even if its origin has stopped asking', async () => {
@@ -60,3 +61,31 @@ it('leads a connection back for a job that still runs once its account is known'
   await once(client.resume(), 'close');
   expect(lead.mock.calls.map(([, to]) => to)).toEqual([{ node, job: first, port }]);
 });
+
+it.each([
+  [[], [5432]],
+  [['psql'], Array.from({ length: 32 }, (_, at) => 7000 + at)],
+])(
+  'forwards a port only if no command is denied (%j), and names the first one that it cannot list',
+  async (deny, listens) => {
+    const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5432 };
+    const tree = { job: asked.job, attempt: 1, leaderPid: process.ppid, from: asked.node };
+    const send = vi.fn(() => true);
+    const ports = new ExecutorPorts(
+      { log, running: () => [tree], config: { exec: { mode: 'shell', deny } }, user: null },
+      new Tunnels({ log, link: () => ({ protocol: 4, send, mux: {} as StreamMux }), admit: () => null }),
+    );
+    onTestFinished(() => {
+      ports.stop();
+      vi.restoreAllMocks();
+    });
+    const many = Array.from({ length: 40 }, (_, at) => ({ pid: process.ppid, port: 7000 + at, on: 'ipv4' as const }));
+    vi.spyOn(system, 'listenersOf').mockResolvedValue(many);
+    await ports.answer(asked.node, { t: 'port.ask', jobs: [{ job: asked.job, attempt: 1, back: [], forward: 5432 }] });
+    const unlisted = deny.length === 0 ? undefined : 7032;
+    expect(send).toHaveBeenCalledWith({ t: 'port.list', jobs: [expect.objectContaining({ listens, unlisted })] });
+    expect(ports.admit(asked) !== null).toBe(deny.length === 0);
+    expect(ports.admit({ ...asked, node: 'another' as NodeId })).toBeNull();
+    expect(ports.admit({ ...asked, port: 5433 })).toBeNull();
+  },
+);

@@ -41,3 +41,19 @@ it('admits a node to a port that leads back while any of its jobs has that port,
   ports.forget(running);
   expect(ports.admit(asked)).toBeNull();
 });
+
+it('takes no port below 1024 unasked, says how to free one, and says once which ones stay closed', async () => {
+  const ports = new OriginPorts(new Tunnels({ log, link: () => null, admit: () => null }), log);
+  onTestFinished(() => ports.stop());
+  const [node, job, lines] = ['tower' as NodeId, 'job' as JobId, [] as string[]];
+  ports.watch({ job, attempt: 1, node, name: 'tower', comeHere: true, back: [], tell: (line) => lines.push(line) });
+  const jobs = [{ job, attempt: 1, back: [], listens: [443], unlisted: 7033 }];
+  for (let times = 0; times < 2; times++) await ports.receive(node, { t: 'port.list', jobs });
+  expect(lines).toEqual([
+    expect.stringMatching(
+      /^localhost:(8\d{3}) leads to tower, port 443, .*unasked; `meshwork ports close \1` frees it$/,
+    ),
+    expect.stringMatching(/from 7033 on stay closed; `meshwork ports open tower:7033`/),
+  ]);
+  expect(ports.of(job).notices).toEqual(lines);
+});

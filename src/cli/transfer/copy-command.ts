@@ -1,0 +1,146 @@
+// `meshwork cp`: copies files and folders between machines. copy.sh runs at both ends, on another node as a job.
+import { spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { PassThrough, type Readable } from 'node:stream';
+import type { Command } from 'commander';
+import { MeshError } from '../../util/errors.ts';
+import { HeadAndTail } from '../../util/head-and-tail.ts';
+import { MIB } from '../../util/units.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import { nodeNamed } from '../../client/nodes.ts';
+import type { NodeReport, StatusReport } from '../../client/types.ts';
+import { isUtf8, quote, wellFormed } from '../argument-bytes.ts';
+import { example, type Wiring } from '../command-context.ts';
+import { type CliContext, withApi } from '../connect.ts';
+import SCRIPT from './copy.sh' with { type: 'text' };
+import { printError, printJson } from '../output.ts';
+import { ownJobSpec } from './own-job.ts';
+
+/** How much of the beginning, and of the end, of what one end says is kept. */
+const SAID_BYTES_MAX = MIB;
+
+/** A path on a node; null is this machine. The path has a slash, so that no program takes it for an option. */
+interface Place {
+  readonly node: NodeReport | null;
+  readonly path: string;
+  readonly typed: string;
+}
+
+/** One end of a copy while it runs. Its lines are why it failed, or else its remarks. */
+interface End {
+  readonly done: Promise<{ readonly ok: boolean; readonly lines: readonly string[] }>;
+  readonly stop: () => void;
+}
+
+export function addCopyCommand(program: Command, { context, act }: Wiring): void {
+  example(
+    program
+      .command('cp')
+      .usage('[NODE:]PATH… [NODE:]PATH')
+      .argument('<path...>', "the sources, then the target; after NODE: a relative path begins at that node's home")
+      .description('copy files and folders to or from another node; a file that is replaced stays as NAME.~1~')
+      .option('-r, --recursive', 'has no effect, since folders are always copied')
+      .option('-p, --preserve', 'has no effect, since modes and times are always kept'),
+    'meshwork cp tower:logs/train.log .',
+    'meshwork cp data/ tower:/srv/',
+  ).action(act((paths: readonly string[]) => copyCommand(context(), paths)));
+}
+
+const badArgument = (what: string): MeshError => new MeshError('bad_argument', `${what}; nothing was copied`);
+
+async function copyCommand({ connect, json }: CliContext, paths: readonly string[]): Promise<number> {
+  return withApi(connect, async (api) => {
+    const status = await api.call('status', {});
+    const sources = paths.map((typed) => placeOf(typed, status));
+    const target = sources.pop();
+    if (target === undefined || sources.length === 0) throw badArgument('give a source and a target');
+    if (target.node === null && sources.some(({ node }) => node === null))
+      throw badArgument('neither source nor target names a node: write NODE:PATH');
+    const to = sources.length === 1 ? target : { ...target, path: `${target.path}/` };
+    const notices: string[] = [];
+    for (const from of sources) {
+      const lines = await copy(api, from, to);
+      if (json) notices.push(...lines);
+      else for (const line of lines) printError(line);
+    }
+    if (json) printJson({ notices, copied: sources.map(({ typed }) => typed), to: target.typed });
+    return 0;
+  });
+}
+
+/** As with scp, a colon before the first slash ends the name of a node. */
+function placeOf(word: string, status: StatusReport): Place {
+  if (word === '') throw badArgument('a path is empty');
+  const [, name, there = ''] = /^([^/:]+):(.*)$/s.exec(word) ?? [];
+  const path = name === undefined ? word : there.replace(/^~(?:\/+|$)/, '') || '.';
+  const node = name === undefined ? null : nodeNamed(name, status);
+  return { node, path: /^\.{0,2}\//.test(path) ? path : `./${path}`, typed: wellFormed(word) };
+}
+
+/** Copies one file or folder. @returns what both ends have remarked, such as replaced files @throws MeshError */
+async function copy(api: ApiClient, from: Place, to: Place): Promise<readonly string[]> {
+  const last = from.path.split('/').findLast((part) => part !== '') ?? '.';
+  // As with `cp -r folder/. target`, a folder without a name of its own is merged into the target.
+  const name = last === '..' ? '.' : last;
+  const [token, archive, serves] = [randomUUID(), new PassThrough(), `cp ${from.typed} ${to.typed}`];
+  const write = (bytes: Uint8Array): Promise<void> =>
+    new Promise((resolve) => (archive.destroyed ? resolve() : archive.write(Buffer.from(bytes), () => resolve())));
+  const unrecorded = await canLeaveUnrecorded(api, from);
+  const receiver = start(api, to, { serves, words: ['receive', to.path, name, token], stdin: archive, write });
+  const sender = start(api, from, { serves, words: ['send', from.path], stdin: null, write, unrecorded });
+  void sender.done.then(({ ok }) => archive.end(ok ? token : ''));
+  const received = await receiver.done;
+  if (received.ok) return [...(await sender.done).lines, ...received.lines];
+  const hasSenderEnded = archive.writableEnded;
+  sender.stop();
+  archive.unpipe().removeAllListeners('data').resume();
+  const sent = await sender.done;
+  const why = (hasSenderEnded && !sent.ok ? sent : received).lines.join('\n');
+  throw new MeshError('io', `${from.typed} could not be copied to ${to.typed}: ${why}`);
+}
+
+/** Each node of the mesh may read the recorded output of a job. Nodes of earlier releases record all of it. */
+async function canLeaveUnrecorded(api: ApiClient, { node, typed }: Place): Promise<boolean> {
+  if (node === null) return false;
+  const spec = { ...ownJobSpec(`cp ${typed}`, node.id, ['true'], false), unrecorded: true };
+  return (await api.call('explain', { spec })).error === undefined;
+}
+
+interface Part {
+  readonly unrecorded?: boolean;
+  readonly serves: string;
+  /** The function of copy.sh, with its arguments. */
+  readonly words: readonly string[];
+  readonly stdin: Readable | null;
+  readonly write: (bytes: Uint8Array) => Promise<void>;
+}
+
+/** Starts one end. Its `done` never rejects. */
+function start(api: ApiClient, { node }: Place, { serves, words, stdin, write, unrecorded }: Part): End {
+  const argv = ['sh', '-c', SCRIPT, 'sh', ...words];
+  const said = new HeadAndTail(SAID_BYTES_MAX, SAID_BYTES_MAX);
+  const ended = (ok: boolean, fault?: string): Awaited<End['done']> => {
+    const { head, tail } = said.parts();
+    const lines = `${Buffer.concat([head, tail]).toString()}\n${fault ?? ''}`.split('\n').filter((line) => line !== '');
+    const all = lines.length === 0 && !ok ? ['the transfer broke off'] : lines;
+    return { ok, lines: all.map((line) => (node === null ? line : `on ${node.name}: ${line}`)) };
+  };
+  const failed = (error: Error): Awaited<End['done']> => ended(false, error.message);
+  if (node !== null) {
+    const spec = { ...ownJobSpec(serves, node.id, argv, stdin !== null), unrecorded };
+    const job = api.submit(spec, { stdin, onStdout: write, onStderr: (bytes) => said.push(bytes) });
+    const done = job.result.then((run) => ended(run.success === true && !run.truncated, run.error?.message), failed);
+    return { done, stop: () => job.cancel() };
+  }
+  // Only bash can pass on bytes that are not UTF-8.
+  const child = words.every(isUtf8) ? spawn('sh', argv.slice(1)) : spawn('bash', ['-c', argv.map(quote).join(' ')]);
+  child.stderr.on('data', (bytes: Buffer) => said.push(bytes));
+  // A receiver that stops reading has failed, and says why.
+  stdin?.pipe(child.stdin).on('error', () => stdin.unpipe());
+  const output = (async (): Promise<void> => {
+    for await (const bytes of child.stdout as AsyncIterable<Buffer>) await write(bytes);
+  })();
+  const done = Promise.all([once(child, 'close'), output]).then(([[code]]) => ended(code === 0), failed);
+  return { done, stop: () => child.stdout.destroy() };
+}

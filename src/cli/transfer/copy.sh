@@ -1,0 +1,94 @@
+# Both ends of `meshwork cp`. Only POSIX sh and the options that GNU tar, bsdtar and BusyBox share are used.
+# The stream between them is a tar archive, then `d` or `f` for a folder or a file, then a token. The command line adds
+# the token once the sender has succeeded, since tar takes some archives that were cut off for whole ones.
+unset CDPATH
+export COPYFILE_DISABLE=1 TAR_OPTIONS='--no-unquote --exclude=.meshwork-cp.*'
+
+fail() {
+  printf '%s\n' "$*" >&2
+  exit 1
+}
+
+# GNU tar ends with 1 if a file has changed while it was read, such as a log. It says so, and the archive is whole.
+pack() { tar -c -f - "$@" || { [ $? = 1 ] && tar --version 2>&1 | grep -q 'GNU tar'; }; }
+
+# send PATH. A link that PATH names is followed; links below it stay links.
+send() {
+  if [ -d "$1" ]; then
+    cd "$1" && pack . && printf d
+  elif [ -f "$1" ]; then
+    cd "${1%/*}/" && pack -h "./${1##*/}" && printf f
+  elif [ -e "$1" ]; then
+    fail "$1 is neither a file nor a folder"
+  else
+    fail "$1: no such file or folder"
+  fi
+}
+
+# each FUNCTION NEW OLD calls the function for all entries of the folder NEW. Each level has a shell of its own.
+each() (
+  for entry in "$2"/* "$2"/.[!.]* "$2"/..?*; do
+    if [ -e "$entry" ] || [ -L "$entry" ]; then "$1" "$entry" "$3/${entry##*/}" || exit; fi
+  done
+)
+
+is_folder() { [ -d "$1" ] && [ ! -L "$1" ]; }
+
+# check NEW OLD refuses what could not be placed, before anything is changed.
+check() {
+  if is_folder "$1" && [ -d "$2" ]; then
+    each check "$1" "$2"
+  elif is_folder "$2"; then
+    fail "$2 is a folder, which no file replaces"
+  elif [ -e "$2" ] && [ ! -L "$2" ] && { is_folder "$1" || [ ! -f "$2" ]; }; then
+    fail "$2 exists, and is of another kind"
+  fi
+}
+
+is_same() {
+  if [ -L "$1" ] || [ -L "$2" ]; then
+    [ -L "$1" ] && [ -L "$2" ] && [ "$(readlink "$1")" = "$(readlink "$2")" ] && rm "$2"
+  else
+    cmp -s "$1" "$2"
+  fi
+}
+
+# place NEW OLD. What has other content is kept under a numbered name, as `cp --backup=numbered` does.
+place() {
+  if is_folder "$1" && [ -d "$2" ]; then
+    chmod u+w "$1" && each place "$1" "$2"
+    return
+  fi
+  if { [ -e "$2" ] || [ -L "$2" ]; } && ! is_same "$1" "$2"; then
+    number=1
+    while [ -e "$2.~$number~" ] || [ -L "$2.~$number~" ]; do number=$((number + 1)); done
+    mv "$2" "$2.~$number~" || exit
+    printf '%s\n' "what was at $2 is kept as $2.~$number~" >&2
+  fi
+  # A folder can be moved only while it may be written.
+  if is_folder "$1" && [ ! -w "$1" ]; then chmod u+w "$1" && mv "$1" "$2" && chmod u-w "$2"; else mv -f "$1" "$2"; fi
+}
+
+# receive PATH NAME TOKEN. All is unpacked beside its place, and moved there only if the token has come.
+receive() {
+  to=$1
+  if [ -d "$to" ]; then to=${to%/}/$2; fi
+  if [ -L "$to" ] && [ -e "$to" ]; then to=$(readlink -f "$to") || exit; fi
+  [ -d "${to%/*}/" ] || fail "${to%/*}: no such folder"
+  work=$(mktemp -d "${to%/*}/.meshwork-cp.XXXXXX") || exit
+  trap 'chmod -R u+rwX "$work"; rm -rf "$work"' EXIT
+  trap 'exit 1' HUP INT TERM PIPE
+  mkdir "$work/new" || exit
+  [ "$to" = /. ] || to=${to%/.}
+  { tee /dev/fd/3 | tail -c "$((${#3} + 1))" >"$work/end"; } 3>&1 |
+    { tar -x -p -o -f - -C "$work/new" && cat >/dev/null; } || exit
+  case $(cat "$work/end") in
+  "d$3") new=$work/new ;;
+  "f$3") new=$work/new/$2 ;;
+  *) exit 1 ;;
+  esac
+  # The files get another owner, in whose name they must not run.
+  find "$new" -type f \( -perm -4000 -o -perm -2000 \) -exec chmod ug-s {} + && check "$new" "$to" && place "$new" "$to"
+}
+
+"$@"

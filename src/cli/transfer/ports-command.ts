@@ -1,0 +1,133 @@
+// `meshwork ports`: lists the TCP ports that are forwarded for this node's jobs, and opens or closes one.
+import type { Command } from 'commander';
+import { JOB_ID_CHARS } from '../../util/ids.ts';
+import { PORT_MAX } from '../../util/units.ts';
+import { MeshError } from '../../util/errors.ts';
+import { escapeControls } from '../../util/escape.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { pause } from '../../platform/pause.ts';
+import type { ApiClient } from '../../client/api-client.ts';
+import { nodeNamed } from '../../client/nodes.ts';
+import type { ListedPort } from '../../client/types.ts';
+import { type CliContext, withApi } from '../connect.ts';
+import { ownJobSpec } from './own-job.ts';
+import { colourWanted, printAnswer, printJson, printLine, terminalColumns } from '../output.ts';
+import { cutToWidth, headerOf, painter, textTable, widthOf } from '../text-table.ts';
+import { example, type Wiring } from '../command-context.ts';
+
+const COMMAND_CELLS_MIN = 12;
+const OPEN_MS_MAX = 30_000;
+const ASK_MS = 100;
+/** The job of `ports open` only waits. While it runs, its origin may reach the port, and opens it again after restarts. */
+const WAITING = ['sleep', '2147483647'];
+
+export function addPortsCommand(program: Command, { context, act }: Wiring): void {
+  const ports = example(
+    program
+      .command('ports')
+      .description('list, open or close the TCP ports that lead to your jobs on other nodes, and back'),
+    'meshwork ports',
+  );
+  example(ports.command('ls', { isDefault: true }).description('list these ports'), 'meshwork ports ls --json').action(
+    act(() => listPorts(context())),
+  );
+  example(
+    ports
+      .command('open')
+      .argument('<node:port>', 'a port of localhost on that node')
+      .argument('[local]', 'its number on this machine; default: the same, or the next free one')
+      .description('lead a port here to a port of another node until you close it, as `ssh -L` does'),
+    'meshwork ports open tower:5432 15432',
+  ).action(act((remote: string, local: string | undefined) => openPort(context(), remote, local)));
+  example(
+    ports
+      .command('close')
+      .argument('<port>', 'its number on this machine')
+      .description('close a port and its connections; the job goes on'),
+    'meshwork ports close 5173',
+  ).action(act((port: string) => closePort(context(), port)));
+}
+
+async function listPorts({ connect, json }: CliContext): Promise<number> {
+  const report = await withApi(connect, (api) => api.call('ports', {}));
+  if (json) printJson(report);
+  else if (report.ports.length > 0)
+    printLine(`${portsView(report.ports)}\n\`${ownCommand(`ports close ${report.ports[0]?.port}`)}\` frees a port`);
+  else printLine('no ports: one opens here when a job of yours listens on another node');
+  return 0;
+}
+
+function portOf(typed: string, verb: string): number {
+  const port = Number(/^(?:(?:https?:\/\/)?(?:localhost|127\.0\.0\.1)?:)?(\d{1,5})\/?$/.exec(typed)?.[1] ?? 0);
+  if (port >= 1 && port <= PORT_MAX) return port;
+  throw new MeshError('bad_argument', `${typed} is no port: give a number from 1 to ${PORT_MAX}; nothing was ${verb}`);
+}
+
+async function openPort(context: CliContext, remote: string, local: string | undefined): Promise<number> {
+  const [, typed, there] = /^([^:]+):(.+)$/.exec(remote) ?? [];
+  if (typed === undefined || there === undefined)
+    throw new MeshError('bad_argument', `${remote}: give NODE:PORT, such as tower:5432; nothing was opened`);
+  const forward = {
+    port_there: portOf(there, 'opened'),
+    port: local === undefined ? undefined : portOf(local, 'opened'),
+  };
+  return withApi(context.connect, async (api) => {
+    const status = await api.call('status', {});
+    const { id, name } = nodeNamed(typed, status);
+    if (id === status.local_node) throw new MeshError('bad_argument', `${name} is this node; nothing was opened`);
+    const spec = { ...ownJobSpec(`ports open ${name}:${there}`, id, WAITING, false), durable: true, forward };
+    const ignore = (): void => undefined;
+    const job = await api.submit(spec, { stdin: null, onStdout: ignore, onStderr: ignore }).job;
+    const line = await whenOpen(api, job);
+    const { ports } = await api.call('ports', {});
+    printAnswer(context, { ports, opened: ports.filter((one) => one.job === job) }, [line]);
+    return 0;
+  });
+}
+
+/** Waits for the port of a job of `ports open`, and ends the job if it gets none. @returns the line about the port */
+async function whenOpen(api: ApiClient, job: string): Promise<string> {
+  for (let waitedMs = 0; ; waitedMs += ASK_MS) {
+    const { state, ports = [], notices, error } = await api.call('job', { job });
+    const line = notices.find((one) => /^localhost:|is not open here|opens no port/.test(one));
+    if (ports.length > 0 && line !== undefined) return line;
+    if (state === 'finished') throw new MeshError('refused', error?.message ?? 'its job has ended; nothing was opened');
+    if (line !== undefined || waitedMs >= OPEN_MS_MAX) {
+      await api.call('cancel', { job });
+      const why = line ?? 'that node has not offered the port in time: it may run an earlier release';
+      throw new MeshError('refused', `${why}; nothing was opened`);
+    }
+    await pause(ASK_MS);
+  }
+}
+
+async function closePort(context: CliContext, typed: string): Promise<number> {
+  const close = portOf(typed, 'closed');
+  const report = await withApi(context.connect, async (api) => {
+    const answer = await api.call('ports', { close });
+    for (const { job, by_hand: byHand } of answer.closed ?? []) if (byHand === true) await api.call('cancel', { job });
+    return answer;
+  });
+  const lines = (report.closed ?? []).map(
+    (one) => `closed ${endsOf(one).join(' → ')}${one.by_hand === true ? '' : `; job ${one.job} goes on`}`,
+  );
+  printAnswer(context, report, lines);
+  return 0;
+}
+
+/** Returns the address to which a program connects, then the address of the server that it reaches. */
+function endsOf({ port, port_there: there, node, leads }: ListedPort): readonly string[] {
+  const ends = [`localhost:${port}`, `${escapeControls(node)}:${there}`];
+  return leads === 'there' ? ends : ends.toReversed();
+}
+
+function portsView(ports: readonly ListedPort[]): string {
+  const header = headerOf(['PORT', 'LEADS TO', 'JOB', 'COMMAND'], []);
+  const starts = ports.map((one) => [...endsOf(one), one.job.slice(0, JOB_ID_CHARS)].map((text) => ({ text })));
+  const widthLeft = Math.max(COMMAND_CELLS_MIN, (terminalColumns() ?? Infinity) - widthOf(starts) - 2);
+  const commands = ports.map(({ command }) => ({ text: cutToWidth(escapeControls(command), widthLeft, 'start') }));
+  return textTable(
+    [header, ...starts.map((cells, at) => [...cells, ...commands.slice(at, at + 1)])],
+    painter(colourWanted()),
+  );
+}
