@@ -346,7 +346,8 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     writeTree(venv, { 'bin/.keep': '' });
     writeScript(join(venv, 'bin/only-in-venv'), 'echo "active: $VIRTUAL_ENV"');
     const env = { VIRTUAL_ENV: venv, PATH: `${venv}/bin:${process.env['PATH']}` };
-    await desk.run(['run', '--on', 'desk', '--', 'only-in-venv'], { cwd, env });
+    const first = await desk.run(['run', '--on', 'desk', '--', 'only-in-venv'], { cwd, env });
+    expect(first.code, String(first.stderr)).toBe(0);
     await show('only-in-venv');
     await press('Run again…');
     await press('Run it');
