@@ -66,7 +66,7 @@ describe('job_output', () => {
     const { document } = await jobOutput(of(daemon)).run({ job_id: ID, offset: 6, wait_s: 600 }, quiet());
     expect(document).toMatchObject({ output: 'second\n', next_offset: 13, state: 'running', return_code: null });
     expect(document['next']).toContain('do not start it again');
-    expect(document['next']).toContain('offset 13 and wait_s 45');
+    expect(document['next']).toContain('offset 13, until "end" and wait_s 45');
   });
 
   it('returns when its wait is over, with nothing new', async () => {

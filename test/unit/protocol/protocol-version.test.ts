@@ -45,6 +45,7 @@ const LATER_HERE: readonly string[] = [
   'request:params.spec.typed',
   'request:params.spec.unrecorded',
   'request:params.spec.group',
+  'request:params.spec.locks',
   'request:params.spec.in_home',
   'request:params.spec.serves',
   'request:params.spec.forward',
@@ -81,6 +82,8 @@ const LATER_METHODS = new Set<unknown>([
 ]);
 /** Later questions between nodes, and their answers: nodes of the first release are not asked them. */
 const LATER_QUESTIONS = new Set<unknown>(['forget', 'drain', 'stranded', 'steer', 'watch']);
+/** Later reasons for a refusal, which answer only requests with a later field. */
+const LATER_REASONS = new Set<unknown>(['locked']);
 /** Later messages between nodes, which only links of a later version carry, and of the runner. */
 const LATER_MESSAGES = new Set<unknown>([
   'ws.gone',
@@ -123,7 +126,7 @@ function withoutLater(shape: unknown, message: string, request: unknown = null):
     const known = shape.filter((item: { properties?: Record<string, { const?: unknown }> } | null) => {
       const { method, kind, t } = item?.properties ?? {};
       const isLater = LATER_METHODS.has(method?.const) || LATER_QUESTIONS.has(kind?.const);
-      return !isLater && !LATER_MESSAGES.has(t?.const);
+      return !isLater && !LATER_REASONS.has(item) && !LATER_MESSAGES.has(t?.const);
     });
     return known.map((item) => withoutLater(item, message));
   }

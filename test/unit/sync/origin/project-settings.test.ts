@@ -10,6 +10,7 @@ import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 const folder = temporaryFolders();
 const DEFAULTS = {
   outputs: [],
+  locks: {},
   prepare: { run: null, inputs: [], makes: [] },
   route: { os: 'same' },
   split: { auto: false, list: null, run: null, junit: null },
@@ -40,7 +41,7 @@ describe('config/meshwork-project.example.toml', () => {
     expect(await read(text)).toEqual(DEFAULTS);
     const whole = parse(text.replace(/^# (?=\w+ = )/gm, ''));
     const named = Object.entries(whole).flatMap(([key, value]) =>
-      Array.isArray(value) ? [key] : Object.keys(Object(value)).map((inner) => `${key}.${inner}`),
+      Array.isArray(value) || key === 'locks' ? [key] : Object.keys(Object(value)).map((inner) => `${key}.${inner}`),
     );
     expect(named.sort()).toEqual([...PROJECT_SETTING_NAMES].sort());
   });
