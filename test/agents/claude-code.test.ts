@@ -1,5 +1,4 @@
 import { chmodSync, cpSync, existsSync, readFileSync, rmSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { AgentMachine } from '../fixtures/agent-machine.ts';
@@ -193,9 +192,9 @@ it('the model reads that a command stays here from now on, and why', async () =>
 
 it('the model reads what a command waits for', async () => {
   const cwd = join(machine.home, 'queue');
-  // An undecided secret keeps the commands here. The first one has all of this machine until the second has spoken.
+  // An undecided secret keeps the commands here. Four others have all slots until `make` has spoken.
   writeTree(cwd, { '.meshwork.toml': '', '.env': 'A=1', Makefile: 'all:\n\t@true\n' });
-  const full = `for slot in $(seq ${availableParallelism()}); do meshwork run --local --background -- 'make; until [ -s said ]; do sleep 0.1; done' >/dev/null; done`;
+  const full = `for slot in 1 2 3 4; do meshwork run --local --background -- 'make; until [ -s said ]; do sleep 0.1; done' >/dev/null; done`;
   const [ran] = await call([`${full}; make 2>&1 | tee said`], { permissions: { allow: ['Bash'] }, cwd });
   expect(ran?.text).toMatch(/^meshwork: waits for a slot: .*(?:\nmeshwork: ran here: .*)?$/);
 });

@@ -6,19 +6,19 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { run } from '../fixtures/nodes.ts';
 
 /** What MCP clients may rely on (docs/mcp.md): names, arguments, shapes. */
-const PLACEMENT = ['cwd', 'env', 'outputs', 'requires', 'requires_arch', 'requires_os', 'timeout_s'];
+const PLACEMENT = ['cwd', 'env', 'lock', 'outputs', 'requires', 'requires_arch', 'requires_os', 'timeout_s'];
 const WAIT = ['background', 'wait_s'];
 const ARGUMENTS: Record<string, { readonly all: readonly string[]; readonly required: readonly string[] }> = {
-  cluster_bash: { all: ['auto_route', 'command', ...PLACEMENT, ...WAIT], required: ['command'] },
+  cluster_bash: { all: ['auto_route', 'command', 'split', ...PLACEMENT, ...WAIT], required: ['command'] },
   cluster_status: { all: [], required: [] },
   offload_to: { all: ['command', 'node_id', ...PLACEMENT, ...WAIT], required: ['command', 'node_id'] },
   parallel_execute: { all: ['commands', 'halt', ...PLACEMENT, ...WAIT], required: ['commands'] },
-  job_output: { all: ['job_id', 'max_bytes', 'offset', 'stream', 'wait_s'], required: ['job_id'] },
+  job_output: { all: ['job_id', 'max_bytes', 'offset', 'stream', 'until', 'wait_s'], required: ['job_id'] },
   job_cancel: { all: ['job_id'], required: ['job_id'] },
   job_list: { all: ['all', 'limit'], required: [] },
   job_diff: { all: ['cwd', 'job_id', 'offset'], required: [] },
   job_undo: { all: ['cwd', 'job_id'], required: [] },
-  explain_route: { all: ['auto_route', 'command', ...PLACEMENT, ...WAIT], required: ['command'] },
+  explain_route: { all: ['auto_route', 'command', 'split', ...PLACEMENT, ...WAIT], required: ['command'] },
 };
 const READ_ONLY = ['cluster_status', 'explain_route', 'job_diff', 'job_list', 'job_output'];
 
