@@ -106,6 +106,7 @@ if [ $node = there ]; then for i in $(seq 2400); do [ -e "$notes/hold" ] || brea
 
 const nodesOf = ({ parts }: SplitReport): string[] => [...new Set(parts.map(({ node }) => node))].toSorted();
 const firstWords = (lines: readonly string[]): string[] => lines.map((line) => line.split(' ')[0] ?? '');
+const inFile = (file: string): unknown => expect.objectContaining({ file });
 const UNITS = NAMES.map((_, at) => String(at));
 
 describe.each(Object.entries(SUITES))('a suite of %s', { timeout: RUN_MS_MAX }, (name, suite) => {
@@ -247,6 +248,46 @@ describe("a project's own runner", { timeout: RUN_MS_MAX }, () => {
     expect((await mesh.node('here').run(['wait', job])).code).toBe(3);
     expect((await mcp.call('job_output', { job_id: job })).document).toMatchObject({ return_code: 3, tests });
   });
+});
+
+describe.skipIf(SUITES.pytest.isLacking)('pytest', { timeout: RUN_MS_MAX }, () => {
+  const passing = { 'test_b.py': 'def test_b(): pass' };
+
+  it('does not pass by its subtests if a test ends the process with exit 0', async () => {
+    // This is how pytest 9 and pytest-subtests report a subtest.
+    const text = `import os, pytest
+def test_many(request):
+    for i in range(2):
+        report = pytest.TestReport(request.node.nodeid, request.node.location, {}, "passed", None, "call", context=i)
+        request.node.ihook.pytest_runtest_logreport(report=report)
+def test_exit(): os._exit(0)`;
+    const run = await new Project({ ...passing, 'test_a.py': text }).split(SUITES.pytest.command);
+    expect(run).toMatchObject({ code: 1, tests: { failures: expect.arrayContaining([inFile('test_a.py')]) } });
+  });
+
+  it('skips what -x keeps from running, and merges the report that its settings ask for', async () => {
+    const project = new Project({
+      ...passing,
+      'test_a.py': 'def test_first(): assert False\ndef test_second(): pass',
+      'pytest.ini': '[pytest]\naddopts = -x\n  --junitxml=all.xml\n',
+    });
+    const run = await project.split(SUITES.pytest.command);
+    expect(run).toMatchObject({ code: 1, tests: { failures: [{ name: 'test_first' }] } });
+    expect(readJunit(project.text('all.xml'))).toHaveLength(3);
+  });
+
+  it("names a file that can't be loaded", async () => {
+    const run = await new Project({ ...passing, 'test_a.py': 'import missing' }).split(SUITES.pytest.command);
+    expect(run).toMatchObject({ code: 2, tests: { passed: 0, failures: [inFile('test_a.py')] } });
+  });
+});
+
+it('names a suite of `node --test` whose hook fails', { timeout: RUN_MS_MAX }, async () => {
+  const text = `const { after, describe, test } = require('node:test');
+describe('outer', () => describe('inner', () => { after(() => { throw new Error('boom'); }); test('t', () => {}); }));`;
+  const run = await new Project({ 'a.test.js': text }).split('node --test');
+  const failures = [{ file: 'a.test.js', name: 'inner', message: expect.stringContaining('boom') }];
+  expect(run).toMatchObject({ code: 1, tests: { passed: 1, failures } });
 });
 
 describe('a suite that is not split', { timeout: RUN_MS_MAX }, () => {

@@ -114,7 +114,11 @@ export async function vitest({ program, words, settings }: Call): Promise<Runner
     run: (ids) =>
       line(program, 'run', asPaths(ids), common, output, `--reporter=json --outputFile.json=${REPORT}`) +
       (covers ? ` ${coverage}` : ''),
-    read: (files) => readJestReport(files, ['skipped', 'todo'], covers),
+    read: (files) => {
+      // What --bail has kept from running after a failure is pending, too.
+      const hasBailed = args.has('--bail') && /"numFailedTests":\s*[1-9]/.test(files.report());
+      return readJestReport(files, ['skipped', 'todo', ...(hasBailed ? ['pending'] : [])], covers);
+    },
     alone: ({ unit, name }) =>
       line(
         program,
@@ -178,11 +182,14 @@ export default async function* (events) {
 /** A file is itself a test, whose name is its path. The event of its end comes even if tests within it are reported. */
 const NODE_REPORTER = `import { resolve } from 'node:path';
 export default async function* (events) {
+  const failed = new Set();
   for await (const { type, data: { name, file, nesting, skip, todo, details } } of events) {
     const isFile = nesting === 0 && resolve(name ?? '') === file;
-    const isTest = (type === 'test:pass' || type === 'test:fail') && details.type !== 'suite';
+    // A suite counts only if nothing else explains its failure, as when its \`after\` throws.
+    const isTest = /^test:(pass|fail)$/.test(type) && (details.type !== 'suite' || (type === 'test:fail' && !failed.has(file)));
     if (!isTest && !(isFile && type === 'test:complete')) continue;
     const status = !isTest ? 'ran' : skip || todo ? 'skipped' : type === 'test:pass' ? 'passed' : 'failed';
+    if (status === 'failed') failed.add(file);
     const error = details.error?.cause ?? details.error ?? '';
     const message = String(error.stack ?? error);
     yield JSON.stringify({ status, file: file ?? '', name: isFile ? '' : name, ms: details.duration_ms, message }) + '\\n';

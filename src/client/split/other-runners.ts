@@ -26,7 +26,7 @@ import {
 const PYTEST_PLUGIN = `import json, os, pytest
 here = os.path.dirname(__file__)
 part = open(here + "/part").read().split("\\n") if os.path.exists(here + "/part") else None
-start = os.getcwd()
+start, begun = os.getcwd(), set()
 def pytest_configure(config):
     global root
     root = str(config.rootpath)
@@ -47,9 +47,18 @@ def pytest_collection_finish(session):
 def pytest_collectreport(report):
     if not report.passed: note(report.nodeid, report.outcome, 0, report.longreprtext)
 def pytest_runtest_logreport(report):
+    begun.add(report.nodeid)
+    # A subtest is not listed, so if it were counted, it would stand in for a test that never ran.
+    if hasattr(report, "context") and not report.failed: return
     if report.outcome != "rerun" and (report.when == "call" or not report.passed):
         note(report.nodeid, report.outcome, report.duration, report.longreprtext)
+def pytest_sessionfinish(session):
+    # What -x or --maxfail has kept from running has not failed.
+    for item in getattr(session, "items", []) if part and session.shouldfail else []:
+        if item.nodeid not in begun: note(item.nodeid, "skipped")
 `;
+/** The report that the `addopts` of pytest's settings ask for. Their value goes on in indented lines. */
+const PYTEST_JUNIT = /^addopts\s*=(?:.*\n(?=[ \t]))*?[^#\n]*--junit-?xml["',= ]+([^\s"',]+)/m;
 const pytestEvents = z.array(
   z.tuple([z.string(), z.string(), z.enum(['passed', 'failed', 'skipped']), z.number(), z.string()]),
 );
@@ -76,11 +85,13 @@ export async function pytest({ program, words, settings }: Call): Promise<Runner
   const [, coverage, plain = ''] = /^(.*\bcoverage) run\b.*?( -m pytest)$/.exec(program) ?? [];
   if (coverage !== undefined && / (?:-[ap]|--append|--parallel-mode|--data-file)\b/.test(program))
     throw new RunsWhole("the parts of a suite can't keep these options of `coverage run`");
+  const [, standing] = PYTEST_JUNIT.exec(config) ?? [];
   const start = (data: string): string =>
     line(
       writing('meshwork_split.py', PYTEST_PLUGIN),
       `PYTHONPATH="$mw\${PYTHONPATH:+:$PYTHONPATH}" COVERAGE_FILE="$mw/${data}"`,
       line(program, '-p meshwork_split', args.without(`${junit} --cov-report --cov-fail-under`)),
+      standing === undefined ? '' : '--junitxml=',
     );
   const gather = 'rm -f .coverage && for f in "$parts"/*; do cp "$f" ".coverage.part${f##*/}"; done &&';
   // Without tests, pytest-cov only combines, reports and judges, as its options and settings say.
@@ -96,6 +107,7 @@ export async function pytest({ program, words, settings }: Call): Promise<Runner
       for (const { unit } of pytestCases(report())) counts.set(unit, (counts.get(unit) ?? 0) + 1);
       return [...counts].map(([id, tests]) => ({ id, tests }));
     },
+    unloaded: ({ report }) => pytestCases(report()).filter(({ status }) => status === 'failed'),
     run: (ids) =>
       `printf %s ${quoted([ids.join('\n')])} >"$mw/part" && (${line(
         start(hasPlugin ? 'out/coverage' : 'data'),
@@ -109,7 +121,7 @@ export async function pytest({ program, words, settings }: Call): Promise<Runner
         args.only('-c -o -p --rootdir'),
         quoted([name === '' ? unit : `${unit}::${name}`]),
       ),
-    junit: args.values(junit).at(-1),
+    junit: args.values(junit).at(-1) ?? standing,
     merge: hasPlugin ? `${byPlugin} ${UNLESS_NO_TESTS}` : coverage && `${coverage} combine "$parts"/*`,
   };
 }

@@ -43,6 +43,8 @@ export interface Runner {
   /** The line that lists the units into REPORT, and how to read that. */
   readonly list: string;
   readonly units: (files: LeftFiles) => Unit[];
+  /** The units that have failed the listing, if the runner loads them for it. */
+  readonly unloaded?: (files: LeftFiles) => TestCase[];
   /** The line that runs these units and writes REPORT and COVERAGE, and how to read the report. */
   readonly run: (ids: readonly string[]) => string;
   readonly read: (files: LeftFiles, ids: readonly string[]) => Report;

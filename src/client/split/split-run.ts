@@ -215,6 +215,10 @@ export class SplitRun {
     if (code === 0 && listed.ok && listed.value.length > 0)
       return this.#plan([...new Map(listed.value.map((unit) => [unit.id, unit])).values()], ran.run.duration_ms);
     await ran.output.print(this.#asked.write);
+    const unloaded = attempt(() => runner.unloaded?.(ran.output.files) ?? []);
+    for (const one of unloaded.ok ? unloaded.value : []) this.#cases.push({ ...one, node: this.#here });
+    this.#exitCode = code;
+    if (!this.#isWell) return void this.#notices.add(`no test ran, since some ${runner.noun}s can't be loaded`);
     const why =
       code !== 0 ? `it ended with exit ${code}` : listed.ok ? 'it is empty' : `it can't be read: ${listed.error}`;
     this.#fail(`the list of ${runner.noun}s`, `${why}, so no test ran`, code);

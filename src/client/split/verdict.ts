@@ -6,6 +6,7 @@ import type { Report, TestCase, Unit } from './runner.ts';
 const FAILURES_MAX = 1000;
 const MESSAGE_CHARS_MAX = 4000;
 const NAMED_MAX = 5;
+const NO_MESSAGE = "the runner's report does not say why: see its output";
 
 export interface JudgedCase extends TestCase {
   readonly node: string;
@@ -74,7 +75,7 @@ export function testsOf(cases: readonly JudgedCase[], rerunOf: (test: TestCase) 
     name: test.name || test.file,
     file: test.file,
     node: test.node,
-    message: stripVTControlCharacters(test.message).trim().slice(0, MESSAGE_CHARS_MAX),
+    message: stripVTControlCharacters(test.message).trim().slice(0, MESSAGE_CHARS_MAX) || NO_MESSAGE,
     rerun: rerunOf(test),
   }));
   return { ...countsOf(cases), failures };

@@ -37,6 +37,29 @@ describe('the line of a part', () => {
   });
 });
 
+describe('the report of a runner', () => {
+  it.each([
+    ['pytest.ini', '[pytest]\naddopts = -q --junitxml=a.xml', 'a.xml'],
+    ['pyproject.toml', 'addopts = [\n  "-q",\n  "--junit-xml", "out/a.xml",\n]', 'out/a.xml'],
+    ['pytest.ini', '[pytest]\naddopts = -q\n  # --junitxml=a.xml', undefined],
+    ['tox.ini', '[pytest]\naddopts = -q\n[testenv]\ncommands = pytest --junitxml=a.xml', undefined],
+  ])('is asked for by %s with %j: %s', async (name, text, file) => {
+    expect((await suiteOf('pytest', { [name]: text })).runner.junit).toBe(file);
+  });
+
+  it.each([
+    ['vitest run --bail=1', 'failed', 'skipped'],
+    ['vitest run --bail=1', 'passed', 'failed'],
+    ['vitest run', 'failed', 'failed'],
+  ])('of `%s`, after a test that %s, counts an unfinished one as %s', async (line, first, expected) => {
+    const assertionResults = [first, 'pending'].map((status) => ({ fullName: status, status }));
+    const testResults = [{ name: 'a', status: first, assertionResults }];
+    const report = (): string => JSON.stringify({ numFailedTests: Number(first === 'failed'), testResults });
+    const { cases } = (await suiteOf(line)).runner.read({ report, relative: String }, ['a']);
+    expect(cases.map(({ status }) => status)).toEqual([first, expected]);
+  });
+});
+
 describe('a suite runs whole', () => {
   it.each<[string, string, Record<string, string>?]>([
     ['vitest watch', 'watch mode'],
