@@ -44,7 +44,11 @@ describe('a peer', () => {
     ['no address', { reachable: false, state: null }, /^link: no link, nothing was heard.*no address of it is known/],
     [
       'no answer, as when it sleeps,',
-      { reachable: false, state: 'dead', dials: [{ kind: 'timeout', message: 'no answer' }] },
+      {
+        reachable: false,
+        state: 'dead',
+        dials: [{ address: '10.0.0.2:47470', kind: 'timeout', message: 'no answer' }],
+      },
       /^link: no link, it is unreachable: no answer\. It may be asleep.* → null$/,
     ],
     [
