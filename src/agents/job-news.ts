@@ -24,8 +24,8 @@ const JOBS_SHOWN_MAX = 5;
 const LINES_SHOWN_MAX = 10;
 const LINE_CHARS_MAX = 200;
 const TAIL_CHARS_MAX = 4000;
-/** Also matches within a result that is itself quoted as JSON. */
-const JOB_ID = /job_id\\*": ?\\*"(\w+)/g;
+/** Each quoting as JSON adds backslashes. Ids with more than the fewest stand in a command's output, and don't count. */
+const JOB_ID = /job_id(\\*)": ?\\*"(\w+)/g;
 
 /** Waits for jobs of a `PostToolUse` or `Stop` event, and reports their ends on stderr. @returns the exit code */
 export async function tellJobNews(env: NodeJS.ProcessEnv): Promise<number> {
@@ -39,7 +39,9 @@ export async function tellJobNews(env: NodeJS.ProcessEnv): Promise<number> {
   const isStop = event['hook_event_name'] === 'Stop';
   // `claude -p` runs PostToolUse in the foreground, and ends with the model's turn. So there, and only there, Stop waits.
   if (isStop !== (env['CLAUDE_CODE_ENTRYPOINT'] === 'sdk-cli')) return 0;
-  const named = [...JSON.stringify(event['tool_response'] ?? '').matchAll(JOB_ID)].flatMap(([, id]) => id ?? []);
+  const found = [...JSON.stringify(event['tool_response'] ?? '').matchAll(JOB_ID)];
+  const [fewest] = found.map(([, slashes]) => slashes).toSorted();
+  const named = found.flatMap(([, slashes, id = '']) => (slashes === fewest ? id : []));
   const home = resolveHome(undefined, env);
   const api = await connectNextDaemon(home).catch(nullOn('daemon_not_running'));
   if (api === null) return 0;

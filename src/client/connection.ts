@@ -75,8 +75,8 @@ export class ApiConnection {
     onEvent: (event: JobEvent | GroupEvent) => void,
     more?: ClientEnvironment,
   ): Promise<unknown> {
-    if (!this.#state.knowsRounds && needsRounds(method, params)) return Promise.reject(olderDaemonError(this.daemon));
-    if (!this.#state.knowsLocks && method === 'submit' && (params as ApiParams<'submit'>).spec.locks !== undefined)
+    const { knowsRounds, knowsLocks } = this.#state;
+    if ((!knowsRounds && needsRounds(method, params)) || (!knowsLocks && needsFourthRelease(method, params)))
       return Promise.reject(olderDaemonError(this.daemon));
     if ((!this.#isEnvironmentSent || more !== undefined) && NEEDS_ENVIRONMENT.has(method)) {
       const variables = ownEnvironment();
@@ -92,13 +92,12 @@ export class ApiConnection {
         reject(connectionLost('the connection is closed'));
         return;
       }
-      const dropsContext =
-        !this.#state.knowsRounds && method === 'submit' && 'context' in (params as ApiParams<'submit'>).spec;
+      const dropsContext = !knowsRounds && method === 'submit' && 'context' in (params as ApiParams<'submit'>).spec;
       this.#state.pending.add(id, { method, onEvent }, (answer) => {
         if (answer.ok) resolve(dropsContext ? withoutLimitsNotice(answer.value) : answer.value);
         else reject(answer.error);
       });
-      const known = this.#state.knowsRounds ? params : withoutContext(params);
+      const known = knowsRounds ? params : withoutContext(params);
       if (this.#channel.sendControl({ t: 'request', id, method, params: known })) return;
       this.#state.pending.settle(
         id,
@@ -151,12 +150,17 @@ function needsRounds(method: ApiMethod, params: unknown): boolean {
   return sync?.live === true || shell === true || group !== undefined || (durable && terminal !== null);
 }
 
+/** The same for a daemon that knows no locks. It would also record what is not to be recorded. */
+function needsFourthRelease(method: ApiMethod, params: unknown): boolean {
+  const { locks, unrecorded, forward } = (params as Partial<ApiParams<'submit'>>).spec ?? {};
+  return method === 'submit' && (locks !== undefined || unrecorded === true || forward !== undefined);
+}
+
 /** The daemon of the first release refuses a job with a field that it does not know. */
 function withoutContext(params: unknown): unknown {
   const { spec } = params as Partial<ApiParams<'explain'>>;
-  return spec === undefined
-    ? params
-    : { ...(params as object), spec: { ...spec, context: undefined, typed: undefined } };
+  const later = { context: undefined, typed: undefined, keeps_leftovers: undefined, in_home: undefined };
+  return spec === undefined ? params : { ...(params as object), spec: { ...spec, ...later } };
 }
 
 function withoutLimitsNotice(result: unknown): ApiResults['submit'] {

@@ -43,7 +43,6 @@ export interface ServerAccess {
   readonly sent: (job: Pick<Leaving, 'job' | 'spec' | 'environment'>) => ClientEnvironment;
   /** Whether the node runs a release that can't lead ports back. */
   readonly isOlder: (node: NodeId) => boolean;
-  readonly isBeforeProtocol4: (node: NodeId) => boolean;
 }
 
 interface Served {

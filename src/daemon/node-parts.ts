@@ -1,4 +1,3 @@
-import { isBeforeProtocol4 } from '../protocol/version.ts';
 import { join } from 'node:path';
 import { DAY_MS } from '../util/units.ts';
 import { createDiscovery } from '../mesh/discovery/discovery.ts';
@@ -152,7 +151,6 @@ function preparationContext(parts: NodeParts): PreparationContext {
   const servers: ServerAccess = {
     sent: (submitted) => environments.sent(submitted),
     isOlder: (node) => link(node) !== null && ports.tunnels.linkTo(node) === null,
-    isBeforeProtocol4: (node) => isBeforeProtocol4(link(node)),
   };
   return { ...parts, projects: projects.service, servers };
 }

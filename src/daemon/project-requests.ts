@@ -147,8 +147,8 @@ export class ProjectRequests {
       if (named === undefined || cwd === undefined || !namesNothing(error)) throw error;
       const from = await userFiles.realpath(cwd);
       const fromRoot = named.map((path) => join(shelved.project.root, relative(from, path)));
-      // `apply JOB .` in a folder without changes must not mean the whole project.
-      if (fromRoot.includes(shelved.project.root)) throw error;
+      // A path that exists is meant, such as `.` or a README.md of this folder, and not its namesake at the root.
+      for (const path of named) if (await userFiles.exists(path)) throw error;
       return this.#takeAt(shelved, request, fromRoot).catch((second: unknown) => {
         throw namesNothing(second) ? error : second;
       });

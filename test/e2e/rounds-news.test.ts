@@ -57,7 +57,7 @@ it('says at once in logs -f and job_output why a tree does not follow, and when 
 });
 
 it('tells each conflict of a running job, and follows its advice and undo while that job and a server run', async () => {
-  const project = await mesh.project({ [CSS]: 'start\n', 'a.txt': 'start\n' });
+  const project = await mesh.project({ [CSS]: 'start\n', [`docs/${CSS}`]: 'start\n', 'a.txt': 'start\n' });
   const server = await project.start('n1', LIVE);
   await server.only('echo server > a.txt');
   await until("the server's file is here", () => project.text('a.txt') === 'server\n');
@@ -70,6 +70,8 @@ it('tells each conflict of a running job, and follows its advice and undo while 
   })) as string[];
   expect(advice).toBe(`apply ${shell.id} '${CSS}'`);
 
+  const namesake = await mesh.node('here').run(['apply', shell.id, CSS], { cwd: join(project.root, 'docs') });
+  expect([namesake.code, project.text(CSS)]).toEqual([125, 'here 2\n']);
   const applied = await mesh.node('here').run(['apply', shell.id, CSS], { cwd: join(project.root, 'src') });
   expect([applied.code, project.text(CSS)]).toEqual([0, 'there 2\n']);
   await until('the applied version is there', () => shell.text(CSS) === 'there 2\n');

@@ -91,8 +91,9 @@ describe.runIf(hasCommit(THIRD_RELEASE))('nodes and homes of the third release',
     const unrecorded = await desk.run(['shell', 'tower', '--no-record'], { cwd: project, input: 'true\n' });
     expect([unrecorded.code, unrecorded.stderr.toString()]).toEqual([
       125,
-      expect.stringContaining('records every shell'),
+      expect.stringContaining('has an earlier release, which records every shell'),
     ]);
+    await desk.must(['cp', `tower:${gate}`, 'copied'], { cwd: mesh.root });
   });
 
   it('leaves a repository of which `git gc` has nothing to say', () => {

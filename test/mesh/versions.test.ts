@@ -59,6 +59,8 @@ describe.runIf(hasCommit(RELEASED))('a node of the released version', () => {
   it('serves a front that was updated before it', async () => {
     const ran = await run(mesh.node('old').home, ['run', '--local', '--', 'echo', 'served']);
     expect([ran.code, ran.stdout.toString()]).toEqual([0, 'served\n']);
+    const routed = await run(mesh.node('old').home, ['--json', 'run', '--auto', '--', 'echo', 'served']);
+    expect(JSON.parse(routed.stdout.toString())).toMatchObject({ return_code: 0, stdout: 'served\n' });
   });
 
   it('serves such a front without the limits of its shell, and says so', async () => {

@@ -7,7 +7,7 @@ import type { LocalDirectories } from '../../platform/machine/directory-proofs.t
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { unreachable } from '../../util/assert.ts';
 import { MeshError } from '../../util/errors.ts';
-import type { JobId } from '../../util/ids.ts';
+import type { JobId, NodeId } from '../../util/ids.ts';
 import { familyOf, MANAGED_TOOLS } from '../../util/managed-tools.ts';
 import { isInheritedVariable } from '../../protocol/inherited-variables.ts';
 import { withDefinitions } from '../../commands/rules/environment/shell-functions.ts';
@@ -194,15 +194,16 @@ const classifierOf =
   (command: JobSpec['command']): Promise<Classification> =>
     classifyInProject({ ...spec, command }, lists, environment);
 
-/** What only newer releases can give a job. A node that knows locks has all the rest. */
 const nameOf = (target: JobSpec['target']): string => (target.kind === 'node' ? target.node : 'another node');
 
+/** What only newer releases can give a job. A node that knows locks has all the rest. */
 function newerNeeded(
-  { durable, terminal, group, locks = [] }: JobSpec,
+  { durable, terminal, group, unrecorded, locks = [] }: JobSpec,
   { servers, link }: PreparationContext,
 ): Pick<PlacementRequest, 'locks' | 'needsNewer'> {
-  if (locks.length > 0)
-    return { locks, needsNewer: { isOlder: (id) => isBeforeProtocol4(link?.(id) ?? null), lack: 'knows no locks' } };
+  const isOlder = (id: NodeId): boolean => isBeforeProtocol4(link?.(id) ?? null);
+  if (locks.length > 0) return { locks, needsNewer: { isOlder, lack: 'knows no locks' } };
+  if (unrecorded === true) return { needsNewer: { isOlder, lack: 'records every shell' } };
   const ofTerminal = durable && terminal !== null ? 'keeps no terminal for `attach`' : null;
   const lack = group === undefined ? ofTerminal : 'takes no groups of commands';
   return lack === null || servers === undefined ? {} : { needsNewer: { isOlder: servers.isOlder, lack } };

@@ -223,7 +223,7 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
 function againOf({ spec, origin, environment }: JobFacts): JobRecord['again'] {
   const { cwd, target, env = {}, named_env: named, requires, sync, timeout_ms: timeoutMs = null } = spec;
   if (cwd === undefined || target === undefined || requires === undefined || sync == null) return undefined;
-  const lists = [requires.capabilities, sync.include, sync.exclude, sync.outputs];
+  const lists = [requires.capabilities, sync.include, sync.exclude, sync.outputs, spec.locks ?? []];
   const options = [requires.os, requires.arch, requires.cpus, requires.memory_bytes, sync.root, named, ...lists.flat()];
   const hasOwn = options.some((one) => one != null) || !Object.keys(env).every(isInheritedVariable);
   if (hasOwn || spec.shell !== undefined || !sync.returns || sync.clean || spec.ports === 'none') return undefined;

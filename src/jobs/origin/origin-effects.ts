@@ -176,9 +176,8 @@ export class OriginEffects {
     if (active?.stage.at !== 'scheduled') return notWritten('the job is gone');
     const executor = this.#options.jobLinks.executor(place.node);
     if (executor === null) return notWritten('the link is down');
-    const { group } = active.spec;
+    const { group, shell, unrecorded } = active.spec;
     if (group !== undefined && !knowsContext(executor)) return notWritten('its release takes no groups of commands');
-    const { shell, unrecorded } = active.spec;
     if (unrecorded === true && isBeforeProtocol4(executor)) return notWritten('its release records every shell');
     active.longWaitMs = longWaitMsAt(executor, active.spec, this.#options.config);
     // The earlier notices are about files that were sent to another node; this attempt runs without them.

@@ -85,10 +85,9 @@ export class ProjectRegistry {
     if (facts !== undefined && JSON.stringify(facts.place) !== JSON.stringify(place)) this.#save({ ...facts, place });
   }
 
-  treesRemoved(node: NodeId, keys: readonly string[]): void {
-    for (const facts of [...this.#projects.values()].filter(({ key }) => keys.includes(key))) {
-      this.#save({ ...facts, warm: facts.warm.filter((one) => one.node !== node) });
-    }
+  treeRemoved({ key }: Named, node: NodeId): void {
+    const facts = this.#projects.get(key);
+    if (facts !== undefined) this.#save({ ...facts, warm: facts.warm.filter((one) => one.node !== node) });
   }
 
   forget({ key }: Named): void {

@@ -19,7 +19,7 @@ export async function reportRemoved(registry: ProjectRegistry, node: Pick<ThisNo
       for (const { node: id } of tree.warm) {
         const link = node.link(id);
         if (link !== null && link.protocol > 1 && link.send({ t: 'ws.gone', projects: [tree.key] }))
-          registry.treesRemoved(id, [tree.key]);
+          registry.treeRemoved(tree, id);
       }
     }
   } catch (error) {

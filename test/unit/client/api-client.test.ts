@@ -91,7 +91,7 @@ test('a daemon that does not know a command yet is called older, with the remedy
   });
 });
 
-test('a daemon that would drop the paths of `apply`, or --live, is not asked', async () => {
+test('a daemon that would drop the paths of `apply`, --live, a lock or --no-record is not asked', async () => {
   const asked: string[] = [];
   const earlier = createServer((socket) => {
     const onControl = (json: string): null => (asked.push(json), null);
@@ -105,6 +105,8 @@ test('a daemon that would drop the paths of `apply`, or --live, is not asked', a
   await expect(client.call('apply', { job: JOB, paths: ['/p/a'] })).rejects.toMatchObject(older);
   await expect(client.call('explain', { spec })).rejects.toMatchObject(older);
   await expect(client.submit(spec, collect().io).result).rejects.toMatchObject(older);
+  for (const more of [{ locks: ['db'] }, { unrecorded: true }, { forward: { port_there: 80 } }])
+    await expect(client.submit({ ...SPEC, ...more }, collect().io).result).rejects.toMatchObject(older);
   client.close();
   await new Promise((resolve) => earlier.close(resolve));
   expect(asked.join()).not.toContain('request');
