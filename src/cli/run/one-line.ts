@@ -1,6 +1,8 @@
 // `run --auto` stands in for a command that was typed without it, such as `make 2>&1 | tail -5`. Each line of meshwork
 // would take the place of one of that command's, so outside of a terminal there is at most one.
 import { escapeControls } from '../../util/escape.ts';
+import { ownCommand } from '../../util/meshwork-command.ts';
+import { quote } from '../argument-bytes.ts';
 import { changeCounts } from '../../client/changes.ts';
 import type { JobSpec, RunObject } from '../../client/types.ts';
 import type { JobOptions } from '../job-options.ts';
@@ -27,10 +29,14 @@ function wholeClauses(text: string, lengthMax: number): string {
 }
 
 /** Says that a command failed on a node that nobody had asked for, since the cause may lie in that machine. */
-export function failedThereText(node: string, command: JobSpec['command']): string {
+export function failedThereText(node: string, command: JobSpec['command'], locks?: readonly string[]): string {
   const line = command.kind === 'line' ? command.line : commandText(command.argv);
   const fits = line.length <= COMMAND_CHARS_MAX && escapeControls(line) === line && !line.includes('`');
-  const remedy = fits ? `\`MESHWORK=off ${line}\`` : '`MESHWORK=off` before the command';
+  // MESHWORK=off would bypass the locks.
+  const named = locks?.map((name) => `--lock ${quote(name)}`).join(' ');
+  const start = named === undefined ? 'MESHWORK=off' : ownCommand(`run --local ${named} -- `).trimEnd();
+  const words = named !== undefined && command.kind === 'line' ? quote(line) : line;
+  const remedy = fits ? `\`${start} ${words}\`` : `\`${start}\` before the command`;
   return `this failed on ${escapeControls(node)}, not on this machine; ${remedy} runs it here`;
 }
 

@@ -183,7 +183,7 @@ async function runJob(
     const isTraced = options.trace === true;
     const isOwnEnd = interrupted() !== null || output.isReaderGone || terminal?.hasEndedJob === true;
     const failedOn = options.auto === true && !json && !isOwnEnd ? await otherNodeThatFailed(api, result) : null;
-    const last = failedOn === null ? null : failedThereText(failedOn, spec.command);
+    const last = failedOn === null ? null : failedThereText(failedOn, spec.command, await allLocks(api, spec));
     if (json) printJson({ ...withOutput(result, stdout, stderr), ...(isTraced ? await traceOf(api, result) : {}) });
     else await reportToPeople(result, spec, { isOwnEnd, ownName, isOneLine: saysOneLine(options), last });
     if (!json && isTraced) await printTrace(api, result);

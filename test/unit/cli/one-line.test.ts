@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { endLine, inOneLine } from '../../../src/cli/run/one-line.ts';
+import { endLine, failedThereText, inOneLine } from '../../../src/cli/run/one-line.ts';
 import type { RunObject } from '../../../src/client/types.ts';
 
 const JOB = '0'.repeat(26);
@@ -11,6 +11,12 @@ const ended = (conflicts: readonly string[] = [], held: readonly string[] = []):
     job_id: JOB,
     changes: { returned: ['a'], deleted: [], conflicts, held_back: held, left_there: [] },
   }) as unknown as RunObject;
+
+it('does not advise a command with a lock to bypass that', () => {
+  expect(failedThereText('tower', { kind: 'line', line: 'make check' }, ['db'])).toBe(
+    "this failed on tower, not on this machine; `meshwork run --local --lock db -- 'make check'` runs it here",
+  );
+});
 
 it('says nothing of files that came back, and short remarks in full', () => {
   expect(endLine(ended(), [])).toBeNull();
