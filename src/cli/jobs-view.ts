@@ -1,4 +1,5 @@
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
+import { listedCommand } from '../jobs/rules/part-title.ts';
 import { escapeControls } from '../util/escape.ts';
 import { ownCommand, withShortIds } from '../util/meshwork-command.ts';
 import { formatDuration, HOUR_MS } from '../util/units.ts';
@@ -112,7 +113,7 @@ function cellsOf(job: ListedJob, idChars: number, nowMs: number): Cell[] {
     { text: escapeControls(job.origin) },
     { text: escapeControls(job.project?.split('/').at(-1) || (job.project ?? '-')) },
     { text: escapeControls(shortSession(job.session)) },
-    { text: escapeControls(job.command.replaceAll('\n', ' ')) },
+    { text: escapeControls(listedCommand(job.command).replaceAll('\n', ' ')) },
   ];
 }
 

@@ -1,3 +1,4 @@
+import { listedCommand } from '../jobs/rules/part-title.ts';
 import { escapeControls } from '../util/escape.ts';
 import { ownCommand } from '../util/meshwork-command.ts';
 import {
@@ -118,7 +119,7 @@ function runningRows(running: readonly JobRecord[]): Rows {
       { text: job.job.slice(0, idChars), colour: 'bold' },
       { text: escapeControls(job.executed_on ?? '-') },
       { text: ageText(job, Date.now()), right: true },
-      { text: escapeControls(job.command.replaceAll('\n', ' ')) },
+      { text: escapeControls(listedCommand(job.command).replaceAll('\n', ' ')) },
     ]),
   ];
 }

@@ -1,4 +1,5 @@
 // Describes a job for the MCP tools, and names it as an MCP resource.
+import { listedCommand } from '../jobs/rules/part-title.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import type { JobRecord } from '../client/types.ts';
 import { pickFields, RESULT_FIELDS } from '../protocol/result-fields.ts';
@@ -31,7 +32,7 @@ export function jobFacts(record: JobRecord): JsonDocument {
     success: isFinished ? hasSucceeded(record) : null,
     reason: isFinished ? record.reason : null,
     job_id: record.job,
-    command: brief(record.command, COMMAND_CHARS_MAX),
+    command: brief(listedCommand(record.command), COMMAND_CHARS_MAX),
     submitted_at: shown(record.origin),
     cwd: briefOrNull(record.cwd, 2 * LINE_CHARS_MAX),
     ...(isFinished ? {} : { detail: brief(record.detail, LINE_CHARS_MAX), queue_position: record.queue_position }),
@@ -55,7 +56,7 @@ export function listedJob(record: JobRecord): JsonDocument {
   return {
     job_id: record.job,
     state: record.state,
-    command: brief(record.command, LISTED_COMMAND_CHARS_MAX),
+    command: brief(listedCommand(record.command), LISTED_COMMAND_CHARS_MAX),
     submitted_at: shown(record.origin),
     submitted: new Date(record.submitted_ms).toISOString(),
     executed_on: briefOrNull(record.executed_on),

@@ -1,6 +1,6 @@
 import { shortened } from '../util/text.ts';
 import { escapeControls } from '../util/escape.ts';
-import { readPartTitle } from '../jobs/rules/part-title.ts';
+import { listedCommand, readPartTitle } from '../jobs/rules/part-title.ts';
 import { hasSucceeded } from '../jobs/rules/run-object.ts';
 import type { JobRecord } from '../client/types.ts';
 import type { Result, Row } from './api-types.ts';
@@ -52,7 +52,7 @@ export function rowOf(record: JobRecord, nowMs: number): Row {
   const title = readPartTitle(record.command);
   return {
     id: record.job,
-    command: brief(title === null ? record.command : `${title.command} (${title.what})`),
+    command: brief(listedCommand(record.command)),
     ...(title === null || record.batch === undefined
       ? {}
       : { split: { run: record.batch, command: brief(title.command) } }),

@@ -12,3 +12,9 @@ export function readPartTitle(line: string): { readonly command: string; readonl
   const [, command, what = ''] = new RegExp(String.raw`^${START}(.*) \((.*)\)\n`).exec(line) ?? [];
   return command === undefined ? null : { command, what };
 }
+
+/** A command as lists show it: a job of a split run by its title, not by its script. */
+export function listedCommand(line: string): string {
+  const title = readPartTitle(line);
+  return title === null ? line : `${title.command} (${title.what})`;
+}

@@ -2,6 +2,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { nameOwnHome } from '../../../src/util/meshwork-command.ts';
 import { idCharsOf, jobsView, stateText } from '../../../src/cli/jobs-view.ts';
 import { DAEMON_DOWN, executorDown } from '../../../src/jobs/rules/node-away-text.ts';
+import { partTitle } from '../../../src/jobs/rules/part-title.ts';
 import { runObjectOf } from '../../../src/jobs/rules/run-object.ts';
 import { summaryOf } from '../../../src/cli/run/run-report.ts';
 import type { JobRecord } from '../../../src/client/types.ts';
@@ -98,6 +99,11 @@ describe('the table of jobs', () => {
     ];
     const lines = jobsView({ jobs, more: 0, notices: [] }, NOW_MS, 60, false).split('\n');
     expect(Math.max(...lines.map((line) => line.length))).toBe(60);
+  });
+
+  test('shows a part of a split suite by its title, not by its script', () => {
+    const jobs = [record({ command: `${partTitle('npm test', 'part 1, 2 files')}\nmw=$(mktemp -d)` })];
+    expect(jobsView({ jobs, more: 0, notices: [] }, NOW_MS, null, false)).toMatch(/ npm test \(part 1, 2 files\)$/m);
   });
 
   test('says how to see the others at a node whose home is elsewhere', () => {
