@@ -121,3 +121,14 @@ it('`apply` and `undo` work from a project that was renamed during the job', asy
   expect(await inRenamed('undo')).toMatchObject({ code: 0, a: 'a\n', b: null });
   expect(existsSync(p.root)).toBe(false);
 });
+
+it('undoes a new source beside a file that was edited since, and says nothing of that file', async () => {
+  const project = await mesh.project({ 'a.txt': 'start\n' });
+  const job = await project.start('n1');
+  await job.only('echo new > b.txt');
+  await job.end();
+  await project.here.only('echo mine > a.txt');
+  const undone = await mesh.node('here').run(['undo', '--json'], { cwd: project.root });
+  expect(JSON.parse(String(undone.stdout))).toMatchObject({ notices: [], changes: { deleted: ['b.txt'] } });
+  expect(project.text('a.txt')).toBe('mine\n');
+});

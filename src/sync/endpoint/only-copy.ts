@@ -28,10 +28,11 @@ export type WhyExpendable = (path: string, seen?: Entry) => Expendable | null;
 const ONLY_COPY = 'it would destroy an only copy';
 
 /** Folders may always go, since a placing removes only empty ones. Without `seen`, all at and below the path goes. */
-function mayGo({ path, seen, entry }: Placing, whyExpendable: WhyExpendable): boolean {
-  return (
-    seen?.kind === 'folder' || (seen !== undefined && hasSameContent(seen, entry)) || whyExpendable(path, seen) !== null
-  );
+function mayGo({ path, seen, entry, content }: Placing, whyExpendable: WhyExpendable): boolean {
+  if (seen?.kind === 'folder' || (seen !== undefined && hasSameContent(seen, entry))) return true;
+  // A file that gets neither content nor a hard link keeps its bytes, even if no scan has hashed them.
+  if (seen?.kind === 'file' && entry?.kind === 'file' && content === undefined && entry.twin === undefined) return true;
+  return whyExpendable(path, seen) !== null;
 }
 
 interface PlaceCall {
