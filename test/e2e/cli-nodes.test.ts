@@ -108,6 +108,15 @@ it.each([
   expect(await here('cat kept; ls -A')).toBe(`kept\n${before}`);
 });
 
+it('cp goes on after a source that fails, and says so', async () => {
+  await here('mkdir rest');
+  expect(await said('cp', 'tower:no-such', 'tower:/etc/passwd', 'rest')).toMatchObject({
+    code: 125,
+    err: expect.stringMatching(/no-such: no such file or folder; the other sources were copied/),
+  });
+  expect(await here('ls -A rest')).toBe('passwd\n');
+});
+
 it('the receiver of cp places nothing of a whole archive whose token has not come', async () => {
   const script = `sh '${join(process.cwd(), 'src/cli/transfer/copy.sh')}'`;
   const line = `mkdir cut; cd cut; echo new > a; echo old > b; ${script} send ./a | ${script} receive ./b a token; echo $?; cat b; ls -A`;

@@ -59,11 +59,16 @@ async function copyCommand({ connect, json }: CliContext, paths: readonly string
       throw badArgument('neither source nor target names a node: write NODE:PATH');
     const to = sources.length === 1 ? target : { ...target, path: `${target.path}/` };
     const notices: string[] = [];
+    const faults: string[] = [];
+    // As with cp and scp, a source that fails does not keep the others from being copied.
     for (const from of sources) {
-      const lines = await copy(api, from, to);
-      if (json) notices.push(...lines);
+      const { ok, lines } = await copy(api, from, to);
+      if (!ok) faults.push(`${from.typed} could not be copied to ${to.typed}: ${lines.join('\n')}`);
+      else if (json) notices.push(...lines);
       else for (const line of lines) printError(line);
     }
+    const rest = faults.length < sources.length ? ['the other sources were copied', ...notices] : [];
+    if (faults.length > 0) throw new MeshError('io', [...faults, ...rest].join('; '));
     if (json) printJson({ notices, copied: sources.map(({ typed }) => typed), to: target.typed });
     return 0;
   });
@@ -78,8 +83,8 @@ function placeOf(word: string, status: StatusReport): Place {
   return { node, path: /^\.{0,2}\//.test(path) ? path : `./${path}`, typed: wellFormed(word) };
 }
 
-/** Copies one file or folder. @returns what both ends have remarked, such as replaced files @throws MeshError */
-async function copy(api: ApiClient, from: Place, to: Place): Promise<readonly string[]> {
+/** Copies one file or folder. @returns why it failed, or what both ends have remarked, such as replaced files */
+async function copy(api: ApiClient, from: Place, to: Place): End['done'] {
   const last = from.path.split('/').findLast((part) => part !== '') ?? '.';
   // As with `cp -r folder/. target`, a folder without a name of its own is merged into the target.
   const name = last === '..' ? '.' : last;
@@ -91,13 +96,12 @@ async function copy(api: ApiClient, from: Place, to: Place): Promise<readonly st
   const sender = start(api, from, { serves, words: ['send', from.path], stdin: null, write, unrecorded });
   void sender.done.then(({ ok }) => archive.end(ok ? token : ''));
   const received = await receiver.done;
-  if (received.ok) return [...(await sender.done).lines, ...received.lines];
+  if (received.ok) return { ok: true, lines: [...(await sender.done).lines, ...received.lines] };
   const hasSenderEnded = archive.writableEnded;
   sender.stop();
   archive.unpipe().removeAllListeners('data').resume();
   const sent = await sender.done;
-  const why = (hasSenderEnded && !sent.ok ? sent : received).lines.join('\n');
-  throw new MeshError('io', `${from.typed} could not be copied to ${to.typed}: ${why}`);
+  return hasSenderEnded && !sent.ok ? sent : received;
 }
 
 /** Each node of the mesh may read the recorded output of a job. Nodes of earlier releases record all of it. */
