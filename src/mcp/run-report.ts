@@ -1,6 +1,7 @@
 // Builds the MCP result of one command within the size that clients accept, cutting output where necessary.
 import { countOf } from '../util/text.ts';
 import { formatSize } from '../util/units.ts';
+import { NO_CHANGES } from '../protocol/sync/changes.ts';
 import { changeCounts } from '../client/changes.ts';
 import { refusalReport, type RunReport } from '../client/refusal.ts';
 import type { Changes, LeftThere } from '../client/types.ts';
@@ -53,7 +54,8 @@ export function briefNotices(notices: readonly string[]): string[] {
 export function boundedRun(run: RunReport): RunReport {
   const { error } = run;
   return {
-    ...shownDeep(run),
+    // The lists of changes may have megabytes, so they are cut before they are escaped.
+    ...shownDeep({ ...run, changes: NO_CHANGES }),
     notices: briefNotices([...run.notices, ...leftNotice(run.changes, run.executed_on)]),
     cwd: run.cwd === null ? null : brief(run.cwd, PATH_CHARS_MAX),
     tools: shownDeep(Object.fromEntries(Object.entries(run.tools).slice(0, TOOLS_MAX))),
