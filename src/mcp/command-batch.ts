@@ -97,7 +97,7 @@ export async function runCommands(
   report: (ran: CommandsRan) => ToolResult,
 ): Promise<ToolResult> {
   const startedMs = performance.now();
-  const { api, settings } = await parts.connection.daemon();
+  const { api, settings, ownName } = await parts.connection.daemon();
   const template = await requestedJob(asked.placement, asked.target, { ...parts, settings });
   const { waitMs, usualS } = waitOf(asked.placement, settings, context.client);
   const openFile = (name: string): OutputFile => parts.files.create(name, settings.output_max_bytes);
@@ -109,7 +109,10 @@ export async function runCommands(
   const entries = [...(await batch.run(context))];
   const [first] = entries;
   if (planned !== undefined && first !== undefined)
-    entries[0] = { ...first, outcome: { ...first.outcome, run: await planned.finish(first.outcome.run) } };
+    entries[0] = {
+      ...first,
+      outcome: { ...first.outcome, run: withPlaceOfFailure(await planned.finish(first.outcome.run), ownName) },
+    };
   const jobs = entries.flatMap(({ outcome: { run } }) =>
     run.state === 'finished' || run.job_id === null ? [] : [run.job_id],
   );
@@ -128,6 +131,16 @@ export async function runCommands(
     for (const { outcome } of entries)
       for (const capture of [outcome.stdout, outcome.stderr]) capture.close(outcome.run.state === 'finished');
   }
+}
+
+/** Says that a command failed on a node that nobody had asked for, since the cause may lie in that machine. */
+function withPlaceOfFailure(run: RunReport, ownName: string): RunReport {
+  const { auto_routed: isRouted, executed_on: node, reason, return_code: code } = run;
+  const hasFailed = (reason === 'exited' || reason === 'signaled') && code !== 0;
+  // Each failure of a split suite names its own node.
+  if (!hasFailed || isRouted !== true || node === ownName || 'tests' in run) return run;
+  const notice = `this failed on ${node}, not on this machine; auto_route false runs it here`;
+  return { ...run, notices: [notice, ...run.notices] };
 }
 
 /** Runs the commands of one tool call. When its wait is over, unfinished ones go on in the background with an id. */

@@ -11,6 +11,7 @@ export type DaemonSettings = SettingsReport['mcp'];
 export interface Daemon {
   readonly api: DaemonApi;
   readonly settings: DaemonSettings;
+  readonly ownName: string;
 }
 
 /** A daemon that is going down may still accept a connection. So connecting is tried this often, at this interval. */
@@ -84,10 +85,10 @@ export class DaemonConnection {
           api.close();
           throw new MeshError('cancelled', 'the MCP server is ending; nothing was run');
         }
-        const { mcp } = await api.call('settings', {});
+        const { mcp, name } = await api.call('settings', {});
         this.#api = api;
         void this.#watch(api);
-        return { api, settings: mcp };
+        return { api, settings: mcp, ownName: name };
       } catch (error) {
         const goingDown = hasCode(error, 'lost');
         if (!goingDown || tries >= TRIES_MAX) throw error;

@@ -106,6 +106,9 @@ it('job_output knows the ids of job_diff and job_undo, job_list has a limit, and
     notices: ['this is a batch of 2 commands: call job_output with a job_id from `jobs`'],
     jobs: [{ return_code: 0 }, { return_code: 0 }],
   });
+  expect(await call('cluster_bash', { command: 'make missing' })).toMatchObject({
+    notices: ['this failed on tower, not on this machine; auto_route false runs it here'],
+  });
   const listed = await call('job_list', { limit: 1 });
   expect(listed['jobs']).toHaveLength(1);
   expect(listed['jobs_left_out']).toBeGreaterThanOrEqual(2);
