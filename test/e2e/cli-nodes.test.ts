@@ -6,7 +6,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { sleepWords, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
+import { CLI, sleepWords, startProgram, TestMesh, until } from '../fixtures/nodes.ts';
 import { secluded } from '../fixtures/same-line.ts';
 
 let mesh: TestMesh;
@@ -139,4 +139,15 @@ it('ports open leads a port to a server that is no job, refuses a taken one, and
   expect((await said('ports')).out).toMatch(/ports open tower:\d+\n`meshwork ports close \d+.*` frees a port/);
   expect((await said('ports', 'close', local)).out).toBe(`closed localhost:${local} → tower:${port}\n`);
   await until('its jobs have ended', async () => !(await said('jobs')).out.includes('running'));
+});
+
+// This test ends the daemon, so it is the last one.
+it('down --drain names the open port that it waits for', async () => {
+  await said('ports', 'open', 'tower:9');
+  const env = { MESHWORK_HOME: mesh.node('desk').home };
+  const down = startProgram('sh', ['-c', `'${process.execPath}' '${CLI}' down --drain 2>&1`], { cwd, env });
+  const advice = /waits for `ports open tower:9`, .* `meshwork cancel (\w+)/;
+  await until('it names the job', () => advice.test(down.stdoutSoFar().toString()));
+  await said('cancel', advice.exec(down.stdoutSoFar().toString())?.[1] ?? '');
+  expect((await down.done).code).toBe(0);
 });

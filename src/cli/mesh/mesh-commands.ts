@@ -9,7 +9,7 @@ import { checkSettings, ensureDaemon, installedService, keepName, removeHome } f
 import { type CliContext, ifDown, withApi, withDaemon } from '../connect.ts';
 import { bringDown, stopService } from './daemon-end.ts';
 import { commandText } from '../map/map-arguments.ts';
-import { printAnswer, printLine } from '../output.ts';
+import { printAnswer, printError, printLine } from '../output.ts';
 import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
 import { restartDaemon } from './restart-command.ts';
 import { tokenOf } from './token-input.ts';
@@ -67,6 +67,7 @@ export async function downCommand(context: CliContext, drain: boolean): Promise<
     printAnswer(context, { stopped: false, jobs_ended: 0, starts_again: startsAgain }, lines);
     return 0;
   }
+  if (drain) await nameEndlessJobs(api);
   const jobsEnded = await bringDown(api, drain);
   const { pid } = api.daemon;
   const startsAgain = await stopService(context.home);
@@ -75,6 +76,17 @@ export async function downCommand(context: CliContext, drain: boolean): Promise<
     ...againLines(startsAgain),
   ]);
   return 0;
+}
+
+/** Jobs without a slot, such as shells, servers and `ports open`, may never end, and are easily forgotten. */
+async function nameEndlessJobs(api: ApiClient): Promise<void> {
+  const [{ local_node: self }, { jobs }] = await Promise.all([
+    api.call('status', {}),
+    api.call('jobs', { all: false }),
+  ]);
+  for (const { job, command, slotless, origin_id: origin, executed_on_id: executor } of jobs)
+    if (slotless === true && (origin === self || executor === self))
+      printError(`waits for \`${command}\`, which may not end by itself: \`${ownCommand(`cancel ${job}`)}\` ends it`);
 }
 
 const againLines = (when: 'boot' | 'login' | null): string[] =>
